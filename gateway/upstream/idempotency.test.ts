@@ -163,6 +163,13 @@ describe('a write', () => {
     expect(sent).toEqual([`once ${FIRST}.1.1`, `once ${SECOND}.1.1`, `once ${FIRST}.2.2`]);
   });
 
+  test('to unknown datacenters costs no other session', async () => {
+    sessions = [opening(FIRST)];
+    const write = open();
+    for (const name of ['dc1', ...Array(200).keys(), 'dc1']) await write(writeTo(`/v1/kv/a?dc=${name}`));
+    expect(sent.at(-1)).toBe(`once ${FIRST}.2.2`);
+  });
+
   test('follows an ACL write to the primary datacenter, and keeps both sessions', async () => {
     const write = open();
     for (let i = 0; i < 2; i++) {

@@ -69,18 +69,19 @@ export function idempotencyKeys(
   dispatch: Dispatch,
   { sharesWork, clock, token, resendsIfEvicted }: IdempotencyOptions,
 ): Layer {
-  const localSlot: SessionSlot = { notBeforeMs: Number.NEGATIVE_INFINITY };
-  const namedSlots = new LruCache<string, SessionSlot>(MAX_DATACENTERS);
+  // Names that never got a session are kept apart, so that made-up names cannot evict a session.
+  const usedSlots = new LruCache<string, SessionSlot>(MAX_DATACENTERS);
+  const newSlots = new LruCache<string, SessionSlot>(MAX_DATACENTERS);
   const slotOf = (datacenter: string): SessionSlot =>
-    datacenter === ''
-      ? localSlot
-      : (namedSlots.get(datacenter) ?? namedSlots.put(datacenter, { notBeforeMs: Number.NEGATIVE_INFINITY }));
+    usedSlots.get(datacenter) ??
+    newSlots.get(datacenter) ??
+    newSlots.put(datacenter, { notBeforeMs: Number.NEGATIVE_INFINITY });
 
   const open = async (slot: SessionSlot, datacenter: string): Promise<void> => {
     const outcome = await openSession(dispatch, token, datacenter);
     if (outcome === 'unsupported') slot.notBeforeMs = clock.monotonicMs() + UNSUPPORTED_MS;
     else if (outcome === 'failed') slot.notBeforeMs = clock.monotonicMs() + FAILED_MS;
-    else slot.session ??= { id: outcome.session, open: new Map(), next: 1 };
+    else usedSlots.put(datacenter, slot).session ??= { id: outcome.session, open: new Map(), next: 1 };
   };
   const opened = (slot: SessionSlot, datacenter: string): Promise<void> => {
     if (!sharesWork) return open(slot, datacenter);

@@ -71,7 +71,8 @@ beforeAll(async () => {
   await eventually(() => exists('/v1/health/checks/web', SECRET));
   await eventually(() => exists('/v1/connect/ca/roots', 'CERTIFICATE'));
   await eventually(() => exists('/v1/health/state/passing', '"serfHealth"', 2));
-  // The gateway opens one write session at its first write and another at its first registration.
+  // The gateway opens one write session at its first write, its first registration and its first write with `?dc`.
+  await manage('/v1/kv/a?dc=dc1', 'PUT', {}, target.http.at(-1));
   await manage('/v1/kv/a', 'PUT', {}, target.http.at(-1));
   await manage('/v1/agent/service/deregister/none', 'PUT', {}, target.http.at(-1));
 });

@@ -92,14 +92,20 @@ export function storedResultOf(
 ): { readonly applied: unknown } | undefined {
   const write = { ...request.id, by: caller?.accessor ?? '' };
   const lookup = lookUpWrite(store.tables, write);
-  // A retry must never learn that its session is unknown, because it would be sent again under a new key.
-  const mayBeRetry =
-    lookup.kind === 'forgotten' ||
-    (lookup.kind === 'known' && isRetry(store, request, write.by, lookup.stored) !== false);
-  if (!mayBeRetry && !acceptsWrite(store.tables, store.writeAuthors, write))
-    throw conflict(UNKNOWN_WRITE_SESSION);
   if (lookup.kind === 'new') return undefined;
+  if (lookup.kind === 'known' && isRetry(store, request, write.by, lookup.stored) === false)
+    requireSession(store, request, caller);
   return { applied: replayed(store, request, write.by, lookup) };
+}
+
+/**
+ * Call this last before proposing. A gateway reacts by opening a session, which a denied request must not cause.
+ *
+ * @throws ConsulError 409 if the session is another token's
+ */
+export function requireSession(store: Store, { id }: KeyedRequest, caller: Caller | undefined): void {
+  if (!acceptsWrite(store.tables, store.writeAuthors, { ...id, by: caller?.accessor ?? '' }))
+    throw conflict(UNKNOWN_WRITE_SESSION);
 }
 
 /** Whether this request was applied and returned `true`. Needs no valid token, since a logout deletes its own. */

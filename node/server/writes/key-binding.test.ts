@@ -16,7 +16,14 @@ import { MAX_REMEMBERED_WRITES } from '../../state/write-sessions.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { Harness } from '../testing/harness.ts';
 import { floatingCheck, floatingPart, kvWrite, registration, service, txnKv } from '../testing/samples.ts';
-import { checkApplied, onceField, requestDigest, requestIdOf, storedResultOf } from './idempotency.ts';
+import {
+  checkApplied,
+  onceField,
+  requestDigest,
+  requestIdOf,
+  requireSession,
+  storedResultOf,
+} from './idempotency.ts';
 
 /** Opens a session as `owner`. `propose` skips the leader's check, as a concurrent request does. */
 function sessionOf(harness, authorizer = TRUSTED.authorizer) {
@@ -32,6 +39,7 @@ function sessionOf(harness, authorizer = TRUSTED.authorizer) {
       const caller = { accessor, authorizer };
       const known = isChecked && storedResultOf(store, request, caller);
       if (known) return known.applied;
+      if (isChecked) requireSession(store, request, caller);
       harness.by = accessor;
       const command = handler.command(args, harness.context, store.tables);
       const applied = harness.apply({ ...command, once: onceField(store, request, caller, 0) });

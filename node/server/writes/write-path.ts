@@ -30,6 +30,7 @@ import {
   onceField,
   requestDigest,
   requestIdOf,
+  requireSession,
   storedResultOf,
 } from './idempotency.ts';
 import { KeyedQueue } from './keyed-queue.ts';
@@ -152,6 +153,7 @@ export class WritePath {
       // The leader's own writes record membership and health, which must stay true.
       if (token !== undefined) this.#o.quota.admit(command);
       if (keyed === undefined) return this.propose(command, caller?.accessor);
+      requireSession(store, keyed, caller);
       const once = onceField(store, keyed, caller, env.clock.nowMs());
       return this.propose(command, caller?.accessor, once).then((applied) =>
         checkApplied(store, keyed, caller, applied),

@@ -36,6 +36,7 @@ interface Key {
 }
 
 const REFUSAL = /^409 (?:Unknown write session[^"]*|This request ID was used for a different request)$/;
+const DENIAL = /^403 Permission denied|^409 \{"Results":null,.*Permission denied/;
 
 export class KeyModel {
   readonly #cluster: SecuredCluster;
@@ -73,8 +74,8 @@ export class KeyModel {
     const sequence = { reuse: key.sequence, 'use-up': session.last + 1, settle: 1_000_000 }[step.kind];
     const id = `${session.id}.${sequence}.${step.kind === 'settle' ? sequence : 1}`;
     const outcome = describe(await this.#send(request, token, id, step.via));
-    // An agent authorizes a registration before the servers see its key.
-    if (!REFUSAL.test(outcome) && !outcome.startsWith('403 Permission denied'))
+    // Authorization precedes the check of a new key, and an agent authorizes a registration itself.
+    if (!REFUSAL.test(outcome) && !DENIAL.test(outcome))
       throw new Error(`${step.kind} of a ${key.write} key by ${step.actor}: got ${outcome}`);
   }
 
