@@ -124,3 +124,9 @@ describe('corruption', () => {
     }
   });
 });
+
+it('prefers the later of two snapshots of one index, which may replace a damaged one', async () => {
+  const store = createSnapshotStore({ disk: createMemoryDisk(), directory: 'snapshots', nowMs: () => 1 });
+  const [damaged, replacement] = [await save(store, 7, 'old'), await save(store, 7, 'new')];
+  expect(await store.list()).toEqual([replacement, damaged]);
+});

@@ -77,7 +77,11 @@ export function createSnapshotStore(options: SnapshotStoreOptions): SnapshotStor
       const snapshot = SNAPSHOT_NAME.test(name) ? await readMeta(disk, path) : undefined;
       if (snapshot !== undefined) found.push(snapshot);
     }
-    return found.sort((a, b) => b.meta.index - a.meta.index || b.meta.term - a.meta.term);
+    // A server that found its snapshot damaged may have written another for the same index.
+    const createdMs = ({ path }: StoredSnapshot) => Number(path.slice(path.lastIndexOf('-') + 1));
+    return found.sort(
+      (a, b) => b.meta.index - a.meta.index || b.meta.term - a.meta.term || createdMs(b) - createdMs(a),
+    );
   };
 
   // A local snapshot and one from the leader may be written concurrently for the same index.
