@@ -97,7 +97,7 @@ say "data preserved: $(on ${address(GATEWAY)} kv get kept)"
 ssh ${address(1)} systemctl reload proconsul && say reloaded
 say "data owner $(ssh ${address(1)} stat -c %U /var/lib/proconsul/raft), configuration owner $(stat -c '%U:%G %a' /etc/proconsul.d)"
 state() { ssh $1 systemctl show --value -p SubState proconsul; }
-ssh ${address(CLIENT)} systemctl kill --signal=KILL proconsul
+ssh ${address(CLIENT)} systemctl kill --kill-who=main --signal=KILL proconsul
 until [ "$(ssh ${address(CLIENT)} systemctl show --value -p NRestarts proconsul)" = 1 ]; do sleep 1; done
 on ${address(2)} leave
 while [ $(state ${address(2)}) = running ]; do sleep 1; done
