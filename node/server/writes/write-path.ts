@@ -10,7 +10,6 @@ import { filterWriteResult, isOpen } from '../../rpc/access.ts';
 import { aclLogout } from '../../rpc/endpoints.ts';
 import type { RpcRequest } from '../../rpc/messages.ts';
 import type { Store } from '../../state/store.ts';
-import { storedWrites } from '../../state/write-sessions.ts';
 import type { Guard } from '../access/guard.ts';
 import type { AclRouter } from '../acl-routing.ts';
 import type { AnyWriteHandler, HandlerContext } from '../handlers.ts';
@@ -71,7 +70,8 @@ export class WritePath {
   async apply(given: RpcRequest): Promise<unknown> {
     const { handlers, aclRouter, operations, routing } = this.#o;
     // A deleted local token would be looked for in the primary datacenter.
-    const call = aclRouter === undefined || this.#isRetry(given) ? given : routing.routeAcl(given, aclRouter);
+    const call =
+      aclRouter === undefined || this.#hasSucceeded(given) ? given : routing.routeAcl(given, aclRouter);
     if (!handlers.has(call.name) && !operations.has(call.name)) throw unknownEndpoint(call.name);
     if (!routing.isOwn(call.datacenter)) return this.#toDatacenter(call, call !== given);
     const operation = operations.get(call.name);
@@ -138,7 +138,7 @@ export class WritePath {
     try {
       caller = skipsAuthorization ? undefined : await guard.callers(token);
     } catch (error) {
-      if (name === aclLogout.name && keyed !== undefined && hasSucceeded(store, keyed)) return true;
+      if (name === aclLogout.name && this.#hasSucceeded(write)) return true;
       throw error;
     }
     this.#o.levels.requireCall(name, args);
@@ -182,8 +182,9 @@ export class WritePath {
     return logs && { id: requestIdOf(requestId), name, args, logs, digest: requestDigest(token, name, args) };
   }
 
-  #isRetry({ requestId }: RpcRequest): boolean {
-    return requestId !== undefined && storedWrites(this.#o.store.tables, requestIdOf(requestId)).length > 0;
+  #hasSucceeded(write: LeaderWrite): boolean {
+    const keyed = this.#keyedRequest(write);
+    return keyed !== undefined && hasSucceeded(this.#o.store, keyed);
   }
 
   /** @param isRedirected whether this server chose the datacenter, so that the caller cannot know it */
