@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { sleep } from '../shared/env.ts';
 import { silentLogger } from '../shared/log.ts';
 import { WRITE_SESSION_PATH } from '../shared/request-id.ts';
+import { turns } from '../shared/testing/eventually.ts';
 import { simulatedEnv } from '../shared/testing/simulated-env.ts';
 import { createApp } from './app.ts';
 import { createMemoryState, type SharedState } from './cache/store.ts';
@@ -125,8 +126,8 @@ function setUp(variables: Variables = INIT) {
         result = { status: response.status, tookMs, text: await response.text() };
       },
     );
-    await clock.advanceAsync(0);
-    while (result === undefined) await clock.advanceAsync(5);
+    // A real turn completes all promise jobs before time moves on.
+    for (await turns(1); result === undefined; await turns(1)) await clock.advanceAsync(5);
     return result;
   };
   return {

@@ -24,8 +24,10 @@ export interface Validation {
 export interface SavedValidations {
   /** Never rejects. */
   load(token: string): Promise<Validation | undefined>;
-  /** Saves a valid token, and removes a rejected one. */
+  /** Saves a valid token in the background. */
   save(token: string, validation: Validation): void;
+  /** Takes effect without delay, so that a crash cannot bring back old permissions. */
+  remove(token: string): void;
 }
 
 const TTL_MS = 7 * 86_400_000;
@@ -51,12 +53,13 @@ export function createSavedValidations(store: SharedState, clock: Clock): SavedV
         isOperator: typeof isOperator === 'boolean' ? isOperator : undefined,
       };
     },
+    remove: (token) => void store.delete(keyOf(token)),
     save: (token, validation) => {
       const { epoch, sentMs, expiresMs, isOperator, savedMs = Number.NEGATIVE_INFINITY } = validation;
       if (clock.monotonicMs() - savedMs < REWRITE_MS) return;
       validation.savedMs = clock.monotonicMs();
       const { fingerprint, startMs } = epoch;
-      if (fingerprint === undefined) return void store.delete(keyOf(token));
+      if (fingerprint === undefined) return;
       const times = {
         startMs: startMs + wallOffsetMs(),
         sentMs: Math.floor(sentMs + wallOffsetMs()),

@@ -4,6 +4,7 @@ import { sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { createLogger, type LogRecord } from '../../shared/log.ts';
 import { FINGERPRINT_HEADER } from '../../shared/permission-epoch.ts';
+import { turns } from '../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { type BufferedResponse, headerOf, textOf, textResponse } from '../http/message.ts';
 import { fakeOutage } from '../testing/fake-outage.ts';
@@ -320,5 +321,62 @@ describe('with ACLs and a long token TTL', () => {
     const { read, storedKeys } = setUp();
     expect(await read(`/v1/${path}?stale`)).toBe(200);
     expect(storedKeys).toEqual([]);
+  });
+});
+
+describe('a slow read', () => {
+  function setUp(validationMs: number) {
+    const { clock } = simulatedEnv(1);
+    const agent = { delayMs: 0, response: response('old') };
+    const outage = fakeOutage(clock);
+    const validate: Dispatch = async () => {
+      if (validationMs > 0) await sleep(clock, validationMs);
+      return response('{}');
+    };
+    const { layer } = staleIfError({
+      state: createMemoryState(1000, () => clock.monotonicMs()),
+      ttlMs: 60_000,
+      retryDeadlineMs: 100,
+      tokens: createTokenValidator({ dispatch: validate, ttlMs: 60_000, outage, sharesWork: true, clock }),
+      aclCacheTtlMs: 60_000,
+      onServed: () => undefined,
+      outage,
+      clock,
+    });
+    const cached = layer(() => sleep(clock, agent.delayMs).then(() => agent.response));
+    const read = async () => {
+      const startMs = clock.monotonicMs();
+      const result = cached(internalRead('/v1/kv/a?stale', [])).then(
+        (found) => `${textOf(found)} after ${clock.monotonicMs() - startMs} ms`,
+      );
+      for (let ms = 0; ms < 5000; ms += 100) {
+        await turns(1);
+        clock.advance(100);
+      }
+      return result;
+    };
+    return { agent, read };
+  }
+
+  test('gets the stored response, and refreshes it', async () => {
+    const { agent, read } = setUp(0);
+    await read();
+    Object.assign(agent, { delayMs: 700, response: response('new') });
+    expect([await read(), await read()]).toEqual(['old after 500 ms', 'new after 500 ms']);
+  });
+
+  test('does not revive a key that was seen deleted', async () => {
+    const { agent, read } = setUp(0);
+    await read();
+    agent.response = textResponse(404, 'gone');
+    await read();
+    agent.delayMs = 700;
+    expect(await read()).toBe('gone after 700 ms');
+  });
+
+  test('is not held up by a slower token validation', async () => {
+    const { agent, read } = setUp(3000);
+    agent.delayMs = 700;
+    expect(await read()).toBe('old after 700 ms');
   });
 });

@@ -142,7 +142,9 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     const attempt = mayWait || !outage.isOutage() ? tryPool(next, request) : undefined;
     const graceMs = outage.isDegraded() ? DEGRADED_GRACE_MS : GRACE_MS;
     if (attempt === undefined || !(mayWait || (await settlesWithin(attempt, graceMs, outage)))) {
-      const stored = await recall(request, maxStaleMs);
+      // Recalling may have to validate the token, which can take longer than the read.
+      const recalled = recall(request, maxStaleMs);
+      const stored = await (attempt ? Promise.race([recalled, attempt.then(() => undefined)]) : recalled);
       if (stored !== undefined || isHopeless()) {
         discard(attempt);
         if (stored === undefined) throw noKnownServers();
@@ -162,20 +164,24 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
   const revalidateIfRefused = (request: PoolRequest, response: UpstreamResponse) =>
     response.status === 403 ? tokens.revalidate(request).then(() => response) : response;
   const layer: Layer = (next) => (request) => {
-    const { maxStaleMs, isStorable } = request.kind;
-    const bypasses = maxStaleMs === undefined || !isStorable;
-    const pending = bypasses ? next(request) : readWithFallback(next, request, maxStaleMs);
+    const maxStaleMs = allowedAgeMs(request);
+    const pending = maxStaleMs === undefined ? next(request) : readWithFallback(next, request, maxStaleMs);
     return storesWithAcls ? pending.then((response) => revalidateIfRefused(request, response)) : pending;
   };
   const keep = (request: PoolRequest, response: ViewResponse): void => {
     const nowMs = clock.monotonicMs();
     const afterMs = keepAfterMs.get(response.body);
-    if (nowMs < (afterMs ?? nowMs) || request.kind.maxStaleMs === undefined) return;
+    if (nowMs < (afterMs ?? nowMs) || allowedAgeMs(request) === undefined) return;
     // The first write is dropped if it closely follows that of the previous body.
     keepAfterMs.set(response.body, nowMs + (afterMs === undefined ? REWRITE_MS : KEEP_MS));
     void store(request, response, response.confirmedMs);
   };
   return { layer, keep };
+}
+
+/** @returns undefined if the response is neither stored nor served from the store */
+function allowedAgeMs({ kind }: PoolRequest): number | undefined {
+  return kind.isStorable ? kind.maxStaleMs : undefined;
 }
 
 function keyOf({ target, headers }: PoolRequest): string {
@@ -193,7 +199,7 @@ function discard(attempt: Promise<Outcome> | undefined): void {
 }
 
 export interface LastKnownGood {
-  /** Stores a successful response, at most once a second per key. Never rejects. */
+  /** Stores a successful response, at most once a second per key. A 404 removes it. Never rejects. */
   store(key: string, response: UpstreamResponse, aclsEnabled?: boolean, ageMs?: number): Promise<void>;
   /**
    * Returns a recent enough response with `X-Proconsul-Stale: true` and `Age`.
@@ -220,8 +226,13 @@ export function createLastKnownGood({
 }: Pick<StaleIfErrorOptions, 'state' | 'ttlMs' | 'clock'>): LastKnownGood {
   /** When each key was last written, so that a hot read doesn't become a hot write. */
   const writtenMs = new LruCache<string, number>(MAX_KEYS);
+  const evict = async (key: string): Promise<void> => {
+    writtenMs.delete(key);
+    if (ttlMs > 0) await state.delete(`lkg:${hashed(key)}`);
+  };
   return {
     store: async (key, response, aclsEnabled = false, ageMs = 0) => {
+      if (response.status === 404 && writtenMs.has(key)) return evict(key);
       if (
         ttlMs === 0 ||
         response.status !== 200 ||
@@ -244,10 +255,7 @@ export function createLastKnownGood({
       const stored = concatChunks([line, response.body], line.length + response.body.length);
       await state.set(`lkg:${hashed(key)}`, stored, ttlMs);
     },
-    evict: async (key) => {
-      writtenMs.delete(key);
-      if (ttlMs > 0) await state.delete(`lkg:${hashed(key)}`);
-    },
+    evict,
     lookup: async (key, maxStaleMs, aclsEnabled = false) => {
       const nowMs = clock.nowMs();
       const stored = await state.get(`lkg:${hashed(key)}`);

@@ -123,6 +123,7 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
     const { isOperator, savedMs } = (epoch === previous?.epoch && previous) || {};
     const validation = { epoch, sentMs, expiresMs: expiryOf(response), isOperator, savedMs };
     validations.set(token, validation);
+    if (previous !== undefined && epoch !== previous.epoch) saved?.remove(token);
     saved?.save(token, validation);
   };
   /**

@@ -83,6 +83,7 @@ export class ReleaseCluster {
     const [port = 0] = await freePorts(1);
     const env = {
       ...parseEnv(readFileSync(this.#initPath('gateway/gateway.env'), 'utf8')),
+      GATEWAY_STATE_DIR: join(this.folder, 'gateway-state'),
       GATEWAY_NODES: this.#httpsUrls.join(','),
       GATEWAY_LISTEN: `127.0.0.1:${port}`,
       GATEWAY_PROCESSES: '1',

@@ -47,7 +47,7 @@ describe.skipIf(!canUseNamespaces())('a secured cluster', () => {
       ]);
     }
     const settings = parseEnv(readFileSync(join(out, 'gateway/gateway.env'), 'utf8'));
-    start(network.hub, 'gateway', [GATEWAY_PROGRAM], settings);
+    start(network.hub, 'gateway', [GATEWAY_PROGRAM, `-state-dir=${join(folder.path, 'gateway')}`], settings);
   });
   afterAll(async () => {
     await Promise.all(processes.map((each) => each.stop('SIGKILL')));

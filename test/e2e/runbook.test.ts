@@ -96,7 +96,7 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
     start(
       'gateway',
       network.hub,
-      [GATEWAY_PROGRAM],
+      [GATEWAY_PROGRAM, `-state-dir=${join(folder.path, 'gateway')}`],
       parseEnv(readFileSync(join(out, 'gateway/gateway.env'), 'utf8')),
     );
   });

@@ -66,6 +66,9 @@ test('each configuration has the server addresses and only the secrets it needs'
   expect(parseEnv(read('gateway/gateway.env'))).toMatchObject({
     GATEWAY_NODES: 'https://10.0.0.1:8501,https://consul.example:8501',
     GATEWAY_TOKEN: initial_gateway,
+    GATEWAY_STALE_IF_ERROR: '2h',
+    GATEWAY_ACL_CACHE_TTL: '2h',
+    GATEWAY_STATE_DIR: join(config('server2').data_dir, 'gateway'),
   });
   const names = (folder: string) => new X509Certificate(read(`${folder}/cert.pem`)).subjectAltName;
   expect(names('server1')).toBe(
