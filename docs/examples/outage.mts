@@ -13,7 +13,7 @@ const { value: term } = await terms.next();
 await server.stop();
 const error = await client.kv.get('app/limit').catch((reason: unknown) => reason);
 console.log('unavailable:', error instanceof RegistryUnavailableError);
-if (term) await once(term.signal, 'abort');
+if (term && !term.signal.aborted) await once(term.signal, 'abort');
 console.log('no longer the leader; the limit is still', config.value.limit);
 
 const nextTerm = terms.next();

@@ -5,7 +5,7 @@ import { pause } from '../env.ts';
 import { renderJson } from '../json.ts';
 import { parseUint64Json } from '../uint64-json.ts';
 import type { Calls } from './calls.ts';
-import { Backoff } from './pacing.ts';
+import { createBackoff } from './pacing.ts';
 import { readEvents, type ServerSentEvent } from './server-sent-events.ts';
 import { RequestError } from './transport.ts';
 import { isRetryable, type WatchOptions } from './watch.ts';
@@ -75,7 +75,7 @@ export async function* changes(
   const isEnded = () => options.signal?.aborted === true;
   const state = new TopicState();
   let lastId = '';
-  const backoff = new Backoff(calls.env, { ...calls.defaults.backoff, ...delays });
+  const backoff = createBackoff(calls.env, { ...calls.defaults.backoff, ...delays });
   while (!isEnded()) {
     const idleTimeout = startIdleTimeout(calls, options.signal);
     try {

@@ -21,7 +21,7 @@ import {
 import { createKvClient, type KvClient } from './kv.ts';
 import { acquireLock, elect, type Lock, type LockOptions } from './lock.ts';
 import { baseUrlsOf, type ConnectOptions } from './options.ts';
-import { Backoff } from './pacing.ts';
+import { createBackoff } from './pacing.ts';
 import { type RegisterOptions, type Registration, register } from './registration.ts';
 import {
   createServiceClients,
@@ -88,7 +88,7 @@ export type {
 export { optionsFromEnv } from './environment.ts';
 export { InstanceUnavailableError, NoHealthyInstanceError, RegistryUnavailableError } from './errors.ts';
 export { adaptFetch } from './fetch-arguments.ts';
-export type { DiscoveredInstance, ServiceInstance } from './instance-pool.ts';
+export type { DiscoveredInstance, ServiceInstance } from './instances.ts';
 export { type KvClient, type PutOptions, valueBytes, valueText } from './kv.ts';
 export type { Lock, LockOptions } from './lock.ts';
 export type { ClientOptions, ConnectOptions } from './options.ts';
@@ -199,7 +199,7 @@ export function createClient(options: ConnectOptions = {}): ProconsulClient {
   const { env = realEnv, token, datacenter, timeoutMs = DEFAULT_TIMEOUT_MS, backoff, onError } = options;
   const { domain = 'consul', services = {} } = options;
   // Validates the options before a watch needs them.
-  new Backoff(env, backoff);
+  createBackoff(env, backoff);
   const addresses = baseUrlsOf(options.address);
   const original = globalThis.fetch;
   // Tests replace the global later, and an application may replace it with `client.fetch`.

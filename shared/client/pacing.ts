@@ -19,30 +19,19 @@ export interface BackoffOptions {
 
 const BURST = 5;
 
-export class Backoff {
-  readonly #env: Env;
-  readonly #initialMs: number;
-  readonly #maxMs: number;
-  #delayMs: number;
-
-  /** @throws RangeError unless both options are positive */
-  constructor(env: Env, { initialMs = 250, maxMs = Math.max(initialMs, 30_000) }: BackoffOptions = {}) {
-    requirePositive({ initialMs, maxMs });
-    this.#env = env;
-    this.#initialMs = Math.min(initialMs, maxMs);
-    this.#maxMs = maxMs;
-    this.#delayMs = this.#initialMs;
-  }
-
-  nextDelayMs(): number {
-    const jitteredMs = this.#delayMs * (0.8 + 0.4 * this.#env.random.next());
-    this.#delayMs = Math.min(this.#delayMs * 2, this.#maxMs);
-    return jitteredMs;
-  }
-
-  reset(): void {
-    this.#delayMs = this.#initialMs;
-  }
+/** @throws RangeError unless both options are positive */
+export function createBackoff(
+  { random }: Env,
+  { initialMs = 250, maxMs = Math.max(initialMs, 30_000) }: BackoffOptions = {},
+): { nextDelayMs(): number; reset(): void } {
+  requirePositive({ initialMs, maxMs });
+  let failures = 0;
+  return {
+    nextDelayMs: () => Math.min(initialMs * 2 ** failures++, maxMs) * (0.8 + 0.4 * random.next()),
+    reset() {
+      failures = 0;
+    },
+  };
 }
 
 /** Returns a function that waits until the next request is allowed: one per interval, after a burst of five. */

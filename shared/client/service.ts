@@ -5,14 +5,13 @@ import { type Route, sendBalanced } from './balanced-request.ts';
 import { type Calls, errorReporter, pathSegment } from './calls.ts';
 import { createHealthClient, type InstanceSelection } from './discovery.ts';
 import { plainInit, urlOf } from './fetch-arguments.ts';
+import { createInstancePool, type InstancePool } from './instance-pool.ts';
 import {
-  createInstancePool,
   type DiscoveredInstance,
   healthyInstances,
-  type InstancePool,
   type PoolOptions,
   type ServiceInstance,
-} from './instance-pool.ts';
+} from './instances.ts';
 import { type Resource, requirePositive } from './resource.ts';
 import { LIVE_WATCH, type WatchOptions } from './watch.ts';
 

@@ -1,7 +1,7 @@
 /** Turns repeated blocking queries into an async generator. */
 
 import { type Env, pause } from '../env.ts';
-import { Backoff, type BackoffOptions, rateLimiter } from './pacing.ts';
+import { type BackoffOptions, createBackoff, rateLimiter } from './pacing.ts';
 import { type Answer, type ReadOptions, RequestError } from './transport.ts';
 
 export interface WatchOptions extends Omit<ReadOptions, 'index'> {
@@ -32,7 +32,7 @@ export async function* watch<T>(
   mayRetry: (error: unknown) => boolean = isRetryable,
 ): AsyncGenerator<Answer<T>, void, void> {
   const isEnded = () => options.signal?.aborted === true;
-  const backoff = new Backoff(env, delays);
+  const backoff = createBackoff(env, delays);
   const nextTurn = rateLimiter(env, minIntervalMs, options.signal);
   let index: bigint | undefined;
   let failure: unknown;
