@@ -193,6 +193,8 @@ class RemoteBackend implements ClientBackend {
         if (signal?.aborted) throw signal.reason;
         const error = toConsulError(thrown);
         if (isTransportFailure(error)) this.#onServerFailed(server.address, method, error);
+        // This server alone may be cut off from the leader.
+        else if (error.code === 'no-leader') this.#servers.failed(server.address);
         hold.checkRetry(error, retryAs);
       }
       attempts++;
