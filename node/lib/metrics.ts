@@ -163,8 +163,8 @@ export class Metrics {
     return this.#seriesOf(definition, labels);
   }
 
-  gauge(definition: MetricDefinition<'gauge'>): Gauge {
-    return this.#seriesOf(definition, {});
+  gauge(definition: MetricDefinition<'gauge'>, labels: Labels = {}): Gauge {
+    return this.#seriesOf(definition, labels);
   }
 
   /** Registers a callback that updates polled gauges before each report. */
@@ -259,7 +259,7 @@ export class Metrics {
     return {
       Timestamp: `${beginning.slice(0, 19).replace('T', ' ')} +0000 UTC`,
       Gauges: this.#shown('gauge').flatMap(({ metric, value }) =>
-        value === undefined ? [] : [{ Name: metric.name, Value: value, Labels: {} }],
+        value === undefined ? [] : [{ Name: metric.name, Value: value, Labels: metric.labels }],
       ),
       Points: [],
       Counters: rows('counter'),
@@ -384,7 +384,7 @@ class Series implements Counter, Sample, Gauge {
   prometheusLines(name: string): string[] {
     const { kind, labels } = this.metric;
     const sum = this.#allSum + this.#sum;
-    if (kind === 'gauge') return [`${name} ${this.value}`];
+    if (kind === 'gauge') return [`${name}${inBraces(labels)} ${this.value}`];
     if (kind === 'counter') return [`${name}${inBraces(labels)} ${sum}`];
     const values = this.#recent?.slice(0, Math.min(this.#recentCount, RECENT_SAMPLES)).sort() ?? [];
     const quantile = (q: number) => values[Math.min(values.length - 1, Math.floor(q * values.length))];
