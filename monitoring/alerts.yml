@@ -93,6 +93,14 @@ groups:
           summary: 'The audit log of {{ $labels.instance }} has dropped entries.'
           description: The disk is full or slow. Free up space, or move the log to a dedicated disk.
 
+      - alert: ProconsulAgentDisagrees
+        expr: max by (node) (consul_floating_broken_link{kind="checks-disagree"}) > 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} health checks fail on {{ $labels.node }} and pass on other agents.'
+          description: Its floating services have moved. Check its routes, firewall and DNS. `proconsul doctor` names a check.
+
   - name: proconsul-gateways
     rules:
       - alert: ProconsulGatewayGone
@@ -118,6 +126,14 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is running, but no server responds to it.'
           description: Restart the servers or repair the network. Stored DNS answers expire; see docs/gateway-outages.md.
+
+      - alert: ProconsulGatewayCannotReachAgent
+        expr: proconsul_gateway_unreachable_agent > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot reach {{ $labels.node }}, which is alive.'
+          description: Heartbeats of floating services take a detour. Check the route to the agent's HTTP port.
 
       - alert: ProconsulGatewayErrors
         expr: |

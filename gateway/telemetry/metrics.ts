@@ -72,7 +72,7 @@ export function createCounters(): Counters {
 export interface MetricSources {
   readonly counters: Counters;
   readonly inFlight: Pick<Gauge, 'total'>;
-  readonly pool: Pick<NodePool, 'nodes' | 'usable' | 'dead' | 'leader'>;
+  readonly pool: Pick<NodePool, 'nodes' | 'usable' | 'dead' | 'leader' | 'unreachable'>;
   readonly poller: Pick<OutageState, 'isOutage'>;
   readonly views: Pick<Views, 'size'>;
   readonly changes: Pick<Changes, 'size'>;
@@ -123,6 +123,16 @@ export function metricFamilies(
       ),
       isCommon: true,
     },
+    {
+      ...gauge(
+        'unreachable_agent',
+        'processes',
+        'Agents that gossip reports alive and that this gateway cannot reach.',
+        {},
+      ),
+      label: 'node',
+      values: pool.unreachable().map(({ name }) => [name, 1] as const),
+    },
     gauge('views', 'reads', 'Open materialized views and watched topics.', {
       views: viewStats.count,
       topics: watchStats.feeds,
@@ -148,7 +158,11 @@ export function renderMetrics(families: readonly MetricFamily[]): string {
   for (const { help, kind, label, name, values } of families) {
     lines.push(`# HELP ${name} ${help}`, `# TYPE ${name} ${kind === 'sum' ? 'counter' : 'gauge'}`);
     for (const [text, value] of values)
-      lines.push(label === '' ? `${name} ${value}` : `${name}{${label}="${text}"} ${value}`);
+      lines.push(label === '' ? `${name} ${value}` : `${name}{${label}="${escaped(text)}"} ${value}`);
   }
   return `${lines.join('\n')}\n`;
+}
+
+function escaped(labelValue: string): string {
+  return labelValue.replace(/["\\]/g, '\\$&').replaceAll('\n', '\\n');
 }

@@ -22,6 +22,11 @@ export interface PoolNode {
   isLeader: boolean;
   /** Gossip status. False for seeds that are missing from the listing. */
   isAlive: boolean;
+  /** How often it has been reported dead. */
+  deaths: number;
+  /** See `ListedAgent`. */
+  isDraining: boolean;
+  canRelay: boolean;
   circuit: Circuit;
   /** In-flight requests. */
   outstanding: number;
@@ -55,6 +60,7 @@ export type Preference =
 export const MAX_REQUESTS_PER_AGENT = 4096;
 /** Maximum fraction of agents that may be ejected for latency. */
 const MAX_SLOW_SHARE = 1 / 3;
+const UNREACHABLE_TRIPS = 3;
 
 /** Invariant: `#nodes` holds one entry per URL, and at most one node has `isLeader`. */
 export class NodePool {
@@ -111,11 +117,18 @@ export class NodePool {
     return undefined;
   }
 
-  /** Agents eligible to own services: clients, or servers if no client is eligible. */
+  /** Agents eligible to own services: clients, or servers if no client is eligible. Draining ones are the last resort. */
   owners(nowMs: number): readonly PoolNode[] {
-    return withRole(
-      this.nodes().filter((node) => canOwn(node, nowMs)),
-      'client',
+    const able = this.nodes().filter((node) => canOwn(node, nowMs));
+    const willing = able.filter(({ isDraining }) => !isDraining);
+    return withRole(willing.length > 0 ? willing : able, 'client');
+  }
+
+  /** Agents that gossip reports alive, and that have failed several trial requests in a row. */
+  unreachable(): readonly PoolNode[] {
+    return this.nodes().filter(
+      ({ circuit, isAlive, name }) =>
+        isAlive && name !== '' && circuit.state !== 'closed' && circuit.trips >= UNREACHABLE_TRIPS,
     );
   }
 
@@ -210,6 +223,8 @@ export class NodePool {
     if (isNew) node.circuit = step(node.circuit, 'joined', nowMs, 0);
     node.name = agent.name;
     node.role = agent.role;
+    node.isDraining = agent.isDraining === true;
+    node.canRelay = agent.canRelay === true;
     node.isLeader = agent.isLeader && agent.isAlive;
     if (!agent.isAlive) markDead(node);
     node.isAlive = agent.isAlive;
@@ -243,7 +258,9 @@ function markDead(node: PoolNode): void {
   const wasAlive = node.isAlive;
   node.isAlive = false;
   node.isLeader = false;
-  if (wasAlive) abandonRequests(node, 'unresponsive');
+  if (!wasAlive) return;
+  node.deaths++;
+  abandonRequests(node, 'unresponsive');
 }
 
 /** Aborts the agent's retryable requests so that they fail over. */
@@ -270,6 +287,9 @@ function newNode(url: string): PoolNode {
     role: 'server',
     isLeader: false,
     isAlive: true,
+    deaths: 0,
+    isDraining: false,
+    canRelay: false,
     circuit: CLOSED,
     outstanding: 0,
     blockingQueries: 0,

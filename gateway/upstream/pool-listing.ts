@@ -11,6 +11,10 @@ export interface ListedAgent {
   /** Base URL without a trailing slash; '' if the agent advertises none. */
   readonly url: string;
   readonly isLeader: boolean;
+  /** It takes no new floating services. */
+  readonly isDraining?: boolean;
+  /** Its release relays heartbeats, and receives relayed ones. */
+  readonly canRelay?: boolean;
 }
 
 export interface PoolListing {
@@ -74,7 +78,9 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
     if (typeof status !== 'string' || typeof httpAddress !== 'string') return [];
     const address = URL.parse(String(isSecure ? httpsAddress : httpAddress));
     const url = address?.protocol === (isSecure ? 'https:' : 'http:') ? address.origin : '';
-    return [{ name: node, role, url, isAlive: status === 'alive', isLeader: isLeader === true }];
+    const canRelay = !/^$|^0\.[1-3]\./.test(String(entry.version ?? ''));
+    const traits = { ...(entry.isDraining === true && { isDraining: true }), ...(canRelay && { canRelay }) };
+    return [{ name: node, role, url, isAlive: status === 'alive', isLeader: isLeader === true, ...traits }];
   });
   const hasLeader = agents.some(({ isLeader, isAlive }) => isLeader && isAlive);
   const self = fieldOf(

@@ -101,6 +101,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let latest: PoolListing | undefined;
   let startedAtMs = Number.NEGATIVE_INFINITY;
   let wasReachable = true;
+  let unreachable: ReadonlySet<PoolNode> = new Set();
   let hasLeader = false;
   const open: PendingPolls = new Map();
   /** The last known leader, and when it became unresponsive or stepped down. */
@@ -160,6 +161,14 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     if (options.sharesWork)
       for (const node of pool.dueForTrial(clock.monotonicMs())) void probe(node, options);
     noteLeader(pool.lastKnownLeader());
+    noteUnreachable(new Set(pool.unreachable()));
+  };
+  const noteUnreachable = (now: ReadonlySet<PoolNode>): void => {
+    for (const { name, url } of now.difference(unreachable))
+      logger.warn('cannot reach an agent that gossip reports alive', { node: name, url });
+    for (const { name, circuit } of unreachable.difference(now))
+      if (circuit.state === 'closed') logger.info('agent is reachable again', { node: name });
+    unreachable = now;
   };
   const noteLeader = (now: PoolNode | undefined): void => {
     const nowMs = clock.monotonicMs();

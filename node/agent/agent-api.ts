@@ -10,7 +10,13 @@ import type { GossipMember, GossipPool } from '../gossip/types.ts';
 import type { AgentApi, PoolAgent } from '../http/agent-api.ts';
 import type { Metrics } from '../lib/metrics.ts';
 import { statusLeader } from '../rpc/endpoints.ts';
-import { HTTP_ADDRESS_TAG, HTTPS_ADDRESS_TAG, SYNC_REFUSED_TAG, VERSION_TAG } from '../rpc/server-members.ts';
+import {
+  DRAIN_TAG,
+  HTTP_ADDRESS_TAG,
+  HTTPS_ADDRESS_TAG,
+  SYNC_REFUSED_TAG,
+  VERSION_TAG,
+} from '../rpc/server-members.ts';
 import type { Core } from './core.ts';
 import type { EventLog } from './events/event-log.ts';
 import { fireUserEvent } from './events/fire-event.ts';
@@ -104,6 +110,7 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
     registerCheck: (caller, definition) => local.registerCheck(caller, definition, { source: 'api' }),
     deregisterCheck: (caller, checkId) => local.deregisterCheck(caller, checkId),
     updateTtl: (caller, checkId, status, output) => local.updateTtl(caller, checkId, status, output),
+    relayTtl: (caller, checkId, status, output) => local.relayTtl(caller, checkId, status, output),
     setNodeMaintenance: (caller, enable, reason) => local.setNodeMaintenance(caller, enable, reason),
     setServiceMaintenance: (caller, serviceId, enable, reason, isFloating) =>
       local.setServiceMaintenance(caller, serviceId, enable, reason, isFloating),
@@ -151,6 +158,7 @@ function poolAgent(member: GossipMember, isSuspect: boolean, leader: string): Po
     status: member.status,
     isSuspect,
     ...(SYNC_REFUSED_TAG in member.tags && { isSyncRefused: true }),
+    ...(DRAIN_TAG in member.tags && { isDraining: true }),
     version: member.tags[VERSION_TAG] ?? '',
     httpAddress: http === undefined ? '' : `http://${http}`,
     httpsAddress: https === undefined ? '' : `https://${https}`,

@@ -11,7 +11,7 @@ import { type HttpServer, startHttpServer } from '../http/http-server.ts';
 import type { BoundAddress, ListenAddress } from '../http/options.ts';
 import { type Metrics, metricsDump } from '../lib/metrics.ts';
 import { CacheValidity } from '../rpc/cache-validity.ts';
-import { SYNC_REFUSED_TAG } from '../rpc/server-members.ts';
+import { DRAIN_TAG, SYNC_REFUSED_TAG } from '../rpc/server-members.ts';
 import { AgentTls } from '../tls/agent-tls.ts';
 import { createAgentApi } from './agent-api.ts';
 import {
@@ -30,7 +30,7 @@ import { type AgentDns, startAgentDns } from './dns/agent-dns.ts';
 import { createEventLog } from './events/event-log.ts';
 import { createJoiner } from './joining.ts';
 import { createLocalAgent } from './local/local-agent.ts';
-import type { LocalAgent } from './local/types.ts';
+import type { LocalAgent, LocalAgentOptions } from './local/types.ts';
 import { type AuditLog, openAuditLog } from './logging/audit-log.ts';
 import type { MonitorSink } from './logging/monitor-sink.ts';
 import { resolveNodeId } from './node-id.ts';
@@ -237,6 +237,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       await local.reloadDefinitions({ services: next.services, checks: next.checks });
       local.setNodeMeta(next.nodeMeta);
       local.setDiscardCheckOutput(next.discardCheckOutput);
+      local.setHostFloatingServices(next.hostFloatingServices);
       dns?.reload(next);
       core.reloadLimits(next);
       warnOfFixedLimits(config, next, log);
@@ -294,7 +295,7 @@ async function takeDataDir(dataDir: string, env: Env, log: Logger): Promise<Data
 }
 
 export function createLocal(
-  options: Pick<AgentOptions, 'config' | 'env' | 'log'>,
+  options: Pick<AgentOptions, 'config' | 'env' | 'log'> & Pick<LocalAgentOptions, 'createProbe'>,
   nodeId: string,
   pools: Pools,
   core: Pick<Core, 'backend'>,
@@ -303,6 +304,10 @@ export function createLocal(
 ): LocalAgent {
   const { config, env, log } = options;
   const aliveMembers = () => pools.lan.members().filter((member) => member.status === 'alive').length;
+  const setFlag = (tag: string, isSet: boolean) => {
+    const { [tag]: previous, ...tags } = pools.lan.localMember().tags;
+    if (isSet !== (previous !== undefined)) pools.lan.setTags(isSet ? { ...tags, [tag]: '1' } : tags);
+  };
   const local = createLocalAgent({
     ...config,
     nodeId,
@@ -314,10 +319,9 @@ export function createLocal(
     defaultToken: () => tokens.default,
     fileToken: () => tokens.configFileServiceRegistration,
     clusterSize: () => Math.max(1, aliveMembers()),
-    onSyncRefused(isRefused) {
-      const { [SYNC_REFUSED_TAG]: _previous, ...tags } = pools.lan.localMember().tags;
-      pools.lan.setTags(isRefused ? { ...tags, [SYNC_REFUSED_TAG]: '1' } : tags);
-    },
+    createProbe: options.createProbe,
+    onSyncRefused: (isRefused) => setFlag(SYNC_REFUSED_TAG, isRefused),
+    onDraining: (isDraining) => setFlag(DRAIN_TAG, isDraining),
     coordinate: config.disableCoordinates ? undefined : () => pools.lan.coordinate(),
   });
   tokens.subscribe(() => {

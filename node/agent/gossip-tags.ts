@@ -6,9 +6,11 @@ import { CONSUL_API_VERSION } from '../../shared/model/agent.ts';
 import { SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { Config } from '../config/config.ts';
 import {
+  DRAIN_TAG,
   HTTP_ADDRESS_TAG,
   HTTPS_ADDRESS_TAG,
   LEVEL_TAG,
+  SCRIPTS_TAG,
   SYNC_REFUSED_TAG,
   VERSION_TAG,
 } from '../rpc/server-members.ts';
@@ -23,6 +25,8 @@ export function lanTags(config: Config, nodeId: string): Record<string, string> 
     segment: '',
     [VERSION_TAG]: PRODUCT_VERSION,
     [LEVEL_TAG]: String(SUPPORTED_LEVEL),
+    ...(!config.hostFloatingServices && { [DRAIN_TAG]: '1' }),
+    ...(config.enableScriptChecks && { [SCRIPTS_TAG]: '1' }),
     vsn: '2',
     vsn_max: '3',
     vsn_min: '2',
@@ -56,6 +60,8 @@ export function visibleTags(tags: Readonly<Record<string, string>>): Record<stri
     [VERSION_TAG]: _version,
     [LEVEL_TAG]: _level,
     [SYNC_REFUSED_TAG]: _refused,
+    [DRAIN_TAG]: _drain,
+    [SCRIPTS_TAG]: _scripts,
     ...visible
   } = tags;
   return visible;

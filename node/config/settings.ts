@@ -331,7 +331,13 @@ export const SETTINGS = struct('', {
     },
   ),
   sessionTtlMinMs: durationMs('Minimum session TTL.', { default: 10_000, self: 'SessionTTLMin' }),
-  floatingMoveAfterMs: durationMs('Delay before the floating services of a failed agent are reassigned.'),
+  floatingMoveAfterMs: durationMs('Delay before the floating services of a failed agent are reassigned.', {
+    default: 2000,
+  }),
+  hostFloatingServices: bool(
+    'Whether the agent runs the checks of floating services. Set it to false and reload to drain the agent.',
+    { default: true },
+  ),
 
   ...inBlock('connect', {
     connectEnabled: bool('Enables the CA and intentions endpoints.', {

@@ -21,6 +21,8 @@ export interface PoolAgent {
   readonly isSuspect: boolean;
   /** Present while the servers refuse the agent's catalog updates. */
   readonly isSyncRefused?: boolean;
+  /** Present while the agent takes no floating services. */
+  readonly isDraining?: boolean;
   /** The Proconsul version, or '' if not advertised. */
   readonly version: string;
   /** Base URL of its HTTP API, '' when it did not announce one. */
@@ -72,6 +74,8 @@ export interface AgentApi {
     options: {
       readonly replaceExistingChecks: boolean;
       readonly isFloating: boolean;
+      /** Leaves an existing floating service on its agent. */
+      readonly isRelayed?: boolean;
       readonly cas?: number | undefined;
     },
   ): Promise<void>;
@@ -85,6 +89,8 @@ export interface AgentApi {
   deregisterCheck(caller: AgentCaller, checkId: string): Promise<void>;
   /** @throws 500 `CheckID "x" does not have associated TTL` */
   updateTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
+  /** Updates a floating check on another agent, through the leader, which authorizes the caller. */
+  relayTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
   setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
   /** With `isFloating`, also applies to a floating service placed on another agent. */
   setServiceMaintenance(

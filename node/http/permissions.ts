@@ -186,6 +186,7 @@ export const HTTP_PERMISSIONS = {
   internalUiLocks: 'servers',
   internalFloatingService: 'servers',
   internalFloatingCheck: 'servers',
+  internalBrokenLinks: 'servers',
   internalDefinitions: 'servers',
   internalServiceHolders: 'servers',
   internalCheckHolders: 'servers',

@@ -25,6 +25,7 @@ import {
   FloatingRegistration,
   Holders,
   HostBoundService,
+  LinkFinding,
   PlacedService,
 } from '../../shared/model/floating.ts';
 import { HistoryEntry, HistoryQuery } from '../../shared/model/history.ts';
@@ -60,6 +61,7 @@ import { TxnOp, type TxnOutcome } from '../../shared/model/txn.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../../shared/model/ui.ts';
 import type { ResolvedToken } from '../acl/authorizer-cache.ts';
 import { readEndpoint, writeEndpoint } from './endpoint.ts';
+import { ExchangeRequest, ExchangeResponse, RelayedHeartbeat } from './floating-messages.ts';
 
 export * from './acl-endpoints.ts';
 
@@ -358,6 +360,13 @@ export const floatingAssign = writeEndpoint(
 );
 /** Index of the change; 0 when there is no such placement. */
 export const floatingDeregister = writeEndpoint('Floating.Deregister', FloatingDeregistration, int());
+/** An agent's long poll at the leader. Nothing is logged. */
+export const floatingExchange = writeEndpoint('Floating.Exchange', ExchangeRequest, ExchangeResponse, 4);
+/** False if no floating service has the check. Nothing is logged. */
+export const floatingHeartbeat = writeEndpoint('Floating.Heartbeat', RelayedHeartbeat, bool(), 4);
+/** Moves a node's services to other agents, as far as possible. */
+export const floatingDrain = writeEndpoint('Floating.Drain', { node: text() }, done, 4);
+export const floatingFindings = readEndpoint('Floating.Findings', {}, listOf(LinkFinding), 4);
 
 /** Broadcasts a user event from the receiving server. */
 export const internalEventFire = writeEndpoint(

@@ -19,6 +19,7 @@ import {
   configEntryPermissions,
   configEntryWritePermissions,
   floatingCheckChangePermissions,
+  floatingHeartbeatPermissions,
   floatingRegistrationPermissions,
   floatingRemovalPermissions,
   listing,
@@ -398,6 +399,10 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   floatingRegister: { needs: floatingRegistrationPermissions },
   floatingChecks: { needs: floatingCheckChangePermissions },
   floatingAssign: OPERATOR_WRITE,
+  floatingExchange: { needs: ({ node }) => [writing('node', node)] },
+  floatingHeartbeat: { needs: floatingHeartbeatPermissions },
+  floatingDrain: { needs: ({ node }) => [writing('node', node)] },
+  floatingFindings: OPERATOR_READ,
   floatingDeregister: {
     needs: floatingRemovalPermissions,
     // An unknown ID gets the usual result, without a log entry for a caller who may write nothing.

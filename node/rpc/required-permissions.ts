@@ -139,6 +139,13 @@ function floatingCheckPermissions(
   ]);
 }
 
+export function floatingHeartbeatPermissions(
+  { check }: { readonly check: string },
+  facts: PermissionContext,
+): readonly RequiredPermission[] {
+  return orAnyWrite(replacing([facts.otherCheckOwner(check, '')]));
+}
+
 /** The assigned agent may remove a service too, by naming the generation of its placement. */
 export function floatingRemovalPermissions(
   { generation, id }: FloatingDeregistration,

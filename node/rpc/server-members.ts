@@ -16,6 +16,10 @@ export const VERSION_TAG = 'pc_version';
 export const LEVEL_TAG = 'pc_level';
 /** Present while the servers refuse the agent's catalog updates. Gossip needs no token, so it can still report this. */
 export const SYNC_REFUSED_TAG = 'pc_refused';
+/** Present while the agent takes no floating services. */
+export const DRAIN_TAG = 'pc_drain';
+/** Present if the agent runs script checks that were registered through the API. */
+export const SCRIPTS_TAG = 'pc_scripts';
 
 /** The protocol level of any member, server or client. */
 export function memberLevel({ tags }: Pick<PoolMember, 'tags'>): number {

@@ -9,6 +9,10 @@ import {
   aclReplicationStatus,
   catalogListDatacenters,
   coordinateListDatacenters,
+  floatingDrain,
+  floatingExchange,
+  floatingFindings,
+  floatingHeartbeat,
   internalEventFire,
   internalKeyringOperation,
   operatorRaftConfiguration,
@@ -24,6 +28,7 @@ import type { Datacenters } from './datacenters.ts';
 import { toKeyringResult } from './keyring-result.ts';
 import { NO_REPLICATION } from './leader/acl-replication.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
+import { notLeader } from './leader/leadership.ts';
 import type { AnyLogCommand, Command } from './writes/commands.ts';
 
 /** A read computed on demand. It never blocks and is not cached. */
@@ -89,6 +94,7 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
     live(operatorRaftConfiguration, LEADER_ONLY, () => raftConfiguration(options)),
     live(aclReplicationStatus, LEADER_ONLY, () => duties()?.replication ?? NO_REPLICATION),
     live(operatorServerHealth, LEADER_ONLY, () => duties()?.health() ?? NO_HEALTH),
+    live(floatingFindings, LEADER_ONLY, () => duties()?.floating.findings() ?? []),
   ];
 }
 
@@ -102,7 +108,19 @@ export function operation<Args, Result>(
 
 export function localOperations(options: LocalEndpointsOptions): readonly ServerOperation[] {
   const { datacenter, duties, lan, raft } = options;
+  const floating = () => {
+    const current = duties();
+    if (current === undefined) throw notLeader();
+    return current.floating;
+  };
   return [
+    operation(floatingExchange, true, (request) => floating().exchange(request)),
+    operation(floatingHeartbeat, true, (heartbeat) => floating().relay(heartbeat)),
+    operation(floatingDrain, true, ({ node }) =>
+      floating()
+        .drain(node)
+        .then(() => true as const),
+    ),
     operation(sessionRenew, true, async ({ id }) => duties()?.renewSession(id) ?? []),
     operation(operatorRaftRemovePeer, true, ({ id, address }) => removePeer(raft, id, address)),
     operation(operatorTransferLeader, true, ({ id }) => transferLeader(raft, id)),

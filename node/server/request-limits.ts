@@ -9,8 +9,8 @@ import { RateLimiter } from '../rpc/rate-limiter.ts';
 
 /** The burst size, in seconds at the configured rate. */
 const BURST_S = 10;
-/** Exempt, so that operators can repair an overloaded cluster. */
-const EXEMPT = /^(?:Status|Operator)\./;
+/** Exempt, so that operators can repair an overloaded cluster, and idle long polls do not use up the write rate. */
+const EXEMPT = /^(?:Status\.|Operator\.|Floating\.Exchange$)/;
 
 export interface RequestLimitsOptions extends Pick<Config, 'requestLimits'> {
   readonly env: Env;

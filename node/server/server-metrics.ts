@@ -224,6 +224,11 @@ const TOLERANCE = gauge(
   'servers',
   'Number of servers that can fail without losing quorum. Reported only by the leader.',
 );
+const BROKEN_LINKS = gauge(
+  'floating.broken_link',
+  'checks',
+  'Floating checks that point to a broken link of the agent `node`, by `kind`: `checks-disagree` or `gateway-unreachable`. Reported only by the leader.',
+);
 const NODES = gauge('state.nodes', 'nodes', 'Nodes in the catalog.');
 const INSTANCES = gauge('state.service_instances', 'instances', 'Instances of services in the catalog.');
 const SERVERS = gauge('members.servers', 'agents', 'Live servers in the LAN pool.');
@@ -237,6 +242,7 @@ export function collectServerGauges(registry: Metrics, sources: ServerGaugeSourc
   const [healthy, tolerance] = [registry.gauge(HEALTHY), registry.gauge(TOLERANCE)];
   const [nodes, instances] = [registry.gauge(NODES), registry.gauge(INSTANCES)];
   const [servers, clients] = [registry.gauge(SERVERS), registry.gauge(CLIENTS)];
+  let brokenLinks = new Set<Gauge>();
   registry.onCollect(() => {
     const { appliedIndex, lastLogIndex } = raft.status();
     applied.set(appliedIndex);
@@ -253,6 +259,18 @@ export function collectServerGauges(registry: Metrics, sources: ServerGaugeSourc
     setOrClear(healthy, report === undefined ? undefined : Number(report.Healthy));
     setOrClear(tolerance, report?.FailureTolerance);
     setOrClear(sessions, duties()?.timedSessions);
+    const earlier = brokenLinks;
+    brokenLinks = new Set();
+    for (const { Checks, Kind: kind, Node: node } of duties()?.floating.findings() ?? []) {
+      const series = registry.gauge(BROKEN_LINKS, { kind, node });
+      series.set(Checks);
+      brokenLinks.add(series);
+    }
+    for (const resolved of earlier.difference(brokenLinks)) {
+      // statsd keeps a gauge's last value.
+      resolved.set(0);
+      resolved.clear();
+    }
   });
 }
 

@@ -30,8 +30,8 @@ import type { FloatingRecord } from './records.ts';
 import type { Tables } from './tables.ts';
 
 /**
- * Places a service on the registering agent's node, moving it if necessary. Existing checks keep their
- * status.
+ * Places a service on the registering agent's node, moving it unless `stays` is set. Existing checks keep
+ * their status.
  *
  * @throws Refusal if the node has failed, an ID is in use, or a part is invalid
  */
@@ -44,8 +44,13 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
   if (registration.cas && registration.cas.generation !== (before?.generation ?? 0))
     throw new Refusal(SERVICE_MODIFIED);
   runToCompletion(registerNode(change, registration.node));
-  for (const part of parts) requireUnclaimed(tables, registration.node.Node, part, before);
-  const node = nodeName(tables, registration.node.Node);
+  const stays =
+    registration.stays &&
+    before &&
+    tables.nodes.get(nameKey(before.node)) &&
+    !isNodeFailed(tables, before.node);
+  const node = nodeName(tables, stays ? before.node : registration.node.Node);
+  for (const part of parts) requireUnclaimed(tables, node, part, before);
   if (isNodeFailed(tables, node)) throw new Refusal(AGENT_NOT_ALIVE);
   const isSameNode = before !== undefined && nameKey(before.node) === nameKey(node);
   const record: FloatingRecord = {

@@ -5,6 +5,7 @@ import type { CheckDefinition } from './definitions.ts';
 import {
   anything,
   bool,
+  choice,
   int,
   listOf,
   mapOf,
@@ -81,6 +82,7 @@ export const FloatingRegistration = struct('', {
       { level: 3 },
     ),
   ),
+  stays: optional(bool('Leaves an existing service on its node, unless that node has failed.', { level: 4 })),
 });
 export type FloatingRegistration = Static<typeof FloatingRegistration>;
 
@@ -108,6 +110,19 @@ export const FloatingDeregistration = struct('', {
   release: bool('Keeps the catalog entry and transfers ownership of the service to its assigned agent.'),
 });
 export type FloatingDeregistration = Static<typeof FloatingDeregistration>;
+
+export const LinkFinding = struct('An agent that appears to have a broken network link.', {
+  Node: text(),
+  Kind: choice('', 'checks-disagree', 'gateway-unreachable'),
+  Checks: int('The number of floating checks that show it.'),
+  Example: text('The ID of one of them.'),
+});
+export type LinkFinding = Static<typeof LinkFinding>;
+
+export const LINK_FINDING_TEXTS: Readonly<Record<LinkFinding['Kind'], string>> = {
+  'checks-disagree': 'checks fail on this agent that pass on others',
+  'gateway-unreachable': 'a gateway cannot reach this agent and relays its heartbeats',
+};
 
 /** The error prefix returned to an agent whose placement was deleted, moved or superseded. */
 export const NOT_PLACED = 'floating service is not placed so';

@@ -54,7 +54,13 @@ async function agentMetrics(): Promise<MetricDefinition[]> {
 
 function gatewayFamilies() {
   const nothing = { count: 0, bytes: 0, feeds: 0, streams: 0 };
-  const pool = { nodes: () => [], usable: () => [], dead: () => [], leader: () => undefined };
+  const pool = {
+    nodes: () => [],
+    usable: () => [],
+    dead: () => [],
+    unreachable: () => [],
+    leader: () => undefined,
+  };
   const measured = {
     counters: createCounters(),
     inFlight: { total: () => 0 },

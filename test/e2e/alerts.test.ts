@@ -50,6 +50,14 @@ const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>,
   ProconsulLateGossip: [{ [`consul_memberlist_health_score${agent}`]: '3x60' }, 'instance="n1"'],
   ProconsulNoSnapshots: [{ [`consul_snapshot_agent_failure${agent}`]: '0+1x60' }, 'instance="n1"'],
   ProconsulAuditLosesLines: [{ [`consul_audit_dropped${agent}`]: '0+5x60' }, 'instance="n1"'],
+  ProconsulAgentDisagrees: [
+    { 'consul_floating_broken_link{instance="n1",kind="checks-disagree",node="c1"}': '4x60' },
+    'node="c1"',
+  ],
+  ProconsulGatewayCannotReachAgent: [
+    { [`proconsul_gateway_unreachable_agent{node="c1",${gateway}}`]: '1x60' },
+    `node="c1",${gateway}`,
+  ],
   ProconsulGatewayGone: [
     { 'up{job="proconsul-gateways",instance="g1"}': '0x60' },
     'job="proconsul-gateways",instance="g1"',

@@ -157,18 +157,18 @@ test('a service survives its agent, always appears exactly once and is still che
   await passing('api');
 });
 
-test('a restarted agent does not reclaim the service', async () => {
+test('a restarted agent gets the service back, which stays passing and is never doubled', async () => {
   const [owner = ''] = await ownersOf('api');
   const back = pool.agents.find(({ role, name }) => role === 'client' && name !== owner);
   if (back === undefined) throw new Error('a second client is expected');
+  const watcher = watch('api');
+  await eventually(async () => watcher.seen.length > 0, 'the watcher to begin');
   back.restart();
   await waitUntilReady(pool);
-  await eventually(async () => {
-    const checks = await fetchJson<Entry['Checks']>(`${gateway}/v1/health/node/${back.name}`);
-    return checks?.some(({ CheckID, Status }) => CheckID === 'serfHealth' && Status === 'passing');
-  }, 'it is alive again');
-  expect(await ownersOf('api')).toEqual([owner]);
-  expect(Object.keys((await fetchJson<object>(`${back.url}/v1/agent/services`)) ?? {})).toEqual([]);
+  await eventually(() => watcher.seen.length > 1, 'the watcher to see the move');
+  expect(await heartbeat('api')).toBe(200);
+  await watcher.stop();
+  expect(watcher.seen).toEqual([owner, back.name]);
 });
 
 test('a service deregistered while its agent is down does not reappear when the agent restarts', async () => {

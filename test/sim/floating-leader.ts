@@ -8,7 +8,7 @@ import { FakeRaft } from '../../node/server/testing/fake-raft.ts';
 import { fakeLeaderContext } from '../../node/server/testing/leader-context.ts';
 import { DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
 
-type Given = Pick<LeaderContext, 'env' | 'lan' | 'log' | 'nodeId' | 'nodeName' | 'state'>;
+type Given = Pick<LeaderContext, 'env' | 'lan' | 'log' | 'nodeId' | 'nodeName' | 'state' | 'tables'>;
 
 /** The caller must start the tasks. Session, tombstone and dead-server cleanup also run, but have no work. */
 export function createLeaderDuties(term: number, given: Given): LeaderDuties {
@@ -18,6 +18,8 @@ export function createLeaderDuties(term: number, given: Given): LeaderDuties {
     raft,
     settings: () => ({ ...DEFAULT_AUTOPILOT, CleanupDeadServers: false }),
     heartbeatMs: 1000,
+    // Most faults here are shorter than the default grace period.
+    floatingMoveAfterMs: 0,
     reconcileIntervalMs: 10_000,
   });
   raft.peers = parts.servers().map(({ id, address }) => ({ id: id as NodeId, address, isVoter: true }));

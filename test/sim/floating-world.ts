@@ -21,6 +21,7 @@ import { clientTags, FakeLan, fakeMember, serverTags } from '../../node/server/t
 import { readHandler } from '../../node/server/testing/harness.ts';
 import { nameKey } from '../../node/state/byte-text.ts';
 import { placedService } from '../../node/state/floating-records.ts';
+import { Tables } from '../../node/state/tables.ts';
 import { randomInt } from '../../shared/env.ts';
 import { createLogger, formatLogLine, type Logger } from '../../shared/log.ts';
 import type { DeregisterRequest, RegisterRequest } from '../../shared/model/catalog.ts';
@@ -274,6 +275,7 @@ class FloatingWorld {
       nodeName,
       nodeId: uuid(100 + server),
       lan: this.#lan.pool(nodeName),
+      tables: () => this.#log.replicas[server]?.store.tables ?? new Tables(),
       state: this.#leaderState(server, this.#log.term),
       env: this.#env,
       log: this.#logger.named(nodeName),

@@ -11,7 +11,7 @@ export type OwnedKind = 'service' | 'check';
 /**
  * Sends a request to one specific agent.
  *
- * @param limitMs first-byte timeout of a non-blocking read; defaults to the configured read timeout
+ * @param limitMs first-byte timeout; defaults to the configured one
  * @throws ConsulError; `applied` is 'no' if the request definitely did not reach the agent
  */
 export type SendToAgent = (
@@ -28,7 +28,7 @@ export function sendingTo(dispatch: Dispatch): SendToAgent {
     const { kind } = request;
     const prefer = { kind: 'only', url } as const;
     const own = { ...kind, prefer, isShareable: false, maxStaleMs: undefined };
-    return dispatch({ ...request, kind: own, retryForMs: 0, limitMs: kind.isRead ? limitMs : undefined });
+    return dispatch({ ...request, kind: own, retryForMs: 0, limitMs });
   };
 }
 

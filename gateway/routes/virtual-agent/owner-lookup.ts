@@ -30,7 +30,9 @@ export interface OwnerResult {
   readonly abandoned: readonly string[];
   /** For a floating service, whether its assigned agent is usable ('here') or not ('away'). */
   readonly assignedAgentState: 'here' | 'away' | undefined;
-  /** Whether the result came from the servers, which makes `assignedNode` reliable. */
+  /** That agent, if the pool lists it. */
+  readonly assigned?: PoolNode | undefined;
+  /** Whether the result came from the servers, which makes `assignedAgentState` reliable. */
   readonly knowsPlacements?: boolean;
   /** The ID is in use, but only by services that the caller may not read, let alone write. */
   readonly isForbidden?: boolean;
@@ -92,6 +94,7 @@ function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: () => nu
         .dead()
         .flatMap(({ name }) => (names.includes(name) && name !== assignedNode ? [name] : [])),
       assignedAgentState: assignedNode === undefined ? undefined : assigned === undefined ? 'away' : 'here',
+      assigned: assignedNode === undefined ? undefined : pool.byName(assignedNode),
       knowsPlacements: true,
       isForbidden: isFiltered(response) && !isReadable,
     };

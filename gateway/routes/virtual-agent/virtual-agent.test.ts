@@ -9,7 +9,7 @@ test.each([
   ['GET', 'service/register', 'service owner: register'],
   ['GET', 'health/service/id/a', 'service owner: a'],
   ['GET', 'health/service/name/a', 'merge health: a'],
-  ['PUT', 'check/pass/a', 'check owner: a'],
+  ['PUT', 'check/pass/a', 'heartbeat: a'],
   ['PUT', 'check/deregister/a', 'remove check: a'],
   ['GET', 'check/pass/a', 'one: '],
   ['PUT', 'check/pass/', 'one: '],

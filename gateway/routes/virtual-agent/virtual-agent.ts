@@ -5,19 +5,20 @@
 
 import type { Clock, Random } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { byRendezvous } from '../../../shared/rendezvous.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import { EMPTY, errorText, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { splitTarget } from '../../http/target.ts';
-import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
+import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
 import { agentHas, internalRequest, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
 import { createFanOut } from './fan-out.ts';
 import { bodyValue, goField } from './json-members.ts';
+import { OwnerCache } from './owner-cache.ts';
 import type { FindOwner } from './owner-lookup.ts';
+import { HEARTBEAT_TIMEOUT_MS, relayed, relayHeartbeat } from './relay.ts';
 import { retryOperation } from './retry.ts';
 
 export interface VirtualAgentOptions {
@@ -42,8 +43,6 @@ export const FLOATING = ['X-Proconsul-Floating', '1'];
 
 const withFloating = derivedHeaders((headers) => [...headers, ...FLOATING]);
 
-const MAX_CACHED_OWNERS = 50_000;
-
 const LEAVE_REFUSED =
   'This gateway represents all agents and cannot determine which one should leave. Call the agent directly, or name it in the header X-Proconsul-Node.';
 
@@ -63,13 +62,8 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       ? withKey((keyed) => options.sendTo(node, keyed))(request)
       : options.sendTo(node, request, limitMs);
   const fanOut = createFanOut(pool, options.sendTo, options.tokens, () => clock.monotonicMs());
-  /** Caches owners so that a heartbeat costs one request. */
-  const owners = new LruCache<string, PoolNode>(MAX_CACHED_OWNERS);
+  const owners = new OwnerCache(clock);
 
-  const cachedOwner = (kind: OwnedKind, id: string): PoolNode | undefined => {
-    const node = owners.get(`${kind} ${id}`);
-    return node !== undefined && canOwn(node, clock.monotonicMs()) ? node : undefined;
-  };
   /** Chooses the agent for a new ID. Undefined if the pool is empty. */
   const chooseOwner = (id: string): PoolNode | undefined => {
     const nodes = pool.owners(clock.monotonicMs());
@@ -91,8 +85,9 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     node: PoolNode,
     [next, ...rest]: readonly PoolNode[],
     request: PoolRequest,
+    limitMs?: number,
   ): Promise<readonly [PoolNode, UpstreamResponse]> => {
-    const response = await sendTo(node, request);
+    const response = await sendTo(node, request, limitMs);
     return response.status === 403 && next !== undefined
       ? sendToPermitted(next, rest, request)
       : [node, response];
@@ -104,14 +99,22 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
    */
   const register = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
     retryOperation(options, request, async (mayBeReplay) => {
-      const known = cachedOwner(kind, id);
-      const { agents, abandoned } = await find({ kind, id, caller: request, known, needsLeader: true });
+      const known = owners.get(kind, id)?.node;
+      const found = await find({ kind, id, caller: request, known, needsLeader: true });
+      const { agents, abandoned } = found;
+      // Only the leader moves a service: other gateways may reach its agent, and would move it back.
+      const isRelayed = found.assignedAgentState === 'away';
       const first = agents[0] ?? chooseOwner(id);
       if (first === undefined) return dispatch(request);
-      const [node, response] = await sendToPermitted(first, agents.slice(1), request);
+      const [node, response] = await sendToPermitted(
+        first,
+        agents.slice(1),
+        isRelayed ? relayed(request) : request,
+      );
       if (response.status !== 200) return response;
       // A replayed registration stays with the agent of the first attempt.
-      if (!mayBeReplay) owners.set(`${kind} ${id}`, node);
+      const isFloating = kind === 'service' && (agents.length === 0 || node === found.assigned);
+      if (!mayBeReplay && !isRelayed) owners.set(kind, id, node, isFloating);
       // A failed cleanup does not fail the registration; the next registration retries it.
       if (abandoned.length > 0) await removeAbandoned(kind, id, abandoned, request).catch(() => undefined);
       return response;
@@ -120,31 +123,62 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
   /**
    * Sends to the cached owner, and looks the owner up if that agent does not know the ID. Retries while the
    * service is being reassigned from a dead agent.
+   *
+   * @param detour delivers the request through another agent, or resolves with undefined
    */
-  const sendToOwner = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
-    retryOperation(options, request, async () => {
-      const known = cachedOwner(kind, id) ?? cachedOwner('service', serviceOfCheck(kind, id));
-      if (known !== undefined) {
-        const response = await sendTo(known, request);
-        if (await isUnknownId(response)) owners.delete(`${kind} ${id}`);
+  const sendToOwner = (
+    kind: OwnedKind,
+    id: string,
+    request: PoolRequest,
+    detour?: (owner: PoolNode) => Promise<UpstreamResponse | undefined>,
+  ): Promise<UpstreamResponse> => {
+    /** The agent that failed to respond to an earlier attempt. */
+    let silent: PoolNode | undefined;
+    const sendOrNote = <T>(
+      node: PoolNode,
+      isFloating: boolean,
+      send: (limitMs?: number) => Promise<T>,
+    ): Promise<T> =>
+      detour === undefined || !isFloating || !node.canRelay || node === silent
+        ? send()
+        : send(HEARTBEAT_TIMEOUT_MS).catch((error: unknown) => {
+            silent = node;
+            throw error;
+          });
+    return retryOperation(options, request, async () => {
+      const cached = owners.get(kind, id) ?? owners.get('service', serviceOfCheck(kind, id));
+      const known = cached?.node;
+      if (cached !== undefined && known !== silent) {
+        const { isFloating, node } = cached;
+        const response = await sendOrNote(node, isFloating, (limitMs) => sendTo(node, request, limitMs));
+        if (await isUnknownId(response)) owners.delete(kind, id);
         else if (response.status !== 403) return response;
       }
       const placedBy = serviceOfCheck(kind, id) || id;
       const found = await find({ kind, id, placedBy, caller: request, needsLeader: false });
-      const { agents, assignedAgentState } = found;
+      const { agents, assigned, assignedAgentState } = found;
       if (found.isForbidden) return found.refusal ?? FORBIDDEN;
       if (found.isIncomplete && agents.length === 0) return lookupFailed(kind, id);
-      if (assignedAgentState === 'away') throw reassignmentPending(kind, id);
+      if (assignedAgentState === 'away' || (assigned !== undefined && assigned === silent)) {
+        const response = assigned?.isAlive && assigned.canRelay ? await detour?.(assigned) : undefined;
+        if (response !== undefined) return response;
+        silent = undefined;
+        throw reassignmentPending(kind, id);
+      }
       const first = agents[0] ?? known ?? chooseOwner(id);
       if (first === undefined) return dispatch(request);
-      const [node, response] = await sendToPermitted(first, agents.slice(1), request);
+      const [node, response] = await sendOrNote(first, first === assigned, (limitMs) =>
+        sendToPermitted(first, agents.slice(1), request, limitMs),
+      );
       const isUnknown = await isUnknownId(response);
-      if (agents.length > 0 && !isUnknown && response.status !== 403) owners.set(`${kind} ${id}`, node);
+      if (agents.length > 0 && !isUnknown && response.status !== 403)
+        owners.set(kind, id, node, node === assigned);
       if (!isUnknown || assignedAgentState === undefined) return response;
       // The assigned agent may not have learned of the placement yet. Resend once it has.
       if (!(await agentHas(sendTo, node, kind, id, request))) throw reassignmentPending(kind, id);
       return sendTo(node, request);
     });
+  };
 
   /**
    * Deregisters from every owner, which also removes the placement, and from the catalog for dead agents. If
@@ -171,7 +205,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       if (kind === 'check' && assignedAgentState === 'here' && responses[0]?.status === 404)
         throw reassignmentPending(kind, id);
       const removed = await removeAbandoned(kind, id, found.abandoned, request);
-      owners.delete(`${kind} ${id}`);
+      owners.delete(kind, id);
       const isOnlyInCatalog = other !== undefined && assignedAgentState === undefined && removed.length > 0;
       return (
         removalResponse([...(isOnlyInCatalog ? [] : responses), ...removed.map(asAgentResponse)]) ??
@@ -199,7 +233,10 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
         withKey((keyed) => removeEverywhere('service', id, keyed))(floating(request)),
       'remove check': (id, request) => removeEverywhere('check', id, floating(request)),
       'service owner': (id, request) => sendToOwner('service', id, request),
-      'check owner': (id, request) => sendToOwner('check', id, request),
+      heartbeat: (id, request) =>
+        sendToOwner('check', id, request, (owner) =>
+          relayHeartbeat(options, owner, request, clock.monotonicMs()),
+        ),
       'merge services': (_, request) => fanOut.mergeLists(floating(request)),
       'merge health': (_, request) => fanOut.mergeHealth(request),
       every: (_, request) => fanOut.broadcast(request),
@@ -222,10 +259,10 @@ const CALLS = {
   'GET health/service/id/': 'service owner',
   'PUT check/register': 'register check',
   'PUT check/deregister/': 'remove check',
-  'PUT check/pass/': 'check owner',
-  'PUT check/warn/': 'check owner',
-  'PUT check/fail/': 'check owner',
-  'PUT check/update/': 'check owner',
+  'PUT check/pass/': 'heartbeat',
+  'PUT check/warn/': 'heartbeat',
+  'PUT check/fail/': 'heartbeat',
+  'PUT check/update/': 'heartbeat',
   'GET services': 'merge services',
   'GET checks': 'merge services',
   'GET definitions': 'merge services',

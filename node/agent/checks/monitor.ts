@@ -7,6 +7,7 @@ import { formatDurationMs, NS_PER_MS } from '../../../shared/durations.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { checkKind, isProbed, MIN_INTERVAL_MS } from './kinds.ts';
 import { CheckSchedule, type ScheduleEffect, type ScheduleInput } from './schedule.ts';
@@ -20,6 +21,17 @@ export interface CheckMonitorOptions {
   /** Maximum number of concurrent probes, ≥ 1. */
   readonly maxRunning: number;
   readonly createProbe: (definition: CheckDefinition) => CheckProbe;
+  /**
+   * Sees each result before it counts towards the thresholds. Returns the result to count, or undefined to count one
+   * later with `count`.
+   *
+   * @param status what the result would report, or undefined if it stays below its threshold
+   */
+  readonly review?: (
+    checkId: string,
+    result: CheckResult,
+    status: CheckStatus | undefined,
+  ) => CheckResult | undefined;
   /** Called for each result that meets its threshold, even if the status is unchanged. */
   readonly report: (checkId: string, result: CheckResult) => void;
   /** Called when a TTL expires. */
@@ -27,8 +39,14 @@ export interface CheckMonitorOptions {
 }
 
 export interface CheckMonitor {
-  /** Starts or replaces a check. TTL and probe kinds only; others are ignored. */
-  watch(checkId: string, definition: CheckDefinition): void;
+  /**
+   * Starts or replaces a check. TTL and probe kinds only; others are ignored.
+   *
+   * @param resumedStatus the status that it reached on another agent, which the thresholds protect
+   */
+  watch(checkId: string, definition: CheckDefinition, resumedStatus?: string): void;
+  /** Counts a result as if the check's probe had returned it. */
+  count(checkId: string, result: CheckResult): void;
   unwatch(checkId: string): void;
   hasTtl(checkId: string): boolean;
   /** @returns false when the check has no TTL */
@@ -82,10 +100,16 @@ export function createCheckMonitor(options: CheckMonitorOptions): CheckMonitor {
     running.set(runNumber, controller);
     if (check !== undefined) {
       const result = await check.probe(controller.signal).catch((error) => critical(messageOf(error)));
-      if (!controller.signal.aborted && watched.get(id) === check) conclude(id, check, result);
+      if (!controller.signal.aborted && watched.get(id) === check) review(id, check, result);
     }
     running.delete(runNumber);
     step({ kind: 'finished', run: runNumber });
+  }
+
+  function review(id: string, check: Watched, result: CheckResult): void {
+    const status = applyThresholds(check.counters, check.definition, result).reported?.status;
+    const reviewed = options.review === undefined ? result : options.review(id, result, status);
+    if (reviewed !== undefined) conclude(id, check, reviewed);
   }
 
   function conclude(id: string, check: Watched, result: CheckResult): void {
@@ -112,15 +136,12 @@ export function createCheckMonitor(options: CheckMonitorOptions): CheckMonitor {
   function onTimer(): void {
     timerDueMs = Number.POSITIVE_INFINITY;
     if (isStopped) return;
-    for (const id of ttls.step(now())) {
-      log.warn('Check missed TTL, is now critical', { check: id });
-      options.expired(id);
-    }
+    for (const id of ttls.step(now())) options.expired(id);
     step({ kind: 'tick' });
   }
 
   return {
-    watch(checkId, definition) {
+    watch(checkId, definition, resumedStatus) {
       if (isStopped) return;
       if (checkKind(definition) === 'ttl') {
         forgetProbe(checkId);
@@ -141,8 +162,12 @@ export function createCheckMonitor(options: CheckMonitorOptions): CheckMonitor {
         });
       const intervalMs = Math.max(MIN_INTERVAL_MS, wantedMs);
       const probe = options.createProbe(definition);
-      watched.set(checkId, { definition, probe, counters: initialCounters(definition) });
+      watched.set(checkId, { definition, probe, counters: initialCounters(definition, resumedStatus) });
       step({ kind: 'add', id: checkId, intervalMs, firstDelayMs: env.random.next() * intervalMs });
+    },
+    count(checkId, result) {
+      const check = watched.get(checkId);
+      if (check !== undefined) conclude(checkId, check, result);
     },
     unwatch(checkId) {
       ttls.remove(checkId);

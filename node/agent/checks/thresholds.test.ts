@@ -37,3 +37,12 @@ it.each([
 ])('%s', (_name, results, success, failures, expected, warnings?: number) => {
   expect(applied(results, success, failures, warnings)).toBe(expected);
 });
+
+it('a check that has moved needs a full run of results to change its status', () => {
+  const thresholds = { SuccessBeforePassing: 2, FailuresBeforeCritical: 2 };
+  const first = (resumed, status) =>
+    applyThresholds(initialCounters(thresholds, resumed), thresholds, { status, output: '' }).reported
+      ?.status;
+  expect([first('passing', 'critical'), first('critical', 'passing')]).toEqual([undefined, undefined]);
+  expect([first('passing', 'passing'), first('critical', 'critical')]).toEqual(['passing', 'critical']);
+});

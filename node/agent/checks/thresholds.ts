@@ -23,10 +23,15 @@ export interface Verdict {
   readonly reported: CheckResult | undefined;
 }
 
-/** The counters start at their thresholds, so that the first result always applies. */
-export function initialCounters(thresholds: Thresholds): Counters {
+/**
+ * A new check's counters start at their thresholds, so that its first result always applies.
+ *
+ * @param resumedStatus the status of a check that has run elsewhere. Leaving it takes a full run of results.
+ */
+export function initialCounters(thresholds: Thresholds, resumedStatus?: string): Counters {
   const { SuccessBeforePassing: successes = 0, FailuresBeforeCritical: failures = 0 } = thresholds;
-  return { successes, failures };
+  if (resumedStatus === undefined) return { successes, failures };
+  return resumedStatus === 'critical' ? { successes: 0, failures } : { successes, failures: 0 };
 }
 
 /** Counts one result. A success resets the failure counter and vice versa. */

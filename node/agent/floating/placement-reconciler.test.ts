@@ -12,6 +12,7 @@ import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/d
 import type { SimulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import type { Backend, ReadOptions, ReadReply } from '../../rpc/backend.ts';
+import { upgradeRequired } from '../../rpc/call-level.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import {
   catalogRegister,
@@ -46,6 +47,8 @@ const backend: Backend = {
   readJson: () => Promise.reject(new Error('not used')),
   readLocal: () => undefined,
   async write<Args, Result>(endpoint: WriteEndpoint<Args, Result>, args: Args) {
+    // The leader's coordination is tested in test/sim/reachability.
+    if (endpoint.level >= 4) throw upgradeRequired(endpoint.name, 4, []);
     return harness.write(endpoint, args);
   },
 };

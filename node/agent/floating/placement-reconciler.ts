@@ -100,10 +100,10 @@ export class PlacementReconciler {
 
   /** Resolves once the placement is committed and applied locally. Rejects with a ConsulError. */
   async register(
-    parts: readonly FloatingPart[],
+    parts: FloatingPart[],
     replaceChecks: boolean,
     caller: Credentials,
-    generation?: number,
+    { cas: generation, stays }: { readonly cas?: number | undefined; readonly stays?: boolean } = {},
   ): Promise<void> {
     const { backend, env } = this.#o;
     const node = registerRequest(this.#o.node(), undefined, [], true);
@@ -113,10 +113,16 @@ export class PlacementReconciler {
       try {
         const placed = await backend.write(
           floatingRegister,
-          { node, parts, replaceChecks, ...(generation !== undefined && { cas: { generation } }) },
+          {
+            node,
+            parts,
+            replaceChecks,
+            ...(generation !== undefined && { cas: { generation } }),
+            ...(stays && { stays }),
+          },
           options,
         );
-        this.#placed(placed);
+        if (!stays || placed.node.toLowerCase() === node.Node.toLowerCase()) this.#placed(placed);
         return;
       } catch (error) {
         if (toConsulError(error).message.endsWith(SERVICE_MODIFIED)) throw serviceModified();

@@ -1,18 +1,35 @@
 /** Runs probe, TTL and alias checks and reports their results. Ignores definitions without a kind. */
 
-import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import type { CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { type LocalView, watchLocalAlias, watchRemoteAlias } from '../checks/alias-watch.ts';
 import { checkKind, createProbe, type ProbeSettings } from '../checks/kinds.ts';
 import { createCheckMonitor } from '../checks/monitor.ts';
 import { expiredTtlOutput } from '../checks/output-buffer.ts';
-import { type CheckResult, critical } from '../checks/types.ts';
+import { type CheckProbe, type CheckResult, critical } from '../checks/types.ts';
 import type { LocalState } from './local-state.ts';
 import type { LocalAgentOptions } from './types.ts';
 
+/** May hold back a result by returning undefined, and later pass it or another to `CheckRunner.publish`. */
+export interface CheckReview {
+  /** @param status what the result would report, or undefined if it stays below its threshold */
+  probed(checkId: string, result: CheckResult, status: CheckStatus | undefined): CheckResult | undefined;
+  expired(checkId: string, result: CheckResult): CheckResult | undefined;
+  /** A heartbeat or a restart has superseded the check's earlier results. */
+  reset(checkId: string): void;
+  stopped(checkId: string): void;
+}
+
 export interface CheckRunner {
-  /** Starts or replaces. */
-  start(checkId: string, definition: CheckDefinition): void;
+  /**
+   * Starts or replaces.
+   *
+   * @param resumedStatus the status that the check reached on another agent
+   */
+  start(checkId: string, definition: CheckDefinition, resumedStatus?: string): void;
+  /** Applies a result that the review held back. */
+  publish(checkId: string, result: CheckResult): void;
+  createProbe(definition: CheckDefinition): CheckProbe;
   stop(checkId: string): void;
   hasTtl(checkId: string): boolean;
   /** Restarts the TTL. `output` is included in the message if the TTL expires. */
@@ -29,6 +46,7 @@ export function createCheckRunner(
   options: LocalAgentOptions,
   state: LocalState,
   report: (checkId: string, result: CheckResult) => void,
+  review: CheckReview,
 ): CheckRunner {
   const aliases = new Map<string, () => void>();
   /** The latest output of each TTL check since it was registered. */
@@ -40,13 +58,22 @@ export function createCheckRunner(
     tls: options.checkTls ?? (() => SYSTEM_TLS),
   };
   const view = localView(state);
+  const probeOf = options.createProbe ?? ((definition: CheckDefinition) => createProbe(definition, settings));
+  const expire = (checkId: string, result: CheckResult) => {
+    options.log.warn('Check missed TTL, is now critical', { check: checkId });
+    report(checkId, result);
+  };
   const monitor = createCheckMonitor({
     env: options.env,
     log: options.log,
     maxRunning: options.maxRunningChecks ?? DEFAULT_MAX_RUNNING,
-    createProbe: (definition) => createProbe(definition, settings),
+    createProbe: probeOf,
+    review: (checkId, result, status) => review.probed(checkId, result, status),
     report,
-    expired: (checkId) => report(checkId, critical(expiredTtlOutput(lastOutputs.get(checkId) ?? ''))),
+    expired(checkId) {
+      const result = review.expired(checkId, critical(expiredTtlOutput(lastOutputs.get(checkId) ?? '')));
+      if (result !== undefined) expire(checkId, result);
+    },
   });
 
   const stopAlias = (checkId: string) => {
@@ -68,19 +95,27 @@ export function createCheckRunner(
   };
 
   return {
-    start(checkId, definition) {
+    start(checkId, definition, resumedStatus) {
+      review.reset(checkId);
       stopAlias(checkId);
       lastOutputs.delete(checkId);
-      monitor.watch(checkId, definition);
+      monitor.watch(checkId, definition, resumedStatus);
       if (checkKind(definition) === 'alias') startAlias(checkId, definition);
     },
+    publish(checkId, result) {
+      if (monitor.hasTtl(checkId)) expire(checkId, result);
+      else monitor.count(checkId, result);
+    },
+    createProbe: probeOf,
     stop(checkId) {
+      review.stopped(checkId);
       stopAlias(checkId);
       lastOutputs.delete(checkId);
       monitor.unwatch(checkId);
     },
     hasTtl: monitor.hasTtl,
     renewTtl(checkId, output) {
+      review.reset(checkId);
       if (monitor.renewTtl(checkId)) lastOutputs.set(checkId, output);
     },
     counts: monitor.counts,

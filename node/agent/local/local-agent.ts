@@ -1,7 +1,6 @@
 /** Manages the agent's services and checks: registration, execution, persistence and catalog sync. */
 
 import { NS_PER_MS } from '../../../shared/durations.ts';
-import type { Timer } from '../../../shared/env.ts';
 import { ConsulError, messageOf, notFound, refused } from '../../../shared/errors.ts';
 import { CONSUL_API_VERSION } from '../../../shared/model/agent.ts';
 import type { CheckStatus, HealthCheck, Service } from '../../../shared/model/catalog.ts';
@@ -19,15 +18,15 @@ import { type AntiEntropy, createAntiEntropy } from '../anti-entropy/driver.ts';
 import type { NodeEntry } from '../anti-entropy/messages.ts';
 import { isDenied } from '../anti-entropy/messages.ts';
 import { FULL_SYNC_INTERVAL_MS } from '../anti-entropy/timing.ts';
-import { outputLimit } from '../checks/kinds.ts';
-import { truncateTtlOutput } from '../checks/output-buffer.ts';
-import { deregisterAfterMs, REAP_INTERVAL_MS, servicesToReap } from '../checks/reaper.ts';
+import type { CheckResult } from '../checks/types.ts';
+import { FloatingHealth } from '../floating/floating-health.ts';
 import { PlacementReconciler } from '../floating/placement-reconciler.ts';
 import { maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from './maintenance.ts';
 import { ownDefinition, requireVersion } from './own-definition.ts';
 import { type PreparedService, prepareCheck, prepareService } from './prepare.ts';
 import { serviceIdOf } from './registration.ts';
 import { Registry } from './registry.ts';
+import { ServiceReaper } from './service-reaper.ts';
 import { sidecarIdOf } from './sidecar.ts';
 import type {
   Definitions,
@@ -58,15 +57,34 @@ class LocalServices implements LocalAgent {
   readonly #registry: Registry;
   readonly #sync: AntiEntropy;
   readonly #reconciler: PlacementReconciler;
+  readonly #health: FloatingHealth;
+  readonly #reaper: ServiceReaper;
   #node: NodeEntry;
-  #reapTimer: Timer | undefined;
+  #hostsFloating: boolean;
+  /** Requests for maintenance mode that wait for the floating services to move away. */
+  #drains = 0;
   #stopCoordinates: (() => void) | undefined;
 
   constructor(options: LocalAgentOptions) {
     const { env, log } = options;
     this.#options = options;
     this.#node = nodeEntry(options, options.nodeMeta);
-    this.#registry = new Registry(options);
+    this.#hostsFloating = options.hostFloatingServices;
+    this.#health = new FloatingHealth({
+      ...options,
+      registry: () => this.#registry,
+      remove: (checkId) => void this.#reaper.reap(checkId),
+      refresh: () => this.#reconciler.refresh(),
+    });
+    this.#registry = new Registry(options, this.#health);
+    this.#registry.state.onChange(({ id }) => id === NODE_MAINTENANCE_ID && this.#announceDraining());
+    this.#reaper = new ServiceReaper({
+      env,
+      log,
+      state: this.#registry.state,
+      deregister: (serviceId) => this.#reapService(serviceId),
+      confirm: (checkId) => this.#health.overdue(checkId),
+    });
     this.#sync = createAntiEntropy({
       env,
       log,
@@ -97,12 +115,14 @@ class LocalServices implements LocalAgent {
     this.#registry.restore(persisted);
     this.#sync.start();
     this.#reconciler.start();
-    this.#scheduleReap();
+    this.#health.start();
+    this.#reaper.start();
     this.#startCoordinates();
   }
 
   async stop(): Promise<void> {
-    this.#reapTimer?.cancel();
+    this.#reaper.stop();
+    this.#health.stop();
     this.#stopCoordinates?.();
     this.#reconciler.stop();
     this.#registry.runner.close();
@@ -149,7 +169,10 @@ class LocalServices implements LocalAgent {
       (options.isFloating === true || cas !== undefined) &&
       (placement !== undefined || registry.state.service(mainId) === undefined)
     )
-      return this.#reconciler.register(floatingParts(prepared), options.replaceExistingChecks, caller, cas);
+      return this.#reconciler.register(floatingParts(prepared), options.replaceExistingChecks, caller, {
+        cas,
+        stays: options.isRelayed === true && this.#health.isSupported,
+      });
     if (cas !== undefined) requireVersion(this.ownDefinition(mainId), cas);
     // A direct registration converts a floating service to a local one.
     if (placement !== undefined) await this.#reconciler.release(placement.id, caller.token);
@@ -256,23 +279,53 @@ class LocalServices implements LocalAgent {
     const { definition } = record;
     if (definition === undefined || !this.#registry.runner.hasTtl(checkId))
       throw refused(`CheckID ${JSON.stringify(checkId)} does not have associated TTL`);
-    const limit = outputLimit(definition, this.#options.checkOutputMaxSize);
-    const truncated = truncateTtlOutput(output, limit);
-    this.#options.log.debug('Check status updated', { check: checkId, status });
+    if (this.#health.isReleased(checkId)) return this.#relayTtl(caller, checkId, { status, output }, false);
     this.#registry.state.setUpdateToken(checkId, caller.token);
-    this.#registry.runner.renewTtl(checkId, truncated);
-    this.#registry.report(checkId, { status, output: truncated });
+    const truncated = this.#registry.renewTtl(checkId, { status, output });
     if (!this.isFloating(definition.ServiceID ?? ''))
       this.#registry.persistence.saveTtlState(checkId, status, truncated, (definition.TTL ?? 0) / NS_PER_MS);
+  }
+
+  relayTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void> {
+    return this.#relayTtl(caller, checkId, { status, output }, true);
+  }
+
+  async #relayTtl(
+    { token }: AgentCaller,
+    check: string,
+    result: CheckResult,
+    isFromGateway: boolean,
+  ): Promise<void> {
+    if (!(await this.#health.relay({ check, result, isFromGateway }, token))) throw unknownId('check', check);
   }
 
   async setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void> {
     const isOn = this.#registry.state.check(NODE_MAINTENANCE_ID) !== undefined;
     if (isOn === enable) return;
     this.#options.log.info(enable ? 'Node entered maintenance mode' : 'Node left maintenance mode');
-    if (enable)
+    if (!enable) return this.deregisterCheck(caller, NODE_MAINTENANCE_ID);
+    // The maintenance check would take the floating services out of discovery along with the node's own.
+    this.#drains++;
+    this.#announceDraining();
+    try {
+      await this.#health.drain();
       await this.#addMaintenance(caller, maintenanceCheck(this.#options.nodeName, undefined, reason));
-    else await this.deregisterCheck(caller, NODE_MAINTENANCE_ID);
+    } finally {
+      this.#drains--;
+      this.#announceDraining();
+    }
+  }
+
+  setHostFloatingServices(hosts: boolean): void {
+    if (hosts === this.#hostsFloating) return;
+    this.#hostsFloating = hosts;
+    this.#announceDraining();
+    if (!hosts) void this.#health.drain();
+  }
+
+  #announceDraining(): void {
+    const isInMaintenance = this.#drains > 0 || this.#registry.state.check(NODE_MAINTENANCE_ID) !== undefined;
+    this.#options.onDraining?.(isInMaintenance || !this.#hostsFloating);
   }
 
   async setServiceMaintenance(
@@ -322,10 +375,12 @@ class LocalServices implements LocalAgent {
 
   resumeSync(): void {
     this.#sync.resume();
+    this.#health.reconnect();
   }
 
   serverJoined(): void {
     this.#sync.serverJoined();
+    this.#health.reconnect();
   }
 
   stats(): LocalAgentStats {
@@ -392,44 +447,11 @@ class LocalServices implements LocalAgent {
     throw new ConsulError('internal', 500, text, { cause: failed.reason });
   }
 
-  #scheduleReap(): void {
-    this.#reapTimer = this.#options.env.clock.setTimer(REAP_INTERVAL_MS, () => {
-      this.#reap();
-      this.#scheduleReap();
-    });
-  }
-
-  #reap(): void {
-    const { env, log } = this.#options;
-    for (const [service, check] of servicesToReap(this.#reapCandidates(), env.clock.monotonicMs())) {
-      this.#reapService(service).then(
-        () =>
-          log.info('Check for service has been critical for too long; deregistered service', {
-            service,
-            check,
-          }),
-        (error) =>
-          log.error('unable to deregister service after check has been critical for too long', {
-            service,
-            check,
-            error: messageOf(error),
-          }),
-      );
-    }
-  }
-
   /** Passes the generation, because a service that has since moved may be healthy on its new agent. */
   async #reapService(serviceId: string): Promise<void> {
     const record = this.#registry.state.service(serviceId);
     if (record?.floating === undefined) return this.#removeService(serviceId);
     await this.#reconciler.reap(serviceId, record.floating.generation, record.token);
-  }
-
-  *#reapCandidates() {
-    for (const [checkId, { check, definition, criticalSinceMs }] of this.#registry.state.checkRecords()) {
-      const afterMs = deregisterAfterMs((definition?.DeregisterCriticalServiceAfter ?? 0) / NS_PER_MS);
-      yield { checkId, serviceId: check.ServiceID, criticalSinceMs, deregisterAfterMs: afterMs };
-    }
   }
 
   #startCoordinates(): void {

@@ -103,6 +103,10 @@ export class LocalState {
     return this.#checkRecords.get(id);
   }
 
+  get hasPlacements(): boolean {
+    return this.#placed.size > 0;
+  }
+
   /** The placements of the floating services on this agent. */
   *placements(): Iterable<LocalPlacement> {
     for (const [serviceId] of this.#placed.values()) {

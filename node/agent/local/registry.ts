@@ -4,9 +4,11 @@ import { formatDurationMs, NS_PER_MS } from '../../../shared/durations.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { DefinitionSource } from '../../../shared/model/definitions.ts';
+import { outputLimit } from '../checks/kinds.ts';
+import { truncateTtlOutput } from '../checks/output-buffer.ts';
 import { MIN_DEREGISTER_AFTER_MS } from '../checks/reaper.ts';
 import type { CheckResult } from '../checks/types.ts';
-import { type CheckRunner, createCheckRunner } from './check-runner.ts';
+import { type CheckReview, type CheckRunner, createCheckRunner } from './check-runner.ts';
 import { dnsNameWarnings } from './dns-names.ts';
 import {
   isSameCheckRecord,
@@ -35,12 +37,21 @@ export class Registry {
   readonly #options: LocalAgentOptions;
   #discardOutput: boolean;
 
-  constructor(options: LocalAgentOptions) {
+  constructor(options: LocalAgentOptions, review: CheckReview) {
     const { dataDir, env, log } = options;
     this.#options = options;
     this.#discardOutput = options.discardCheckOutput;
     this.persistence = dataDir === undefined ? NO_PERSISTENCE : createPersistence(dataDir, env.clock, log);
-    this.runner = createCheckRunner(options, this.state, (checkId, result) => this.report(checkId, result));
+    this.runner = createCheckRunner(
+      options,
+      this.state,
+      (checkId, result) => this.report(checkId, result),
+      review,
+    );
+  }
+
+  get discardsOutput(): boolean {
+    return this.#discardOutput;
   }
 
   setDiscardOutput(discard: boolean): void {
@@ -50,6 +61,16 @@ export class Registry {
   report(checkId: string, result: CheckResult): void {
     const retained = this.#discardOutput ? { status: result.status, output: '' } : result;
     this.state.report(checkId, retained, this.#options.env.clock.monotonicMs());
+  }
+
+  /** Applies a heartbeat to a TTL check. @returns its output, truncated to the check's limit */
+  renewTtl(checkId: string, { output, status }: CheckResult): string {
+    const limit = outputLimit(this.state.check(checkId)?.definition ?? {}, this.#options.checkOutputMaxSize);
+    const truncated = truncateTtlOutput(output, limit);
+    this.#options.log.debug('Check status updated', { check: checkId, status });
+    this.runner.renewTtl(checkId, truncated);
+    this.report(checkId, { status, output: truncated });
+    return truncated;
   }
 
   prepareContext(): PrepareContext {
@@ -117,11 +138,12 @@ export class Registry {
    * @param isKnown whether the catalog already has this status
    */
   setFloatingCheck(record: CheckRecord, restarts: boolean, isKnown: boolean): void {
-    const { CheckID: id } = record.check;
+    const { CheckID: id, Output, Status } = record.check;
+    const hasRunElsewhere = this.state.check(id) === undefined && Output !== '';
     this.state.setCheck(record, isKnown);
     if (!restarts) return;
     if (record.definition === undefined) this.runner.stop(id);
-    else this.runner.start(id, record.definition);
+    else this.runner.start(id, record.definition, hasRunElsewhere ? Status : undefined);
   }
 
   /** Removes a floating service without a sync, since the catalog was updated first. */

@@ -14,6 +14,7 @@ import type { Config } from '../../config/config.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import type { ProbeSettings } from '../checks/kinds.ts';
+import type { CheckProbe } from '../checks/types.ts';
 
 /** The agent's configuration plus runtime dependencies. `nodeId` is the resolved ID. */
 export interface LocalAgentOptions extends Config {
@@ -24,6 +25,10 @@ export interface LocalAgentOptions extends Config {
   readonly clusterSize: () => number;
   /** Called when the servers start or stop refusing this agent's catalog updates. */
   readonly onSyncRefused?: ((isRefused: boolean) => void) | undefined;
+  /** Called when the agent starts or stops refusing floating services. */
+  readonly onDraining?: ((isDraining: boolean) => void) | undefined;
+  /** Replaces the network in simulations. */
+  readonly createProbe?: ((definition: CheckDefinition) => CheckProbe) | undefined;
   /** Checks that may run at the same time; default 256. */
   readonly maxRunningChecks?: number | undefined;
   /**
@@ -53,6 +58,8 @@ export interface RegisterServiceOptions {
   readonly replaceExistingChecks: boolean;
   /** Register as a cluster-owned service placed on this agent. An existing local service stays local. */
   readonly isFloating?: boolean | undefined;
+  /** A gateway cannot reach the floating service's agent. The service stays there. */
+  readonly isRelayed?: boolean | undefined;
   /** The expected version, or 0 if the service must not exist. Implies `isFloating` and keeps maintenance mode. */
   readonly cas?: number | undefined;
 }
@@ -114,6 +121,9 @@ export interface LocalAgent {
   deregisterCheck(caller: AgentCaller, checkId: string): Promise<void>;
   /** Truncates the output to the limit. Resolves immediately and syncs in the background. */
   updateTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
+  /** Passes a gateway's TTL update to the agent that runs the floating check, and resolves once it has arrived. */
+  relayTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
+  /** Enabling first moves the agent's floating services away. */
   setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
   /** With `isFloating`, also applies to a floating service placed on another agent. */
   setServiceMaintenance(
@@ -129,6 +139,7 @@ export interface LocalAgent {
    */
   reloadDefinitions(definitions: Definitions): Promise<void>;
   setDiscardCheckOutput(discard: boolean): void;
+  setHostFloatingServices(hosts: boolean): void;
   /** New node metadata after a reload; pushed with the next sync. */
   setNodeMeta(nodeMeta: Readonly<Record<string, string>>): void;
   /** The current node metadata, including the built-in keys. */

@@ -83,6 +83,8 @@ export class FakeBackend implements Backend {
     args: Args,
     options: CallOptions,
   ): Promise<Result> {
+    // Like servers below protocol level 4.
+    if (endpoint.name === 'Floating.Exchange') throw refused('Upgrade required');
     const seen = { name: endpoint.name, args, token: options.token };
     this.writes.push(seen);
     this.inFlight++;

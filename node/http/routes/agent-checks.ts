@@ -7,11 +7,11 @@ import { CheckRegistration, CheckUpdate } from '../../../shared/model/definition
 import { unknownNomadId } from '../../../shared/nomad.ts';
 import { compileFilter } from '../../lib/filter/apply.ts';
 import { agentCheck, sortedByKey } from '../agent-json.ts';
-import { filterByAcl, permitWrite } from '../authorize.ts';
+import { agentCaller, filterByAcl, permitWrite } from '../authorize.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { isHiddenFromGateway, withToken } from './agent-services.ts';
-import { agentOf, decodeBody, done, withoutNamespaces } from './parts.ts';
+import { agentOf, decodeBody, done, isRelayedRequest, withoutNamespaces } from './parts.ts';
 
 export const agentCheckHandlers = withoutNamespaces({
   agentChecks: list,
@@ -61,16 +61,22 @@ function ownersOf(request: HttpRequest, checkId: string): readonly string[] {
   return check === undefined ? [] : [check.ServiceName];
 }
 
-async function report(request: HttpRequest, status: CheckStatus): Promise<Reply> {
+async function report(
+  request: HttpRequest,
+  status: CheckStatus,
+  output = request.query.text('note'),
+): Promise<Reply> {
+  const agent = agentOf(request);
+  if (isRelayedRequest(request))
+    return done(agent.relayTtl(await agentCaller(request), request.rest, status, output));
   const caller = await permitWrite(request, 'agentCheckUpdate', () => ownersOf(request, request.rest));
-  return done(agentOf(request).updateTtl(caller, request.rest, status, request.query.text('note')));
+  return done(agent.updateTtl(caller, request.rest, status, output));
 }
 
 async function update(request: HttpRequest): Promise<Reply> {
   const body = await decodeBody(request, CheckUpdate);
   if (!isCheckStatus(body.Status)) throw badRequest(`Invalid check status: '${body.Status}'`);
-  const caller = await permitWrite(request, 'agentCheckUpdate', () => ownersOf(request, request.rest));
-  return done(agentOf(request).updateTtl(caller, request.rest, body.Status, body.Output));
+  return report(request, body.Status, body.Output);
 }
 
 function isCheckStatus(status: string): status is CheckStatus {

@@ -16,7 +16,15 @@ import { agentCaller, filterByAcl, permit, permitWrite } from '../authorize.ts';
 import { boundedWaitMs, durationOr } from '../read-options.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { agentOf, decodeBody, done, isFloatingRequest, maintenanceFlag, withoutNamespaces } from './parts.ts';
+import {
+  agentOf,
+  decodeBody,
+  done,
+  isFloatingRequest,
+  isRelayedRequest,
+  maintenanceFlag,
+  withoutNamespaces,
+} from './parts.ts';
 
 export const agentServiceHandlers = withoutNamespaces({
   agentServices: list,
@@ -114,6 +122,7 @@ async function register(request: HttpRequest): Promise<Reply> {
     agent.registerService(caller, withToken(definition, request), {
       replaceExistingChecks,
       isFloating,
+      ...(isRelayedRequest(request) && { isRelayed: true }),
       cas: casOf(request),
     }),
   );

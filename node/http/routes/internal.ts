@@ -7,6 +7,7 @@ import { UPGRADE_PROTOCOL } from '../../../shared/wire/http.ts';
 import {
   catalogDefinitions,
   catalogHolders,
+  floatingFindings,
   floatingHostBound,
   internalGatewayServiceSummary,
   internalLocks,
@@ -52,6 +53,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   internalFloatingService: (request) => floatingPlacement(request, 'service'),
   internalFloatingCheck: (request) => floatingPlacement(request, 'check'),
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
+  internalBrokenLinks: (request) => serveRead(request, floatingFindings, {}, PLAIN_READ),
   internalDefinitions: (request) => {
     const args = { id: request.query.text('service-id'), name: request.query.text('service-name') };
     return serveRead(request, catalogDefinitions, args, PLAIN_READ);

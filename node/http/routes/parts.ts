@@ -75,6 +75,11 @@ export function isFloatingRequest(request: HttpRequest): boolean {
   return request.header(FLOATING_HEADER) === '1';
 }
 
+/** Set by a gateway that cannot reach the agent of a floating service. */
+export function isRelayedRequest(request: HttpRequest): boolean {
+  return request.header('x-proconsul-relay') === '1';
+}
+
 /** `?enable`. @throws ConsulError 400 */
 export function maintenanceFlag(request: HttpRequest): boolean {
   const text = request.query.get('enable');

@@ -225,6 +225,8 @@ export class FakeAgent implements AgentApi {
     this.journal.push(`deregister check ${checkId}`);
   }
 
+  relayTtl = this.updateTtl;
+
   async updateTtl(_caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void> {
     if (checkId !== 'ttl') throw refused(`CheckID ${JSON.stringify(checkId)} does not have associated TTL`);
     this.journal.push(`${status} ${output}`);

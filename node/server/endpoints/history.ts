@@ -2,8 +2,9 @@
 
 import { type HistoryQuery, MAX_HISTORY_SCAN } from '../../../shared/model/history.ts';
 import { historyList } from '../../rpc/endpoints.ts';
-import { recordLeader } from '../../state/history.ts';
+import { record, recordLeader } from '../../state/history.ts';
 import { recentChanges } from '../../state/history-queries.ts';
+import { topic } from '../../state/topics.ts';
 import { logCommand } from '../writes/commands.ts';
 import { aggregated, readFromTables } from './define.ts';
 
@@ -13,6 +14,18 @@ export const leaderRecorded = logCommand(
   2,
   (change, { node, historyBytes }: { node: string; historyBytes: number }): true => {
     recordLeader(change, node, historyBytes);
+    return true;
+  },
+);
+
+/** Records something that the leader has observed about a node. */
+export const nodeNoted = logCommand(
+  'node-note',
+  4,
+  (change, { node, detail }: { node: string; detail: string }): true => {
+    record(change, 'node', 'changed', { Node: node, Detail: detail });
+    change.watches.touch(topic.nodes);
+    change.watches.touch(topic.node(node));
     return true;
   },
 );

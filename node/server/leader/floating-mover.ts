@@ -2,11 +2,11 @@
 
 import type { Timer } from '../../../shared/env.ts';
 import type { FloatingMove, FloatingPlace } from '../../../shared/model/floating.ts';
-import { byRendezvous } from '../../../shared/rendezvous.ts';
 import type { GossipMember } from '../../gossip/types.ts';
 import { floatingAssign, floatingList } from '../../rpc/endpoints.ts';
-import { hasHttpApi } from '../../rpc/server-members.ts';
+import { nameKey } from '../../state/byte-text.ts';
 import { MAX_MOVES } from '../endpoints/floating.ts';
+import { hostsOf, isHost, successors } from './floating/hosts.ts';
 import type { LeaderContext } from './leader-context.ts';
 
 /** Maximum owners tried per service. ID conflicts on more agents than this are implausible. */
@@ -86,7 +86,12 @@ export class FloatingMover {
 
   /** @returns the placements that could not be moved */
   async #move(places: readonly FloatingPlace[]): Promise<readonly FloatingPlace[]> {
-    const plans = places.map((place) => ({ place, owners: this.#ownersFor(place) }));
+    const tables = this.#o.tables();
+    const hosts = hostsOf(this.#o.lan.members(), this.#o.datacenter, tables);
+    const plans = places.map((place) => {
+      const record = tables.floating.get(nameKey(place.id));
+      return { place, owners: record === undefined ? [] : successors(record, hosts).map(({ name }) => name) };
+    });
     let left = plans;
     for (let attempt = 0; attempt < MAX_TRIES && left.length > 0; attempt++) {
       const moved = await this.#tryOwners(left, attempt);
@@ -120,24 +125,7 @@ export class FloatingMover {
 
   /** The live agents that can host floating services. */
   eligibleOwners(): readonly GossipMember[] {
-    const { datacenter, lan } = this.#o;
-    return lan.members().filter(
-      (member) =>
-        // A member that advertises no API address is not a Proconsul agent, or is unreachable for gateways.
-        member.status === 'alive' && member.tags.dc === datacenter && hasHttpApi(member),
-    );
-  }
-
-  /** Candidate owners in rendezvous-hash order: client agents first, then servers. */
-  #ownersFor({ id, node }: FloatingPlace): readonly string[] {
-    const eligible = this.eligibleOwners().filter(({ name }) => keyOf(name) !== keyOf(node));
-    const ranked = (role: string) =>
-      byRendezvous(
-        id,
-        eligible.filter(({ tags }) => tags.role === role),
-        ({ name }) => name,
-      );
-    return [...ranked('node'), ...ranked('consul')].map(({ name }) => name);
+    return this.#o.lan.members().filter((member) => isHost(member, this.#o.datacenter));
   }
 
   #hostedBy(node: string): readonly FloatingPlace[] {

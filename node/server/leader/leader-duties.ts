@@ -22,6 +22,7 @@ import {
 import { AclReplication, NO_REPLICATION } from './acl-replication.ts';
 import { initializeAcls } from './acl-start.ts';
 import { DeadServers } from './dead-servers.ts';
+import { FloatingCoordinator } from './floating/coordinator.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { recordLeadership } from './leader-record.ts';
 import type { Leadership } from './leadership.ts';
@@ -55,6 +56,7 @@ const MAY_DELETE_KEYS: ReadonlySet<string> = new Set(
 
 /** The tasks of one leadership term. Invariant: no new work starts after `stop`. */
 export class LeaderDuties {
+  readonly floating: FloatingCoordinator;
   readonly #o: LeaderContext;
   readonly #leadership: Leadership;
   readonly #settle: () => Promise<void>;
@@ -82,6 +84,7 @@ export class LeaderDuties {
     this.#sessions = new SessionTimers(parts, () => this.#tombstones.noteDeletion());
     this.#health = new ServerHealthMonitor(parts);
     this.#snapshots = new ScheduledSnapshots(parts);
+    this.floating = new FloatingCoordinator(parts);
   }
 
   /** Starts the tasks once all previously committed entries are applied. */
@@ -98,6 +101,7 @@ export class LeaderDuties {
     await initializeAcls(this.#o);
     if (this.#isStopped) return;
     void recordLeadership(this.#o, () => this.#isStopped);
+    this.floating.start();
     this.#leadership.markReady();
     this.#members.start();
     this.#snapshots.start();
@@ -124,6 +128,7 @@ export class LeaderDuties {
     this.#health.stop();
     this.#deadServers.stop();
     this.#snapshots.stop();
+    this.floating.stop();
     this.#o.log.info('cluster leadership lost');
   }
 

@@ -9,7 +9,7 @@ import { UnsupportedLevel } from '../../state/cluster-level.ts';
 import type { Store } from '../../state/store.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { CA_COMMANDS } from '../endpoints/connect.ts';
-import { leaderRecorded } from '../endpoints/history.ts';
+import { leaderRecorded, nodeNoted } from '../endpoints/history.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
 import { levelRaised } from '../level-gate.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
@@ -22,6 +22,7 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
     ...WRITE_HANDLERS.flatMap(({ logs }) => logs),
     ...RESTORE_COMMANDS,
     leaderRecorded,
+    nodeNoted,
     ...CA_COMMANDS,
     levelRaised,
     tombstonesReaped,

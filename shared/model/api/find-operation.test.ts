@@ -24,7 +24,8 @@ test('no response whose schema has a field for a secret is storable', () => {
     schema !== null &&
     !seen.has(schema) &&
     Object.entries(schema).some(
-      ([name, part]) => /^(?:SecretID|Token|PrivateKey(?:PEM)?)$/.test(name) || hasSecret(part, seen.add(schema)),
+      ([name, part]) =>
+        /^(?:SecretID|Token|PrivateKey(?:PEM)?)$/.test(name) || hasSecret(part, seen.add(schema)),
     );
   const secret = Object.entries(OPERATIONS).filter(([, { response }]) => hasSecret(response));
   expect(secret.map(([id]) => id)).toEqual(

@@ -1,7 +1,7 @@
 /** The table of all HTTP API operations. It drives both the agent's routing and the OpenAPI document. */
 
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
-import { Holders, HostBoundService } from '../floating.ts';
+import { Holders, HostBoundService, LinkFinding } from '../floating.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
 import { anything, bool, int, listOf, mapOf, optional, struct, text } from '../schema.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../ui.ts';
@@ -65,6 +65,7 @@ export const INTERNAL_OPERATIONS = {
         status: text(),
         isSuspect: bool('The agent is not responding but has not been declared failed.'),
         isSyncRefused: optional(bool("The servers refuse the agent's catalog updates.")),
+        isDraining: optional(bool('The agent takes no floating services.')),
         version: text(),
         httpAddress: text(),
         httpsAddress: text(),
@@ -94,6 +95,13 @@ export const INTERNAL_OPERATIONS = {
     'storable',
     'Lists floating services that have no address or a localhost check.',
     listOf(HostBoundService),
+    READ,
+  ),
+  internalBrokenLinks: get(
+    '/v1/internal/proconsul/broken-links',
+    'storable',
+    "Lists agents whose check results disagree with the others', or that a gateway cannot reach.",
+    listOf(LinkFinding),
     READ,
   ),
   internalDefinitions: get(

@@ -6,6 +6,7 @@ import { createLocal } from '../../../node/agent/agent.ts';
 import { type AgentApiParts, createAgentApi } from '../../../node/agent/agent-api.ts';
 import { type Core, clientCallers } from '../../../node/agent/core.ts';
 import { createAgentResolver } from '../../../node/agent/dns/agent-resolver.ts';
+import type { LocalAgent, LocalAgentOptions } from '../../../node/agent/local/types.ts';
 import type { Config } from '../../../node/config/config.ts';
 import type { GossipPool } from '../../../node/gossip/types.ts';
 import { BlockingQueryTracker } from '../../../node/http/blocking-query-tracker.ts';
@@ -14,7 +15,7 @@ import { ROUTER } from '../../../node/http/routes/table.ts';
 import { Metrics } from '../../../node/lib/metrics.ts';
 import { raftTiming } from '../../../node/raft/driver/options.ts';
 import { RaftDriver } from '../../../node/raft/driver/raft-driver.ts';
-import { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
+import type { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
 import { AgentCache } from '../../../node/rpc/agent-cache.ts';
 import type { JsonReply } from '../../../node/rpc/backend.ts';
 import { createClientBackend } from '../../../node/rpc/client-backend.ts';
@@ -24,7 +25,7 @@ import { DEFAULT_DNS_CONFIG } from '../../../shared/dns/config.ts';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { logOf, type SimulationContext, USUAL_DISK_MS } from '../world/agents.ts';
+import { logOf, type SimulationContext } from '../world/agents.ts';
 import type { Host } from '../world/host.ts';
 
 export interface SimulatedAgent {
@@ -32,6 +33,8 @@ export interface SimulatedAgent {
   readonly nodeId: string;
   readonly server: Server | undefined;
   readonly dns: DnsResolver;
+  readonly local: LocalAgent;
+  readonly disk: SimulatedDisk;
 }
 
 interface Machine {
@@ -40,12 +43,14 @@ interface Machine {
   readonly env: Env;
   readonly lan: GossipPool;
   readonly config: Config;
+  readonly disk: SimulatedDisk;
+  readonly createProbe: LocalAgentOptions['createProbe'];
 }
 
 const UNCOUNTED = { add: (): void => {} };
 
 export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
-  const { around, config, env, host, lan } = machine;
+  const { around, config, createProbe, disk, env, host, lan } = machine;
   const { nodeId } = config;
   const log = logOf(host, 'agent', around);
   const tokens = new AgentTokens(config.acl.tokens);
@@ -54,7 +59,7 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
     ? { backend: server, callers: (secret: string) => server.callers(secret) }
     : startClient(machine, tokens, log);
   const pools = { lan, wan: undefined };
-  const local = createLocal({ config, env, log }, nodeId, pools, core, tokens, { checks: {} });
+  const local = createLocal({ config, env, log, createProbe }, nodeId, pools, core, tokens, { checks: {} });
   await local.start({ services: [], checks: [] });
   // Events, metrics, reload and leave are never requested.
   const agent = createAgentApi({ config, nodeId, env, log, pools, core, local } as AgentApiParts);
@@ -71,11 +76,10 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
     times: { domain: UNCOUNTED, ptr: UNCOUNTED },
     staleQueries: UNCOUNTED,
   });
-  return { host, nodeId, server, dns };
+  return { host, nodeId, server, dns, local, disk };
 }
 
-async function startServer({ around, config, env, host, lan }: Machine, log: Logger): Promise<Server> {
-  const disk = new SimulatedDisk({ clock: around.clock, random: around.random, maxDelayMs: USUAL_DISK_MS });
+async function startServer({ around, config, disk, env, host, lan }: Machine, log: Logger): Promise<Server> {
   const server = createServer({
     ...config,
     dataDir: 'data',

@@ -2,15 +2,20 @@
 
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import type { CheckProbe } from '../../../node/agent/checks/types.ts';
+import { PRODUCT_VERSION } from '../../../node/agent/product-version.ts';
 import type { Config } from '../../../node/config/config.ts';
 import { DEFAULT_CONFIG } from '../../../node/config/testing/default-config.ts';
 import type { GossipEvent, GossipPool } from '../../../node/gossip/types.ts';
+import { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
+import { SCRIPTS_TAG, VERSION_TAG } from '../../../node/rpc/server-members.ts';
 import type { Server } from '../../../node/server/options.ts';
 import { clientTags, serverTags } from '../../../node/server/testing/fake-gossip.ts';
 import { sendQuery } from '../../../shared/dns/testing/fake-catalog.ts';
 import { randomUuid, sleep } from '../../../shared/env.ts';
+import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { SeededRandom, SimulatedClock } from '../../../shared/testing/simulated-env.ts';
-import { endProcess, type SimulationContext } from '../world/agents.ts';
+import { announceRestart, endProcess, type SimulationContext, USUAL_DISK_MS } from '../world/agents.ts';
 import { directAccess, Gateway, type HttpRequestText, type HttpResponseText } from '../world/gateways.ts';
 import { Host } from '../world/host.ts';
 import { HTTP_PORT, HttpNetwork } from '../world/http.ts';
@@ -39,7 +44,7 @@ const CONVERGENCE_MS = 40_000;
 const LONGEST_RUN_MS = 3_600_000;
 
 export interface Call {
-  /** `gateway` (the default) or a node name. */
+  /** `gateway` (the default), `gateway2` or a node name. */
   readonly via?: string;
   /** Defaults to the management token. */
   readonly token?: string;
@@ -47,22 +52,32 @@ export interface Call {
   readonly headers?: readonly string[];
 }
 
+export interface ClusterOptions {
+  readonly seed?: number;
+  readonly hasSecondGateway?: boolean;
+  /** Replaces the probes of all agents. */
+  readonly probe?: (node: string, definition: CheckDefinition) => CheckProbe;
+}
+
 export class SecuredCluster {
+  readonly links: Links;
+  readonly #options: ClusterOptions;
   readonly #clock = new SimulatedClock();
-  readonly #random = new SeededRandom(1);
+  readonly #random: SeededRandom;
   readonly #around: SimulationContext;
   readonly #agents = new Map<string, SimulatedAgent>();
   readonly #listeners = new Set<(event: GossipEvent) => void>();
   readonly #user: Host;
-  #gateway: Gateway | undefined;
+  readonly #gateways = new Map<string, Gateway>();
   #hosts = 0;
 
   /** Starts a cluster and advances its clock until the scenario has finished. */
   static async run(
     scenario: (cluster: SecuredCluster) => Promise<void>,
     log?: (line: string) => void,
+    options: ClusterOptions = {},
   ): Promise<void> {
-    const cluster = new SecuredCluster(log);
+    const cluster = new SecuredCluster(log, options);
     using zlib = trackZlib();
     let isDone = false;
     const result = cluster.#start().then(() => scenario(cluster));
@@ -81,9 +96,12 @@ export class SecuredCluster {
     return result;
   }
 
-  private constructor(log: ((line: string) => void) | undefined) {
+  private constructor(log: ((line: string) => void) | undefined, options: ClusterOptions) {
+    this.#options = options;
+    this.#random = new SeededRandom(options.seed ?? 1);
     const [clock, random] = [this.#clock, this.#random];
     const links = new Links(random);
+    this.links = links;
     this.#around = {
       clock,
       random,
@@ -116,8 +134,7 @@ export class SecuredCluster {
   call(method: HttpRequestText['method'], path: string, call: Call = {}): Promise<HttpResponseText> {
     const { via = 'gateway', token = MANAGEMENT, body, headers = [] } = call;
     const access =
-      (via === 'gateway' && this.#gateway) ||
-      directAccess(this.#user, () => this.agent(via).host, this.#around);
+      this.#gateways.get(via) ?? directAccess(this.#user, () => this.agent(via).host, this.#around);
     return access.call({
       method,
       target: `/v1/${path}`,
@@ -160,6 +177,23 @@ export class SecuredCluster {
 
   kill(node: string): void {
     endProcess(this.agent(node).host, this.#around);
+  }
+
+  /** Starts a killed agent again with its address, node ID and disk. */
+  restart(node: string): Promise<void> {
+    const former = this.agent(node);
+    former.disk.crash();
+    return this.#boot(node, former);
+  }
+
+  /** Gossip declares a live agent failed, which it refutes at once. */
+  accuse(node: string): void {
+    this.#around.oracle.accuse(node);
+  }
+
+  /** The address of an agent or gateway. */
+  ipOf(name: string): string {
+    return (this.#gateways.get(name) ?? this.agent(name)).host.ip;
   }
 
   /** Starts killed agents with empty data directories. Clients move to a new address. */
@@ -219,23 +253,39 @@ export class SecuredCluster {
     await this.replace(...CLIENTS);
     await this.sleep(GOSSIP_MS);
     const seeds = SERVERS.map((node) => this.agent(node).host);
-    this.#gateway = new Gateway(this.#newHost('gateway'), this.#around, seeds);
-    this.#gateway.boot({ GATEWAY_TOKEN });
+    for (const name of this.#options.hasSecondGateway ? ['gateway', 'gateway2'] : ['gateway']) {
+      const gateway = new Gateway(this.#newHost(name), this.#around, seeds);
+      this.#gateways.set(name, gateway);
+      gateway.boot({ GATEWAY_TOKEN });
+    }
     await this.untilRouted();
   }
 
-  async #boot(node: string): Promise<void> {
+  async #boot(node: string, kept?: SimulatedAgent): Promise<void> {
     const isServer = SERVERS.includes(node);
     const former = this.#agents.get(node)?.host;
-    const host = (isServer && former) || this.#newHost(node);
+    const host = ((isServer || kept) && former) || this.#newHost(node);
     const env = host.boot();
-    const config = configOf(host, randomUuid(this.#random), isServer);
+    const config = configOf(host, kept?.nodeId ?? randomUuid(this.#random), isServer);
+    if (kept !== undefined) announceRestart(host, this.#around);
     const tags = isServer
       ? serverTags(config.nodeId, config.ports.server, SERVERS.length)
       : clientTags(config.nodeId);
-    const lan = this.#join(host, { ...tags, pc_http: `${host.ip}:${HTTP_PORT}` });
+    const lan = this.#join(host, {
+      ...tags,
+      [VERSION_TAG]: PRODUCT_VERSION,
+      ...(config.enableScriptChecks && { [SCRIPTS_TAG]: '1' }),
+      pc_http: `${host.ip}:${HTTP_PORT}`,
+    });
     if (former !== undefined) this.#gossip({ kind: 'member-update', members: [lan.localMember()] });
-    this.#agents.set(node, await startAgent({ around: this.#around, host, env, lan, config }));
+    const disk =
+      kept?.disk ??
+      new SimulatedDisk({ clock: this.#clock, random: this.#random, maxDelayMs: USUAL_DISK_MS });
+    const createProbe = this.#options.probe?.bind(undefined, node);
+    this.#agents.set(
+      node,
+      await startAgent({ around: this.#around, host, env, lan, config, disk, createProbe }),
+    );
   }
 
   /** Adds user events and tag updates to the oracle, which reports only changes of status. */

@@ -70,6 +70,11 @@ export class PoolOracle {
     this.#broadcastStatus(name, 'left');
   }
 
+  /** Declares an agent failed. If it is reachable, it refutes that within half a second. */
+  accuse(name: string): void {
+    this.#broadcastStatus(name, 'failed');
+  }
+
   #poolOf(view: View, name: string): GossipPool {
     return {
       start: async () => {},
@@ -83,7 +88,14 @@ export class PoolOracle {
         if (own === undefined) throw new Error(`no member ${name}`);
         return own;
       },
-      setTags: () => {},
+      setTags: (tags) => {
+        const known = this.#known.get(name);
+        if (known === undefined) return;
+        known.member = { ...known.member, tags };
+        view.members.set(name, { ...(view.members.get(name) ?? known.member), tags });
+        for (const other of this.#views.values())
+          if (other !== view) this.#spread(other, known.member, known.host);
+      },
       forceLeave: async (other) => {
         if (this.#known.get(other)?.member.status === 'failed') this.#broadcastStatus(other, 'left');
       },

@@ -151,6 +151,14 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { 'readable-tokens': 'n2: tokens are sent unencrypted to port 8500' },
   ],
   [{ syncRefused: ['c1'] }, { 'sync-refused': 'c1: the servers refuse its catalog updates' }],
+  [
+    { brokenLinks: [{ Node: 'c1', Kind: 'checks-disagree', Checks: 3, Example: 'service:a' }] },
+    { 'checks-disagree': 'c1: checks fail on this agent that pass on others (service:a and 2 more)' },
+  ],
+  [
+    { brokenLinks: [{ Node: 'c1', Kind: 'gateway-unreachable', Checks: 1, Example: 'service:a' }] },
+    { 'gateway-unreachable': 'c1: a gateway cannot reach this agent and relays its heartbeats (service:a)' },
+  ],
   [{ catalogDrift: ['c1 is missing'] }, { 'catalog-mismatch': 'c1 is missing' }],
   [
     { members: [member('n1'), { ...member('n2'), Addr: '10.0.0.2' }] },
@@ -233,6 +241,7 @@ describe('doctor', () => {
       },
       'GET /v1/health/state/passing': { body: HEALTHY.members.map(({ Name }) => ({ Node: Name })) },
       'GET /v1/internal/proconsul/host-bound': { body: HEALTHY.hostBound },
+      'GET /v1/internal/proconsul/broken-links': { body: [] },
       'GET /v1/status/leader': { body: '"10.0.0.1:8300"' },
       'GET /v1/operator/autopilot/state': { body: HEALTHY.autopilot },
       'GET /v1/internal/proconsul/pool': { body: others },

@@ -99,7 +99,7 @@ async function collectFacts(
   const servers = await Promise.all(
     others.map((server) => orSkipped(`${server.node} itself`, serverFacts(server, clientAt, io))),
   );
-  const [autopilot, catalogDrift, hostBound] =
+  const [autopilot, catalogDrift, hostBound, brokenLinks] =
     leader === ''
       ? []
       : await Promise.all([
@@ -108,6 +108,10 @@ async function collectFacts(
           orSkipped(
             'floating services',
             client.get<ClusterFacts['hostBound']>('/v1/internal/proconsul/host-bound'),
+          ),
+          orSkipped(
+            'links between agents',
+            client.get<ClusterFacts['brokenLinks']>('/v1/internal/proconsul/broken-links'),
           ),
         ]);
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
@@ -121,6 +125,7 @@ async function collectFacts(
       autopilot,
       catalogDrift,
       hostBound,
+      brokenLinks,
       syncRefused,
     },
     unseen: unseen.sort(),

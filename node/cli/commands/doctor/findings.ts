@@ -1,7 +1,11 @@
 /** The findings of `doctor`, most severe first. docs/doctor.md is generated from this list. */
 
 import type { Member } from '../../../../shared/model/agent.ts';
-import type { HostBoundService } from '../../../../shared/model/floating.ts';
+import {
+  type HostBoundService,
+  LINK_FINDING_TEXTS,
+  type LinkFinding,
+} from '../../../../shared/model/floating.ts';
 import type { MetricsReport } from '../../../lib/metrics.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 
@@ -60,6 +64,7 @@ export interface ClusterFacts {
   /** Names of the agents whose catalog updates are refused. */
   readonly syncRefused?: readonly string[] | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;
+  readonly brokenLinks?: readonly LinkFinding[] | undefined;
   /** Undefined if the autopilot state could not be read. */
   readonly autopilot:
     | {
@@ -140,6 +145,20 @@ export const FINDINGS: readonly FindingKind[] = [
       "The agent's log names the update and the reason. Unless that is the storage quota, set a valid token with `proconsul acl set-agent-token agent`, or register the service again with one.",
     find: ({ syncRefused = [] }) =>
       capped(syncRefused.map((name) => `${name}: the servers refuse its catalog updates`)),
+  },
+  {
+    name: 'checks-disagree',
+    when: "Floating services' checks fail on one agent and pass on others.",
+    remedy:
+      "Check the agent's routes, firewall and DNS towards those services. To keep floating services off it, set `host_floating_services = false`.",
+    find: (facts) => brokenLinks(facts, 'checks-disagree'),
+  },
+  {
+    name: 'gateway-unreachable',
+    when: 'A gateway cannot reach a live agent, and relays its heartbeats through the servers.',
+    remedy:
+      "Check the route from the gateways to the agent's HTTP port. The affected gateway logs the agent's name.",
+    find: (facts) => brokenLinks(facts, 'gateway-unreachable'),
   },
   {
     name: 'catalog-mismatch',
@@ -415,4 +434,14 @@ const portOf = (address: string) => address.slice(address.lastIndexOf(':') + 1);
 /** @param address `tcp://host:port` or `unix://path` */
 function isLocal(address: string): boolean {
   return /^(?:unix:\/\/|tcp:\/\/(?:127\.|\[::1\]))/.test(address);
+}
+
+function brokenLinks({ brokenLinks: all = [] }: ClusterFacts, kind: LinkFinding['Kind']): readonly string[] {
+  const found = all.filter(({ Kind }) => Kind === kind);
+  return capped(
+    found.map(
+      ({ Checks, Example, Node }) =>
+        `${Node}: ${LINK_FINDING_TEXTS[kind]} (${Example}${Checks > 1 ? ` and ${Checks - 1} more` : ''})`,
+    ),
+  );
 }

@@ -1,0 +1,254 @@
+/**
+ * Holds back the failures of floating checks until the leader has a second opinion, and decides when a failing
+ * service may be removed. Uses no clock or I/O.
+ */
+
+import { formatDurationMs } from '../../../shared/durations.ts';
+import { type Doubt, MAX_BATCH, SECOND_OPINION_MS, type Verdict } from '../../rpc/floating-messages.ts';
+import type { CheckResult } from '../checks/types.ts';
+
+/**
+ * - `lost`: the leader is unreachable. Nothing can be published, so failures wait.
+ * - `unsupported`: the servers run an older release or refuse this agent's token. The agent decides alone.
+ */
+export type Contact = 'established' | 'lost' | 'unsupported';
+
+export type DoubtEffect =
+  | { readonly kind: 'publish'; readonly check: string; readonly result: CheckResult }
+  | { readonly kind: 'remove'; readonly check: string };
+
+/** A doubt without a verdict is repeated after this time. */
+const VERDICT_MS = 8000;
+/** A published failure is checked again at doubling intervals up to this one. */
+const MAX_RECHECK_MS = 60_000;
+/** Leaves most of the `MAX_BATCH` open doubts to failures that are not published yet. */
+const MAX_OPEN_RECHECKS = 64;
+/** The longest time that heartbeats get to resume after an outage. */
+const MAX_HEARTBEAT_GRACE_MS = 30_000;
+
+interface Failure {
+  readonly sinceMs: number;
+  /** This agent's latest result. */
+  own: CheckResult;
+  /** Whether `own` waits for a verdict. */
+  isHeld: boolean;
+  /** The published status is another agent's, so every result needs a second opinion. */
+  isOverruled: boolean;
+  wantsRemoval: boolean;
+  /** How long the contact must have lasted before the doubt is sent. */
+  graceMs: number;
+  /** Of the latest doubt, or 0 if its verdicts no longer apply. */
+  serial: number;
+  attempts: number;
+  recheckAtMs: number;
+  /** Names the agents behind the published status. */
+  note: string;
+}
+
+/**
+ * Invariant: a check in `#urgent`, `#rechecks` or `#open` has a failure and is in only one of them. A held failure is
+ * always in `#urgent` or `#open`.
+ */
+export class Doubts {
+  readonly #node: string;
+  readonly #failures = new Map<string, Failure>();
+  readonly #urgent = new Set<string>();
+  readonly #rechecks = new Set<string>();
+  /** Doubts that await their first verdict, with the time at which they are repeated. */
+  readonly #open = new Map<string, number>();
+  #contact: Contact = 'lost';
+  #contactSinceMs = 0;
+  #lastSerial = 0;
+
+  constructor(node: string) {
+    this.#node = node;
+  }
+
+  /** Whether `take` may return something later without another input. */
+  get isPending(): boolean {
+    return this.#urgent.size + this.#rechecks.size + this.#open.size > 0;
+  }
+
+  /**
+   * Takes a probe's result other than `passing`.
+   *
+   * @param changesStatus the result would make the published status worse, or is the check's first
+   * @returns the result to publish now, or undefined if it is held
+   */
+  failed(check: string, result: CheckResult, changesStatus: boolean, nowMs: number): CheckResult | undefined {
+    if (this.#contact === 'unsupported') return result;
+    const failure = this.#failureOf(check, result, nowMs);
+    if (changesStatus || failure.isOverruled) {
+      this.#hold(check, failure, result);
+      return undefined;
+    }
+    // A held result is worse than this one.
+    if (failure.isHeld) this.#withdraw(check, failure);
+    failure.own = result;
+    if (nowMs >= failure.recheckAtMs && !this.#open.has(check)) this.#rechecks.add(check);
+    return withNote(result, failure.note);
+  }
+
+  /**
+   * Takes the expiry of a TTL. The round trip to the leader proves that relayed heartbeats could have arrived.
+   *
+   * @returns the result to publish now, or undefined if it is held
+   */
+  expired(check: string, result: CheckResult, ttlMs: number, nowMs: number): CheckResult | undefined {
+    if (this.#contact === 'unsupported') return result;
+    const failure = this.#failureOf(check, result, nowMs);
+    failure.graceMs = Math.min(ttlMs, MAX_HEARTBEAT_GRACE_MS);
+    this.#hold(check, failure, result);
+    return undefined;
+  }
+
+  /** The check has passed, received a heartbeat or stopped. */
+  forget(check: string): void {
+    if (this.#failures.delete(check)) this.#dequeue(check);
+  }
+
+  /**
+   * The check has been critical for long enough to remove its service.
+   *
+   * @param periodMs its TTL or interval
+   */
+  overdue(check: string, result: CheckResult, periodMs: number, nowMs: number): DoubtEffect[] {
+    if (this.#contact === 'unsupported') return [{ kind: 'remove', check }];
+    if (this.#contact === 'lost' || nowMs - this.#contactSinceMs < periodMs) return [];
+    const failure = this.#failureOf(check, result, nowMs);
+    if (failure.isHeld) return [];
+    // Only a probe that starts from now on is a fresh confirmation.
+    this.#withdraw(check, failure);
+    failure.wantsRemoval = true;
+    this.#rechecks.add(check);
+    return [];
+  }
+
+  /** Call on every failed exchange, and whenever the leader is a new one. */
+  setContact(contact: Contact, nowMs: number): DoubtEffect[] {
+    this.#contact = contact;
+    this.#contactSinceMs = nowMs;
+    const held = [...this.#failures].filter(([, { isHeld }]) => isHeld);
+    for (const [check, failure] of this.#failures) this.#withdraw(check, failure);
+    if (contact !== 'unsupported') {
+      for (const [check, failure] of held) this.#hold(check, failure, failure.own);
+      return [];
+    }
+    this.#failures.clear();
+    return held.map(([check, { own }]) => ({ kind: 'publish', check, result: own }));
+  }
+
+  /** The doubts to send now. */
+  take(nowMs: number): Doubt[] {
+    if (this.#contact !== 'established') return [];
+    for (const [check, repeatAtMs] of this.#open) {
+      if (nowMs < repeatAtMs) break;
+      this.#open.delete(check);
+      if (this.#failures.get(check)?.isHeld) this.#urgent.add(check);
+    }
+    return [
+      ...this.#takeFrom(this.#urgent, MAX_BATCH, nowMs),
+      ...this.#takeFrom(this.#rechecks, MAX_OPEN_RECHECKS, nowMs),
+    ];
+  }
+
+  decided(verdict: Verdict): DoubtEffect[] {
+    const { check, kind, result } = verdict;
+    const failure = this.#failures.get(check);
+    if (failure?.serial !== verdict.serial) return [];
+    const { isHeld, own, wantsRemoval } = failure;
+    this.#open.delete(check);
+    this.#urgent.delete(check);
+    failure.isHeld = false;
+    failure.isOverruled = result !== null;
+    failure.note = noteOn(verdict, this.#node, own);
+    if (result !== null) {
+      failure.wantsRemoval = false;
+      // The next doubt goes to the same witness.
+      failure.attempts--;
+      return [{ kind: 'publish', check, result: withNote(result, failure.note) }];
+    }
+    if (isHeld) return [{ kind: 'publish', check, result: withNote(own, failure.note) }];
+    if (!wantsRemoval || kind === 'unconfirmed') return [];
+    failure.wantsRemoval = false;
+    return [{ kind: 'remove', check }];
+  }
+
+  #takeFrom(queue: Set<string>, maxOpen: number, nowMs: number): Doubt[] {
+    const doubts: Doubt[] = [];
+    for (const check of queue) {
+      if (this.#open.size >= maxOpen) break;
+      const failure = this.#failures.get(check);
+      if (failure === undefined || nowMs - this.#contactSinceMs < failure.graceMs) continue;
+      queue.delete(check);
+      this.#open.set(check, nowMs + VERDICT_MS);
+      failure.serial = ++this.#lastSerial;
+      failure.recheckAtMs = nowMs + Math.min(MAX_RECHECK_MS, nowMs - failure.sinceMs);
+      const { isHeld: isUrgent, own, serial } = failure;
+      doubts.push({ serial, check, status: own.status, attempt: failure.attempts++, isUrgent });
+    }
+    return doubts;
+  }
+
+  #hold(check: string, failure: Failure, result: CheckResult): void {
+    if (!failure.isHeld || failure.own.status !== result.status) {
+      this.#withdraw(check, failure);
+      this.#urgent.add(check);
+    }
+    failure.own = result;
+    failure.isHeld = true;
+  }
+
+  #withdraw(check: string, failure: Failure): void {
+    this.#dequeue(check);
+    failure.serial = 0;
+    failure.isHeld = false;
+    failure.wantsRemoval = false;
+  }
+
+  #dequeue(check: string): void {
+    this.#urgent.delete(check);
+    this.#rechecks.delete(check);
+    this.#open.delete(check);
+  }
+
+  #failureOf(check: string, own: CheckResult, nowMs: number): Failure {
+    const failure = this.#failures.get(check) ?? {
+      sinceMs: nowMs,
+      own,
+      isHeld: false,
+      isOverruled: false,
+      wantsRemoval: false,
+      graceMs: 0,
+      serial: 0,
+      attempts: 0,
+      recheckAtMs: nowMs,
+      note: '',
+    };
+    this.#failures.set(check, failure);
+    return failure;
+  }
+}
+
+function noteOn({ kind, witnesses }: Verdict, node: string, own: CheckResult): string {
+  const others = witnesses.join(', ');
+  switch (kind) {
+    case 'confirmed':
+      return `Observed by ${node} and ${others}.`;
+    case 'overruled':
+      return `Observed by ${others}. The check is ${own.status} on ${node}.`;
+    case 'unconfirmed':
+      return others === ''
+        ? `Observed by ${node}. No other agent could run the check.`
+        : `Observed by ${node}. It did not pass on ${others} within ${formatDurationMs(SECOND_OPINION_MS)}.`;
+    case 'alone':
+      return '';
+  }
+}
+
+/** The note comes last, because the history and the UI show an output's first line. */
+function withNote(result: CheckResult, note: string): CheckResult {
+  return note === ''
+    ? result
+    : { status: result.status, output: `${result.output.trimEnd()}\n${note}`.trimStart() };
+}

@@ -1,0 +1,257 @@
+/** Connects this agent's floating checks to the leader: asks for second opinions, gives them, and relays heartbeats. */
+
+import { NS_PER_MS } from '../../../shared/durations.ts';
+import { sleep, type Timer } from '../../../shared/env.ts';
+import { type ConsulError, messageOf, toConsulError } from '../../../shared/errors.ts';
+import type { CheckStatus } from '../../../shared/model/catalog.ts';
+import type { CheckDefinition } from '../../../shared/model/definitions.ts';
+import { upgradedCheck } from '../../../shared/targets/stored.ts';
+import type { CallOptions } from '../../rpc/backend.ts';
+import { floatingDrain, floatingExchange, floatingHeartbeat } from '../../rpc/endpoints.ts';
+import {
+  type Doubt,
+  isWorse,
+  type Observation,
+  type RelayedHeartbeat,
+  type Task,
+} from '../../rpc/floating-messages.ts';
+import { isProbed, isScript } from '../checks/kinds.ts';
+import { type CheckResult, critical, passing } from '../checks/types.ts';
+import type { CheckReview } from '../local/check-runner.ts';
+import type { CheckRecord } from '../local/local-state.ts';
+import type { Registry } from '../local/registry.ts';
+import type { LocalAgentOptions } from '../local/types.ts';
+import { type Contact, type DoubtEffect, Doubts } from './doubts.ts';
+import { LeaderLink } from './leader-link.ts';
+
+export interface FloatingHealthOptions extends LocalAgentOptions {
+  readonly registry: () => Registry;
+  /** Removes the service of a check whose failure is confirmed. */
+  readonly remove: (checkId: string) => void;
+  /** Reloads the placements, which may have changed unnoticed. */
+  readonly refresh: () => void;
+}
+
+const TICK_MS = 500;
+/** Concurrent probes for other agents. Those that hold back a failure may use more. */
+const MAX_PROBES = 160;
+const MAX_URGENT_PROBES = 640;
+/** A move that has not happened this long after the release was abandoned. */
+const RELEASE_MS = 10_000;
+/** The new agent of a check needs a moment to learn of its placement. */
+const HANDOVER_ATTEMPTS = 4;
+const HANDOVER_PAUSE_MS = 200;
+
+export class FloatingHealth implements CheckReview {
+  readonly #o: FloatingHealthOptions;
+  readonly #doubts: Doubts;
+  readonly #link: LeaderLink;
+  readonly #probes = new Set<AbortController>();
+  /** TTL checks that may be moving away, with the time at which the move counts as abandoned. */
+  readonly #released = new Map<string, number>();
+  #contact: Contact | undefined;
+  #timer: Timer | undefined;
+
+  constructor(options: FloatingHealthOptions) {
+    const { backend, env, nodeName: node } = options;
+    this.#o = options;
+    this.#doubts = new Doubts(node);
+    this.#link = new LeaderLink({
+      env,
+      send: (request) => backend.write(floatingExchange, { ...request, node }, this.#call()),
+      takeDoubts: () => this.#takeDoubts(),
+      onContact: (contact, error) => this.#onContact(contact, error),
+      onVerdict: (verdict) => this.#apply(this.#doubts.decided(verdict)),
+      run: (task) => this.#run(task),
+    });
+  }
+
+  /** Whether the servers are known to support protocol level 4. */
+  get isSupported(): boolean {
+    return this.#contact === 'established';
+  }
+
+  start(): void {
+    this.#link.flush();
+  }
+
+  /** Ends a backoff, because a leader or a token has appeared. */
+  reconnect(): void {
+    if (this.#contact !== undefined) this.#link.retry();
+  }
+
+  stop(): void {
+    this.#link.stop();
+    this.#timer?.cancel();
+    for (const probe of this.#probes) probe.abort();
+  }
+
+  probed(checkId: string, result: CheckResult, status: CheckStatus | undefined): CheckResult | undefined {
+    const check = result.status === 'passing' ? undefined : this.#floatingCheck(checkId)?.check;
+    if (check === undefined) {
+      this.#doubts.forget(checkId);
+      return result;
+    }
+    const changesStatus =
+      status !== undefined && (isWorse(status, check.Status) || this.#isFirstResult(check.Output));
+    // A failure below its threshold needs no second opinion yet.
+    if (!changesStatus && check.Status === 'passing') return result;
+    const published = this.#doubts.failed(checkId, result, changesStatus, this.#nowMs());
+    this.#flush();
+    return published;
+  }
+
+  expired(checkId: string, result: CheckResult): CheckResult | undefined {
+    const record = this.#floatingCheck(checkId);
+    if (record === undefined || record.check.Status === 'critical') return result;
+    const published = this.#doubts.expired(checkId, result, periodMs(record.definition), this.#nowMs());
+    this.#flush();
+    return published;
+  }
+
+  reset(checkId: string): void {
+    this.#doubts.forget(checkId);
+  }
+
+  stopped(checkId: string): void {
+    this.#doubts.forget(checkId);
+    this.#released.delete(checkId);
+  }
+
+  /** The check has been critical for longer than its `DeregisterCriticalServiceAfter`. */
+  overdue(checkId: string): void {
+    const record = this.#floatingCheck(checkId);
+    if (record === undefined) return;
+    const result = critical(record.check.Output);
+    this.#apply(this.#doubts.overdue(checkId, result, periodMs(record.definition), this.#nowMs()));
+    this.#flush();
+  }
+
+  /** Whether the check may have moved, so that only the leader knows where its heartbeats belong. */
+  isReleased(checkId: string): boolean {
+    const untilMs = this.#released.get(checkId);
+    if (untilMs === undefined) return false;
+    if (!this.isSupported || this.#nowMs() < untilMs) return true;
+    this.#released.delete(checkId);
+    return false;
+  }
+
+  /**
+   * Sends a TTL update to the assigned agent through the leader. Rejects with a ConsulError.
+   *
+   * @returns false if no floating service has the check
+   */
+  async relay(heartbeat: RelayedHeartbeat, token: string): Promise<boolean> {
+    const { backend, datacenter, env } = this.#o;
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await backend.write(floatingHeartbeat, heartbeat, { datacenter, token });
+      } catch (error) {
+        // A gateway retries by itself, with a new lookup.
+        if (
+          heartbeat.isFromGateway ||
+          attempt === HANDOVER_ATTEMPTS ||
+          toConsulError(error).code !== 'timeout'
+        )
+          throw error;
+      }
+      await sleep(env.clock, HANDOVER_PAUSE_MS);
+    }
+  }
+
+  /** Asks the leader to move this agent's services away now. Never rejects. */
+  async drain(): Promise<void> {
+    const { backend, log, nodeName: node } = this.#o;
+    if (!this.isSupported) return;
+    try {
+      await backend.write(floatingDrain, { node }, this.#call());
+    } catch (error) {
+      log.warn('failed to drain floating services', { error: messageOf(error) });
+    }
+  }
+
+  #run(task: Task): Observation | undefined | Promise<Observation | undefined> {
+    if (task.kind === 'ping') return passing('');
+    if (task.kind === 'probe') return this.#probe(task.definition, task.isUrgent);
+    const registry = this.#o.registry();
+    const record = this.#floatingCheck(task.check);
+    if (record === undefined || !registry.runner.hasTtl(task.check)) return undefined;
+    if (task.kind === 'heartbeat') registry.renewTtl(task.check, task.result);
+    else this.#released.set(task.check, this.#nowMs() + RELEASE_MS);
+    const { Status } = record.check;
+    return { status: Status === 'passing' || Status === 'warning' ? Status : 'critical', output: '' };
+  }
+
+  async #probe(stored: CheckDefinition | null, isUrgent: boolean): Promise<Observation | undefined> {
+    const definition = upgradedCheck(stored ?? {});
+    if (!isProbed(definition) || (isScript(definition) && !this.#o.enableScriptChecks)) return undefined;
+    if (this.#probes.size >= (isUrgent ? MAX_URGENT_PROBES : MAX_PROBES)) return undefined;
+    const controller = new AbortController();
+    this.#probes.add(controller);
+    try {
+      const { output, status } = await this.#o.registry().runner.createProbe(definition)(controller.signal);
+      return { status, output };
+    } catch (error) {
+      return critical(messageOf(error));
+    } finally {
+      this.#probes.delete(controller);
+    }
+  }
+
+  #onContact(contact: Contact, error: ConsulError | undefined): void {
+    const before = this.#contact;
+    this.#contact = contact;
+    if (contact === 'unsupported' && before !== contact)
+      this.#o.log.info('floating checks run without second opinions', { error: messageOf(error) });
+    if (contact === 'established' && before !== undefined) this.#onReconnected();
+    this.#apply(this.#doubts.setContact(contact, this.#nowMs()));
+  }
+
+  /** Services may have moved meanwhile, and the placement watch may be in a long backoff. */
+  #onReconnected(): void {
+    for (const checkId of this.#released.keys()) this.#released.set(checkId, this.#nowMs() + RELEASE_MS);
+    if (this.#o.registry().state.hasPlacements) this.#o.refresh();
+  }
+
+  #apply(effects: readonly DoubtEffect[]): void {
+    for (const effect of effects)
+      if (effect.kind === 'publish') this.#o.registry().runner.publish(effect.check, effect.result);
+      else this.#o.remove(effect.check);
+  }
+
+  /** Arms a timer for the doubts that become due without another event. */
+  #takeDoubts(): Doubt[] {
+    const doubts = this.#doubts.take(this.#nowMs());
+    this.#timer?.cancel();
+    if (this.#doubts.isPending) this.#timer = this.#o.env.clock.setTimer(TICK_MS, () => this.#flush());
+    return doubts;
+  }
+
+  #flush(): void {
+    if (this.isSupported && this.#doubts.isPending) this.#link.flush();
+  }
+
+  /** A new check is critical without an output. Its first failure needs a second opinion like any other. */
+  #isFirstResult(output: string): boolean {
+    return output === '' && !this.#o.registry().discardsOutput;
+  }
+
+  #floatingCheck(checkId: string): CheckRecord | undefined {
+    const { state } = this.#o.registry();
+    return state.serviceOfCheck(checkId)?.floating === undefined ? undefined : state.check(checkId);
+  }
+
+  #call(): CallOptions {
+    const { agentToken, datacenter, defaultToken } = this.#o;
+    return { datacenter, token: agentToken?.() || (defaultToken?.() ?? '') };
+  }
+
+  #nowMs(): number {
+    return this.#o.env.clock.monotonicMs();
+  }
+}
+
+/** The check's TTL or interval. */
+function periodMs(definition: CheckDefinition | undefined): number {
+  return (definition?.TTL || definition?.Interval || 0) / NS_PER_MS;
+}

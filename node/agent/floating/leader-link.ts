@@ -1,0 +1,135 @@
+/** Keeps one long poll open at the leader, and replaces it whenever this agent has messages to send. */
+
+import type { Env, Timer } from '../../../shared/env.ts';
+import { type ConsulError, type ErrorCode, toConsulError } from '../../../shared/errors.ts';
+import {
+  type Doubt,
+  type ExchangeRequest,
+  type ExchangeResponse,
+  MAX_BATCH,
+  type Observation,
+  type Task,
+  type Verdict,
+} from '../../rpc/floating-messages.ts';
+import type { Contact } from './doubts.ts';
+
+export interface LeaderLinkOptions {
+  readonly env: Env;
+  readonly send: (request: Omit<ExchangeRequest, 'node'>) => Promise<ExchangeResponse>;
+  readonly takeDoubts: () => Doubt[];
+  readonly onContact: (contact: Contact, error?: ConsulError) => void;
+  readonly onVerdict: (verdict: Verdict) => void;
+  /** Never rejects. */
+  readonly run: (task: Task) => Observation | undefined | Promise<Observation | undefined>;
+}
+
+const FIRST_BACKOFF_MS = 100;
+const MAX_BACKOFF_MS = 2000;
+const UNSUPPORTED_RETRY_MS = 10_000;
+/** Each exchange ends its predecessor, so more are in flight only while a server hangs. */
+const MAX_IN_FLIGHT = 4;
+/** The servers understood the request and will not serve it. */
+const REFUSALS: readonly ErrorCode[] = ['refused', 'bad-request', 'permission-denied', 'not-found'];
+
+/** Invariant: until `stop`, the newest exchange is in flight, or `#timer` is set to start one. */
+export class LeaderLink {
+  readonly #o: LeaderLinkOptions;
+  readonly #started = new Set<number>();
+  readonly #finished: ExchangeRequest['finished'] = [];
+  /** Empty without contact, which makes the leader respond at once. */
+  #epoch = '';
+  #newest = 0;
+  #isPolling = false;
+  #inFlight = 0;
+  #failures = 0;
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(options: LeaderLinkOptions) {
+    this.#o = options;
+  }
+
+  /** Sends the messages of this event-loop turn together. */
+  flush(): void {
+    if (this.#timer === undefined) this.#schedule(0);
+  }
+
+  /** Ends a backoff. */
+  retry(): void {
+    if (this.#epoch === '') this.#schedule(0);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
+
+  #schedule(delayMs: number): void {
+    this.#timer?.cancel();
+    if (this.#isStopped) return;
+    this.#timer = this.#o.env.clock.setTimer(delayMs, () => {
+      this.#timer = undefined;
+      void this.#exchange();
+    });
+  }
+
+  async #exchange(): Promise<void> {
+    if (this.#inFlight >= MAX_IN_FLIGHT) return;
+    const doubts = this.#o.takeDoubts();
+    const started = [...this.#started];
+    const finished = this.#finished.splice(0, MAX_BATCH);
+    if (this.#isPolling && doubts.length + started.length + finished.length === 0) return;
+    this.#started.clear();
+    const number = ++this.#newest;
+    this.#isPolling = true;
+    this.#inFlight++;
+    const outcome = await this.#o.send({ epoch: this.#epoch, doubts, started, finished }).then(
+      (response) => ({ response }),
+      (error: unknown) => ({ error: toConsulError(error) }),
+    );
+    this.#inFlight--;
+    if (number === this.#newest) this.#isPolling = false;
+    if (this.#isStopped) return;
+    if ('error' in outcome) this.#onFailure(outcome.error);
+    else this.#onResponse(outcome.response);
+  }
+
+  #onResponse({ epoch, tasks, verdicts }: ExchangeResponse): void {
+    this.#failures = 0;
+    if (epoch !== this.#epoch) {
+      this.#reset(epoch);
+      this.#o.onContact('established');
+    }
+    // A relayed heartbeat must come before the verdict on its expiry.
+    for (const { id, task } of tasks) void this.#run(id, task);
+    for (const verdict of verdicts) this.#o.onVerdict(verdict);
+    this.#schedule(0);
+  }
+
+  #onFailure(error: ConsulError): void {
+    const isRefused = REFUSALS.includes(error.code);
+    this.#reset('');
+    // Another exchange in flight may be waiting on the same broken path.
+    this.#isPolling = false;
+    this.#o.onContact(isRefused ? 'unsupported' : 'lost', error);
+    const backoffMs = Math.min(MAX_BACKOFF_MS, FIRST_BACKOFF_MS * 2 ** this.#failures++);
+    this.#schedule((isRefused ? UNSUPPORTED_RETRY_MS : backoffMs) * (0.5 + this.#o.env.random.next()));
+  }
+
+  /** Task IDs mean nothing to another leader. */
+  #reset(epoch: string): void {
+    this.#epoch = epoch;
+    this.#started.clear();
+    this.#finished.length = 0;
+  }
+
+  async #run(id: number, task: Task): Promise<void> {
+    const epoch = this.#epoch;
+    this.#started.add(id);
+    const result = await this.#o.run(task);
+    if (epoch !== this.#epoch) return;
+    this.#started.delete(id);
+    this.#finished.push({ id, result: result ?? null });
+    this.flush();
+  }
+}

@@ -1,0 +1,61 @@
+/** Deregisters services whose checks have been critical for longer than `DeregisterCriticalServiceAfter`. */
+
+import { NS_PER_MS } from '../../../shared/durations.ts';
+import { type Env, repeat, type Timer } from '../../../shared/env.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { Logger } from '../../../shared/log.ts';
+import { deregisterAfterMs, REAP_INTERVAL_MS, type ReapCandidate, servicesToReap } from '../checks/reaper.ts';
+import type { LocalState } from './local-state.ts';
+
+export interface ServiceReaperOptions {
+  readonly env: Env;
+  readonly log: Logger;
+  readonly state: LocalState;
+  readonly deregister: (serviceId: string) => Promise<void>;
+  /** Gets a second opinion on a floating service's check, and calls `reap` if the failure is confirmed. */
+  readonly confirm: (checkId: string) => void;
+}
+
+export class ServiceReaper {
+  readonly #o: ServiceReaperOptions;
+  #timer: Timer | undefined;
+
+  constructor(options: ServiceReaperOptions) {
+    this.#o = options;
+  }
+
+  start(): void {
+    const { confirm, env, state } = this.#o;
+    this.#timer = repeat(env.clock, REAP_INTERVAL_MS, () => {
+      for (const [service, check] of servicesToReap(this.#candidates(), env.clock.monotonicMs()))
+        if (state.service(service)?.floating === undefined) void this.reap(check);
+        else confirm(check);
+    });
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+
+  /** Deregisters the check's service, unless the check has recovered. Never rejects. */
+  async reap(check: string): Promise<void> {
+    const { deregister, log, state } = this.#o;
+    const found = state.checks().get(check);
+    if (found?.Status !== 'critical') return;
+    const service = found.ServiceID;
+    try {
+      await deregister(service);
+      log.info('Check for service has been critical for too long; deregistered service', { service, check });
+    } catch (error) {
+      const fields = { service, check, error: messageOf(error) };
+      log.error('unable to deregister service after check has been critical for too long', fields);
+    }
+  }
+
+  *#candidates(): Iterable<ReapCandidate> {
+    for (const [checkId, { check, definition, criticalSinceMs }] of this.#o.state.checkRecords()) {
+      const afterMs = deregisterAfterMs((definition?.DeregisterCriticalServiceAfter ?? 0) / NS_PER_MS);
+      yield { checkId, serviceId: check.ServiceID, criticalSinceMs, deregisterAfterMs: afterMs };
+    }
+  }
+}

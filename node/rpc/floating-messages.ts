@@ -1,0 +1,109 @@
+/**
+ * The messages that the leader and the agents exchange about floating checks. Client agents have no RPC listener,
+ * so the leader's messages travel in the response to a long poll.
+ */
+
+import type { CheckStatus } from '../../shared/model/catalog.ts';
+import { FloatingCheck } from '../../shared/model/floating.ts';
+import {
+  bool,
+  choice,
+  int,
+  listOf,
+  orNull,
+  type Static,
+  struct,
+  text,
+  unionOf,
+} from '../../shared/model/schema.ts';
+
+/** Bounds each list of an exchange. */
+export const MAX_BATCH = 256;
+
+/** How long a failure waits for another agent's pass before it is published. */
+export const SECOND_OPINION_MS = 2000;
+
+const status = choice<CheckStatus>('', 'passing', 'warning', 'critical');
+
+export const Observation = struct("One agent's result of a check.", { status, output: text() });
+export type Observation = Static<typeof Observation>;
+
+export const Doubt = struct("The assigned agent's request for a second opinion on a failure.", {
+  serial: int('Identifies the request in its verdicts.'),
+  check: text('Check ID.'),
+  status,
+  attempt: int('The number of earlier requests about this failure, which selects the witness.', { min: 0 }),
+  isUrgent: bool('The failure is not published yet.'),
+});
+export type Doubt = Static<typeof Doubt>;
+
+export const Verdict = struct(
+  'The outcome of a doubt. `overruled` or `confirmed` may follow an earlier verdict.',
+  {
+    serial: int(),
+    check: text(),
+    kind: choice(
+      '`alone` means that no other agent can run the check, and `unconfirmed` that none had a result in time.',
+      'overruled',
+      'confirmed',
+      'unconfirmed',
+      'alone',
+    ),
+    witnesses: listOf(text(), 'The agents behind the verdict.'),
+    result: orNull({ ...Observation, doc: 'The better result that overrules the failure.' }),
+  },
+);
+export type Verdict = Static<typeof Verdict>;
+
+export const Task = unionOf(
+  'Work for one agent.',
+  struct('Run a check once.', {
+    kind: choice('', 'probe'),
+    definition: FloatingCheck.fields.definition,
+    isUrgent: bool(),
+  }),
+  struct('Apply a TTL update that reached another agent.', {
+    kind: choice('', 'heartbeat'),
+    check: text(),
+    result: Observation,
+  }),
+  struct('Report the status of a TTL check that is about to move, and relay its further updates.', {
+    kind: choice('', 'release'),
+    check: text(),
+  }),
+  struct('Reply with a passing result.', { kind: choice('', 'ping') }),
+);
+export type Task = Static<typeof Task>;
+
+export const ExchangeRequest = struct("An agent's messages. Ends the agent's previous exchange.", {
+  node: text(),
+  epoch: text("From the previous response. If it is not the leader's, the messages are ignored."),
+  doubts: listOf(Doubt),
+  started: listOf(int(), 'The tasks that the agent has received and not finished.'),
+  finished: listOf(
+    struct('', { id: int(), result: orNull({ ...Observation, doc: 'Null if it could not be run.' }) }),
+  ),
+});
+export type ExchangeRequest = Static<typeof ExchangeRequest>;
+
+export const ExchangeResponse = struct("The leader's messages, sent as soon as there are any.", {
+  epoch: text('Changes with every leadership term.'),
+  tasks: listOf(struct('', { id: int(), task: Task })),
+  verdicts: listOf(Verdict),
+});
+export type ExchangeResponse = Static<typeof ExchangeResponse>;
+
+export const RelayedHeartbeat = struct('A TTL update for a floating check that runs on another agent.', {
+  check: text(),
+  result: Observation,
+  isFromGateway: bool('A gateway could not reach the assigned agent.'),
+});
+export type RelayedHeartbeat = Static<typeof RelayedHeartbeat>;
+
+const SEVERITY: readonly string[] = ['passing', 'warning'];
+
+/** Any status other than `passing` and `warning` counts as critical. */
+export function isWorse(status: string, than: string): boolean {
+  const rank = (each: string) => (SEVERITY.includes(each) ? SEVERITY.indexOf(each) : SEVERITY.length);
+  return rank(status) > rank(than);
+}

@@ -1,0 +1,88 @@
+/** Walks over the placements and picks the services to move in each second. Uses no clock or I/O. */
+
+import { nameKey } from '../../../state/byte-text.ts';
+import type { FloatingRecord } from '../../../state/records.ts';
+import { sessionsOfCheck } from '../../../state/sessions.ts';
+import type { Tables } from '../../../state/tables.ts';
+import { betterHosts, type Host } from './hosts.ts';
+
+/** Lets gateways discover a new agent, and keeps one that restarts in a loop from receiving services. */
+const SETTLE_MS = 10_000;
+/** Repeats moves that a failed trial or a backoff prevented. */
+const RESCAN_MS = 60_000;
+export const MOVES_PER_TICK = 25;
+/** Bounds the work of one tick to a few milliseconds. */
+const HASHES_PER_TICK = 20_000;
+
+export interface PlannedMove {
+  readonly record: FloatingRecord;
+  /** Best first. */
+  readonly hosts: readonly Host[];
+}
+
+export class BalanceScan {
+  /** The service IDs that the current pass has yet to visit. */
+  #unvisited: string[] = [];
+  #aliasTargets: ReadonlySet<string> = new Set();
+  /** By host key: its traits, and when they will have been unchanged for long enough. */
+  #hosts: ReadonlyMap<string, { readonly traits: string; readonly settledMs: number }> = new Map();
+  #nextPassMs = Number.POSITIVE_INFINITY;
+
+  /**
+   * Call once per second.
+   *
+   * @param room how many more moves may start
+   */
+  tick(tables: Tables, hosts: readonly Host[], room: number, nowMs: number): PlannedMove[] {
+    this.#noteHosts(hosts, nowMs);
+    if (this.#unvisited.length === 0 && nowMs >= this.#nextPassMs) this.#startPass(tables, nowMs);
+    const planned: PlannedMove[] = [];
+    const limit = Math.min(room, MOVES_PER_TICK);
+    for (let hashes = 0; hashes < HASHES_PER_TICK && planned.length < limit; hashes += hosts.length + 1) {
+      const id = this.#unvisited.pop();
+      if (id === undefined) break;
+      const record = tables.floating.get(nameKey(id));
+      if (record === undefined) continue;
+      const better = betterHosts(record, this.#isPinned(tables, record), hosts);
+      const settledMs = this.#hosts.get(better[0]?.key ?? '')?.settledMs;
+      if (settledMs === undefined) continue;
+      if (nowMs < settledMs) this.#nextPassMs = Math.min(this.#nextPassMs, settledMs);
+      else planned.push({ record, hosts: better });
+    }
+    return planned;
+  }
+
+  #noteHosts(hosts: readonly Host[], nowMs: number): void {
+    const entries = hosts.map((host) => {
+      const traits = Object.values(host).join();
+      const known = this.#hosts.get(host.key);
+      if (known?.traits === traits) return [host.key, known] as const;
+      this.#nextPassMs = Math.min(this.#nextPassMs, nowMs + SETTLE_MS);
+      return [host.key, { traits, settledMs: nowMs + SETTLE_MS }] as const;
+    });
+    this.#hosts = new Map(entries);
+  }
+
+  #startPass(tables: Tables, nowMs: number): void {
+    const records = tables.floating.values();
+    this.#unvisited = records.map(({ id }) => id);
+    const checks = records.flatMap(({ parts }) => parts.flatMap((part) => part.checks));
+    this.#aliasTargets = new Set(
+      checks.flatMap(({ definition }) => definition?.AliasService || []).map(nameKey),
+    );
+    this.#nextPassMs = nowMs + RESCAN_MS;
+  }
+
+  /** An alias check finds its target by node, and a session that names a node ends when its check leaves that node. */
+  #isPinned(tables: Tables, { node, parts }: FloatingRecord): boolean {
+    return parts.some(
+      ({ checks, service }) =>
+        this.#aliasTargets.has(nameKey(service.ID)) ||
+        checks.some(
+          ({ check, definition }) =>
+            (definition?.AliasService && !definition.AliasNode) ||
+            sessionsOfCheck(tables, nameKey(node), check.CheckID).length > 0,
+        ),
+    );
+  }
+}

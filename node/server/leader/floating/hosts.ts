@@ -1,0 +1,131 @@
+/** Ranks the agents that can run a floating service: as a witness, after a failure, and for balance. Pure. */
+
+import { byRendezvous } from '../../../../shared/rendezvous.ts';
+import type { GossipMember } from '../../../gossip/types.ts';
+import { DRAIN_TAG, hasHttpApi, memberLevel, SCRIPTS_TAG } from '../../../rpc/server-members.ts';
+import { nameKey } from '../../../state/byte-text.ts';
+import { passes } from '../../../state/checks.ts';
+import type { FloatingRecord } from '../../../state/records.ts';
+import type { Tables } from '../../../state/tables.ts';
+
+/** The protocol level of second opinions, heartbeat relay and rebalancing. */
+export const COORDINATION_LEVEL = 4;
+
+/** Hashing costs time per agent, so a large pool offers only this many witnesses per attempt. */
+const MAX_WITNESS_POOL = 64;
+
+/** A live agent that gateways can discover. */
+export interface Host {
+  readonly name: string;
+  readonly key: string;
+  readonly address: string;
+  readonly isServer: boolean;
+  /** It has opted out of floating services, or is in maintenance mode. */
+  readonly isDraining: boolean;
+  /** All its node checks pass. They count towards the health of every instance on it. */
+  readonly isHealthy: boolean;
+  readonly runsScripts: boolean;
+  /** It runs a release that takes tasks from the leader. */
+  readonly takesTasks: boolean;
+}
+
+/** A member that advertises no API address is not a Proconsul agent, or is unreachable for gateways. */
+export function isHost(member: GossipMember, datacenter: string): boolean {
+  return member.status === 'alive' && member.tags.dc === datacenter && hasHttpApi(member);
+}
+
+export function hostsOf(members: readonly GossipMember[], datacenter: string, tables: Tables): Host[] {
+  return members
+    .filter((member) => isHost(member, datacenter))
+    .map((member) => ({
+      name: member.name,
+      key: nameKey(member.name),
+      address: member.address,
+      isServer: member.tags.role === 'consul',
+      isDraining: DRAIN_TAG in member.tags,
+      isHealthy: tables.nodes.get(nameKey(member.name))?.checks.every(passes) ?? false,
+      runsScripts: SCRIPTS_TAG in member.tags,
+      takesTasks: memberLevel(member) >= COORDINATION_LEVEL,
+    }));
+}
+
+/** Where a failed agent's service may go, best first. Any willing agent is better than none. */
+export function successors(record: FloatingRecord, hosts: readonly Host[]): Host[] {
+  const willing = othersThan(record, hosts).filter(({ isDraining }) => !isDraining);
+  const isFit = fitFor(record);
+  return preferring(isFit, ranked(record.id, willing));
+}
+
+/**
+ * The agents to ask about a failure, best first. Each attempt starts with the next one, so that an instance that few
+ * agents can reach is found by one of them.
+ */
+export function witnesses(
+  record: FloatingRecord,
+  isScript: boolean,
+  attempt: number,
+  hosts: readonly Host[],
+): Host[] {
+  const able = othersThan(record, hosts).filter(
+    ({ isDraining, runsScripts, takesTasks }) => takesTasks && !isDraining && (runsScripts || !isScript),
+  );
+  const pool =
+    able.length > MAX_WITNESS_POOL
+      ? rotated(able, attempt - (attempt % MAX_WITNESS_POOL)).slice(0, MAX_WITNESS_POOL)
+      : able;
+  return rotated(ranked(record.id, pool), attempt);
+}
+
+/**
+ * The agents that suit a service better than its current one, best first. Empty if it should stay.
+ *
+ * @param isPinned an alias check or a session depends on its node, so that only a drain may move it
+ */
+export function betterHosts(record: FloatingRecord, isPinned: boolean, hosts: readonly Host[]): Host[] {
+  const current = hosts.find(({ key }) => key === nameKey(record.node));
+  if (current === undefined || !current.takesTasks || (isPinned && !current.isDraining)) return [];
+  const isFit = fitFor(record);
+  // A service without an address resolves to its node's, which only a drain may change.
+  const keepsAddress = ({ address }: Host) =>
+    current.isDraining ||
+    address === current.address ||
+    record.parts.every(({ service }) => service.Address !== '');
+  const order = ranked(
+    record.id,
+    hosts.filter((host) => isFit(host) && host.takesTasks && keepsAddress(host)),
+  );
+  if (!isFit(current)) return order;
+  // The shares are unknown while some agents cannot take theirs.
+  return hosts.every(({ takesTasks }) => takesTasks) ? order.slice(0, order.indexOf(current)) : [];
+}
+
+/** Whether an agent can take the service without changing its health. */
+export function fitFor({ parts }: FloatingRecord): (host: Host) => boolean {
+  const hasScript = parts.some(({ checks }) =>
+    checks.some(({ definition }) => definition?.ScriptArgs?.length),
+  );
+  return ({ isDraining, isHealthy, runsScripts }) => !isDraining && isHealthy && (runsScripts || !hasScript);
+}
+
+/** A stable partition. */
+export function preferring<T>(isPreferred: (item: T) => boolean, items: readonly T[]): T[] {
+  return [...items.filter(isPreferred), ...items.filter((item) => !isPreferred(item))];
+}
+
+/** The order in which gateways choose owners: client agents first, each group by rendezvous hash. */
+function ranked(id: string, hosts: readonly Host[]): Host[] {
+  return preferring(
+    ({ isServer }) => !isServer,
+    byRendezvous(id, hosts, ({ name }) => name),
+  );
+}
+
+function othersThan({ node }: FloatingRecord, hosts: readonly Host[]): Host[] {
+  const own = nameKey(node);
+  return hosts.filter(({ key }) => key !== own);
+}
+
+function rotated<T>(items: readonly T[], by: number): T[] {
+  const at = by % Math.max(1, items.length);
+  return [...items.slice(at), ...items.slice(0, at)];
+}

@@ -1,0 +1,82 @@
+/** Tracks the agents that appear to have a broken link, from evidence that expires. Uses no clock or I/O. */
+
+import type { LinkFinding } from '../../../../shared/model/floating.ts';
+
+/** Outlasts two rebalancing scans, which renew the evidence against an agent that has lost its services. */
+const DISAGREEMENT_MS = 150_000;
+const RELAY_MS = 60_000;
+/** Gateways also relay briefly after an agent's restart, until they try it again. */
+const MIN_RELAY_SPAN_MS = 3000;
+const MAX_CHECKS_PER_FINDING = 10_000;
+
+interface Evidence {
+  readonly node: string;
+  readonly kind: LinkFinding['Kind'];
+  readonly firstMs: number;
+  /** When the evidence of each check expires. */
+  readonly checks: Map<string, number>;
+  isConclusive: boolean;
+  isAnnounced: boolean;
+}
+
+export interface FindingChange {
+  readonly finding: LinkFinding;
+  readonly isResolved: boolean;
+}
+
+export class LinkFindings {
+  readonly #evidence = new Map<string, Evidence>();
+
+  /** A check failed on this agent while it passed on another. */
+  disagreed(node: string, check: string, nowMs: number): void {
+    this.#add(node, 'checks-disagree', check, nowMs, DISAGREEMENT_MS).isConclusive = true;
+  }
+
+  agreed(node: string, check: string): void {
+    this.#evidence.get(`checks-disagree ${node}`)?.checks.delete(check);
+  }
+
+  /** A gateway's heartbeat reached this agent only through another. */
+  relayed(node: string, check: string, nowMs: number): void {
+    const evidence = this.#add(node, 'gateway-unreachable', check, nowMs, RELAY_MS);
+    if (nowMs - evidence.firstMs >= MIN_RELAY_SPAN_MS) evidence.isConclusive = true;
+  }
+
+  list(): LinkFinding[] {
+    return [...this.#evidence.values()].filter(({ isAnnounced }) => isAnnounced).map(findingOf);
+  }
+
+  /** Expires evidence. @returns the findings that began or ended since the last call */
+  tick(nowMs: number): FindingChange[] {
+    const changes: FindingChange[] = [];
+    for (const [key, evidence] of this.#evidence) {
+      for (const [check, untilMs] of evidence.checks) if (nowMs >= untilMs) evidence.checks.delete(check);
+      const isResolved = evidence.checks.size === 0;
+      if (isResolved) this.#evidence.delete(key);
+      if (evidence.isAnnounced === (evidence.isConclusive && !isResolved)) continue;
+      evidence.isAnnounced = !isResolved;
+      changes.push({ finding: findingOf(evidence), isResolved });
+    }
+    return changes;
+  }
+
+  #add(node: string, kind: LinkFinding['Kind'], check: string, nowMs: number, forMs: number): Evidence {
+    const key = `${kind} ${node}`;
+    const evidence = this.#evidence.get(key) ?? {
+      node,
+      kind,
+      firstMs: nowMs,
+      checks: new Map(),
+      isConclusive: false,
+      isAnnounced: false,
+    };
+    this.#evidence.set(key, evidence);
+    if (evidence.checks.size < MAX_CHECKS_PER_FINDING || evidence.checks.has(check))
+      evidence.checks.set(check, nowMs + forMs);
+    return evidence;
+  }
+}
+
+function findingOf({ checks, kind, node }: Evidence): LinkFinding {
+  return { Node: node, Kind: kind, Checks: checks.size, Example: checks.keys().next().value ?? '' };
+}

@@ -1,0 +1,147 @@
+/** Moves a service between two live agents without changing its health or losing a heartbeat. */
+
+import { NS_PER_MS } from '../../../../shared/durations.ts';
+import { toConsulError } from '../../../../shared/errors.ts';
+import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
+import type { FloatingCheck, FloatingMove } from '../../../../shared/model/floating.ts';
+import { floatingAssign } from '../../../rpc/endpoints.ts';
+import { isWorse, SECOND_OPINION_MS, type Task } from '../../../rpc/floating-messages.ts';
+import { nameKey } from '../../../state/byte-text.ts';
+import { currentParts } from '../../../state/floating-records.ts';
+import type { FloatingRecord } from '../../../state/records.ts';
+import { MAX_MOVES } from '../../endpoints/floating.ts';
+import type { LeaderContext } from '../leader-context.ts';
+import type { LinkFindings } from './link-findings.ts';
+import type { Mailboxes } from './mailboxes.ts';
+
+/** The longest default timeout of a check, and the longest that the leader waits for any. */
+const DEFAULT_PROBE_MS = 30_000;
+const MAX_PROBE_MS = 120_000;
+
+/** Invariant: a service has at most one move in progress, and at most one batch of moves is uncommitted. */
+export class Relocator {
+  readonly #o: LeaderContext;
+  readonly #mailboxes: Mailboxes;
+  readonly #findings: LinkFindings;
+  readonly #moves = new Map<string, Promise<boolean>>();
+  /** The moves between the release of their TTL checks and their commit. */
+  readonly #handovers = new Map<string, Promise<boolean>>();
+  readonly #uncommitted: { readonly move: FloatingMove; readonly done: (isMoved: boolean) => void }[] = [];
+  #isCommitting = false;
+
+  constructor(parts: LeaderContext, mailboxes: Mailboxes, findings: LinkFindings) {
+    this.#o = parts;
+    this.#mailboxes = mailboxes;
+    this.#findings = findings;
+  }
+
+  isMoving(id: string): boolean {
+    return this.#moves.has(id);
+  }
+
+  /** Settles when the service's heartbeats have a definite owner again. Undefined if they have one. */
+  handoverOf(id: string): Promise<boolean> | undefined {
+    return this.#handovers.get(id);
+  }
+
+  /**
+   * Moves the service to the first agent on which no check is worse than in the catalog. Never rejects.
+   *
+   * @param passedCheck a check that has just passed on that agent
+   * @returns whether it moved
+   */
+  move(record: FloatingRecord, nodes: readonly string[], passedCheck?: string): Promise<boolean> {
+    const move =
+      this.#moves.get(record.id) ??
+      this.#move(record, nodes, passedCheck).finally(() => this.#moves.delete(record.id));
+    this.#moves.set(record.id, move);
+    return move;
+  }
+
+  async #move(record: FloatingRecord, nodes: readonly string[], passedCheck?: string): Promise<boolean> {
+    for (const node of nodes) {
+      if (!(await this.#passesOn(node, record, passedCheck))) continue;
+      const handover = this.#handOver(record, node);
+      this.#handovers.set(record.id, handover);
+      const isMoved = await handover;
+      this.#handovers.delete(record.id);
+      if (isMoved) return true;
+    }
+    return false;
+  }
+
+  async #passesOn(node: string, record: FloatingRecord, passedCheck: string | undefined): Promise<boolean> {
+    const probed = this.#checksOf(record).filter(
+      ({ check, definition }) =>
+        isProbed(definition) && isWorse('critical', check.Status) && check.CheckID !== passedCheck,
+    );
+    // Gossip takes seconds to notice a crash.
+    if (probed.length === 0)
+      return (await this.#mailboxes.ask(node, { kind: 'ping' }, SECOND_OPINION_MS)) !== undefined;
+    const trials = probed.map(async ({ check, definition }) => {
+      const result = await this.#mailboxes.ask(node, probeTask(definition, false), probeLimitMs(definition));
+      if (result === undefined) return false;
+      const isPassed = !isWorse(result.status, check.Status);
+      if (isPassed) this.#findings.agreed(node, check.CheckID);
+      else this.#findings.disagreed(node, check.CheckID, this.#o.env.clock.monotonicMs());
+      return isPassed;
+    });
+    return (await Promise.all(trials)).every(Boolean);
+  }
+
+  /** A move takes its statuses from the catalog, so the catalog must have each TTL check's last update. */
+  async #handOver(record: FloatingRecord, node: string): Promise<boolean> {
+    const { id, generation } = record;
+    if (this.#o.tables().floating.get(nameKey(id))?.generation !== generation) return false;
+    const releases = this.#checksOf(record)
+      .filter(({ definition }) => hasTtl(definition))
+      .map(async ({ check: { CheckID: check, Status } }) => {
+        const result = await this.#mailboxes.ask(record.node, { kind: 'release', check }, SECOND_OPINION_MS);
+        return result?.status === Status;
+      });
+    if (!(await Promise.all(releases)).every(Boolean)) return false;
+    return new Promise((done) => {
+      this.#uncommitted.push({ move: { id, generation, node }, done });
+      void this.#commit();
+    });
+  }
+
+  async #commit(): Promise<void> {
+    if (this.#isCommitting) return;
+    this.#isCommitting = true;
+    while (this.#uncommitted.length > 0) {
+      const batch = this.#uncommitted.splice(0, MAX_MOVES);
+      const moved = await this.#o.state
+        .write(floatingAssign, { moves: batch.map(({ move }) => move) })
+        .catch((error: unknown): string[] => {
+          this.#o.log.warn('failed to move floating services', { error: toConsulError(error).message });
+          return [];
+        });
+      for (const { done, move } of batch) done(moved.includes(move.id));
+    }
+    this.#isCommitting = false;
+  }
+
+  #checksOf(record: FloatingRecord): FloatingCheck[] {
+    return currentParts(this.#o.tables(), record).flatMap(({ checks }) => checks);
+  }
+}
+
+export function isProbed(definition: CheckDefinition | null): boolean {
+  return (definition?.Interval ?? 0) > 0;
+}
+
+export function hasTtl(definition: CheckDefinition | null): boolean {
+  return (definition?.TTL ?? 0) > 0;
+}
+
+/** Omits the check's ACL token, which a probe does not need. */
+export function probeTask(definition: CheckDefinition | null, isUrgent: boolean): Task {
+  const { Token: _token, ...probe } = definition ?? {};
+  return { kind: 'probe', definition: probe, isUrgent };
+}
+
+export function probeLimitMs(definition: CheckDefinition | null): number {
+  const timeoutMs = (definition?.Timeout ?? 0) / NS_PER_MS || DEFAULT_PROBE_MS;
+  return Math.min(MAX_PROBE_MS, timeoutMs) + SECOND_OPINION_MS;
+}
