@@ -1,0 +1,222 @@
+/** Runs floating services on the simulated secured cluster while links break, and lets the oracle judge. */
+
+import { healthServiceNodes } from '../../../node/rpc/endpoints.ts';
+import type { CheckDefinition } from '../../../shared/model/definitions.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
+import { MANAGEMENT, NODES, SERVERS, SecuredCluster } from '../secured/cluster.ts';
+import { createTeams } from '../secured/teams.ts';
+import {
+  between,
+  blindAgent,
+  crash,
+  cutGateways,
+  cutLink,
+  drain,
+  type Fault,
+  GATEWAYS,
+  outage,
+  pick,
+  refutedSuspicion,
+  type World,
+} from './faults.ts';
+import { type Behaviour, Instance, TTL_MS } from './instances.ts';
+import { Oracle } from './oracle.ts';
+
+interface Theme {
+  /** Each lane injects one fault after another. Lanes overlap. */
+  readonly lanes: readonly (readonly Fault[])[];
+  /** The instances besides the steady ones. */
+  readonly probed?: readonly Behaviour[];
+  readonly withTtl?: readonly Behaviour[];
+  readonly forbidsMoves?: boolean;
+}
+
+/** The seed modulo their number selects one. */
+export const THEMES: readonly Theme[] = [
+  {
+    lanes: [[blindAgent]],
+    probed: ['mortal', 'mortal', 'returning', 'returning', 'returning'],
+    withTtl: ['mortal'],
+  },
+  { lanes: [[cutGateways, refutedSuspicion]], withTtl: ['mortal'], forbidsMoves: true },
+  { lanes: [[crash, drain]], probed: ['mortal'], withTtl: ['toggled', 'toggled', 'mortal'] },
+  { lanes: [[blindAgent], [cutGateways], [crash, cutLink]], probed: ['mortal'], withTtl: ['mortal'] },
+  { lanes: [[cutGateways], [outage]], probed: ['mortal'], withTtl: ['mortal', 'mortal'] },
+  { lanes: [], probed: ['flapping', 'secluded', 'secluded'] },
+];
+
+const STEADY: readonly Behaviour[] = ['steady', 'steady', 'steady'];
+const FAULTS_MS = 90_000;
+/** The longest move backoff that the faults can cause, and a rebalancing scan. */
+const SETTLE_MS = 140_000;
+const QUIET_MS = 30_000;
+const TICK_MS = 500;
+
+export interface Outcome {
+  readonly violations: readonly string[];
+  readonly moves: number;
+}
+
+export async function runReachability(seed: number, log?: (line: string) => void): Promise<Outcome> {
+  const theme = THEMES[seed % THEMES.length] as Theme;
+  const random = new SeededRandom(seed);
+  const instances = [
+    ...[...STEADY, ...(theme.probed ?? [])].map(
+      (kind, at) => new Instance(`${kind}-${seed}-tcp${at}`, kind, false),
+    ),
+    ...[...STEADY, ...(theme.withTtl ?? [])].map(
+      (kind, at) => new Instance(`${kind}-${seed}-ttl${at}`, kind, true),
+    ),
+  ];
+  let running: SecuredCluster;
+  const oracle = new Oracle(instances, () => running.nowMs);
+  const probe = (node: string, { TCP }: CheckDefinition) =>
+    (instances.find(({ id }) => TCP === `${id}:80`) as Instance).probe(node, random, (ms) =>
+      running.sleep(ms),
+    );
+  await SecuredCluster.run(
+    async (cluster) => {
+      running = cluster;
+      const trace = (line: string) => log?.(`${cluster.nowMs.toFixed(0)} FAULT ${line}`);
+      await run(
+        { cluster, random, oracle, instances, trace, isSingleFault: theme.lanes.length === 1 },
+        theme,
+      );
+    },
+    log,
+    { seed, hasSecondGateway: true, probe },
+  );
+  return { violations: oracle.violations, moves: oracle.moves };
+}
+
+async function run(world: World, { forbidsMoves = false, lanes }: Theme): Promise<void> {
+  const { cluster, instances, oracle, random } = world;
+  const token = (await createTeams(cluster)).a.SecretID;
+  for (const { definition: body } of instances)
+    await cluster.ok('PUT', 'agent/service/register', { token, body });
+  const body = {
+    Checks: instances.flatMap(({ behaviour, id }) => (behaviour === 'steady' ? `service:${id}` : [])),
+  };
+  const sessions = await Promise.all(
+    body.Checks.map((check) => cluster.ok('PUT', 'session/create', { token, body: { Checks: [check] } })),
+  );
+  oracle.forbidsMoves = forbidsMoves;
+  observeCatalog(world);
+  const statuses = new Map<Instance, string>();
+  oracle.onMove = (instance) => void toggle(world, instance, token, statuses);
+  for (const instance of instances) {
+    void live(world, instance);
+    if (instance.hasTtl && instance.behaviour !== 'toggled') void sendHeartbeats(world, instance, token);
+  }
+  const endMs = cluster.nowMs + FAULTS_MS;
+  const inject = async (lane: readonly Fault[]) => {
+    do {
+      await cluster.sleep(between(random, 1000, 15_000));
+      await pick(random, lane)(world);
+    } while (cluster.nowMs < endMs);
+  };
+  let overMs = Number.POSITIVE_INFINITY;
+  Promise.all([cluster.sleep(FAULTS_MS), ...lanes.map(inject)]).then(
+    () => {
+      overMs = cluster.nowMs + SETTLE_MS + QUIET_MS;
+    },
+    (error: unknown) => oracle.report(`a fault could not be injected: ${error}`),
+  );
+  while (cluster.nowMs < overMs && oracle.violations.length === 0) {
+    await cluster.sleep(TICK_MS);
+    oracle.checkBounds();
+  }
+  if (oracle.violations.length > 0) return;
+  oracle.checkSettled(QUIET_MS);
+  if ((await cluster.ok<unknown[]>('GET', 'session/list')).length !== sessions.length)
+    oracle.report('a session was lost');
+}
+
+/** Follows every server, because any of them may be down or behind. */
+function observeCatalog({ cluster, oracle }: World): void {
+  const args = {
+    service: 'a-app',
+    tags: [],
+    kind: 'service' as const,
+    passingOnly: false,
+    filter: '',
+    nodeMeta: {},
+    near: '',
+  };
+  let newest = 0;
+  const follow = async (node: string) => {
+    for (;;) {
+      const options = {
+        datacenter: '',
+        token: MANAGEMENT,
+        consistency: 'stale',
+        minIndex: newest,
+        waitMs: 2000,
+      } as const;
+      const read = cluster
+        .agent(node)
+        .server?.read(healthServiceNodes, args, options)
+        .catch(() => undefined);
+      // A crashed server never responds.
+      const reply = await Promise.race([read, cluster.sleep(2500)]);
+      if (reply === undefined) await cluster.sleep(TICK_MS);
+      else if (reply.meta.index > newest) {
+        newest = reply.meta.index;
+        oracle.observe(reply.value);
+      }
+    }
+  };
+  for (const node of SERVERS) void follow(node);
+}
+
+async function live({ cluster, oracle, random, trace }: World, instance: Instance): Promise<void> {
+  const { behaviour, cuts, id } = instance;
+  if (behaviour === 'secluded') {
+    const reaching = pick(random, NODES);
+    for (const node of NODES) if (node !== reaching) cuts.set(node, 'refused');
+  }
+  if (behaviour !== 'mortal' && behaviour !== 'returning') return;
+  await cluster.sleep(between(random, 1000, 40_000));
+  trace(`${id} goes down`);
+  instance.set(false, cluster.nowMs);
+  if (behaviour === 'mortal') return;
+  await cluster.sleep(between(random, 50_000, 75_000));
+  trace(`${id} returns`);
+  cuts.set(oracle.of(instance)?.node ?? '', 'refused');
+  instance.set(true, cluster.nowMs);
+}
+
+/** One application alternates between the gateways, and registers again with every heartbeat. */
+async function sendHeartbeats({ cluster, random }: World, instance: Instance, token: string): Promise<void> {
+  const reregisters = instance.id.endsWith('0');
+  const gateways = reregisters ? GATEWAYS : [pick(random, GATEWAYS)];
+  for (let beat = 0; instance.isUp; beat++) {
+    const call = { token, via: gateways[beat % gateways.length] ?? '' };
+    if (reregisters)
+      void cluster.call('PUT', 'agent/service/register', { ...call, body: instance.definition });
+    void cluster.call('PUT', `agent/check/pass/service:${instance.id}`, call);
+    await cluster.sleep(TTL_MS / 3);
+  }
+}
+
+/** Changes the status right after a move, when the gateway and the former agent may not know of it. */
+async function toggle(
+  { cluster, oracle }: World,
+  instance: Instance,
+  token: string,
+  statuses: Map<Instance, string>,
+): Promise<void> {
+  if (instance.behaviour !== 'toggled' || statuses.has(instance)) return;
+  const Status = oracle.of(instance)?.status === 'passing' ? 'warning' : 'passing';
+  statuses.set(instance, Status);
+  const update = () =>
+    cluster.call('PUT', `agent/check/update/service:${instance.id}`, { token, body: { Status } });
+  if ((await update()).status === 200) {
+    await cluster.sleep(15_000);
+    if (oracle.of(instance)?.status !== Status)
+      oracle.report(`an acknowledged update of ${instance.id} was lost`);
+    // Lets the gateway cache the agent.
+    await update();
+  }
+  statuses.delete(instance);
+}
