@@ -11,6 +11,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
+import { findPrometheus } from '../e2e/tools.ts';
+import { runBrokenLinks } from './broken-links.ts';
 import { FAULT_KINDS, type FaultKind, type FaultStep, randomFaults } from './faults.ts';
 import { canMakeNamespaces, Network } from './network.ts';
 import { AGENTS } from './outage/installation.ts';
@@ -27,6 +29,7 @@ Without --script or --no-heavy, extra clients continuously list tens of thousand
 
   npm run chaos -- [--servers 3|5] [--minutes M] [--seed S] [--faults kill,pause,cut] [--through gateway|servers]
   npm run chaos -- --outage kill|pause [--minutes M]
+  npm run chaos -- --broken-links
   npm run chaos -- --check FILE
 
   --servers   number of servers (default: 3)
@@ -37,6 +40,9 @@ Without --script or --no-heavy, extra clients continuously list tens of thousand
   --script    ${Object.keys(SCRIPTS).join(', ')}: fixed faults instead of random ones
   --outage    cuts off the leader of a secured cluster, then kills or pauses all servers and restarts the gateway;
               checks DNS, Prometheus discovery and heartbeats; requires network namespaces
+  --broken-links
+              cuts one agent from its check targets and the gateway from another; checks DNS and Prometheus;
+              requires network namespaces, nft, dig and Prometheus
   --keep      writes the history to this file even if all checks pass
   --logs      writes server and gateway logs to this directory
   --check     verifies a saved history
@@ -51,6 +57,7 @@ const { values } = parseArgs({
     servers: { type: 'string', default: '3' },
     minutes: { type: 'string' },
     outage: { type: 'string' },
+    'broken-links': { type: 'boolean', default: false },
     seed: { type: 'string' },
     faults: { type: 'string' },
     through: { type: 'string', default: 'gateway' },
@@ -66,6 +73,7 @@ try {
   if (values.help) process.stdout.write(HELP);
   else if (values.check !== undefined) process.exitCode = check(values.check);
   else if (values.outage !== undefined) process.exitCode = await startOutage(values.outage);
+  else if (values['broken-links']) process.exitCode = await startBrokenLinks();
   else process.exitCode = await start();
 } catch (error) {
   console.error(error instanceof Error ? error.message : error);
@@ -133,6 +141,16 @@ async function startOutage(given: string): Promise<number> {
   const run = await runOutage({ network, fault, phaseMs: (minutes * 60_000) / 3, logs: values.logs });
   const results = verifyOutage(run);
   console.log(`${outageReport(run)}\n${verdictLines(results)}`);
+  return results.every(({ passed }) => passed) ? 0 : 1;
+}
+
+async function startBrokenLinks(): Promise<number> {
+  const prometheus = findPrometheus();
+  if (prometheus === undefined) throw new Error('set PROCONSUL_PROMETHEUS to a Prometheus binary');
+  if (values.inside === undefined) return runInside(AGENTS.length);
+  const network = new Network(values.inside, AGENTS.length);
+  const results = await runBrokenLinks({ network, prometheus, logs: values.logs });
+  console.log(verdictLines(results));
   return results.every(({ passed }) => passed) ? 0 : 1;
 }
 

@@ -11,7 +11,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 /**
  * The address of the harness and gateway. Servers start at .1. These addresses exist only in the namespaces.
  */
-const HUB_ADDRESS = '10.254.77.254';
+export const HUB_ADDRESS = '10.254.77.254';
 const UNUSED_MAC = '02:00:00:00:00:01';
 
 export function serverAddress(server: number): string {

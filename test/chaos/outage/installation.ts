@@ -54,6 +54,11 @@ export class Installation {
     this.#agents.set(agent, startProcess({ name, args, wrapper, onOutput: this.#logTo(name) }));
   }
 
+  /** The recent log output of all processes. */
+  output(): string {
+    return [...this.#agents.values(), this.#gateway].map((each) => each?.output()).join('\n');
+  }
+
   signalAgent(agent: number, signal: NodeJS.Signals): void {
     this.#agents.get(agent)?.kill(signal);
   }

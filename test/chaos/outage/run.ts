@@ -207,7 +207,7 @@ async function loseServers(
 }
 
 /** Waits until one of `servers` reports that one of them leads. */
-function untilLeader(cluster: Installation, servers: readonly number[]): Promise<number> {
+export function untilLeader(cluster: Installation, servers: readonly number[]): Promise<number> {
   return eventually(async () => {
     const reports = await Promise.all(servers.map((server) => cluster.leaderSeenBy(server)));
     return servers.find((server) => reports.includes(server));
@@ -215,7 +215,7 @@ function untilLeader(cluster: Installation, servers: readonly number[]): Promise
 }
 
 /** Waits until all servers are healthy voters, and all agents are alive. */
-async function untilHealthy(cluster: Installation): Promise<void> {
+export async function untilHealthy(cluster: Installation): Promise<void> {
   const read = async (path: string) => (await send('GET', path, cluster.token('management'))).json();
   await eventually(async () => {
     const { FailureTolerance } = (await read('/v1/operator/autopilot/health')) as {

@@ -1,0 +1,236 @@
+/** The broken-links scenario: one agent loses its check targets and the gateway loses the other, under observation. */
+
+import { execFile, execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer, type Server } from 'node:http';
+import { promisify } from 'node:util';
+import { AGENT_PROGRAM } from '../../launch/pool.ts';
+import { messageOf } from '../../shared/errors.ts';
+import type { HealthCheck } from '../../shared/model/catalog.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { type Prometheus, startPrometheusWith } from '../e2e/prometheus.ts';
+import { pause } from './kv-clients.ts';
+import { HUB_ADDRESS, type Network } from './network.ts';
+import { outcomeOf, send } from './outage/clients.ts';
+import { AGENTS, DNS_PORT, GATEWAY_URL, Installation, SERVERS } from './outage/installation.ts';
+import { untilHealthy, untilLeader } from './outage/run.ts';
+import type { CheckResult } from './verify-history.ts';
+
+const [BLIND, UNREACHABLE] = [3, 4];
+const FIRST_PORT = 9100;
+const PROBED = Array.from({ length: 12 }, (_, n) => ({ id: `http-${n}`, port: FIRST_PORT + n }));
+const BEATING = Array.from({ length: 12 }, (_, n) => ({ id: `ttl-${n}`, port: FIRST_PORT + 100 + n }));
+const MORTAL = { id: 'mortal', port: FIRST_PORT + PROBED.length };
+const HEALTHY = [...PROBED, ...BEATING];
+/** Longer than `DeregisterCriticalServiceAfter` plus the reaper's interval. */
+const CUT_MS = 100_000;
+const HEARTBEAT_MS = 5000;
+
+export interface BrokenLinksOptions {
+  readonly network: Network;
+  readonly prometheus: string;
+  readonly logs: string | undefined;
+}
+
+/** @throws Error if an expected state is never reached; all processes are stopped first */
+export async function runBrokenLinks({
+  logs,
+  network,
+  prometheus: program,
+}: BrokenLinksOptions): Promise<CheckResult[]> {
+  await using cleanup = new AsyncDisposableStack();
+  const cluster = cleanup.adopt(new Installation(network, logs), (started) => started.stop());
+  for (const agent of AGENTS) cluster.startAgent(agent);
+  await untilLeader(cluster, SERVERS);
+  cluster.startGateway();
+  await untilHealthy(cluster);
+  const token = cluster.token('management');
+  const read = async <T>(path: string) => (await (await send('GET', `/v1/${path}`, token)).json()) as T;
+  const checks = () => read<HealthCheck[]>('health/checks/app');
+  const placement = async () =>
+    (await checks())
+      .flatMap(({ Node, ServiceID }) => (ServiceID === MORTAL.id ? [] : `${ServiceID}@${Node}`))
+      .sort()
+      .join();
+
+  for (const { port } of PROBED) cleanup.adopt(await listen(port), close);
+  const mortal = cleanup.adopt(await listen(MORTAL.port), close);
+  await register(token);
+  const heartbeats = watch(cleanup, HEARTBEAT_MS, async () => {
+    const outcomes = await Promise.all(
+      BEATING.map(({ id }) => outcomeOf(send('PUT', `/v1/agent/check/pass/service:${id}`, token))),
+    );
+    return outcomes.find((outcome) => outcome !== 'ok');
+  });
+  const prometheus = startPrometheusWith(program, prometheusConfig(cluster.token('discovery')), 9090);
+  cleanup.defer(() => prometheus.stop());
+  const sources = [portsInDns, () => portsInPrometheus(prometheus)];
+  const allList = async (isExpected: (ports: readonly number[]) => boolean) =>
+    (await Promise.all(sources.map((source) => source()))).every(isExpected);
+  await eventually(
+    () => allList((ports) => ports.length === HEALTHY.length + 1),
+    'all instances to be discovered',
+  );
+  const [dns = [], targets = []] = sources.map((source) =>
+    watch(cleanup, 500, async () => {
+      const ports = await source();
+      return HEALTHY.find(({ port }) => !ports.includes(port))?.id.concat(' is missing');
+    }),
+  );
+  const before = await placement();
+
+  const cutMs = performance.now();
+  const repairs = [
+    drop(network, BLIND, 'output', `tcp dport ${FIRST_PORT}-${MORTAL.port}`),
+    drop(network, UNREACHABLE, 'input', `ip saddr ${HUB_ADDRESS} tcp dport 8501`),
+  ];
+  const isMovedAway = ({ Node, Type }: HealthCheck) => Type !== 'http' || Node !== 'client1';
+  await eventually(async () => (await checks()).every(isMovedAway), 'the HTTP checks to leave client1');
+  const signals = await signalsOf(cluster);
+  close(mortal);
+  await eventually(
+    () => allList((ports) => !ports.includes(MORTAL.port)),
+    'the stopped instance to leave discovery',
+  );
+  const output = (await checks()).find(({ ServiceID }) => ServiceID === MORTAL.id)?.Output ?? '';
+  await pause(Math.max(0, cutMs + CUT_MS - performance.now()));
+
+  for (const repair of repairs) repair();
+  await eventually(async () => (await placement()) === before, 'the services to return');
+  await eventually(
+    async () => (await checks()).length === HEALTHY.length,
+    'the stopped instance to be removed',
+  );
+  return [
+    verdictOf('DNS lists every healthy instance', dns),
+    verdictOf('Prometheus keeps every healthy target', targets),
+    verdictOf('heartbeats are accepted', heartbeats),
+    {
+      name: 'a failure names its observers',
+      passed: /Observed by \w+\b.* (and|on) \w+/.test(output),
+      text: output,
+    },
+    ...signals,
+  ];
+}
+
+async function register(token: string): Promise<void> {
+  const common = { Status: 'passing', DeregisterCriticalServiceAfter: '1m' };
+  for (const instance of [...HEALTHY, MORTAL]) {
+    const { id: ID, port: Port } = instance;
+    const Check = BEATING.includes(instance)
+      ? { ...common, TTL: '15s' }
+      : { ...common, HTTP: `http://${HUB_ADDRESS}:${Port}/`, Interval: '2s', Timeout: '3s' };
+    const definition = { ID, Name: 'app', Address: HUB_ADDRESS, Port, Check };
+    const outcome = await outcomeOf(send('PUT', '/v1/agent/service/register', token, definition));
+    if (outcome !== 'ok') throw new Error(`${ID} could not be registered: ${outcome}`);
+  }
+}
+
+/** Waits until each signal names the agent with the broken link. */
+async function signalsOf(cluster: Installation): Promise<CheckResult[]> {
+  const token = cluster.token('management');
+  const cli = (...args: string[]) =>
+    new Promise<string>((resolve) => {
+      const env = { CONSUL_HTTP_ADDR: GATEWAY_URL, CONSUL_HTTP_TOKEN: token };
+      execFile(process.execPath, [AGENT_PROGRAM, ...args], { env }, (_, stdout) => resolve(stdout));
+    });
+  const leaderMetrics = async () => {
+    const headers = {
+      'X-Consul-Token': token,
+      'X-Proconsul-Node': `server${(await untilLeader(cluster, SERVERS)) + 1}`,
+    };
+    return (await fetch(`${GATEWAY_URL}/v1/agent/metrics?format=prometheus`, { headers })).text();
+  };
+  const signals: readonly [string, () => string | Promise<string>, ...RegExp[]][] = [
+    ['doctor', () => cli('doctor'), /checks-disagree: client1/, /gateway-unreachable: client2/],
+    ['history', () => cli('history', '-kind=node'), /client1.*checks fail/, /client2.*cannot reach/],
+    ['logs', () => cluster.output(), /pass on others: node=client1/, /gossip reports alive: node=client2/],
+    [
+      'leader metrics',
+      leaderMetrics,
+      /^consul_floating_broken_link\{.*node="client1".*/m,
+      /^consul_floating_broken_link\{.*node="client2".*/m,
+    ],
+    [
+      'gateway metrics',
+      async () => (await send('GET', '/metrics', token)).text(),
+      /_unreachable_agent\{node="client2"\}/,
+    ],
+  ];
+  const results: CheckResult[] = [];
+  for (const [name, read, ...patterns] of signals) {
+    const matches = async () => {
+      await pause(1000);
+      const text = await read();
+      const found = patterns.map((pattern) => pattern.exec(text)?.[0]);
+      return found.every(Boolean) && found.join('; ');
+    };
+    results.push({ name, passed: true, text: await eventually(matches, `the ${name} to name the agents`) });
+  }
+  return results;
+}
+
+/** Drops an agent's packets. @returns the repair */
+function drop(network: Network, agent: number, hook: 'input' | 'output', match: string): () => void {
+  const nft = (input: string) =>
+    execFileSync('ip', ['netns', 'exec', network.namespaceOf(agent), 'nft', '-f', '-'], { input });
+  nft(`table ip cut {\nchain ${hook} {\ntype filter hook ${hook} priority 0\n${match} drop\n}\n}\n`);
+  return () => nft('delete table ip cut\n');
+}
+
+/** Runs a check at an interval until cleanup. @returns the growing list of its outcomes; undefined is a success */
+function watch(
+  cleanup: AsyncDisposableStack,
+  intervalMs: number,
+  check: () => Promise<string | undefined>,
+): (string | undefined)[] {
+  const outcomes: (string | undefined)[] = [];
+  const timer = setInterval(async () => outcomes.push(await check().catch(messageOf)), intervalMs);
+  cleanup.defer(() => clearInterval(timer));
+  return outcomes;
+}
+
+function verdictOf(name: string, outcomes: readonly (string | undefined)[]): CheckResult {
+  const failures = outcomes.filter((outcome) => outcome !== undefined);
+  const text = `${failures.length} of ${outcomes.length} samples failed ${[...new Set(failures)].slice(0, 5).join('; ')}`;
+  return { name, passed: outcomes.length > 0 && failures.length === 0, text };
+}
+
+/** Uses TCP, because an answer over UDP is limited to three instances. */
+async function portsInDns(): Promise<number[]> {
+  const question = [
+    '+tcp',
+    '+short',
+    '+tries=1',
+    '@127.0.0.1',
+    '-p',
+    String(DNS_PORT),
+    'app.service.consul',
+    'SRV',
+  ];
+  const { stdout } = await promisify(execFile)('dig', question);
+  return stdout.split('\n').flatMap((line) => (line === '' ? [] : Number(line.split(' ')[2])));
+}
+
+async function portsInPrometheus(prometheus: Prometheus): Promise<number[]> {
+  return ((await prometheus.targets()) ?? []).map(({ scrapeUrl }) => Number(new URL(scrapeUrl).port));
+}
+
+function prometheusConfig(token: string): string {
+  return `scrape_configs:
+  - job_name: app
+    consul_sd_configs: [{ server: '${new URL(GATEWAY_URL).host}', token: '${token}', services: [app], refresh_interval: 1s }]
+    relabel_configs: [{ source_labels: [__meta_consul_health], regex: passing, action: keep }]
+`;
+}
+
+async function listen(port: number): Promise<Server> {
+  const server = createServer((_, response) => response.end()).listen(port, HUB_ADDRESS);
+  await once(server, 'listening');
+  return server;
+}
+
+function close(server: Server): void {
+  server.close().closeAllConnections();
+}
