@@ -20,7 +20,7 @@ import { parseArgs } from 'node:util';
 import { freePorts, operatorHeaders, startPool, waitUntilReady } from '../launch/pool.ts';
 import { eventually } from '../shared/testing/eventually.ts';
 import { startTestGateway, type TestGateway } from '../test/e2e/gateway-process.ts';
-import { RELEASES, releaseBuild } from '../test/releases.ts';
+import { baselineBuild } from '../test/releases.ts';
 import { type FrontEnd, measureFailover, measureRequests, measureWatchers } from './gateway-parts.ts';
 import { isNginxInstalled, type Nginx, startNginx } from './nginx.ts';
 import { childrenOf } from './process-usage.ts';
@@ -50,7 +50,7 @@ if (unknown !== undefined) throw new Error(`unknown part ${unknown}; expected on
 const watchers = Number(flags.watchers);
 const progress = (line: string) => console.error(`  … ${line}`);
 
-const baselineProgram = flags.baseline === undefined ? undefined : gatewayOf(flags.baseline);
+const baselineProgram = flags.baseline === undefined ? undefined : baselineBuild(flags.baseline).gateway;
 const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-bench-gateway-'));
 const portsOf = await freePorts(7);
 const gatewayEnv = Object.fromEntries(flags['gateway-env'].map((pair) => pair.split(/=(.*)/s).slice(0, 2)));
@@ -133,12 +133,6 @@ async function startNginxIfInstalled(): Promise<Nginx | undefined> {
     folder: join(dataRoot, 'nginx'),
     maxClients: watchers,
   });
-}
-
-function gatewayOf(version: string): string {
-  if (!Object.hasOwn(RELEASES, version))
-    throw new Error(`--baseline must be one of ${Object.keys(RELEASES).join(', ')}`);
-  return releaseBuild(version as keyof typeof RELEASES).gateway;
 }
 
 function gatewayFront(name: string, gateway: TestGateway): FrontEnd {

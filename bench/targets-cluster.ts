@@ -14,12 +14,15 @@ import {
 } from '../launch/pool.ts';
 import { startProcess } from '../launch/process.ts';
 import { startTestGateway } from '../test/e2e/gateway-process.ts';
+import type { ReleaseBuild } from '../test/releases.ts';
 import { isNginxInstalled, startNginx } from './nginx.ts';
 import { consulSettings } from './raft-pool.ts';
 
 export interface ClusterOptions {
   /** The Consul binary. Undefined starts Proconsul. */
   readonly consul: string | undefined;
+  /** An earlier release of Proconsul to start instead of this build. */
+  readonly release?: ReleaseBuild | undefined;
   /** Enables mutual TLS between agents, gossip encryption and default-deny ACLs. */
   readonly isSecured: boolean;
   readonly maxConnections: number;
@@ -45,14 +48,15 @@ export async function startTargetsCluster(
   options: ClusterOptions,
   cleanup: AsyncDisposableStack,
 ): Promise<TargetsCluster> {
-  const { consul, isSecured, maxConnections } = options;
+  const { consul, isSecured, maxConnections, release } = options;
+  const program = release?.agent ?? AGENT_PROGRAM;
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-bench-targets-'));
   cleanup.defer(() => rmSync(folder, { recursive: true, force: true }));
   const init = join(folder, 'init');
   if (isSecured) {
     const addresses = SERVERS.map((_, i) => `-address=127.0.0.${i + 1}`);
     execFileSync(process.execPath, [
-      AGENT_PROGRAM,
+      program,
       'init',
       `-out=${init}`,
       `-servers=${SERVERS.length}`,
@@ -83,7 +87,7 @@ export async function startTargetsCluster(
     const args = ['agent', `-config-file=${dataDir}.json`, ...portFlags(ports)];
     const start = () =>
       startProcess(
-        consul === undefined ? { name, args: [AGENT_PROGRAM, ...args] } : { name, program: consul, args },
+        consul === undefined ? { name, args: [program, ...args] } : { name, program: consul, args },
       );
     const agent: LocalAgentProcess = {
       name,
@@ -109,7 +113,7 @@ export async function startTargetsCluster(
     const nodes = agents.map(({ url }, i) => (isSecured ? `https://127.0.0.1:${httpsPort(i)}` : url));
     const env = isSecured ? parseEnv(readFileSync(join(init, 'gateway/gateway.env'), 'utf8')) : {};
     // `parseEnv` never returns undefined values.
-    const gateway = await startTestGateway(nodes.join(','), env as Record<string, string>);
+    const gateway = await startTestGateway(nodes.join(','), env as Record<string, string>, release?.gateway);
     cleanup.defer(() => gateway.process.stop('SIGKILL'));
     await waitUntilReady({ ...pool, gateway });
     return { urls: [new URL(gateway.url)], servers, clients, pids: [...pids, gateway.process.pid] };

@@ -2,10 +2,12 @@
  * The monitoring workload: one service name per host, each with an HTTP check, registered through the gateway
  * of a fresh cluster and discovered by a real Prometheus. Linux only.
  *
- * npm run bench:targets -- [--targets 700] [--mode open] [--seconds 120] [--connections 16] [--consul PROGRAM]
+ * npm run bench:targets -- [--targets 700] [--mode open] [--seconds 120] [--connections 16]
+ *   [--consul PROGRAM | --baseline RELEASE]
  *
  * By default it runs 700 and 7,000 targets, `open` and `secured`. `--consul` repeats each run with Consul,
- * behind nginx if that is installed. PROCONSUL_PROMETHEUS names the Prometheus binary, which opens one
+ * behind nginx if that is installed, and `--baseline` with an earlier release.
+ * PROCONSUL_PROMETHEUS names the Prometheus binary, which opens one
  * connection per target (`ulimit -n`).
  */
 
@@ -19,10 +21,11 @@ import { eventually } from '../shared/testing/eventually.ts';
 import { freePorts } from '../shared/testing/ports.ts';
 import { type Prometheus, startPrometheusWith } from '../test/e2e/prometheus.ts';
 import { findPrometheus } from '../test/e2e/tools.ts';
+import { baselineBuild } from '../test/releases.ts';
 import { httpRequestBytes, runHttpLoad } from './http-load.ts';
 import { isNginxInstalled } from './nginx.ts';
 import { cpuUs, residentKib } from './process-usage.ts';
-import { startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
+import { type ClusterOptions, startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
 
 const TAG = 'node-exporter';
 const SETTLE_MS = 30_000;
@@ -37,6 +40,7 @@ const { values: flags } = parseArgs({
     seconds: { type: 'string', default: '120' },
     connections: { type: 'string', default: '16' },
     consul: { type: 'string' },
+    baseline: { type: 'string' },
   },
 });
 const sizes = flags.targets.map((text) => positiveInteger('targets', text));
@@ -44,6 +48,9 @@ const steadyMs = positiveInteger('seconds', flags.seconds) * 1000;
 const connections = positiveInteger('connections', flags.connections);
 if (flags.mode.some((mode) => mode !== 'open' && mode !== 'secured'))
   throw new Error('--mode must be open or secured');
+if (flags.consul !== undefined && flags.baseline !== undefined)
+  throw new Error('give either --consul or --baseline');
+const release = flags.baseline === undefined ? undefined : baselineBuild(flags.baseline);
 const prometheusProgram = findPrometheus() ?? '';
 if (prometheusProgram === '')
   throw new Error('set PROCONSUL_PROMETHEUS to a Prometheus binary with promtool beside it');
@@ -54,10 +61,12 @@ if (flags.consul !== undefined && !isNginxInstalled())
 
 for (const targets of sizes) {
   for (const mode of flags.mode) {
-    const own = await measure(targets, mode === 'secured', undefined);
+    const own = await measure(targets, mode === 'secured', { consul: undefined });
     const peer =
-      flags.consul === undefined ? undefined : await measure(targets, mode === 'secured', flags.consul);
-    printRow(`${targets} targets, ${mode}`, ['Proconsul', 'Consul', 'ratio']);
+      (flags.consul ?? release) === undefined
+        ? undefined
+        : await measure(targets, mode === 'secured', { consul: flags.consul, release });
+    printRow(`${targets} targets, ${mode}`, ['Proconsul', flags.baseline ?? 'Consul', 'ratio']);
     for (const [name, value] of own) {
       const other = peer?.get(name);
       printRow(`  ${name}`, [
@@ -72,12 +81,12 @@ for (const targets of sizes) {
 async function measure(
   targets: number,
   isSecured: boolean,
-  consul: string | undefined,
+  { consul, release }: Pick<ClusterOptions, 'consul' | 'release'>,
 ): Promise<Map<string, number>> {
-  console.error(`  … starting ${consul ?? 'Proconsul'}`);
+  console.error(`  … starting ${consul ?? release?.root ?? 'Proconsul'}`);
   await using cleanup = new AsyncDisposableStack();
   const cluster = await startTargetsCluster(
-    { consul, isSecured, maxConnections: 2 * targets + 1000 },
+    { consul, release, isSecured, maxConnections: 2 * targets + 1000 },
     cleanup,
   );
   const token = isSecured ? await createToken(cluster) : '';
@@ -96,13 +105,20 @@ async function measure(
   const isDiscovered = async () => (await prometheus.discovered()) === targets;
   report.set('time to discovery, s', await secondsUntil('Prometheus to discover all targets', isDiscovered));
 
-  await secondsUntil('all checks to pass', async () => (await passingChecks(cluster)).length === targets);
+  const isAllPassing = async () => (await passingChecks(cluster)).length === targets;
+  await secondsUntil('all checks to pass', isAllPassing);
   // Lets Prometheus fetch the status changes, so that they do not count as steady load.
   await sleep(Math.min(steadyMs, SETTLE_MS));
   const { cpuMsPerSecond, residentMib } = await steadyUsage(cluster.pids);
   report.set('steady CPU, ms/s', cpuMsPerSecond);
   report.set('summed RSS, MiB', residentMib);
   await requireNoDiscoveryErrors(prometheus, prometheusPort);
+
+  exporter.close().closeAllConnections();
+  const isAllFailing = async () => (await passingChecks(cluster)).length === 0;
+  report.set('time to publish mass failure, s', await secondsUntil('all checks to fail', isAllFailing));
+  await once(exporter.listen(exporterPort, '127.0.0.1'), 'listening');
+  await secondsUntil('all checks to pass again', isAllPassing);
 
   // Consul does not reassign services.
   if (consul === undefined) report.set('time to reassign, s', await reassign(cluster, targets));

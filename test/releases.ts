@@ -23,6 +23,13 @@ export function releaseBuild(version: keyof typeof RELEASES): ReleaseBuild {
   return { root, agent: join(root, 'dist/node/main.js'), gateway: join(root, 'dist/gateway/server.js') };
 }
 
+/** The build that a benchmark's `--baseline` flag names. */
+export function baselineBuild(version: string): ReleaseBuild {
+  if (!Object.hasOwn(RELEASES, version))
+    throw new Error(`--baseline must be one of ${Object.keys(RELEASES).join(', ')}`);
+  return releaseBuild(version as keyof typeof RELEASES);
+}
+
 function build(commit: string, target: string): void {
   mkdirSync(CACHE, { recursive: true });
   const cwd = mkdtempSync(`${target}-`);
