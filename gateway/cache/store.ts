@@ -11,10 +11,18 @@ export interface SharedState {
   close(): Promise<void>;
 }
 
+/** How long a value from the second store is kept in the first, and so may outlive its expiry. */
+const PROMOTED_MS = 10_000;
+
 /** Writes to both stores, and reads `second` on a miss. Closing is left to their owner. */
 export function layeredState(first: SharedState, second: SharedState): SharedState {
   return {
-    get: async (key) => (await first.get(key)) ?? second.get(key),
+    get: async (key) => {
+      const cached = await first.get(key);
+      const value = cached ?? (await second.get(key));
+      if (cached === undefined && value !== undefined) void first.set(key, value, PROMOTED_MS);
+      return value;
+    },
     set: async (...entry) => void (await Promise.all([first.set(...entry), second.set(...entry)])),
     delete: async (key) => void (await Promise.all([first.delete(key), second.delete(key)])),
     close: async () => undefined,
