@@ -19,6 +19,8 @@ import {
 
 /** Bounds each list of an exchange. */
 export const MAX_BATCH = 256;
+/** In UTF-16 code units. The default limit of a check's output fits. */
+const MAX_OUTPUT_LENGTH = 4608;
 
 /** How long a failure waits for another agent's pass before it is published. */
 export const SECOND_OPINION_MS = 2000;
@@ -77,7 +79,7 @@ export type Task = Static<typeof Task>;
 
 export const ExchangeRequest = struct("An agent's messages. Ends the agent's previous exchange.", {
   node: text(),
-  epoch: text("From the previous response. If it is not the leader's, the messages are ignored."),
+  epoch: text('From the previous response. If it is outdated, the messages are ignored.'),
   doubts: listOf(Doubt),
   started: listOf(int(), 'The tasks that the agent has received and not finished.'),
   finished: listOf(
@@ -87,7 +89,7 @@ export const ExchangeRequest = struct("An agent's messages. Ends the agent's pre
 export type ExchangeRequest = Static<typeof ExchangeRequest>;
 
 export const ExchangeResponse = struct("The leader's messages, sent as soon as there are any.", {
-  epoch: text('Changes with every leadership term.'),
+  epoch: text('Changes with the leader, and when the agent has missed a heartbeat.'),
   tasks: listOf(struct('', { id: int(), task: Task })),
   verdicts: listOf(Verdict),
 });
@@ -99,6 +101,11 @@ export const RelayedHeartbeat = struct('A TTL update for a floating check that r
   isFromGateway: bool('A gateway could not reach the assigned agent.'),
 });
 export type RelayedHeartbeat = Static<typeof RelayedHeartbeat>;
+
+/** Keeps a full batch below the RPC size limit, whatever `check_output_max_size` allows. */
+export function clipped({ output, status }: Observation): Observation {
+  return { status, output: output.slice(0, MAX_OUTPUT_LENGTH).toWellFormed() };
+}
 
 const SEVERITY: readonly string[] = ['passing', 'warning'];
 

@@ -48,6 +48,8 @@ export interface ServerOperation {
   readonly name: string;
   /** If false, any server handles the request. */
   readonly needsLeader: boolean;
+  /** It waits like a blocking query, and a follower repeats it at a new leader like one. */
+  readonly isLongPoll?: boolean;
   /**
    * Set if the operation honours idempotency keys, by logging one command through `commit`. Below protocol level 4, a
    * result is replayed only for these commands.
@@ -114,7 +116,7 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
     return current.floating;
   };
   return [
-    operation(floatingExchange, true, (request) => floating().exchange(request)),
+    { ...operation(floatingExchange, true, (request) => floating().exchange(request)), isLongPoll: true },
     operation(floatingHeartbeat, true, (heartbeat) => floating().relay(heartbeat)),
     operation(floatingDrain, true, ({ node }) =>
       floating()

@@ -124,7 +124,7 @@ export class Doubts {
     return [];
   }
 
-  /** Call on every failed exchange, and whenever the leader is a new one. */
+  /** Call on every failed exchange, and whenever the leader's epoch changes. */
   setContact(contact: Contact, nowMs: number): DoubtEffect[] {
     this.#contact = contact;
     this.#contactSinceMs = nowMs;

@@ -9,6 +9,7 @@ import { upgradedCheck } from '../../../shared/targets/stored.ts';
 import type { CallOptions } from '../../rpc/backend.ts';
 import { floatingDrain, floatingExchange, floatingHeartbeat } from '../../rpc/endpoints.ts';
 import {
+  clipped,
   type Doubt,
   isWorse,
   type Observation,
@@ -189,8 +190,7 @@ export class FloatingHealth implements CheckReview {
     const controller = new AbortController();
     this.#probes.add(controller);
     try {
-      const { output, status } = await this.#o.registry().runner.createProbe(definition)(controller.signal);
-      return { status, output };
+      return clipped(await this.#o.registry().runner.createProbe(definition)(controller.signal));
     } catch (error) {
       return critical(messageOf(error));
     } finally {
@@ -203,6 +203,10 @@ export class FloatingHealth implements CheckReview {
     this.#contact = contact;
     if (contact === 'unsupported' && before !== contact)
       this.#o.log.info('floating checks run without second opinions', { error: messageOf(error) });
+    if (contact === 'lost' && before === 'established')
+      this.#o.log.info('contact with the leader was lost; floating checks keep their status', {
+        error: messageOf(error),
+      });
     if (contact === 'established' && before !== undefined) this.#onReconnected();
     this.#apply(this.#doubts.setContact(contact, this.#nowMs()));
   }

@@ -116,7 +116,7 @@ export class LeaderLink {
     this.#schedule((isRefused ? UNSUPPORTED_RETRY_MS : backoffMs) * (0.5 + this.#o.env.random.next()));
   }
 
-  /** Task IDs mean nothing to another leader. */
+  /** The leader ignores the results of an earlier epoch. */
   #reset(epoch: string): void {
     this.#epoch = epoch;
     this.#started.clear();

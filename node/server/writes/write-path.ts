@@ -84,7 +84,9 @@ export class WritePath {
     return await routing.viaLeader(
       () => this.asLeader(call),
       (address) => this.#forward(address, call, true),
-      { as: call.requestId === undefined ? 'write' : 'read' },
+      operation?.isLongPoll
+        ? { as: 'read', isBlocking: true }
+        : { as: call.requestId === undefined ? 'write' : 'read' },
     );
   }
 

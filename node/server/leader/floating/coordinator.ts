@@ -9,6 +9,7 @@ import {
 } from '../../../../shared/model/floating.ts';
 import { defineMetric } from '../../../lib/metrics.ts';
 import {
+  clipped,
   type Doubt,
   type ExchangeRequest,
   type ExchangeResponse,
@@ -110,7 +111,7 @@ export class FloatingCoordinator {
   async exchange(request: ExchangeRequest): Promise<ExchangeResponse> {
     if (request.doubts.length > MAX_BATCH) throw refused(`at most ${MAX_BATCH} doubts fit in one exchange`);
     const response = this.#mailboxes.exchange(request);
-    if (request.epoch === this.#mailboxes.epoch)
+    if (this.#mailboxes.isCurrent(request))
       for (const doubt of request.doubts) this.#examine(request.node, doubt);
     return response;
   }
@@ -128,7 +129,7 @@ export class FloatingCoordinator {
     if (!hasTtl(found.definition))
       throw refused(`CheckID ${JSON.stringify(check)} does not have associated TTL`);
     const { node } = found.record;
-    const task = { kind: 'heartbeat', check: found.check.CheckID, result } as const;
+    const task = { kind: 'heartbeat', check: found.check.CheckID, result: clipped(result) } as const;
     const isDelivered =
       this.#hostOf(node)?.takesTasks && (await this.#mailboxes.ask(node, task, SECOND_OPINION_MS));
     if (!isDelivered)

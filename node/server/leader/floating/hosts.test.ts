@@ -71,3 +71,15 @@ test.each([5, 64, 65, 128, 200])('every one of %i agents is the first witness of
   );
   expect(new Set(first).size).toBe(count);
 });
+
+test("a check of localhost runs only on its agent's machine or the service's", () => {
+  const hosts = [
+    host('s1'),
+    host('s2', { address: 's1.example' }),
+    host('c1'),
+    host('c2', { address: '192.0.2.1' }),
+  ];
+  const record = on('s1', { HTTP: 'http://localhost:9100/' });
+  expect(names(witnesses(record, false, 0, hosts))).toBe('c2 s2');
+  expect(names(betterHosts(record, false, hosts))).not.toContain('c1');
+});

@@ -1,10 +1,12 @@
 /** Ranks the agents that can run a floating service: as a witness, after a failure, and for balance. Pure. */
 
+import { isLoopbackHost } from '../../../../shared/cross-origin.ts';
 import { byRendezvous } from '../../../../shared/rendezvous.ts';
 import type { GossipMember } from '../../../gossip/types.ts';
 import { DRAIN_TAG, hasHttpApi, memberLevel, SCRIPTS_TAG } from '../../../rpc/server-members.ts';
 import { nameKey } from '../../../state/byte-text.ts';
 import { passes } from '../../../state/checks.ts';
+import { probesLocalhost } from '../../../state/host-bound.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
 
@@ -66,9 +68,11 @@ export function witnesses(
   attempt: number,
   hosts: readonly Host[],
 ): Host[] {
-  const able = othersThan(record, hosts).filter(
-    ({ isDraining, runsScripts, takesTasks }) => takesTasks && !isDraining && (runsScripts || !isScript),
-  );
+  const able = othersThan(record, hosts)
+    .filter(probesSameTargets(record, hosts))
+    .filter(
+      ({ isDraining, runsScripts, takesTasks }) => takesTasks && !isDraining && (runsScripts || !isScript),
+    );
   const pool =
     able.length > MAX_WITNESS_POOL
       ? rotated(able, attempt - (attempt % MAX_WITNESS_POOL)).slice(0, MAX_WITNESS_POOL)
@@ -85,14 +89,14 @@ export function betterHosts(record: FloatingRecord, isPinned: boolean, hosts: re
   const current = hosts.find(({ key }) => key === nameKey(record.node));
   if (current === undefined || !current.takesTasks || (isPinned && !current.isDraining)) return [];
   const isFit = fitFor(record);
-  // A service without an address resolves to its node's, which only a drain may change.
-  const keepsAddress = ({ address }: Host) =>
-    current.isDraining ||
-    address === current.address ||
-    record.parts.every(({ service }) => service.Address !== '');
+  const isSameTarget = probesSameTargets(record, hosts);
+  const hasAddress = record.parts.every(({ service }) => service.Address !== '');
+  // A service without an address resolves to its node's. Only a drain may change that, or the targets of its checks.
+  const isSameService = (host: Host) =>
+    (hasAddress || host.address === current.address) && isSameTarget(host);
   const order = ranked(
     record.id,
-    hosts.filter((host) => isFit(host) && host.takesTasks && keepsAddress(host)),
+    hosts.filter((host) => isFit(host) && host.takesTasks && (current.isDraining || isSameService(host))),
   );
   if (!isFit(current)) return order;
   // The shares are unknown while some agents cannot take theirs.
@@ -105,6 +109,17 @@ export function fitFor({ parts }: FloatingRecord): (host: Host) => boolean {
     checks.some(({ definition }) => definition?.ScriptArgs?.length),
   );
   return ({ isDraining, isHealthy, runsScripts }) => !isDraining && isHealthy && (runsScripts || !hasScript);
+}
+
+/** On another machine, a check of `localhost` would judge the service by some other process. */
+function probesSameTargets({ node, parts }: FloatingRecord, hosts: readonly Host[]): (host: Host) => boolean {
+  const isLocal = parts.some(({ checks }) =>
+    checks.some(({ definition }) => definition && probesLocalhost(definition)),
+  );
+  if (!isLocal) return () => true;
+  const own = nameKey(node);
+  const machines = [hosts.find(({ key }) => key === own)?.address, parts[0]?.service.Address];
+  return ({ address }) => machines.includes(address) || isLoopbackHost(address);
 }
 
 /** A stable partition. */

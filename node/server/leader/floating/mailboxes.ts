@@ -26,6 +26,7 @@ interface PendingTask {
 }
 
 interface Mailbox {
+  epoch: string;
   readonly tasks: Map<number, PendingTask>;
   readonly unsent: Set<number>;
   readonly verdicts: Verdict[];
@@ -41,29 +42,27 @@ interface Mailbox {
 export class Mailboxes {
   readonly #env: Env;
   readonly #mailboxes = new Map<string, Mailbox>();
-  readonly epoch: string;
   #lastTask = 0;
   #isStopped = false;
 
   constructor(env: Env) {
     this.#env = env;
-    this.epoch = randomUuid(env.random);
   }
 
   /** Takes an agent's results, and resolves with its next messages. Rejects when leadership ends. */
   exchange({ epoch, finished, node, started }: ExchangeRequest): Promise<ExchangeResponse> {
     if (this.#isStopped) return Promise.reject(notLeader());
     const mailbox = this.#mailboxOf(node);
-    this.#respond(mailbox, { epoch: this.epoch, tasks: [], verdicts: [] });
+    this.#respond(mailbox, { epoch: mailbox.epoch, tasks: [], verdicts: [] });
     const { clock, random } = this.#env;
     const timer = clock.setTimer(POLL_MS * (1 + random.next()), () => this.#flush(mailbox));
     const poll = { ...Promise.withResolvers<ExchangeResponse>(), timer };
     mailbox.poll = poll;
-    if (epoch === this.epoch) {
+    if (epoch === mailbox.epoch) {
       for (const id of started) mailbox.tasks.get(id)?.onStarted?.();
       for (const { id, result } of finished) mailbox.tasks.get(id)?.finish(result ?? undefined);
     }
-    if (epoch !== this.epoch || mailbox.unsent.size > 0 || mailbox.verdicts.length > 0)
+    if (epoch !== mailbox.epoch || mailbox.unsent.size > 0 || mailbox.verdicts.length > 0)
       this.#scheduleFlush(mailbox);
     return poll.promise;
   }
@@ -80,7 +79,11 @@ export class Mailboxes {
       mailbox.unsent.delete(id);
       resolve(result);
     };
-    const timer = this.#env.clock.setTimer(limitMs, () => finish());
+    const timer = this.#env.clock.setTimer(limitMs, () => {
+      // A follower that repeats the agent's poll hides the gap, after which TTL checks need a grace period.
+      if (task.kind === 'heartbeat') mailbox.epoch = randomUuid(this.#env.random);
+      finish();
+    });
     mailbox.tasks.set(id, { task, onStarted, finish });
     mailbox.unsent.add(id);
     this.#scheduleFlush(mailbox);
@@ -92,6 +95,11 @@ export class Mailboxes {
     const mailbox = this.#mailboxOf(node);
     if (mailbox.verdicts.length < MAX_PENDING) mailbox.verdicts.push(verdict);
     this.#scheduleFlush(mailbox);
+  }
+
+  /** Whether the request continues an unbroken contact, so that its messages count. */
+  isCurrent({ epoch, node }: ExchangeRequest): boolean {
+    return this.#mailboxes.get(nameKey(node))?.epoch === epoch;
   }
 
   /** Whether the agent is polling, as far as the leader can tell. */
@@ -119,6 +127,7 @@ export class Mailboxes {
 
   #mailboxOf(node: string): Mailbox {
     const mailbox = this.#mailboxes.get(nameKey(node)) ?? {
+      epoch: randomUuid(this.#env.random),
       tasks: new Map(),
       unsent: new Set(),
       verdicts: [],
@@ -149,7 +158,7 @@ export class Mailboxes {
       const task = mailbox.tasks.get(id)?.task;
       if (task !== undefined) tasks.push({ id, task });
     }
-    this.#respond(mailbox, { epoch: this.epoch, tasks, verdicts: mailbox.verdicts.splice(0, MAX_BATCH) });
+    this.#respond(mailbox, { epoch: mailbox.epoch, tasks, verdicts: mailbox.verdicts.splice(0, MAX_BATCH) });
   }
 
   #respond(mailbox: Mailbox, response: ExchangeResponse): void {
