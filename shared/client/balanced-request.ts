@@ -12,41 +12,90 @@ export interface Route {
   readonly attempts: number;
   readonly timeoutMs: number;
   readonly fetch: typeof fetch;
+  /** @returns undefined unless the URL names a service */
+  readonly routeOf: (url: URL) => Route | undefined;
+}
+
+interface InstanceResponse {
+  /** The instance's URL, as the balancer has it. */
+  readonly origin: string;
+  readonly url: string;
+  readonly response: Response;
 }
 
 /** RFC 9110, section 9.2.2. */
 const IDEMPOTENT = /^(?:GET|HEAD|OPTIONS|PUT|DELETE)$/i;
 const RETRIED_STATUSES = [502, 503, 504];
 const REDIRECT_STATUSES = [301, 302, 303, 307, 308];
+/** The limit of the Fetch standard. */
+const MAX_REDIRECTS = 20;
 const BODY_HEADERS = ['encoding', 'language', 'length', 'location', 'type'].map((name) => `content-${name}`);
 const ORIGIN_HEADERS = ['authorization', 'proxy-authorization', 'cookie', 'host'];
 
-/** @param init a plain object; without `redirect`, only idempotent requests follow redirects */
-export async function sendBalanced(route: Route, path: string, init: RequestInit): Promise<Response> {
-  const isIdempotent = IDEMPOTENT.test(init.method ?? 'GET');
-  const { redirect = isIdempotent ? 'follow' : 'manual' } = init;
-  // After a redirect, a refused connection no longer proves that the request was not processed. So the first
-  // response is inspected here, except in browsers, which hide redirects.
-  const followsLater =
-    redirect === 'follow' && !isIdempotent && globalThis.process?.versions?.node !== undefined;
-  const { url, response } = await tryInstances(route, path, {
-    ...init,
-    redirect: followsLater ? 'manual' : redirect,
-  });
-  return followsLater ? followRedirect(route, url, init, response) : response;
+/**
+ * @param init a plain object; without `redirect`, only idempotent requests follow redirects
+ * @param namedOrigin the origin by which the caller named the service; a redirect to it keeps the credentials
+ */
+export async function sendBalanced(
+  route: Route,
+  path: string,
+  init: RequestInit,
+  namedOrigin?: string,
+): Promise<Response> {
+  const { redirect = IDEMPOTENT.test(init.method ?? 'GET') ? 'follow' : 'manual' } = init;
+  // `fetch` cannot resolve a service's name, and its errors do not tell which request of a chain failed. But
+  // browsers hide redirects, and `integrity` would be checked against the redirect's body.
+  if (redirect !== 'follow' || init.integrity || globalThis.process?.versions?.node === undefined)
+    return (await tryInstances(route, path, { ...init, redirect })).response;
+  return followRedirects(route, path, { ...init, redirect: 'manual' }, namedOrigin);
 }
 
+/** The Fetch standard's "HTTP-redirect fetch". Once a redirect leaves the services, `fetch` follows the rest. */
+async function followRedirects(
+  route: Route,
+  path: string,
+  init: RequestInit,
+  namedOrigin: string | undefined,
+): Promise<Response> {
+  let last = await tryInstances(route, path, init);
+  for (let redirects = 0; ; redirects++) {
+    const { origin, url, response } = last;
+    const location = REDIRECT_STATUSES.includes(response.status) ? response.headers.get('location') : null;
+    if (location === null) return redirects === 0 ? response : markRedirected(response);
+    discard(response);
+    if (redirects === MAX_REDIRECTS) throw new TypeError(`more than ${MAX_REDIRECTS} redirects`);
+    const target = redirectTarget(location, url);
+    const isSameInstance = target.origin === new URL(url).origin;
+    init = redirectedInit(init, response.status, isSameInstance || target.origin === namedOrigin);
+    const next = isSameInstance ? route : route.routeOf(target);
+    if (next === undefined) {
+      const { clock, timeoutMs, fetch } = route;
+      const send = (signal: AbortSignal) => fetch(target.href, { ...init, redirect: 'follow', signal });
+      return markRedirected(await withTimeout(clock, timeoutMs, init.signal, send));
+    }
+    if (!isSameInstance) [route, namedOrigin] = [next, target.origin];
+    last = await tryInstances(
+      route,
+      target.pathname + target.search,
+      init,
+      isSameInstance ? origin : undefined,
+    );
+  }
+}
+
+/** @param first the instance to try first, instead of the balancer's choice */
 async function tryInstances(
   { pool, clock, attempts, timeoutMs, fetch }: Route,
   path: string,
   init: RequestInit,
-): Promise<{ url: string; response: Response }> {
+  first?: string,
+): Promise<InstanceResponse> {
   const { balancer } = pool;
   const isIdempotent = IDEMPOTENT.test(init.method ?? 'GET');
   const isStreamed = isStream(init.body);
   await abortable(pool.instances(), init.signal);
   const tried: string[] = [];
-  let origin = balancer.pick(clock.monotonicMs(), tried);
+  let origin = first ?? balancer.pick(clock.monotonicMs(), tried);
   if (origin === undefined) throw new NoHealthyInstanceError(pool.name);
   for (;;) {
     const url: string = origin + path;
@@ -63,7 +112,7 @@ async function tryInstances(
         isIdempotent &&
         RETRIED_STATUSES.includes(response.status) &&
         balancer.pick(clock.monotonicMs(), tried);
-      if (!next) return { url, response };
+      if (!next) return { origin, url, response };
       discard(response);
       origin = next;
     } catch (error) {
@@ -80,12 +129,13 @@ async function tryInstances(
   }
 }
 
-/** Headers that Node's `fetch` refuses only when sending, and redirects that the request forbids. */
+/** Headers that Node's `fetch` refuses only when sending, and responses that the request forbids. */
 function isCallersFault(error: unknown): boolean {
   const { code, message } = Object(Object(error).cause);
   return (
     /^UND_ERR_(?:INVALID_ARG|NOT_SUPPORTED|REQ_CONTENT_LENGTH_MISMATCH)$/.test(code) ||
-    message === 'unexpected redirect'
+    message === 'unexpected redirect' ||
+    message === 'integrity mismatch'
   );
 }
 
@@ -113,30 +163,34 @@ function trackUpload(source: RequestInit['body'], timeout: Timeout): Upload {
   return upload;
 }
 
-/** Takes the first step of the Fetch standard's "HTTP-redirect fetch", and leaves later ones to `fetch`. */
-async function followRedirect(
-  { clock, timeoutMs, fetch }: Route,
-  url: string,
-  init: RequestInit,
-  response: Response,
-): Promise<Response> {
-  const { status } = response;
-  const location = REDIRECT_STATUSES.includes(status) ? response.headers.get('location') : null;
-  if (location === null) return response;
-  discard(response);
-  const target = new URL(location, url);
+function redirectTarget(location: string, base: string): URL {
+  // A header has one character per byte, which `URL` would encode as UTF-8 a second time.
+  const escaped = location.replace(
+    /[\x80-\xff]/g,
+    (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
+  const target = new URL(escaped, base);
   if (!/^https?:$/.test(target.protocol)) throw new TypeError(`cannot follow a redirect to ${target}`);
+  return target;
+}
+
+function redirectedInit(init: RequestInit, status: number, isSameOrigin: boolean): RequestInit {
   if (status !== 303 && isStream(init.body))
     throw new TypeError('cannot follow a redirect with a streamed body');
-  const becomesGet = status === 303 || (status < 303 && init.method?.toUpperCase() === 'POST');
+  const method = init.method?.toUpperCase();
+  const becomesGet = status === 303 ? method !== 'HEAD' : status < 303 && method === 'POST';
   const headers = new Headers(init.headers);
   if (becomesGet) for (const name of BODY_HEADERS) headers.delete(name);
-  if (target.origin !== new URL(url).origin) for (const name of ORIGIN_HEADERS) headers.delete(name);
-  const next = { ...init, headers, ...(becomesGet && { method: 'GET', body: null }) };
-  const final = await withTimeout(clock, timeoutMs, init.signal, (signal) =>
-    fetch(target.href, { ...next, signal }),
-  );
-  return Object.defineProperty(final, 'redirected', { value: true });
+  if (!isSameOrigin) for (const name of ORIGIN_HEADERS) headers.delete(name);
+  return { ...init, headers, ...(becomesGet && { method: 'GET', body: null }) };
+}
+
+function markRedirected(response: Response): Response {
+  const clone = response.clone.bind(response);
+  return Object.defineProperties(response, {
+    redirected: { value: true, configurable: true },
+    clone: { value: () => markRedirected(clone()), configurable: true, writable: true },
+  });
 }
 
 function discard(response: Response): void {

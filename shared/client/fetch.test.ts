@@ -1,11 +1,14 @@
 /** `client.fetch` over real sockets, with the global `fetch` as the oracle. */
 
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import * as undici from 'undici';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
-import { eventually } from '../testing/eventually.ts';
+import { eventually, turns } from '../testing/eventually.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { adaptFetch, createClient } from './client.ts';
 import { elapse, fakeServer } from './testing/fake-server.ts';
@@ -17,6 +20,9 @@ async function listen() {
     const query = new URL(url, 'http://x').searchParams;
     const body = await text(request).catch(() => '');
     if (query.has('to')) response.writeHead(Number(query.get('status')), { Location: query.get('to') });
+    if (query.has('loop')) response.writeHead(307, { Location: url });
+    if (query.has('stall')) return void response.write('a');
+    if (query.has('text')) return void response.end(query.get('text'));
     const description = JSON.stringify({ method, url, headers, body });
     if (!query.has('hang')) response.end(description.replace(/formdata-undici-\d+/g, 'boundary'));
   });
@@ -60,6 +66,16 @@ const CALLS = {
     { ...POST, redirect: undefined, signal: undefined },
   ],
   'an unfollowed redirect': (url) => [`${url}/?status=303&to=/b`, { ...POST, redirect: 'manual' }],
+  'a redirect to its own name': (url) => [`${url}/?status=307&to=${url}/b`, POST],
+  'a second redirect to its own name': (url) => [
+    `${url}/?status=302&to=${encodeURIComponent(`/?status=302&to=${url}/b`)}`,
+    { headers: POST.headers },
+  ],
+  'a redirect to another service': (url) => [
+    `${url}/?status=302&to=${url === instance.origin ? other.origin : 'http://admin.port.web.service.consul'}`,
+    { headers: POST.headers },
+  ],
+  'a redirect with UTF-8 and a fragment': (url) => [`${url}/?status=302&to=/%C3%83%C2%A9%23b`],
 };
 for (const method of ['POST', 'PATCH', 'PUT'])
   for (const status of [301, 302, 303, 307, 308])
@@ -70,7 +86,13 @@ for (const method of ['POST', 'PATCH', 'PUT'])
 
 async function summary(response: Response) {
   const { status, redirected, url } = response;
-  return { status, redirected, url, request: await response.json() };
+  return {
+    status,
+    redirected,
+    isCloneRedirected: response.clone().redirected,
+    url,
+    request: await response.json(),
+  };
 }
 
 test.each(Object.keys(CALLS))('%s has the same result as with the global fetch', async (name) => {
@@ -182,6 +204,47 @@ test.each([
 ])('does not blame the instance for %s', async (_, init) => {
   const url = 'http://api.service.consul/?status=302&to=/b';
   await expect(setUp().client.fetch(url, init())).rejects.toMatchObject({ name: 'TypeError' });
+});
+
+test.each([
+  ['a redirect loop', '/?loop', {}, 21],
+  ['a redirect to a port that fetch refuses', '/?status=302&to=http://127.0.0.1:6000', {}, 2],
+  ['a redirect to another scheme', '/?status=302&to=data:,a', {}, 1],
+  ['a redirected stream', '/?status=307&to=/b', { method: 'PUT', body: new Blob(['a']).stream() }, 1],
+  ['an integrity mismatch', '/', { integrity: 'sha256-AAAA' }, 1],
+])('neither retries nor blames the instance for %s', async (_, path, init, requests) => {
+  const fetch = vi.fn(globalThis.fetch);
+  const response = setUp({ services: { api: { fetch } } }).client.fetch(
+    `http://api.service.consul${path}`,
+    init,
+  );
+  await expect(response).rejects.toMatchObject({ name: 'TypeError' });
+  expect(fetch).toHaveBeenCalledTimes(requests);
+});
+
+test('integrity applies to the last response of a redirect', async () => {
+  const integrity = `sha256-${createHash('sha256').update('a').digest('base64')}`;
+  const response = await setUp().client.fetch('http://api.service.consul/?status=302&to=/?text=a', {
+    integrity,
+  });
+  expect(await response.text()).toBe('a');
+});
+
+test('the signal outlives a response of which only the body is kept', async () => {
+  setFlagsFromString('--expose-gc');
+  const collectGarbage = runInNewContext('gc');
+  const { client } = setUp();
+  const start = async () => {
+    // Like this controller's signal, that of `AbortSignal.timeout` is only weakly referenced by its source.
+    const { signal } = new AbortController();
+    const { body } = await client.fetch('http://api.service.consul/?stall', { signal });
+    return { reader: body.getReader(), signal: new WeakRef(signal) };
+  };
+  const { reader, signal } = await start();
+  await turns(2);
+  collectGarbage();
+  expect(signal.deref()).toBeDefined();
+  await reader.cancel();
 });
 
 test('rejects a Request whose body was read', async () => {

@@ -45,6 +45,16 @@ test('balances by weight and status over one shared watch', async () => {
   expect(registry.requests).toHaveLength(2);
 });
 
+test('a redirect to a path stays on the instance, and is retried on another if that fails', async () => {
+  const urls = [];
+  const fetch = async (url) => {
+    if (urls.push(url) === 2) throw RESET;
+    return new Response(null, url.endsWith('/old') ? { status: 302, headers: { Location: '/new' } } : {});
+  };
+  expect((await setUp().client.service('api', { fetch }).fetch('/old')).status).toBe(200);
+  expect(urls).toEqual(['http://a:80/old', 'http://a:80/new', 'http://b:80/new']);
+});
+
 test.each([
   [{ method: 'GET' }, RESET, 'ab'],
   [{ method: 'put', body: 'x' }, { status: 503 }, 'ab'],

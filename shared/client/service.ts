@@ -75,8 +75,11 @@ export function createServiceClients(
   if (zone === '') throw new RangeError('domain must not be empty');
   const defaults = new Map(Object.entries(settings.services).map(([name, own]) => [name.toLowerCase(), own]));
   const pools = new Map<string, InstancePool>();
-  /** Node.js stops forwarding an abort to the signal of a `Request` that was garbage-collected. */
-  const retained = new WeakMap<Response, unknown>();
+  /**
+   * The arguments of each response, by its body, which can outlive it. Node.js stops forwarding an abort once a
+   * `Request` or the signal of `AbortSignal.timeout` is garbage-collected.
+   */
+  const retained = new WeakMap<object, unknown>();
 
   function routeTo(name: string, options: ServiceOptions): Route & { readonly selection: PoolOptions } {
     const { attempts = 3, timeoutMs = 30_000, fetch = settings.fetch, ...selection } = options;
@@ -88,7 +91,14 @@ export function createServiceClients(
     const pool = pools.get(key) ?? createInstancePool(calls, name, selection);
     if (!pools.has(key) && pools.size >= MAX_POOLS) pools.clear();
     pools.set(key, pool);
-    return { pool, selection, clock, attempts, timeoutMs, fetch };
+    return { pool, selection, clock, attempts, timeoutMs, fetch, routeOf };
+  }
+
+  function routeOf(url: URL): Route | undefined {
+    const target = targetOf(url, zone, defaults);
+    if (target === undefined) return undefined;
+    if (url.username || url.password) throw new TypeError('a URL must not include credentials');
+    return routeTo(...target);
   }
 
   function service(name: string, options: ServiceOptions = {}): DiscoveredService {
@@ -100,7 +110,7 @@ export function createServiceClients(
           throw new TypeError('expected a path; client.fetch takes URLs and requests');
         if (!path.startsWith('/')) throw new TypeError(`the path must begin with a slash: ${path}`);
         const response = await sendBalanced(route, path, await plainInit(clock, path, init));
-        retained.set(response, init);
+        retained.set(response.body ?? response, init);
         return response;
       },
       instances: () => route.pool.instances(),
@@ -112,15 +122,11 @@ export function createServiceClients(
 
   async function fetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
     const url = URL.canParse(urlOf(input)) ? new URL(urlOf(input)) : undefined;
-    const target = url && targetOf(url, zone, defaults);
-    if (url === undefined || target === undefined) return settings.fetch(input, init);
-    if (url.username || url.password) throw new TypeError('a URL must not include credentials');
+    const route = url && routeOf(url);
+    if (url === undefined || route === undefined) return settings.fetch(input, init);
     const { redirect = 'follow', ...plain } = await plainInit(clock, input, init);
-    const response = await sendBalanced(routeTo(...target), url.pathname + url.search, {
-      ...plain,
-      redirect,
-    });
-    retained.set(response, [input, init]);
+    const response = await sendBalanced(route, url.pathname + url.search, { ...plain, redirect }, url.origin);
+    retained.set(response.body ?? response, [input, init]);
     return response;
   }
 
