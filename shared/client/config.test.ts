@@ -66,15 +66,19 @@ test.each([
   [{}, { [`app/${'a/'.repeat(9000)}b`]: '' }, 'more than 64 segments'],
   [{}, new TypeError('fetch failed'), 'is unavailable'],
   [{ schema: {} }, {}, 'Standard Schema'],
+  [SCHEMAS.valibot, {}, 'pass the schema as { schema }'],
   [{ minIntervalMs: -1 }, {}, 'minIntervalMs must be'],
   [{ signal: AbortSignal.abort(new Error('enough')) }, {}, 'enough'],
 ])('a failed first load throws (%#)', async (options, state, message) => {
   await expect(follow(options, state)).rejects.toThrow(message);
 });
 
-test.each([[''], [[]], ['a//b']])('the prefix %j is rejected', async (prefix) => {
-  await expect(createClient({ fetch: fakeServer().fetch }).config(prefix)).rejects.toThrow(RangeError);
-});
+test.each([[''], [[]], ['a//b'], [undefined], [['a', undefined]]])(
+  'the prefix %j is rejected',
+  async (prefix) => {
+    await expect(createClient({ fetch: fakeServer().fetch }).config(prefix)).rejects.toThrow(RangeError);
+  },
+);
 
 test('folders are skipped, and later prefixes override key by key', () => {
   const keys = { 'a/': '', 'a/db': '', 'a/db/host': 'h', 'a/db/port': '1', 'a/log/': '', 'a/x/y': '1' };

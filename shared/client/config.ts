@@ -73,6 +73,7 @@ export async function liveConfig<T>(
   const prefixes = foldersOf(given);
   const subject = `configuration ${prefixes.join(', ')}`;
   const { schema, signal, onError = errorReporter(calls, subject), ...watching } = options;
+  if ('~standard' in options) throw new TypeError('pass the schema as { schema }');
   if (schema !== undefined && typeof schema['~standard']?.validate !== 'function')
     throw new TypeError('the schema must implement Standard Schema');
   signal?.throwIfAborted();
@@ -140,7 +141,7 @@ export async function liveConfig<T>(
 /** Ends each prefix with a slash, so that `app` does not match `apple/`. */
 function foldersOf(given: string | readonly string[]): string[] {
   const prefixes = [given].flat();
-  if (prefixes.length === 0 || prefixes.length > MAX_PREFIXES || prefixes.includes(''))
+  if (prefixes.length === 0 || prefixes.length > MAX_PREFIXES || prefixes.some((prefix) => !prefix))
     throw new RangeError(`a configuration needs 1 to ${MAX_PREFIXES} prefixes that are not empty`);
   return prefixes.map((prefix) => (prefix.endsWith('/') ? prefix : `${prefix}/`));
 }

@@ -69,6 +69,7 @@ describe('a token function', () => {
   test.each([
     [['old', 'new'], ['old', 'new'], true],
     [['old', 'old'], ['old'], false],
+    [[null, 'new'], [null, 'new'], true],
   ])('that returns %j sends %j when the first is refused', async (tokens, expected, isApplied) => {
     const { fetch, requests } = fakeServer({ status: 403 }, { body: true });
     const client = createClient({ fetch, token: async () => tokens.shift() });

@@ -167,7 +167,7 @@ function exchange<T>(
   const url = urlOf(address, datacenter, input);
 
   async function attempt(secret: string | undefined, signal: AbortSignal): Promise<T | RequestError> {
-    const headers = secret === undefined ? {} : { 'X-Consul-Token': secret };
+    const headers = secret == null ? {} : { 'X-Consul-Token': secret };
     // The error of `fetch` would quote the token.
     if (/[^\t -~\x80-\xff]/.test(secret?.trim() ?? ''))
       throw new TypeError('the token contains characters that a header cannot carry');
