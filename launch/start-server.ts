@@ -58,7 +58,7 @@ export interface RestartableServer extends TestServer {
   readonly client: ProconsulClient;
   /** Stops the agent and the gateway, if they are running. */
   stop(): Promise<void>;
-  /** Starts them again on the same ports. Unless the server is `persistent`, it has only the seed data. */
+  /** Starts them again on the same ports, also after a crash. Unless the server is `persistent`, it has only the seed data. */
   start(): Promise<void>;
 }
 
@@ -129,7 +129,9 @@ class Installation {
 
   async start(): Promise<void> {
     if (this.#state === 'removed') throw new Error('the server is closed');
-    if (this.#state === 'running') return;
+    if (this.#state === 'running' && this.#processes.every(({ isRunning }) => isRunning)) return;
+    // One of the processes may have crashed or been killed.
+    await this.stop();
     const signal = AbortSignal.timeout(this.#timeoutMs);
     const hasData = this.#directory !== undefined && this.#ports !== undefined;
     this.#state = 'running';

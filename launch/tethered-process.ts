@@ -50,6 +50,10 @@ export class TetheredProcess {
     });
   }
 
+  get isRunning(): boolean {
+    return this.#child.exitCode === null && this.#child.signalCode === null;
+  }
+
   /** Polls until `probe` returns a truthy value. @throws Error with the output if the process exits or the signal aborts */
   async until<T>(probe: () => T | undefined | Promise<T>, signal: AbortSignal): Promise<T> {
     let cause: unknown;

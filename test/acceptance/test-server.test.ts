@@ -1,7 +1,7 @@
 /** `proconsul/testing`, as built. */
 
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { Server } from 'node:net';
 import { createClient, RegistryUnavailableError } from 'proconsul/client';
 import { startServer } from 'proconsul/testing';
@@ -125,6 +125,17 @@ test.each([
   await server.close();
   await expect(server.start()).rejects.toThrow('closed');
   expect(childrenOf(process.pid)).toEqual([]);
+});
+
+test.each([false, true])('start() replaces a killed process (gateway: %s)', async (gateway) => {
+  await using server = await startServer({ gateway, persistent: true });
+  await server.client.kv.put('a', 'kept');
+  const [pid] = childrenOf(process.pid);
+  process.kill(pid, 'SIGKILL');
+  await eventually(() => !existsSync(`/proc/${pid}`));
+  await server.start();
+  expect(childrenOf(process.pid)).toHaveLength(gateway ? 2 : 1);
+  expect(await server.client.kv.text('a')).toBe('kept');
 });
 
 test("the application's values of the gateway's variables reach neither process", async () => {
