@@ -104,14 +104,29 @@ describe.each(Object.keys(REGISTRIES))('against %s', (name) => {
       return { value };
     };
     const schema = { '~standard': { validate } };
-    await using config = await client.config(['one', 'two'], { schema, minIntervalMs: 1 });
+    // Each of the first requests follows a transaction of its own, so combining any two responses tears one.
+    let written = 0;
+    let turn = Promise.resolve();
+    const interleaved = async (url, init) => {
+      const previous = turn;
+      const { promise, resolve } = Promise.withResolvers();
+      turn = promise;
+      await previous;
+      if (written < 20) await write(++written);
+      const response = fetch(url, init).finally(resolve);
+      // After the last transaction, blocking queries wait.
+      if (written === 20) resolve();
+      return response;
+    };
+    const { address, token } = servers[name];
+    const reader = createClient({ address, token, fetch: interleaved });
+    await using config = await reader.config(['one', 'two'], { schema, minIntervalMs: 1 });
     const updates = Array.fromAsync(config);
-    for (let n = 1; n <= 50; n++) await write(n);
-    await eventually(() => config.value.a === '50');
+    await eventually(() => config.value.a === '20');
     await client.txn(['one/', 'two/'].map((Key) => ({ KV: { Verb: 'delete-tree', Key } })));
     await eventually(() => config.value.a === undefined);
     await config.close();
-    const seen = (await updates).map(({ a = 51 }) => Number(a));
+    const seen = (await updates).map(({ a = 21 }) => Number(a));
     expect(torn).toEqual([]);
     expect(seen).toEqual([...new Set(seen)].sort((a, b) => a - b));
   });
