@@ -41,8 +41,10 @@ export const blindAgent: Fault = async (world) => {
         targets.filter(({ isUp }) => isUp),
       ),
     )?.node ?? '';
+  // Other services may move home before this agent has probed them.
   const hosted = targets.filter(
-    (instance) => instance.behaviour === 'steady' && oracle.of(instance)?.node === node,
+    (instance) =>
+      instance.behaviour === 'steady' && instance.home === node && oracle.of(instance)?.node === node,
   );
   const failure = pick(random, ['refused', 'dropped'] as const);
   world.trace(`${node} cannot reach the targets: ${failure}`);

@@ -2,6 +2,8 @@
 
 import { type CheckProbe, critical, passing } from '../../../node/agent/checks/types.ts';
 import type { Random } from '../../../shared/env.ts';
+import { byRendezvous } from '../../../shared/rendezvous.ts';
+import { CLIENTS } from '../secured/cluster.ts';
 
 export const INTERVAL_MS = 5000;
 export const TIMEOUT_MS = 6000;
@@ -25,6 +27,8 @@ export class Instance {
   isUp = true;
   /** When `isUp` last changed. */
   sinceMs = 0;
+  /** When its last heartbeat was acknowledged. A relay delays that, and the TTL starts only then. */
+  heartbeatMs = 0;
   /** The agents that cannot reach it, and how their probes fail. */
   readonly cuts = new Map<string, 'refused' | 'dropped'>();
 
@@ -37,6 +41,11 @@ export class Instance {
   set(isUp: boolean, nowMs: number): void {
     this.isUp = isUp;
     this.sinceMs = nowMs;
+  }
+
+  /** The agent that has it when nothing is wrong. */
+  get home(): string {
+    return byRendezvous(this.id, CLIENTS, (name) => name)[0] ?? '';
   }
 
   get definition(): object {

@@ -1,8 +1,6 @@
 /** Judges what the catalog publishes against the ground truth. */
 
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
-import { byRendezvous } from '../../../shared/rendezvous.ts';
-import { CLIENTS } from '../secured/cluster.ts';
 import { DEREGISTER_AFTER_MS, INTERVAL_MS, type Instance, TIMEOUT_MS, TTL_MS } from './instances.ts';
 
 /** The documented bounds, with half a second for messages. A move starts them again. */
@@ -90,6 +88,7 @@ export class Oracle {
       if (instance.isUp || this.of(instance)?.status !== 'passing') continue;
       const startMs = Math.max(
         instance.sinceMs,
+        instance.heartbeatMs,
         this.#disturbedUntilMs,
         this.#moves.get(instance.id)?.at(-1) ?? 0,
       );
@@ -101,7 +100,7 @@ export class Oracle {
   /** @param quietMs how long no service may have moved */
   checkSettled(quietMs: number): void {
     for (const instance of this.#instances) {
-      const { behaviour, cuts, id } = instance;
+      const { behaviour, cuts, home, id } = instance;
       const published = this.of(instance);
       const moves = this.#moves.get(id) ?? [];
       if (behaviour === 'flapping') {
@@ -113,7 +112,6 @@ export class Oracle {
       if (behaviour === 'mortal') this.report(`dead ${id} was not removed`);
       if (behaviour !== 'toggled' && published.status !== 'passing')
         this.report(`${id} has not settled on an agent that reaches it`);
-      const [home = ''] = byRendezvous(id, CLIENTS, (name) => name);
       if (!cuts.has(home) && published.node !== home) this.report(`${home} did not get ${id} back`);
     }
   }

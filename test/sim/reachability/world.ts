@@ -194,7 +194,9 @@ async function sendHeartbeats({ cluster, random }: World, instance: Instance, to
     const call = { token, via: gateways[beat % gateways.length] ?? '' };
     if (reregisters)
       void cluster.call('PUT', 'agent/service/register', { ...call, body: instance.definition });
-    void cluster.call('PUT', `agent/check/pass/service:${instance.id}`, call);
+    void cluster.call('PUT', `agent/check/pass/service:${instance.id}`, call).then(() => {
+      instance.heartbeatMs = cluster.nowMs;
+    });
     await cluster.sleep(TTL_MS / 3);
   }
 }
