@@ -56,7 +56,7 @@ describe('headers', () => {
     expect(sent).toEqual(['X-Consul-Token', 't', 'X-Forwarded-For', '192.0.2.9']);
     expect(
       responseHeaders(['Transfer-Encoding', 'chunked', 'Keep-Alive', 'x', 'X-Consul-Index', '5']),
-    ).toEqual(['X-Consul-Index', '5']);
+    ).toEqual(['X-Consul-Index', '5', 'Cache-Control', 'no-store']);
   });
 
   test('appends the client to X-Forwarded-For', () => {
