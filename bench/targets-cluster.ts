@@ -111,7 +111,12 @@ export async function startTargetsCluster(
 
   if (consul === undefined) {
     const nodes = agents.map(({ url }, i) => (isSecured ? `https://127.0.0.1:${httpsPort(i)}` : url));
-    const env = isSecured ? parseEnv(readFileSync(join(init, 'gateway/gateway.env'), 'utf8')) : {};
+    const env = isSecured
+      ? {
+          ...parseEnv(readFileSync(join(init, 'gateway/gateway.env'), 'utf8')),
+          GATEWAY_STATE_DIR: join(folder, 'gateway'),
+        }
+      : {};
     // `parseEnv` never returns undefined values.
     const gateway = await startTestGateway(nodes.join(','), env as Record<string, string>, release?.gateway);
     cleanup.defer(() => gateway.process.stop('SIGKILL'));
