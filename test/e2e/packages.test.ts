@@ -85,6 +85,7 @@ proconsul kv delete kept
 proconsul snapshot restore /var/backups/*.snap
 say "restored: $(on ${address(GATEWAY)} kv get kept)"
 
+ssh ${address(GATEWAY)} 'chown root: /etc/proconsul.d/gateway.env && chmod 600 /etc/proconsul.d/gateway.env'
 cp /share/proconsul_*.deb .
 apt install ./proconsul_*.deb
 ( ${install} ${forClient(install)} ${forGateway(install)} ) | grep 'still runs' | sort -u >&3
