@@ -45,7 +45,7 @@ export function createDispatcher(
   lifetime: Pick<HttpContext, 'waits' | 'cache'>,
 ): Dispatcher {
   const tokenEpochs = createTokenEpochs(dependencies.callers, dependencies.env.clock);
-  const context: HttpContext = { dependencies, config, tokenEpochs, ...lifetime };
+  const context: HttpContext = { dependencies, config, tokenEpochs, dispatch, ...lifetime };
   const rules = accessRules(config);
   const { audit, log, env, metrics } = dependencies;
   const requestTimer = metrics === undefined ? () => undefined : requestTimers(metrics);

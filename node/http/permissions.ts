@@ -192,6 +192,8 @@ export const HTTP_PERMISSIONS = {
   internalCheckHolders: 'servers',
   internalHostBound: 'servers',
   internalMux: 'anybody',
+  // Each read in it is authorized like a request of its own.
+  internalBatch: 'anybody',
   internalWriteSession: 'servers',
   openApi: 'anybody',
 } satisfies { readonly [Id in keyof typeof OPERATIONS]: Row };

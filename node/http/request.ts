@@ -20,6 +20,7 @@ export interface HttpContext {
   readonly waits: BlockingQueryTracker;
   readonly cache: AgentCache<JsonReply>;
   readonly tokenEpochs: TokenEpochs;
+  readonly dispatch: (incoming: Incoming, response: Outgoing) => void;
 }
 
 /** JSON bodies above this are refused, whatever the endpoint. */
@@ -158,6 +159,16 @@ export class HttpRequest {
   /** Drains the rest of the body, up to a limit, so that the client receives an early response. */
   dropBody(): Promise<void> {
     return dropRest(this.#incoming);
+  }
+
+  /** Serves a GET of `target` for this request's client, without compression. */
+  readInto(target: string, response: Outgoing): void {
+    const { rawHeaders: all, socket } = this.#incoming;
+    const rawHeaders = all.filter((_, i) => all[i - (i % 2)]?.toLowerCase() !== 'accept-encoding');
+    this.context.dispatch(
+      { method: 'GET', url: target, rawHeaders, socket, body: new Uint8Array(0) },
+      response,
+    );
   }
 
   /** A signal for blocking queries, aborted when the client disconnects or the server closes. */

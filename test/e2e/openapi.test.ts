@@ -30,6 +30,7 @@ const samples: Record<string, string> = {
 
 /** Required query parameters, by path. */
 const QUERIES: Readonly<Record<string, string>> = {
+  '/v1/internal/proconsul/batch': '?path=/v1/health/service/web',
   '/v1/connect/intentions/match': '?by=source&name=web',
   '/v1/connect/intentions/check': '?source=web&destination=db',
   '/v1/connect/intentions/exact': '?source=web&destination=db',

@@ -21,6 +21,7 @@ import { PLAIN_READ, type ServeStyle, serveRead, serveValue } from '../read.ts';
 import { jsonReply, NOT_FOUND, type Reply, rawJsonReply, textReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
+import { batch } from './batch.ts';
 import { floatingPlacement } from './floating-placement.ts';
 import { requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 
@@ -60,6 +61,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   },
   internalServiceHolders: (request) => holders(request, 'service'),
   internalCheckHolders: (request) => holders(request, 'check'),
+  internalBatch: batch,
   // A valid upgrade request is handled before routing.
   internalMux: () =>
     textReply(426, `This path is for connections that upgrade to ${UPGRADE_PROTOCOL}.`, [

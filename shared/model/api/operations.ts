@@ -3,12 +3,13 @@
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
 import { Holders, HostBoundService, LinkFinding } from '../floating.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
+import { BATCH_PATH, BatchResult } from '../read-batch.ts';
 import { anything, bool, int, listOf, mapOf, optional, struct, text } from '../schema.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../ui.ts';
 import { ACL_OPERATIONS } from './acl-operations.ts';
 import { AGENT_OPERATIONS } from './agent-operations.ts';
 import { MESH_OPERATIONS } from './mesh-operations.ts';
-import { get, MISSING, put, READ } from './operation.ts';
+import { CONSISTENCY, get, MISSING, put, READ } from './operation.ts';
 import { OPERATOR_OPERATIONS } from './operator-operations.ts';
 import { SERVER_OPERATIONS } from './server-operations.ts';
 
@@ -124,6 +125,24 @@ export const INTERNAL_OPERATIONS = {
     'The nodes that have a check with this ID.',
     Holders,
     READ,
+  ),
+  internalBatch: get(
+    BATCH_PATH,
+    'no-store',
+    'Reads several key prefixes or services in one request.',
+    listOf(BatchResult),
+    [
+      'batch-path',
+      'batch-index',
+      'wait',
+      ...CONSISTENCY,
+      'filter',
+      'node-meta',
+      'passing',
+      'peer',
+      'recurse',
+      'tag',
+    ],
   ),
   internalMux: get(
     UPGRADE_PATH,

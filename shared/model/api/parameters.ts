@@ -19,6 +19,13 @@ export const QUERY_PARAMETERS = {
   'watch-kv': several('Key prefixes to watch. An empty value watches all keys.', { json: 'kv' }),
   'watch-service': several('Services whose instances are watched.', { json: 'service' }),
   'watch-services': presence('Watches the names of all services.', { json: 'services' }),
+  'batch-index': several('One index for each `path`. Blocks until any of the results changes.', {
+    json: 'index',
+  }),
+  'batch-path': several(
+    'The percent-encoded paths to read, at most 100. The other parameters apply to each.',
+    { json: 'path' },
+  ),
   'history-service': text('Filters by service.', { json: 'service' }),
   'history-node': text('Filters by node.', { json: 'node' }),
   'history-key': text('Filters by key, or by prefix if it ends with a slash.', { json: 'key' }),
