@@ -1,5 +1,7 @@
 /** The gateway's composition root: the long-lived objects that middleware and routes use. */
 
+import type { Logger } from '../shared/log.ts';
+import { MAX_BATCH_READS } from '../shared/model/read-batch.ts';
 import type { MetricFamily } from '../shared/telemetry-export.ts';
 import type { UiFiles } from '../shared/ui-bundle.ts';
 import { type Coalescer, type CoalescerOptions, createCoalescer } from './cache/coalesce.ts';
@@ -7,6 +9,7 @@ import { createDnsResolvers, type DnsResolvers } from './cache/dns-resolvers.ts'
 import { createReadCaches, type ReadCaches } from './cache/read-caches.ts';
 import type { SharedState } from './cache/store.ts';
 import { createGauge, type Gauge } from './gauge.ts';
+import type { HeaderList } from './http/message.ts';
 import type { SharedBuckets } from './rate-limiter.ts';
 import { type CheckLimits, createRateLimits } from './rate-limits.ts';
 import { createServiceDiscovery, type ServiceDiscovery } from './routes/prometheus/service-discovery.ts';
@@ -16,8 +19,10 @@ import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
 import { type Changes, createChanges } from './routes/watch/changes.ts';
 import { metricFamilies } from './telemetry/metrics.ts';
 import type { Upstream } from './upstream/attempt.ts';
+import { withinInvocationLimit } from './upstream/connection-limits.ts';
 import { registrationKeys } from './upstream/idempotency.ts';
-import type { Dispatch } from './upstream/request.ts';
+import { batchReads } from './upstream/read-batches.ts';
+import { type Dispatch, internalRead } from './upstream/request.ts';
 import { createUpstream, type UpstreamOptions } from './upstream/upstream.ts';
 
 /** The platform dependencies that an adapter provides. */
@@ -85,8 +90,9 @@ export function createServices(runtime: Runtime): Services {
     }),
     sendTo: sendingTo(live),
     virtualAgent: virtualAgentOf(live, upstream, caches),
-    watch: (request) => (sharesWork ? changes : changesOf(live, upstream, caches)).open(request),
-    prometheusTargets: createServiceDiscovery(caches.readHeld, runtime.logger.named('prometheus')),
+    watch: (request) =>
+      (sharesWork ? changes : changesOf(invocationReads(live, upstream), upstream, caches)).open(request),
+    prometheusTargets: prometheusTargetsOf(live, upstream, caches, runtime.logger.named('prometheus')),
     resolvers: createDnsResolvers(caches.discovery, upstream, runtime.logger.named('dns')),
     metrics: () =>
       metricFamilies({ ...upstream, ...caches, changes, inFlight }, runtime.redis, clock.monotonicMs()),
@@ -116,6 +122,28 @@ function coalescerOf({ settings, counters, sharesWork, clock }: Upstream): Coale
   return {
     layer: (next) => (request) => createCoalescer(options).layer(next)(request),
     completeBlockingQueries: () => undefined,
+  };
+}
+
+/** The dispatcher for one Workers invocation that makes many reads. */
+function invocationReads(live: Dispatch, { transport, poller, clock }: Upstream): Dispatch {
+  const limited = withinInvocationLimit(live, transport.maxConcurrency ?? Number.POSITIVE_INFINITY, clock);
+  return poller.isPlainConsul() ? limited : batchReads(limited, clock);
+}
+
+function prometheusTargetsOf(
+  live: Dispatch,
+  upstream: Upstream,
+  caches: ReadCaches,
+  logger: Logger,
+): ServiceDiscovery {
+  if (upstream.sharesWork) return createServiceDiscovery(caches.readHeld, logger);
+  return (request) => {
+    // Storing a response needs a fresh validation of the token, which each read of a batch would request on its own.
+    const validated: Dispatch = (read) => live(read).finally(() => caches.tokens.since(read));
+    const discover = caches.discoveryFallback(invocationReads(validated, upstream));
+    const read = (target: string, headers: HeaderList) => discover(internalRead(target, headers));
+    return createServiceDiscovery(read, logger, MAX_BATCH_READS)(request);
   };
 }
 

@@ -11,6 +11,9 @@ import { embeddedRuntime } from './embedded.ts';
 const DEFAULTS: Variables = { GATEWAY_MAX_UPSTREAM_WAIT: '25s' };
 /** An isolate has 128 MB. */
 const WORKERS_UPLOAD_BUDGET_BYTES = 32 * 1024 * 1024;
+/** The subrequests of one invocation that may wait for response headers. */
+const WORKERS_CONCURRENCY = 6;
+const BUN_CONCURRENCY = 256;
 
 /** @throws SettingsError */
 export function webRuntime(variables: Variables): Runtime {
@@ -20,8 +23,23 @@ export function webRuntime(variables: Variables): Runtime {
   return {
     ...runtime,
     sharesWork,
-    transport: createFetchTransport({ ...settings, clock: runtime.env.clock }),
+    transport: createFetchTransport({
+      ...settings,
+      clock: runtime.env.clock,
+      maxConcurrency: sharesWork ? bunConcurrency() : WORKERS_CONCURRENCY,
+    }),
   };
+}
+
+/** The `fetch` calls that a Bun process may have open. Undefined on other runtimes. */
+function bunConcurrency(): number | undefined {
+  if (getRuntimeKey() !== 'bun') return undefined;
+  const { Bun } = globalThis as { Bun?: { env: Variables } };
+  const configured = Number(Bun?.env.BUN_CONFIG_MAX_HTTP_REQUESTS);
+  // Bun keeps its default if the value is invalid.
+  return Number.isInteger(configured) && configured > 0 && configured <= 65_535
+    ? configured
+    : BUN_CONCURRENCY;
 }
 
 /** Agents advertise IP addresses, which Cloudflare does not fetch. Only a self-hosted workerd is configured with them. */

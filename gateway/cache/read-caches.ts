@@ -2,6 +2,7 @@
 
 import type { HeaderList, UpstreamResponse } from '../http/message.ts';
 import type { Upstream } from '../upstream/attempt.ts';
+import { blockingShare } from '../upstream/connection-limits.ts';
 import { settlesWithin } from '../upstream/outage.ts';
 import { compose, type Dispatch, internalRead, type Layer } from '../upstream/request.ts';
 import { enforceMinIndex } from './min-index.ts';
@@ -19,6 +20,8 @@ export interface ReadCaches {
   readonly cached: Dispatch;
   /** Like `cached`, for DNS. Its stored responses survive a restart, and it does not wait for an outage to end. */
   readonly discovery: Dispatch;
+  /** The stored responses of `discovery`, in front of another dispatcher. */
+  readonly discoveryFallback: Layer;
   /** Like `discovery`, through a view that stays open until it has been unused for `idleMs`. */
   readonly readHeld: (target: string, headers: HeaderList, idleMs: number) => Promise<UpstreamResponse>;
 }
@@ -77,6 +80,7 @@ export function createReadCaches(
     withFallback,
     cached: compose(withFallback, serveFromViews(views, tokens, general), enforceMinIndex),
     discovery: compose(discover, serveFromViews(views, tokens, forDiscovery)),
+    discoveryFallback: forDiscovery.layer,
     readHeld: async (target, headers, idleMs) => {
       const request = internalRead(target, headers);
       // Validating first lets a new view start inside the token's epoch.
@@ -108,10 +112,11 @@ function serveFromViews(views: Views, tokens: TokenValidator, { keep }: StaleIfE
 }
 
 /** Concurrent blocking queries that the pool accepts, multiplexed or with a connection each. */
-function blockingCapacity({ pool, poller, settings, clock }: Upstream): number {
+function blockingCapacity({ pool, poller, settings, transport, clock }: Upstream): number {
   // An outage must not evict the views, which then hold the last known state.
   if (poller.isOutage()) return Number.POSITIVE_INFINITY;
-  return pool
+  const ofAgents = pool
     .usable(clock.monotonicMs())
     .reduce((sum, node) => sum + Math.max(settings.maxBlockingQueries, node.multiplexedCapacity), 0);
+  return Math.min(ofAgents, blockingShare(transport.maxConcurrency ?? Number.POSITIVE_INFINITY));
 }

@@ -143,7 +143,7 @@ export function recordUpstreamHealth({ pool, poller, latencies, counters, clock 
     } catch (error) {
       if (!(error instanceof UpstreamError)) throw error;
       counters.upstreamErrors.add(error.kind);
-      if (error.kind !== 'abandoned' && !awaitsServers(node, error, poller))
+      if (error.kind !== 'abandoned' && error.kind !== 'over-limit' && !awaitsServers(node, error, poller))
         note(node, error.kind === 'timeout' ? 'silent' : 'broken');
       throw error;
     }

@@ -2,6 +2,7 @@
 
 import type { Clock } from '../../shared/env.ts';
 import { isRecord, jsonOf } from '../http/message.ts';
+import { inParallel } from '../in-parallel.ts';
 import { type Get, type ListedAgent, POOL_PATH, type PoolListing, parsePool } from './pool-listing.ts';
 import { UpstreamError } from './transport.ts';
 
@@ -11,7 +12,12 @@ export type RestrictListing = (listing: PoolListing, url: string) => Promise<Poo
 /** The agent behind a URL may change, but checking on every poll would cost Workers a subrequest per URL. */
 const NAME_TTL_MS = 10_000;
 
-export function restrictToConfigured(seeds: readonly string[], get: Get, clock: Clock): RestrictListing {
+export function restrictToConfigured(
+  seeds: readonly string[],
+  get: Get,
+  width: number,
+  clock: Clock,
+): RestrictListing {
   const names = new Map<string, { readonly name: string; readonly expiresMs: number }>();
   const nameAt = async (url: string, reported: string | undefined): Promise<string> => {
     const cached = names.get(url);
@@ -27,7 +33,7 @@ export function restrictToConfigured(seeds: readonly string[], get: Get, clock: 
       const listed = listing.agents.find((agent) => agent.name === name);
       return { name, role: 'server', isAlive: true, isLeader: false, ...listed, url };
     };
-    const agents = await Promise.all(seeds.map(describe));
+    const agents = await inParallel(seeds, width, describe);
     // The servers report owners by name. Without names, each agent has to be asked, as in front of Consul.
     return { ...listing, agents, isPlain: agents.every(({ name }) => name === '') };
   };

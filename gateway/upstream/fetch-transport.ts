@@ -9,6 +9,7 @@ export interface FetchTransportOptions {
   /** Maximum size of a buffered response. */
   readonly responseLimitBytes: number;
   readonly clock: Clock;
+  readonly maxConcurrency?: number | undefined;
   /** Overrides the global `fetch` in tests. */
   readonly fetch?: typeof fetch;
 }
@@ -46,6 +47,7 @@ export function createFetchTransport(options: FetchTransportOptions): Transport 
         attempt.end();
       }
     },
+    maxConcurrency: options.maxConcurrency,
     forget: () => undefined,
     close: () => Promise.resolve(),
   };
@@ -134,6 +136,7 @@ function isEdgeError({ status, headers }: Response): boolean {
 
 function classify(error: unknown): UpstreamError {
   const text = error instanceof Error ? causeChain(error) : String(error);
+  if (/too many subrequests/i.test(text)) return new UpstreamError('over-limit', text, error);
   const isRefused = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|connection ?refused/i.test(text);
   return new UpstreamError(isRefused ? 'not-sent' : 'broken', text, error);
 }

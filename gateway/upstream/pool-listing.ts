@@ -1,6 +1,7 @@
 /** Fetches pool membership from Proconsul's pool endpoint, or from standard endpoints on Consul. */
 
 import { type HeaderList, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
+import { inParallel } from '../in-parallel.ts';
 import { UpstreamError } from './transport.ts';
 
 export interface ListedAgent {
@@ -44,6 +45,7 @@ export const POOL_PATH = '/v1/internal/proconsul/pool';
 const MAX_AGENTS = 10_000;
 
 /**
+ * @param width the most requests to have open at once
  * @returns undefined if the response is not a listing
  * @throws UpstreamError if the agent is unreachable
  */
@@ -51,14 +53,15 @@ export async function listPool(
   url: string,
   seeds: readonly string[],
   get: Get,
+  width: number,
 ): Promise<PoolListing | undefined> {
   const response = await get(url, POOL_PATH);
-  if (response.status === 404) return listPlainConsul(seeds, get);
+  if (response.status === 404) return listPlainConsul(seeds, get, width);
   // Never downgrade from HTTPS to HTTP.
   const isSecure = seeds.some((seed) => seed.startsWith('https:'));
   const listing = response.status === 200 ? parsePool(jsonOf(response), isSecure) : undefined;
   // An agent always lists itself, so an empty listing was filtered by ACLs.
-  if (listing?.agents.length === 0) return { ...(await listPlainConsul(seeds, get)), isHidden: true };
+  if (listing?.agents.length === 0) return { ...(await listPlainConsul(seeds, get, width)), isHidden: true };
   return listing && { ...listing, commonHeaders: commonHeadersOf(response) };
 }
 
@@ -97,25 +100,24 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
 }
 
 /** Uses the configured agents as the pool, and identifies the leader by the host of its Raft address. */
-async function listPlainConsul(seeds: readonly string[], get: Get): Promise<PoolListing> {
+async function listPlainConsul(seeds: readonly string[], get: Get, width: number): Promise<PoolListing> {
   let commonHeaders: HeaderList | undefined;
-  const described = await Promise.all(
-    seeds.map(async (url) => {
-      try {
-        const [self, leader] = await Promise.all([get(url, '/v1/agent/self'), get(url, '/v1/status/leader')]);
-        commonHeaders ??= commonHeadersOf(leader);
-        const config = fieldOf(jsonOf(self), 'Config');
-        // Without permission for agent/self the name stays unknown; requests still work.
-        const name = fieldOf(config, 'NodeName') ?? '';
-        const role = config === undefined || fieldOf(config, 'Server') === true ? 'server' : 'client';
-        const leaderHost = String(jsonOf(leader) ?? '').replace(/:\d+$/, '');
-        return { name: String(name), role, url, isAlive: true, leaderHost } as const;
-      } catch (error) {
-        if (!(error instanceof UpstreamError)) throw error;
-        return { name: '', role: 'server', url, isAlive: false, leaderHost: '' } as const;
-      }
-    }),
-  );
+  // Each agent takes two requests.
+  const described = await inParallel(seeds, Math.ceil(width / 2), async (url) => {
+    try {
+      const [self, leader] = await Promise.all([get(url, '/v1/agent/self'), get(url, '/v1/status/leader')]);
+      commonHeaders ??= commonHeadersOf(leader);
+      const config = fieldOf(jsonOf(self), 'Config');
+      // Without permission for agent/self the name stays unknown; requests still work.
+      const name = fieldOf(config, 'NodeName') ?? '';
+      const role = config === undefined || fieldOf(config, 'Server') === true ? 'server' : 'client';
+      const leaderHost = String(jsonOf(leader) ?? '').replace(/:\d+$/, '');
+      return { name: String(name), role, url, isAlive: true, leaderHost } as const;
+    } catch (error) {
+      if (!(error instanceof UpstreamError)) throw error;
+      return { name: '', role: 'server', url, isAlive: false, leaderHost: '' } as const;
+    }
+  });
   // Servers on the same host are indistinguishable, but any of them forwards to the leader.
   const leading = described.find(
     ({ url, role, leaderHost }) => role === 'server' && new URL(url).hostname === leaderHost,

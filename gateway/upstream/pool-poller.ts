@@ -7,11 +7,12 @@ import { type Clock, type Random, repeat, type Timer } from '../../shared/env.ts
 import type { Logger } from '../../shared/log.ts';
 import { credentials, type HeaderList, NO_BODY } from '../http/message.ts';
 import { type RestrictListing, restrictToConfigured } from './configured-agents.ts';
+import { fanOutWidth } from './connection-limits.ts';
 import { abandonRequests, isUsable, type NodePool, type PoolNode } from './node-pool.ts';
 import { awaitsServers, createOutageDetector, type OutageDetector, type OutageState } from './outage.ts';
 import { type Get, listPool, type PoolListing } from './pool-listing.ts';
 import { createSavedPool, type PoolStore } from './saved-pool.ts';
-import { type Transport, UpstreamError } from './transport.ts';
+import { isOverLimit, type Transport, UpstreamError } from './transport.ts';
 
 export interface PoolPoller extends OutageState {
   /** Polls now. Concurrent calls are coalesced, except on Workers. Never rejects. */
@@ -86,7 +87,7 @@ interface Polling extends PoolPollerOptions {
 export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   const options: Polling = {
     ...given,
-    restrict: restrictToConfigured(given.seeds, getter(given), given.clock),
+    restrict: restrictToConfigured(given.seeds, getter(given), fanOutWidth(given.transport), given.clock),
     outage: createOutageDetector({ ...given, get: getter(given) }),
   };
   const { pool, transport, clock, random, logger, outage, store } = options;
@@ -193,7 +194,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     return isElecting() ? Math.min(SILENCE_POLL_MS, pollMs) : pollMs;
   };
   const refresh = (): Promise<void> => {
-    if (!options.sharesWork) return poll();
+    if (!options.sharesWork) return poll().catch(ignoreOverLimit);
     running ??= poll().finally(() => {
       running = undefined;
       schedule(nextPollMs());
@@ -311,7 +312,7 @@ function withTimeout<T>(work: Promise<T>, limitMs: number, clock: Clock): Promis
 async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing | undefined> {
   const { pool, seeds, clock, logger } = options;
   try {
-    const listing = await listPool(node.url, seeds, getter(options));
+    const listing = await listPool(node.url, seeds, getter(options), fanOutWidth(options.transport));
     pool.note(node, 'answered', clock.monotonicMs());
     if (listing === undefined || listing.isPlain) return listing;
     // Behind a TLS tunnel, agents that serve plain HTTP advertise no usable address.
@@ -345,13 +346,23 @@ async function probe(node: PoolNode, options: PoolPollerOptions): Promise<void> 
 function getter({ token, transport }: PoolPollerOptions): Get {
   const headers = credentials(token);
   return (url, target) =>
-    transport.send(url, {
-      method: 'GET',
-      target,
-      headers,
-      body: NO_BODY,
-      delivery: 'whole',
-      isBlockingQuery: false,
-      timeoutMs: POLL_TIMEOUT_MS,
-    });
+    transport
+      .send(url, {
+        method: 'GET',
+        target,
+        headers,
+        body: NO_BODY,
+        delivery: 'whole',
+        isBlockingQuery: false,
+        timeoutMs: POLL_TIMEOUT_MS,
+      })
+      .catch((cause: unknown) => {
+        // As an `UpstreamError`, it would count against the agent.
+        throw isOverLimit(cause) ? new Error('the pool cannot be polled', { cause }) : cause;
+      });
+}
+
+/** An invocation without subrequests left has learned nothing about the pool. The next one polls again. */
+function ignoreOverLimit(error: unknown): void {
+  if (!isOverLimit(error)) throw error;
 }

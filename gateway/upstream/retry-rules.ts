@@ -60,6 +60,8 @@ export function verdictOf(failure: Failure, replay: Replay): Verdict {
     case 'abandoned':
       // Only retryable requests are aborted when the leader changes. The retry loop handles disconnected callers.
       return isIdempotent ? 'elsewhere' : 'answer';
+    case 'over-limit':
+      return 'answer';
     case 'not-sent':
       return replay === 'never' ? 'answer' : 'elsewhere';
     case 'broken':
@@ -80,7 +82,8 @@ export async function isLeadershipLost(response: UpstreamResponse): Promise<bool
 
 /** Whether something may have been applied although the attempt failed. */
 export function mayHaveApplied(failure: Failure): boolean {
-  return failure.kind === 'answer' ? LEADER_CHANGES.has(failure.text) : failure.kind !== 'not-sent';
+  if (failure.kind === 'answer') return LEADER_CHANGES.has(failure.text);
+  return failure.kind !== 'not-sent' && failure.kind !== 'over-limit';
 }
 
 function isNotApplied(text: string): boolean {

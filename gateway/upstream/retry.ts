@@ -140,6 +140,8 @@ function conclude(
     });
   }
   if (isUnknown) throw outcomeUnknown(where, cause);
+  if (cause?.kind === 'over-limit')
+    throw new ConsulError('rate-limited', 503, OVER_LIMIT, { cause, applied: 'no' });
   const reason = cause === undefined ? '' : ` (last error: ${cause.message})`;
   throw new ConsulError(
     'no-servers',
@@ -149,6 +151,8 @@ function conclude(
   );
 }
 
+const OVER_LIMIT =
+  'This request needs more subrequests than the Worker may make. Narrow the request, or raise limits.subrequests on a paid plan.';
 const UNKNOWN_ADVICE = 'The change may or may not have been made: read it back before sending it again.';
 
 function outcomeUnknown(where: string, cause?: UpstreamError): ConsulError {

@@ -29,8 +29,9 @@ export interface UpstreamRequest {
  * - `broken`: the connection closed before a complete response; the request may have been applied.
  * - `timeout`: the first-byte timeout elapsed; the request may have been applied.
  * - `abandoned`: the gateway aborted it, because the client disconnected or the agent was reported dead.
+ * - `over-limit`: not sent, because the Workers invocation has used up its subrequests. No agent is at fault.
  */
-export type UpstreamErrorKind = 'not-sent' | 'broken' | 'timeout' | 'abandoned';
+export type UpstreamErrorKind = 'not-sent' | 'broken' | 'timeout' | 'abandoned' | 'over-limit';
 
 export class UpstreamError extends Error {
   override readonly name = 'UpstreamError';
@@ -42,6 +43,12 @@ export class UpstreamError extends Error {
   }
 }
 
+/** Whether the error, or its cause, is the subrequest limit of a Workers invocation. */
+export function isOverLimit(error: unknown): boolean {
+  if (error instanceof UpstreamError) return error.kind === 'over-limit';
+  return error instanceof Error && isOverLimit(error.cause);
+}
+
 /** Returns the request's headers, including its request ID. */
 export function allHeaders({ headers, requestId }: UpstreamRequest): HeaderList {
   return requestId === undefined ? headers : [...headers, REQUEST_ID_HEADER, requestId];
@@ -50,6 +57,8 @@ export function allHeaders({ headers, requestId }: UpstreamRequest): HeaderList 
 export interface Transport {
   /** @throws UpstreamError and nothing else */
   send(baseUrl: string, request: UpstreamRequest): Promise<UpstreamResponse>;
+  /** The runtime queues requests beyond this number: per invocation on Workers, and otherwise per process. */
+  readonly maxConcurrency?: number | undefined;
   /** The blocking query capacity of an agent's multiplexed connection, if it has one. */
   maxBlockingQueries?(baseUrl: string): number | undefined;
   /** Drops the connections to an agent that left the pool, once they are idle. */

@@ -6,6 +6,7 @@ import { TokenBucket } from '../../shared/token-bucket.ts';
 import { createCounters } from '../telemetry/metrics.ts';
 import { tracingAttempts } from '../telemetry/tracing.ts';
 import { overTransport, recordUpstreamHealth, type Upstream } from './attempt.ts';
+import { withinProcessLimit } from './connection-limits.ts';
 import { hedging } from './hedge.ts';
 import { idempotencyKeys } from './idempotency.ts';
 import { RecentLatencies } from './latencies.ts';
@@ -59,5 +60,10 @@ export function createUpstream({
   const traced = settings.telemetryEndpoint === '' ? attempt : tracingAttempts(attempt);
   // Opening a write session belongs to no client's request, so it is not traced.
   const withIdempotencyKey = idempotencyKeys(retrying(attempt, upstream), { ...upstream, token });
-  return { upstream, dispatch: withIdempotencyKey(retrying(compose(traced, hedging(upstream)), upstream)) };
+  const dispatch = withIdempotencyKey(retrying(compose(traced, hedging(upstream)), upstream));
+  const limit = sharesWork ? transport.maxConcurrency : undefined;
+  return {
+    upstream,
+    dispatch: limit === undefined ? dispatch : withinProcessLimit(dispatch, limit, env.clock),
+  };
 }

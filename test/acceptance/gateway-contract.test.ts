@@ -80,6 +80,18 @@ describe.each(RUNTIMES)('$name', ({ name, prefix, dotSegments = [], start }) => 
   });
   afterAll(() => server?.stop('SIGKILL'));
 
+  test('streams a change of the last of 100 topics', async () => {
+    const topics = Array.from({ length: 100 }, (_, i) => `kv=${port}/topic${i}/`);
+    const response = await call(`/v1/watch?${topics.join('&')}`);
+    await put(`/v1/kv/${port}/topic99/a`, 'v');
+    let events = '';
+    for await (const chunk of response.body ?? []) {
+      events += Buffer.from(chunk);
+      if (events.includes('event: put')) break;
+    }
+    expect(events).toContain(`event: put\ndata: {"topic":"kv:${port}/topic99/"`);
+  });
+
   test('serves its built-in endpoints', async () => {
     expect(await text('/health')).toBe('ok\n');
     expect(JSON.parse(await text('/openapi.json')).paths).toHaveProperty(['/v1/watch']);

@@ -51,7 +51,11 @@ interface Selection {
   readonly catalogQuery: string;
 }
 
-export function createServiceDiscovery(read: ReadFromView, logger: Logger = silentLogger): ServiceDiscovery {
+export function createServiceDiscovery(
+  read: ReadFromView,
+  logger: Logger = silentLogger,
+  concurrency = CONCURRENCY,
+): ServiceDiscovery {
   const logged = new LruCache<string, true>(MAX_LOGGED_NAMES);
   /** Rendered targets, cached for as long as a view retains the body. */
   const rendered = new WeakMap<Uint8Array, Map<string, string>>();
@@ -85,7 +89,7 @@ export function createServiceDiscovery(read: ReadFromView, logger: Logger = sile
     try {
       const catalog = () => read(`/v1/catalog/services?${selection.catalogQuery}`, sent, IDLE_MS);
       const services = selection.services ?? servicesOf(expectOk(await catalog()), selection.tags);
-      const texts = await inParallel(services, CONCURRENCY, (service) =>
+      const texts = await inParallel(services, concurrency, (service) =>
         targetsText(service, selection, sent),
       );
       const body = new TextEncoder().encode(`[${texts.filter((text) => text !== '').join(',')}]`);

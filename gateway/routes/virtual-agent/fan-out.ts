@@ -27,7 +27,6 @@ export interface FanOut {
   broadcast(request: PoolRequest): Promise<UpstreamResponse>;
 }
 
-const PARALLEL = 64;
 /** Maximum permissions in one authorization request. */
 const MAX_NAMED = 64;
 /** Set by an agent when ACLs removed results. */
@@ -45,6 +44,7 @@ export function createFanOut(
   sendTo: SendToAgent,
   tokens: Pick<TokenValidator, 'has'>,
   nowMs: () => number,
+  width: number,
 ): FanOut {
   /** Masks the names of nodes that the caller may not read. */
   const named = async (request: PoolRequest, missing: readonly string[]): Promise<string> => {
@@ -59,7 +59,7 @@ export function createFanOut(
     choose: (responses: readonly UpstreamResponse[]) => UpstreamResponse | undefined,
     nodes = liveAgents(pool, nowMs()),
   ) => {
-    const responses = await inParallel(nodes, PARALLEL, (node) =>
+    const responses = await inParallel(nodes, width, (node) =>
       // Unreachable agents are reported in a header.
       sendTo(node, request, LOCAL_TIMEOUT_MS).catch(() => undefined),
     );

@@ -5,6 +5,7 @@ import { byRendezvous } from '../../../shared/rendezvous.ts';
 import { isRecord, jsonOf, type UpstreamResponse } from '../../http/message.ts';
 import { inParallel } from '../../in-parallel.ts';
 import type { Upstream } from '../../upstream/attempt.ts';
+import { fanOutWidth } from '../../upstream/connection-limits.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
 import { agentHas, internalRequest, liveAgents, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
@@ -50,14 +51,15 @@ const RETRY_FOR_MS = 2000;
 
 /** Asks the servers, and the agents themselves in front of Consul or while the servers cannot tell. */
 export function createOwnerLookup(
-  { pool, poller, clock }: Pick<Upstream, 'pool' | 'poller' | 'clock'>,
+  { pool, poller, transport, clock }: Pick<Upstream, 'pool' | 'poller' | 'transport' | 'clock'>,
   dispatch: Dispatch,
   sendTo: SendToAgent,
 ): FindOwner {
   const nowMs = () => clock.monotonicMs();
+  const width = fanOutWidth(transport);
   const viaServers = findOwnerViaServers(pool, dispatch, nowMs);
   return async (query) => {
-    if (poller.isPlainConsul()) return findOwnerViaAgents(liveAgents(pool, nowMs()), sendTo, query);
+    if (poller.isPlainConsul()) return findOwnerViaAgents(liveAgents(pool, nowMs()), sendTo, width, query);
     const found = poller.isOutage() ? undefined : await viaServers(query);
     if (found !== undefined) return found;
     // A client agent may have been ejected only because it was waiting for the servers.
@@ -66,7 +68,7 @@ export function createOwnerLookup(
       .filter((node) => node.isAlive && (node.role === 'client' || node.circuit.state === 'closed'));
     const clients = nodes.filter(({ role }) => role === 'client');
     const known = query.known ?? byRendezvous(query.placedBy ?? query.id, clients, nameOf)[0];
-    return { ...(await findOwnerViaAgents(nodes, sendTo, { ...query, known })), isIncomplete: true };
+    return { ...(await findOwnerViaAgents(nodes, sendTo, width, { ...query, known })), isIncomplete: true };
   };
 }
 
@@ -124,21 +126,17 @@ function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: () => nu
   };
 }
 
-/** Maximum concurrent agent requests. */
-const PARALLEL = 64;
-
 /** Queries every agent. Consul has no owner endpoint, and its catalog may lag behind the agents. */
 async function findOwnerViaAgents(
   nodes: readonly PoolNode[],
   sendTo: SendToAgent,
+  width: number,
   { kind, id, caller, known }: OwnerQuery,
 ): Promise<OwnerResult> {
   const has = (node: PoolNode) => agentHas(sendTo, node, kind, id, caller);
   const knownHas = known !== undefined && (await has(known));
   if (knownHas) return { ...NO_OWNER, agents: [known] };
-  const responses = await inParallel(nodes, PARALLEL, async (node) =>
-    node === known ? knownHas : has(node),
-  );
+  const responses = await inParallel(nodes, width, async (node) => (node === known ? knownHas : has(node)));
   const owners = nodes.filter((_, i) => responses[i]);
   return {
     ...NO_OWNER,

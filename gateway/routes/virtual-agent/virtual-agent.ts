@@ -11,8 +11,11 @@ import type { TokenValidator } from '../../cache/token-validator.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import { EMPTY, errorText, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { splitTarget } from '../../http/target.ts';
+import { inParallel } from '../../in-parallel.ts';
+import { fanOutWidth } from '../../upstream/connection-limits.ts';
 import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
+import type { Transport } from '../../upstream/transport.ts';
 import { agentHas, internalRequest, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
 import { createFanOut } from './fan-out.ts';
 import { bodyValue, goField } from './json-members.ts';
@@ -23,6 +26,7 @@ import { retryOperation } from './retry.ts';
 
 export interface VirtualAgentOptions {
   readonly pool: NodePool;
+  readonly transport: Pick<Transport, 'maxConcurrency'>;
   readonly find: FindOwner;
   readonly sendTo: SendToAgent;
   /** Handles requests that any agent can serve. */
@@ -61,7 +65,8 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     request.kind.replay === 'if-not-applied' && request.requestId === undefined
       ? withKey((keyed) => options.sendTo(node, keyed))(request)
       : options.sendTo(node, request, limitMs);
-  const fanOut = createFanOut(pool, options.sendTo, options.tokens, () => clock.monotonicMs());
+  const width = fanOutWidth(options.transport);
+  const fanOut = createFanOut(pool, options.sendTo, options.tokens, () => clock.monotonicMs(), width);
   const owners = new OwnerCache(clock);
 
   /** Chooses the agent for a new ID. Undefined if the pool is empty. */
@@ -70,12 +75,10 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     return byRendezvous(id, nodes.length > 0 ? nodes : pool.nodes(), nameOf)[0];
   };
   const removeAbandoned = (kind: OwnedKind, id: string, nodes: readonly string[], caller: PoolRequest) =>
-    Promise.all(
-      nodes.map((node) => {
-        const body = { Node: node, [kind === 'service' ? 'ServiceID' : 'CheckID']: id };
-        return dispatch(internalRequest(caller, 'PUT', '/v1/catalog/deregister', body));
-      }),
-    );
+    inParallel(nodes, width, (node) => {
+      const body = { Node: node, [kind === 'service' ? 'ServiceID' : 'CheckID']: id };
+      return dispatch(internalRequest(caller, 'PUT', '/v1/catalog/deregister', body));
+    });
 
   /**
    * Two teams may use the same ID on different agents. Returns the first response other than 403, or the
@@ -200,7 +203,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       if (kind === 'check' && assignedAgentState === 'away') throw reassignmentPending(kind, id);
       const other = found.agents.length === 0 ? chooseOwner(id) : undefined;
       const nodes = other === undefined ? found.agents : [other];
-      const responses = await Promise.all(nodes.map((node) => sendTo(node, request)));
+      const responses = await inParallel(nodes, width, (node) => sendTo(node, request));
       // The assigned agent may not have learned of the placement yet.
       if (kind === 'check' && assignedAgentState === 'here' && responses[0]?.status === 404)
         throw reassignmentPending(kind, id);

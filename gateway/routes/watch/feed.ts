@@ -5,6 +5,7 @@ import { inBatches } from '../../cache/coalesce.ts';
 import { follow } from '../../cache/follow.ts';
 import { type BufferedResponse, type HeaderList, textResponse } from '../../http/message.ts';
 import type { Dispatch } from '../../upstream/request.ts';
+import { isOverLimit } from '../../upstream/transport.ts';
 import { History } from './history.ts';
 import { entriesOf, type Topic } from './topics.ts';
 
@@ -27,6 +28,8 @@ export class Feed {
   problem: BufferedResponse | undefined;
   /** Agents rejected the read, and the feed has stopped. */
   isRefused = false;
+  /** The Workers invocation has used up its subrequests, and the feed has stopped. */
+  isExhausted = false;
   /** Number of open or opening streams, and the monotonic time at which the last one closed. */
   users = 0;
   idleSinceMs = 0;
@@ -62,7 +65,11 @@ export class Feed {
         this.history.apply(index, entries);
         notify(undefined);
       },
-      onFailure: ({ status, message }) => notify(textResponse(status, message)),
+      onFailure: (error) => {
+        this.isExhausted = isOverLimit(error);
+        if (this.isExhausted) this.close();
+        notify(textResponse(error.status, error.message));
+      },
       onRefusal: refuse,
     });
   }

@@ -75,6 +75,8 @@ export function openStream(idPrefix: string, positions: readonly Position[], onE
     if (resume === undefined || isEnded) return;
     const chunk = next();
     if (chunk !== undefined) put(chunk);
+    // The client's reconnection is a new invocation, with subrequests of its own.
+    else if (positions.some(({ feed }) => feed.isExhausted)) close();
     else endIfRefused();
   }
   for (const { feed } of positions) feed.listeners.add(wake);
