@@ -1,13 +1,19 @@
 /** Streamed bodies: which ones never end, and when the others do. */
 
+import { GATEWAY_OPERATIONS } from '../../shared/model/api/gateway-operations.ts';
+import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import type { Cancellation } from '../upstream/cancellation.ts';
 import { splitTarget } from './target.ts';
 
-const ENDLESS = /^\/v1\/(?:watch|agent\/monitor|agent\/metrics\/stream)$/;
+const ENDLESS_PATHS = new Set(
+  Object.values({ ...OPERATIONS, ...GATEWAY_OPERATIONS })
+    .filter((operation) => operation.isEndless)
+    .map(({ path }) => path),
+);
 
 /** Whether a successful response continues until the client disconnects. */
 export function isEndless(target: string): boolean {
-  return ENDLESS.test(splitTarget(target).path ?? '');
+  return ENDLESS_PATHS.has(splitTarget(target).path ?? '');
 }
 
 /**

@@ -41,11 +41,17 @@ export const AGENT_OPERATIONS = {
     'no-store',
     "Streams the agent's metrics every ten seconds.",
     AgentMetrics,
+    [],
+    { isEndless: true },
   ),
-  agentMonitor: get('/v1/agent/monitor', 'no-store', "Streams the agent's log.", PLAIN_TEXT, [
-    'loglevel',
-    'logjson',
-  ]),
+  agentMonitor: get(
+    '/v1/agent/monitor',
+    'no-store',
+    "Streams the agent's log.",
+    PLAIN_TEXT,
+    ['loglevel', 'logjson'],
+    { isEndless: true },
+  ),
   agentMaintenance: put(
     '/v1/agent/maintenance',
     'no-key',

@@ -41,7 +41,7 @@ export const GATEWAY_OPERATIONS = {
       'stale',
       'watch-index',
     ],
-    { otherwise: { 503: 'The watch capacity is exhausted.' } },
+    { otherwise: { 503: 'The watch capacity is exhausted.' }, isEndless: true },
   ),
   prometheusTargets: get('/v1/prometheus/sd', 'storable', 'Targets for `http_sd_configs`.', TARGETS, [
     'sd-service',

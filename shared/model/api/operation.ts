@@ -40,6 +40,8 @@ export interface Operation {
   readonly body?: Content;
   /** Descriptions of other statuses that occur in normal use. */
   readonly otherwise?: Readonly<Record<number, string>>;
+  /** A successful response continues until the client disconnects. The path must have no parameters. */
+  readonly isEndless?: true;
 }
 
 /** Operations by name. The first word of a name is its group. */
@@ -62,7 +64,7 @@ type Details = readonly [
   summary: string,
   response?: Content | undefined,
   query?: readonly QueryParameter[],
-  extra?: Pick<Operation, 'body' | 'otherwise'>,
+  extra?: Pick<Operation, 'body' | 'otherwise' | 'isEndless'>,
 ];
 
 function operation(
