@@ -3,8 +3,10 @@ import { bearerAuth } from 'hono/bearer-auth';
 import { compress } from 'hono/compress';
 import { etag } from 'hono/etag';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import manifest from '../package.json' with { type: 'json' };
 import { eventually } from '../shared/testing/eventually.ts';
 import { createGateway as createNodeGateway } from './adapters/node/index.ts';
+import { mountOf } from './http/web-exchange.ts';
 import { createGateway, type GatewayOptions } from './index.ts';
 import { FakePool } from './testing/fake-pool.ts';
 
@@ -83,6 +85,11 @@ test.each([
   await app.request('/v1/kv/framed', { method: 'PUT', headers, body: body(), duplex: 'half' });
   const { lastHeaders } = pool.node('s1');
   expect([lastHeaders['content-length'], lastHeaders['transfer-encoding']]).toEqual(framing);
+});
+
+test('the error for a second copy of Hono names the supported versions', () => {
+  const oldest = /\d+\.\d+\.\d+/.exec(manifest.dependencies.hono)[0];
+  expect(() => mountOf({ req: {} })).toThrow(`Hono ${oldest} or later`);
 });
 
 test.each([

@@ -62,7 +62,7 @@ export function mountOf(c: Context): { readonly pattern: string; readonly path: 
     return { pattern: baseRoutePath(c), path: basePath(c) };
   } catch (cause) {
     throw new Error(
-      'The app and proconsul/gateway use different copies of Hono. Install Hono 4.13 or 5 and run `npm dedupe`.',
+      'The app and proconsul/gateway use different copies of Hono. Install Hono 4.13.19 or later and run `npm dedupe`.',
       { cause },
     );
   }
