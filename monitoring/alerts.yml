@@ -101,6 +101,14 @@ groups:
           summary: '{{ $value }} health checks fail on {{ $labels.node }} and pass on other agents.'
           description: Its floating services have moved. Check its routes, firewall and DNS. `proconsul doctor` names a check.
 
+      - alert: ProconsulAgentIsolated
+        expr: max by (node) (consul_floating_broken_link{kind="leader-unreachable"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.node }} is alive but cannot reach the leader.'
+          description: Its checks are out of date in the catalog. Check its route to the servers' RPC port.
+
   - name: proconsul-gateways
     rules:
       - alert: ProconsulGatewayGone

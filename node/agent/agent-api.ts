@@ -110,7 +110,8 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
     registerCheck: (caller, definition) => local.registerCheck(caller, definition, { source: 'api' }),
     deregisterCheck: (caller, checkId) => local.deregisterCheck(caller, checkId),
     updateTtl: (caller, checkId, status, output) => local.updateTtl(caller, checkId, status, output),
-    relayTtl: (caller, checkId, status, output) => local.relayTtl(caller, checkId, status, output),
+    relayTtl: (...args) => local.relayTtl(...args),
+    isIsolated: (checkId) => local.isIsolated(checkId),
     setNodeMaintenance: (caller, enable, reason) => local.setNodeMaintenance(caller, enable, reason),
     setServiceMaintenance: (caller, serviceId, enable, reason, isFloating) =>
       local.setServiceMaintenance(caller, serviceId, enable, reason, isFloating),

@@ -11,7 +11,7 @@ import { type HttpServer, startHttpServer } from '../http/http-server.ts';
 import type { BoundAddress, ListenAddress } from '../http/options.ts';
 import { type Metrics, metricsDump } from '../lib/metrics.ts';
 import { CacheValidity } from '../rpc/cache-validity.ts';
-import { DRAIN_TAG, SYNC_REFUSED_TAG } from '../rpc/server-members.ts';
+import { DRAIN_TAG, ISOLATED_TAG, SYNC_REFUSED_TAG } from '../rpc/server-members.ts';
 import { AgentTls } from '../tls/agent-tls.ts';
 import { createAgentApi } from './agent-api.ts';
 import {
@@ -321,6 +321,7 @@ export function createLocal(
     clusterSize: () => Math.max(1, aliveMembers()),
     createProbe: options.createProbe,
     onSyncRefused: (isRefused) => setFlag(SYNC_REFUSED_TAG, isRefused),
+    onIsolated: (isIsolated) => setFlag(ISOLATED_TAG, isIsolated),
     onDraining: (isDraining) => setFlag(DRAIN_TAG, isDraining),
     coordinate: config.disableCoordinates ? undefined : () => pools.lan.coordinate(),
   });

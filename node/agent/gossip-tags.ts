@@ -9,6 +9,7 @@ import {
   DRAIN_TAG,
   HTTP_ADDRESS_TAG,
   HTTPS_ADDRESS_TAG,
+  ISOLATED_TAG,
   LEVEL_TAG,
   SCRIPTS_TAG,
   SYNC_REFUSED_TAG,
@@ -62,6 +63,7 @@ export function visibleTags(tags: Readonly<Record<string, string>>): Record<stri
     [SYNC_REFUSED_TAG]: _refused,
     [DRAIN_TAG]: _drain,
     [SCRIPTS_TAG]: _scripts,
+    [ISOLATED_TAG]: _isolated,
     ...visible
   } = tags;
   return visible;

@@ -89,8 +89,20 @@ export interface AgentApi {
   deregisterCheck(caller: AgentCaller, checkId: string): Promise<void>;
   /** @throws 500 `CheckID "x" does not have associated TTL` */
   updateTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
-  /** Updates a floating check on another agent, through the leader, which authorizes the caller. */
-  relayTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
+  /**
+   * Updates a floating check on another agent, through the leader, which authorizes the caller.
+   *
+   * @param unreachable the agent that the gateway tried first
+   */
+  relayTtl(
+    caller: AgentCaller,
+    checkId: string,
+    status: CheckStatus,
+    output: string,
+    unreachable: string,
+  ): Promise<void>;
+  /** Whether this floating check may have moved, because the agent has no contact with the leader. */
+  isIsolated(checkId: string): boolean;
   setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
   /** With `isFloating`, also applies to a floating service placed on another agent. */
   setServiceMaintenance(

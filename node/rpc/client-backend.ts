@@ -32,6 +32,7 @@ const REBALANCE_SPREAD_MS = 60_000;
 /** Approximate server CPU time for one agent's TLS handshake and first requests. */
 const HANDSHAKE_COST_MS = 3;
 const AGENTS_WITHOUT_BACKOFF = 128;
+const FAILURE_LOG_INTERVAL_MS = 1000;
 
 const calls = (name: string, help: string) => defineMetric('counter', name, 'calls', help);
 const CALLS = calls('client.rpc', 'RPCs from this client agent to servers.');
@@ -54,6 +55,7 @@ class RemoteBackend implements ClientBackend {
   readonly #followed: FollowedReads;
   #unsubscribe: (() => void) | undefined;
   #timer: Timer | undefined;
+  #quietUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ClientBackendOptions) {
     this.#o = options;
@@ -214,6 +216,10 @@ class RemoteBackend implements ClientBackend {
   #onServerFailed(address: string, method: string, error: ConsulError): void {
     this.#servers.failed(address);
     this.#failures.add();
+    // Every pending call retries several times per second during an outage.
+    const nowMs = this.#o.env.clock.monotonicMs();
+    if (nowMs < this.#quietUntilMs) return;
+    this.#quietUntilMs = nowMs + FAILURE_LOG_INTERVAL_MS;
     this.#o.log.error('RPC failed to server', { method, server: address, error: error.message });
   }
 

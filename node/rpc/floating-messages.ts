@@ -68,6 +68,7 @@ export const Task = unionOf(
     kind: choice('', 'heartbeat'),
     check: text(),
     result: Observation,
+    id: text(),
   }),
   struct('Report the status of a TTL check that is about to move, and relay its further updates.', {
     kind: choice('', 'release'),
@@ -98,7 +99,8 @@ export type ExchangeResponse = Static<typeof ExchangeResponse>;
 export const RelayedHeartbeat = struct('A TTL update for a floating check that runs on another agent.', {
   check: text(),
   result: Observation,
-  isFromGateway: bool('A gateway could not reach the assigned agent.'),
+  id: text('Chosen by a gateway, and the same in all its attempts. May be empty.'),
+  unreachable: text('The agent that a gateway could not reach, if any.'),
 });
 export type RelayedHeartbeat = Static<typeof RelayedHeartbeat>;
 

@@ -18,6 +18,8 @@ export const LEVEL_TAG = 'pc_level';
 export const SYNC_REFUSED_TAG = 'pc_refused';
 /** Present while the agent takes no floating services. */
 export const DRAIN_TAG = 'pc_drain';
+/** Present while the agent has floating services and no contact with a leader. */
+export const ISOLATED_TAG = 'pc_isolated';
 /** Present if the agent runs script checks that were registered through the API. */
 export const SCRIPTS_TAG = 'pc_scripts';
 

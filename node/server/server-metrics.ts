@@ -227,7 +227,7 @@ const TOLERANCE = gauge(
 const BROKEN_LINKS = gauge(
   'floating.broken_link',
   'checks',
-  'Floating checks that point to a broken link of the agent `node`, by `kind`: `checks-disagree` or `gateway-unreachable`. Reported only by the leader.',
+  'Floating checks that point to a broken link of the agent `node`, by `kind`: `checks-disagree`, `gateway-unreachable` or `leader-unreachable`. Reported only by the leader.',
 );
 const NODES = gauge('state.nodes', 'nodes', 'Nodes in the catalog.');
 const INSTANCES = gauge('state.service_instances', 'instances', 'Instances of services in the catalog.');

@@ -113,15 +113,16 @@ export type FloatingDeregistration = Static<typeof FloatingDeregistration>;
 
 export const LinkFinding = struct('An agent that appears to have a broken network link.', {
   Node: text(),
-  Kind: choice('', 'checks-disagree', 'gateway-unreachable'),
-  Checks: int('The number of floating checks that show it.'),
-  Example: text('The ID of one of them.'),
+  Kind: choice('', 'checks-disagree', 'gateway-unreachable', 'leader-unreachable'),
+  Checks: int('The number of floating checks that show it. 1 for `leader-unreachable`.'),
+  Example: text('The ID of one of them, or empty.'),
 });
 export type LinkFinding = Static<typeof LinkFinding>;
 
 export const LINK_FINDING_TEXTS: Readonly<Record<LinkFinding['Kind'], string>> = {
   'checks-disagree': 'checks fail on this agent that pass on others',
   'gateway-unreachable': 'a gateway cannot reach this agent and relays its heartbeats',
+  'leader-unreachable': 'this agent cannot reach the leader to report its checks',
 };
 
 /** The error prefix returned to an agent whose placement was deleted, moved or superseded. */

@@ -58,6 +58,10 @@ const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>,
     { [`proconsul_gateway_unreachable_agent{node="c1",${gateway}}`]: '1x60' },
     `node="c1",${gateway}`,
   ],
+  ProconsulAgentIsolated: [
+    { 'consul_floating_broken_link{instance="n1",kind="leader-unreachable",node="c1"}': '1x60' },
+    'node="c1"',
+  ],
   ProconsulGatewayGone: [
     { 'up{job="proconsul-gateways",instance="g1"}': '0x60' },
     'job="proconsul-gateways",instance="g1"',

@@ -1,8 +1,7 @@
 /** Caches the agent of each service and check ID, so that a heartbeat costs one request. */
 
-import type { Clock } from '../../../shared/env.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
-import { canOwn, type PoolNode } from '../../upstream/node-pool.ts';
+import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { OwnedKind } from './agents.ts';
 
 const MAX_CACHED_OWNERS = 50_000;
@@ -13,18 +12,12 @@ export interface CachedOwner {
 }
 
 export class OwnerCache {
-  readonly #clock: Clock;
   readonly #owners = new LruCache<string, CachedOwner & { readonly deaths: number }>(MAX_CACHED_OWNERS);
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
 
   /** An agent that has been reported dead may still accept updates for services that have moved away. */
   get(kind: OwnedKind, id: string): CachedOwner | undefined {
     const owner = this.#owners.get(`${kind} ${id}`);
-    if (owner === undefined || owner.deaths !== owner.node.deaths) return undefined;
-    return canOwn(owner.node, this.#clock.monotonicMs()) ? owner : undefined;
+    return owner?.node.isAlive && owner.deaths === owner.node.deaths ? owner : undefined;
   }
 
   set(kind: OwnedKind, id: string, node: PoolNode, isFloating: boolean): void {

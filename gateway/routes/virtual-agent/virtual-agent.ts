@@ -3,7 +3,7 @@
  * merges.
  */
 
-import type { Clock, Random } from '../../../shared/env.ts';
+import type { Random } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { byRendezvous } from '../../../shared/rendezvous.ts';
@@ -13,7 +13,7 @@ import { EMPTY, errorText, textResponse, type UpstreamResponse } from '../../htt
 import { splitTarget } from '../../http/target.ts';
 import { inParallel } from '../../in-parallel.ts';
 import { fanOutWidth } from '../../upstream/connection-limits.ts';
-import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
+import { canOwn, type PoolNode } from '../../upstream/node-pool.ts';
 import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
 import type { Transport } from '../../upstream/transport.ts';
 import { agentHas, internalRequest, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
@@ -21,21 +21,18 @@ import { createFanOut } from './fan-out.ts';
 import { bodyValue, goField } from './json-members.ts';
 import { OwnerCache } from './owner-cache.ts';
 import type { FindOwner } from './owner-lookup.ts';
-import { HEARTBEAT_TIMEOUT_MS, relayed, relayHeartbeat } from './relay.ts';
+import { deliverHeartbeat, type RelayOptions, relayed } from './relay.ts';
 import { retryOperation } from './retry.ts';
 
-export interface VirtualAgentOptions {
-  readonly pool: NodePool;
+export interface VirtualAgentOptions extends RelayOptions {
   readonly transport: Pick<Transport, 'maxConcurrency'>;
   readonly find: FindOwner;
-  readonly sendTo: SendToAgent;
   /** Handles requests that any agent can serve. */
   readonly dispatch: Dispatch;
   /** Gives a write an idempotency key, if it has none and all agents honour them for registrations. */
   readonly withKey: Layer;
   readonly tokens: Pick<TokenValidator, 'has'>;
   readonly retryDeadlineMs: number;
-  readonly clock: Clock;
   readonly random: Random;
 }
 
@@ -67,8 +64,10 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       : options.sendTo(node, request, limitMs);
   const width = fanOutWidth(options.transport);
   const fanOut = createFanOut(pool, options.sendTo, options.tokens, () => clock.monotonicMs(), width);
-  const owners = new OwnerCache(clock);
+  const owners = new OwnerCache();
 
+  const usable = (node: PoolNode | undefined) =>
+    node && canOwn(node, clock.monotonicMs()) ? node : undefined;
   /** Chooses the agent for a new ID. Undefined if the pool is empty. */
   const chooseOwner = (id: string): PoolNode | undefined => {
     const nodes = pool.owners(clock.monotonicMs());
@@ -88,9 +87,8 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     node: PoolNode,
     [next, ...rest]: readonly PoolNode[],
     request: PoolRequest,
-    limitMs?: number,
   ): Promise<readonly [PoolNode, UpstreamResponse]> => {
-    const response = await sendTo(node, request, limitMs);
+    const response = await sendTo(node, request);
     return response.status === 403 && next !== undefined
       ? sendToPermitted(next, rest, request)
       : [node, response];
@@ -102,7 +100,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
    */
   const register = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
     retryOperation(options, request, async (mayBeReplay) => {
-      const known = owners.get(kind, id)?.node;
+      const known = usable(owners.get(kind, id)?.node);
       const found = await find({ kind, id, caller: request, known, needsLeader: true });
       const { agents, abandoned } = found;
       // Only the leader moves a service: other gateways may reach its agent, and would move it back.
@@ -112,7 +110,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       const [node, response] = await sendToPermitted(
         first,
         agents.slice(1),
-        isRelayed ? relayed(request) : request,
+        isRelayed ? relayed(request, found.assigned) : request,
       );
       if (response.status !== 200) return response;
       // A replayed registration stays with the agent of the first attempt.
@@ -127,52 +125,36 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
    * Sends to the cached owner, and looks the owner up if that agent does not know the ID. Retries while the
    * service is being reassigned from a dead agent.
    *
-   * @param detour delivers the request through another agent, or resolves with undefined
+   * @param deliver reaches a floating service's agent even over a broken link, or resolves with undefined
    */
   const sendToOwner = (
     kind: OwnedKind,
     id: string,
     request: PoolRequest,
-    detour?: (owner: PoolNode) => Promise<UpstreamResponse | undefined>,
-  ): Promise<UpstreamResponse> => {
-    /** The agent that failed to respond to an earlier attempt. */
-    let silent: PoolNode | undefined;
-    const sendOrNote = <T>(
-      node: PoolNode,
-      isFloating: boolean,
-      send: (limitMs?: number) => Promise<T>,
-    ): Promise<T> =>
-      detour === undefined || !isFloating || !node.canRelay || node === silent
-        ? send()
-        : send(HEARTBEAT_TIMEOUT_MS).catch((error: unknown) => {
-            silent = node;
-            throw error;
-          });
-    return retryOperation(options, request, async () => {
+    deliver?: (owner: PoolNode) => Promise<UpstreamResponse | undefined>,
+  ): Promise<UpstreamResponse> =>
+    retryOperation(options, request, async () => {
       const cached = owners.get(kind, id) ?? owners.get('service', serviceOfCheck(kind, id));
-      const known = cached?.node;
-      if (cached !== undefined && known !== silent) {
-        const { isFloating, node } = cached;
-        const response = await sendOrNote(node, isFloating, (limitMs) => sendTo(node, request, limitMs));
-        if (await isUnknownId(response)) owners.delete(kind, id);
-        else if (response.status !== 403) return response;
-      }
+      const known = usable(cached?.node);
+      const tried = deliver && cached?.isFloating && cached.node.canRelay ? cached.node : undefined;
+      const early = await (tried ? deliver?.(tried) : known && sendTo(known, request));
+      if (early !== undefined && (await isUnknownId(early))) owners.delete(kind, id);
+      else if (early !== undefined && early.status !== 403) return early;
       const placedBy = serviceOfCheck(kind, id) || id;
       const found = await find({ kind, id, placedBy, caller: request, needsLeader: false });
       const { agents, assigned, assignedAgentState } = found;
       if (found.isForbidden) return found.refusal ?? FORBIDDEN;
       if (found.isIncomplete && agents.length === 0) return lookupFailed(kind, id);
-      if (assignedAgentState === 'away' || (assigned !== undefined && assigned === silent)) {
-        const response = assigned?.isAlive && assigned.canRelay ? await detour?.(assigned) : undefined;
-        if (response !== undefined) return response;
-        silent = undefined;
-        throw reassignmentPending(kind, id);
+      if (deliver && assigned?.isAlive && assigned.canRelay) {
+        const response = assigned === tried ? early : await deliver(assigned);
+        if (response === undefined) throw reassignmentPending(kind, id);
+        if (response.status === 200) owners.set(kind, id, assigned, true);
+        if (response.status === 200 || assignedAgentState === 'away') return response;
       }
+      if (assignedAgentState === 'away') throw reassignmentPending(kind, id);
       const first = agents[0] ?? known ?? chooseOwner(id);
       if (first === undefined) return dispatch(request);
-      const [node, response] = await sendOrNote(first, first === assigned, (limitMs) =>
-        sendToPermitted(first, agents.slice(1), request, limitMs),
-      );
+      const [node, response] = await sendToPermitted(first, agents.slice(1), request);
       const isUnknown = await isUnknownId(response);
       if (agents.length > 0 && !isUnknown && response.status !== 403)
         owners.set(kind, id, node, node === assigned);
@@ -181,7 +163,6 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       if (!(await agentHas(sendTo, node, kind, id, request))) throw reassignmentPending(kind, id);
       return sendTo(node, request);
     });
-  };
 
   /**
    * Deregisters from every owner, which also removes the placement, and from the catalog for dead agents. If
@@ -236,10 +217,11 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
         withKey((keyed) => removeEverywhere('service', id, keyed))(floating(request)),
       'remove check': (id, request) => removeEverywhere('check', id, floating(request)),
       'service owner': (id, request) => sendToOwner('service', id, request),
-      heartbeat: (id, request) =>
-        sendToOwner('check', id, request, (owner) =>
-          relayHeartbeat(options, owner, request, clock.monotonicMs()),
-        ),
+      heartbeat: (id, given) => {
+        // Lets the agent ignore an abandoned attempt that arrives after the relayed one.
+        const request = { ...given, requestId: options.random.next().toString(36).slice(2) };
+        return sendToOwner('check', id, request, (owner) => deliverHeartbeat(options, owner, request));
+      },
       'merge services': (_, request) => fanOut.mergeLists(floating(request)),
       'merge health': (_, request) => fanOut.mergeHealth(request),
       every: (_, request) => fanOut.broadcast(request),

@@ -43,16 +43,16 @@ test('a verdict does not apply after a recovery, or to a worse result', () => {
   expect([second.status, decide(second, 'confirmed')]).toEqual(['critical', []]);
 });
 
-test('a lasting failure goes to the next witness at doubling intervals, up to a minute', () => {
+test('a lasting failure goes to the next witness at doubling intervals, up to 15 s', () => {
   const asked = [];
-  for (let second = 0; second <= 300; second += 10) {
+  for (let second = 0; second <= 60; second += 2) {
     doubts.failed('c', DOWN, second === 0, second * 1000);
     for (const doubt of doubts.take(second * 1000)) {
       asked.push(`${doubt.attempt}@${second}`);
       decide(doubt, 'confirmed');
     }
   }
-  expect(asked.join(' ')).toBe('0@0 1@10 2@20 3@40 4@80 5@140 6@200 7@260');
+  expect(asked.join(' ')).toBe('0@0 1@2 2@4 3@8 4@16 5@32 6@48');
 });
 
 test('open doubts are bounded, and one without a verdict is repeated', () => {

@@ -20,7 +20,7 @@ export type DoubtEffect =
 /** A doubt without a verdict is repeated after this time. */
 const VERDICT_MS = 8000;
 /** A published failure is checked again at doubling intervals up to this one. */
-const MAX_RECHECK_MS = 60_000;
+const MAX_RECHECK_MS = 15_000;
 /** Leaves most of the `MAX_BATCH` open doubts to failures that are not published yet. */
 const MAX_OPEN_RECHECKS = 64;
 /** The longest time that heartbeats get to resume after an outage. */

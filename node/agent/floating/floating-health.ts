@@ -3,6 +3,7 @@
 import { NS_PER_MS } from '../../../shared/durations.ts';
 import { sleep, type Timer } from '../../../shared/env.ts';
 import { type ConsulError, messageOf, toConsulError } from '../../../shared/errors.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { upgradedCheck } from '../../../shared/targets/stored.ts';
@@ -42,6 +43,10 @@ const RELEASE_MS = 10_000;
 /** The new agent of a check needs a moment to learn of its placement. */
 const HANDOVER_ATTEMPTS = 4;
 const HANDOVER_PAUSE_MS = 200;
+/** Longer than switching to another server takes. */
+const ISOLATED_AFTER_MS = 3000;
+/** Only the attempts of a link's first seconds without a route can still arrive. */
+const MAX_RELAYED_IDS = 50_000;
 
 export class FloatingHealth implements CheckReview {
   readonly #o: FloatingHealthOptions;
@@ -52,6 +57,9 @@ export class FloatingHealth implements CheckReview {
   readonly #released = new Map<string, number>();
   #contact: Contact | undefined;
   #timer: Timer | undefined;
+  #isolation: Timer | undefined;
+  /** The heartbeats that have arrived by relay. */
+  #relayed: LruCache<string, true> | undefined;
 
   constructor(options: FloatingHealthOptions) {
     const { backend, env, nodeName: node } = options;
@@ -83,6 +91,7 @@ export class FloatingHealth implements CheckReview {
 
   stop(): void {
     this.#link.stop();
+    this.#isolation?.cancel();
     this.#timer?.cancel();
     for (const probe of this.#probes) probe.abort();
   }
@@ -128,6 +137,15 @@ export class FloatingHealth implements CheckReview {
     this.#flush();
   }
 
+  /** Whether another attempt to deliver this heartbeat has succeeded. Applying it again could undo a newer one. */
+  wasRelayed(checkId: string, id: string | undefined): boolean {
+    return this.#relayed?.has(`${id} ${checkId}`) ?? false;
+  }
+
+  isIsolated(checkId: string): boolean {
+    return this.#contact === 'lost' && this.#floatingCheck(checkId) !== undefined;
+  }
+
   /** Whether the check may have moved, so that only the leader knows where its heartbeats belong. */
   isReleased(checkId: string): boolean {
     const untilMs = this.#released.get(checkId);
@@ -150,7 +168,7 @@ export class FloatingHealth implements CheckReview {
       } catch (error) {
         // A gateway retries by itself, with a new lookup.
         if (
-          heartbeat.isFromGateway ||
+          heartbeat.unreachable !== '' ||
           attempt === HANDOVER_ATTEMPTS ||
           toConsulError(error).code !== 'timeout'
         )
@@ -177,10 +195,17 @@ export class FloatingHealth implements CheckReview {
     const registry = this.#o.registry();
     const record = this.#floatingCheck(task.check);
     if (record === undefined || !registry.runner.hasTtl(task.check)) return undefined;
-    if (task.kind === 'heartbeat') registry.renewTtl(task.check, task.result);
+    if (task.kind === 'heartbeat') this.#applyRelayed(task.check, task.result, task.id);
     else this.#released.set(task.check, this.#nowMs() + RELEASE_MS);
     const { Status } = record.check;
     return { status: Status === 'passing' || Status === 'warning' ? Status : 'critical', output: '' };
+  }
+
+  #applyRelayed(checkId: string, result: CheckResult, id: string): void {
+    if (this.wasRelayed(checkId, id)) return;
+    this.#relayed ??= new LruCache(MAX_RELAYED_IDS);
+    if (id !== '') this.#relayed.set(`${id} ${checkId}`, true);
+    this.#o.registry().renewTtl(checkId, result);
   }
 
   async #probe(stored: CheckDefinition | null, isUrgent: boolean): Promise<Observation | undefined> {
@@ -209,6 +234,18 @@ export class FloatingHealth implements CheckReview {
       });
     if (contact === 'established' && before !== undefined) this.#onReconnected();
     this.#apply(this.#doubts.setContact(contact, this.#nowMs()));
+    if (contact !== before) this.#announceIsolation(contact === 'lost');
+  }
+
+  /** Gossip may still reach the leader, which then moves this agent's services. */
+  #announceIsolation(isLost: boolean): void {
+    const { env, onIsolated, registry } = this.#o;
+    this.#isolation?.cancel();
+    if (isLost)
+      this.#isolation = env.clock.setTimer(ISOLATED_AFTER_MS, () =>
+        onIsolated?.(registry().state.hasPlacements),
+      );
+    else onIsolated?.(false);
   }
 
   /** Services may have moved meanwhile, and the placement watch may be in a long backoff. */

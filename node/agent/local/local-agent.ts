@@ -18,7 +18,6 @@ import { type AntiEntropy, createAntiEntropy } from '../anti-entropy/driver.ts';
 import type { NodeEntry } from '../anti-entropy/messages.ts';
 import { isDenied } from '../anti-entropy/messages.ts';
 import { FULL_SYNC_INTERVAL_MS } from '../anti-entropy/timing.ts';
-import type { CheckResult } from '../checks/types.ts';
 import { FloatingHealth } from '../floating/floating-health.ts';
 import { PlacementReconciler } from '../floating/placement-reconciler.ts';
 import { maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from './maintenance.ts';
@@ -279,24 +278,27 @@ class LocalServices implements LocalAgent {
     const { definition } = record;
     if (definition === undefined || !this.#registry.runner.hasTtl(checkId))
       throw refused(`CheckID ${JSON.stringify(checkId)} does not have associated TTL`);
-    if (this.#health.isReleased(checkId)) return this.#relayTtl(caller, checkId, { status, output }, false);
+    if (this.#health.wasRelayed(checkId, caller.requestId)) return;
+    if (this.#health.isReleased(checkId)) return this.relayTtl(caller, checkId, status, output, '');
     this.#registry.state.setUpdateToken(checkId, caller.token);
     const truncated = this.#registry.renewTtl(checkId, { status, output });
     if (!this.isFloating(definition.ServiceID ?? ''))
       this.#registry.persistence.saveTtlState(checkId, status, truncated, (definition.TTL ?? 0) / NS_PER_MS);
   }
 
-  relayTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void> {
-    return this.#relayTtl(caller, checkId, { status, output }, true);
+  async relayTtl(
+    caller: AgentCaller,
+    check: string,
+    status: CheckStatus,
+    output: string,
+    unreachable: string,
+  ): Promise<void> {
+    const heartbeat = { check, result: { status, output }, id: caller.requestId ?? '', unreachable };
+    if (!(await this.#health.relay(heartbeat, caller.token))) throw unknownId('check', check);
   }
 
-  async #relayTtl(
-    { token }: AgentCaller,
-    check: string,
-    result: CheckResult,
-    isFromGateway: boolean,
-  ): Promise<void> {
-    if (!(await this.#health.relay({ check, result, isFromGateway }, token))) throw unknownId('check', check);
+  isIsolated(checkId: string): boolean {
+    return this.#health.isIsolated(checkId);
   }
 
   async setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void> {

@@ -27,6 +27,8 @@ export interface LocalAgentOptions extends Config {
   readonly onSyncRefused?: ((isRefused: boolean) => void) | undefined;
   /** Called when the agent starts or stops refusing floating services. */
   readonly onDraining?: ((isDraining: boolean) => void) | undefined;
+  /** Called when the agent has had floating services and no leader for some seconds, and when that ends. */
+  readonly onIsolated?: ((isIsolated: boolean) => void) | undefined;
   /** Replaces the network in simulations. */
   readonly createProbe?: ((definition: CheckDefinition) => CheckProbe) | undefined;
   /** Checks that may run at the same time; default 256. */
@@ -122,7 +124,15 @@ export interface LocalAgent {
   /** Truncates the output to the limit. Resolves immediately and syncs in the background. */
   updateTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
   /** Passes a gateway's TTL update to the agent that runs the floating check, and resolves once it has arrived. */
-  relayTtl(caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void>;
+  relayTtl(
+    caller: AgentCaller,
+    checkId: string,
+    status: CheckStatus,
+    output: string,
+    unreachable: string,
+  ): Promise<void>;
+  /** Whether this floating check may have moved, because the agent has no contact with the leader. */
+  isIsolated(checkId: string): boolean;
   /** Enabling first moves the agent's floating services away. */
   setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
   /** With `isFloating`, also applies to a floating service placed on another agent. */

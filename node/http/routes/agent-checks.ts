@@ -8,10 +8,13 @@ import { unknownNomadId } from '../../../shared/nomad.ts';
 import { compileFilter } from '../../lib/filter/apply.ts';
 import { agentCheck, sortedByKey } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permitWrite } from '../authorize.ts';
-import { jsonReply, type Reply } from '../reply.ts';
+import { EMPTY_OK, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { isHiddenFromGateway, withToken } from './agent-services.ts';
-import { agentOf, decodeBody, done, isRelayedRequest, withoutNamespaces } from './parts.ts';
+import { agentOf, decodeBody, done, unreachableAgentOf, withoutNamespaces } from './parts.ts';
+
+/** Makes a gateway relay the heartbeat too. */
+const ISOLATED: Reply = { ...EMPTY_OK, headers: ['X-Proconsul-Isolated', '1'] };
 
 export const agentCheckHandlers = withoutNamespaces({
   agentChecks: list,
@@ -67,10 +70,12 @@ async function report(
   output = request.query.text('note'),
 ): Promise<Reply> {
   const agent = agentOf(request);
-  if (isRelayedRequest(request))
-    return done(agent.relayTtl(await agentCaller(request), request.rest, status, output));
+  const unreachable = unreachableAgentOf(request);
+  if (unreachable !== undefined)
+    return done(agent.relayTtl(await agentCaller(request), request.rest, status, output, unreachable));
   const caller = await permitWrite(request, 'agentCheckUpdate', () => ownersOf(request, request.rest));
-  return done(agent.updateTtl(caller, request.rest, status, output));
+  await agent.updateTtl(caller, request.rest, status, output);
+  return agent.isIsolated(request.rest) ? ISOLATED : EMPTY_OK;
 }
 
 async function update(request: HttpRequest): Promise<Reply> {

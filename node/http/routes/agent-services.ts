@@ -21,8 +21,8 @@ import {
   decodeBody,
   done,
   isFloatingRequest,
-  isRelayedRequest,
   maintenanceFlag,
+  unreachableAgentOf,
   withoutNamespaces,
 } from './parts.ts';
 
@@ -122,7 +122,7 @@ async function register(request: HttpRequest): Promise<Reply> {
     agent.registerService(caller, withToken(definition, request), {
       replaceExistingChecks,
       isFloating,
-      ...(isRelayedRequest(request) && { isRelayed: true }),
+      ...(unreachableAgentOf(request) !== undefined && { isRelayed: true }),
       cas: casOf(request),
     }),
   );

@@ -1,5 +1,6 @@
 /** Request parsing shared by the routes: path parameters, JSON bodies and flags. */
 
+import { unescape as unescapeQuery } from 'node:querystring';
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
 import type { Schema, Uint64 } from '../../../shared/model/schema.ts';
 import { REQUEST_ID_HEADER } from '../../../shared/request-id.ts';
@@ -75,9 +76,10 @@ export function isFloatingRequest(request: HttpRequest): boolean {
   return request.header(FLOATING_HEADER) === '1';
 }
 
-/** Set by a gateway that cannot reach the agent of a floating service. */
-export function isRelayedRequest(request: HttpRequest): boolean {
-  return request.header('x-proconsul-relay') === '1';
+/** The name of a floating service's agent, set by a gateway that cannot reach it. */
+export function unreachableAgentOf(request: HttpRequest): string | undefined {
+  const encoded = request.header('x-proconsul-relay');
+  return encoded === undefined ? undefined : unescapeQuery(encoded);
 }
 
 /** `?enable`. @throws ConsulError 400 */

@@ -226,6 +226,7 @@ export class FakeAgent implements AgentApi {
   }
 
   relayTtl = this.updateTtl;
+  isIsolated = () => false;
 
   async updateTtl(_caller: AgentCaller, checkId: string, status: CheckStatus, output: string): Promise<void> {
     if (checkId !== 'ttl') throw refused(`CheckID ${JSON.stringify(checkId)} does not have associated TTL`);

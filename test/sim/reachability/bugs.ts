@@ -13,6 +13,7 @@ export interface ReachabilityBug {
 const DOUBTS = 'node/agent/floating/doubts.ts';
 const HEALTH = 'node/agent/floating/floating-health.ts';
 const LEADER = 'node/server/leader/floating';
+const RELAY = 'gateway/routes/virtual-agent/relay.ts';
 const GATEWAY = 'gateway/routes/virtual-agent/virtual-agent.ts';
 
 function bug(
@@ -68,13 +69,20 @@ export const BUGS: readonly ReachabilityBug[] = [
     'untilMs: nowMs + backoffMs',
     'untilMs: nowMs',
   ),
-  bug('no-relay', 1, /healthy \S+ttl\d is failing/, GATEWAY, 'await detour?.(assigned)', 'undefined'),
+  bug(
+    'no-relay',
+    1,
+    /healthy \S+ttl\d is failing/,
+    RELAY,
+    '(await relay(options, owner, relayed(request, owner))) ?? direct',
+    'direct',
+  ),
   bug(
     'registration-moves',
     1,
     /moved without a reason/,
     GATEWAY,
-    'isRelayed ? relayed(request) : request',
+    'isRelayed ? relayed(request, found.assigned) : request',
     'request',
   ),
   bug(
@@ -162,7 +170,16 @@ export const BUGS: readonly ReachabilityBug[] = [
     1,
     /no finding names/,
     `${LEADER}/coordinator.ts`,
-    'if (isFromGateway)',
+    'if (unreachable === node)',
     'if (false)',
+  ),
+  bug('isolated-agent-keeps-services', 6, /still in discovery/, `${LEADER}/hosts.ts`, ' && !isIsolated', ''),
+  bug(
+    'isolated-agent-swallows-heartbeats',
+    6,
+    /healthy \S+ttl\d is failing/,
+    RELAY,
+    '!poller.hasLeader()',
+    'true',
   ),
 ];

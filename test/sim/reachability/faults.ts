@@ -100,6 +100,31 @@ export const cutLink: Fault = async (world) => {
   repair();
 };
 
+/** A client agent reaches no server, although gossip still reports it alive. */
+export const isolate: Fault = async (world) => {
+  const { cluster, oracle, random } = world;
+  const node = pick(random, CLIENTS);
+  const hasServices = world.instances.some((instance) => oracle.of(instance)?.node === node);
+  oracle.disturb(0);
+  const repairs = SERVERS.map((server) => cut(world, node, server));
+  cluster.keepAlive(node, true);
+  await cluster.sleep(between(random, 60_000, 90_000));
+  if (hasServices) await expectFinding(world, node, 'leader-unreachable');
+  for (const repair of repairs) repair();
+  cluster.keepAlive(node, false);
+  await cluster.sleep(20_000);
+};
+
+/** A gateway reaches only one client agent. */
+export const cornerGateway: Fault = async (world) => {
+  const { cluster, random } = world;
+  const [gateway, reached] = [pick(random, GATEWAYS), pick(random, CLIENTS)];
+  const repairs = NODES.filter((node) => node !== reached).map((node) => cut(world, gateway, node));
+  await cluster.sleep(between(random, 20_000, 60_000));
+  for (const repair of repairs) repair();
+  await cluster.sleep(40_000);
+};
+
 export const crash: Fault = async ({ cluster, oracle, random, trace }) => {
   const node = pick(random, [...CLIENTS, ...NODES]);
   const forMs = between(random, 500, 20_000);

@@ -1,6 +1,7 @@
 /** @module-tag long */
 
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { critical, passing } from '../../../node/agent/checks/types.ts';
 import { SecuredCluster } from '../secured/cluster.ts';
 import { runReachability, THEMES } from './world.ts';
 
@@ -23,3 +24,72 @@ test('a change of leader does not make the client agents fail over to other serv
   expect(lines.join()).toContain('cluster leadership acquired');
   expect(lines.filter((line) => /contact with the leader.*lost|RPC failed/.test(line))).toEqual([]);
 });
+
+describe('while client1 cannot reach a target', () => {
+  const FLOATING = ['X-Proconsul-Floating', '1'];
+  const PROBE = {
+    TCP: '192.0.2.1:80',
+    Interval: '1s',
+    Status: 'passing',
+    DeregisterCriticalServiceAfter: '1m',
+  };
+
+  /** @returns the checks that are not passing in the end, and the nodes of the services */
+  async function outcomeOf(...services) {
+    const outcome = {};
+    let isCut = false;
+    const probe =
+      (node, { TCP }) =>
+      async () =>
+        isCut && node === 'client1' && TCP === PROBE.TCP ? critical('') : passing('ok');
+    const scenario = async (cluster) => {
+      for (const service of services) {
+        const body = { Name: 'app', Address: '192.0.2.1', ...service };
+        await cluster.ok('PUT', 'agent/service/register', { via: 'client1', headers: FLOATING, body });
+      }
+      await cluster.sleep(2000);
+      isCut = true;
+      await cluster.sleep(100_000);
+      outcome.failing = (await cluster.ok('GET', 'health/state/critical')).map(({ CheckID }) => CheckID);
+      outcome.nodes = (await cluster.ok('GET', 'catalog/service/app')).map(({ Node }) => Node);
+    };
+    await SecuredCluster.run(scenario, undefined, { probe });
+    return outcome;
+  }
+
+  test("a sidecar's check of localhost keeps the service in place, and healthy", async () => {
+    expect(await outcomeOf({ ID: 'a', Check: PROBE, Connect: { SidecarService: {} } })).toEqual({
+      failing: [],
+      nodes: ['client1'],
+    });
+  });
+
+  test('so does an alias check', async () => {
+    const services = [
+      { ID: 'a', Check: PROBE },
+      { ID: 'b', Check: { AliasService: 'a' } },
+    ];
+    expect(await outcomeOf(...services)).toEqual({ failing: [], nodes: ['client1', 'client1'] });
+  });
+});
+
+test('a heartbeat that arrives after its relayed copy does not undo a newer one', () =>
+  SecuredCluster.run(
+    async (cluster) => {
+      await cluster.ok('PUT', 'agent/service/register', { body: { Name: 'app', Check: { TTL: '1h' } } });
+      const statusNow = async () => (await cluster.ok('GET', 'health/checks/app', { via: 'server1' }))[0];
+      const link = [cluster.ipOf('gateway'), cluster.ipOf((await statusNow()).Node)];
+      // The connection is established after this delay, and the request then meets the longer one.
+      cluster.links.clog(...link, 100);
+      const old = cluster.call('PUT', 'agent/check/pass/service:app?note=old');
+      await cluster.sleep(50);
+      cluster.links.clog(...link, 8000);
+      await cluster.sleep(3000);
+      expect((await old).status).toBe(200);
+      await cluster.ok('PUT', 'agent/check/fail/service:app?note=new', { via: 'gateway2' });
+      await cluster.sleep(10_000);
+      expect(await statusNow()).toMatchObject({ Status: 'critical', Output: 'new' });
+    },
+    undefined,
+    { hasSecondGateway: true },
+  ));

@@ -8,12 +8,14 @@ import { createTeams } from '../secured/teams.ts';
 import {
   between,
   blindAgent,
+  cornerGateway,
   crash,
   cutGateways,
   cutLink,
   drain,
   type Fault,
   GATEWAYS,
+  isolate,
   outage,
   pick,
   refutedSuspicion,
@@ -43,6 +45,8 @@ export const THEMES: readonly Theme[] = [
   { lanes: [[blindAgent], [cutGateways], [crash, cutLink]], probed: ['mortal'], withTtl: ['mortal'] },
   { lanes: [[cutGateways], [outage]], probed: ['mortal'], withTtl: ['mortal', 'mortal'] },
   { lanes: [], probed: ['flapping', 'secluded', 'secluded'] },
+  { lanes: [[isolate]], probed: ['mortal', 'mortal'], withTtl: ['mortal'] },
+  { lanes: [[cornerGateway]], forbidsMoves: true },
 ];
 
 const STEADY: readonly Behaviour[] = ['steady', 'steady', 'steady'];

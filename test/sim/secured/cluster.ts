@@ -191,6 +191,13 @@ export class SecuredCluster {
     this.#around.oracle.accuse(node);
   }
 
+  /** Lets gossip reach an agent whatever links are cut, as if only its other ports were blocked. */
+  keepAlive(node: string, isKept: boolean): void {
+    const { exempt } = this.#around.oracle;
+    if (isKept) exempt.add(this.agent(node).host);
+    else exempt.delete(this.agent(node).host);
+  }
+
   /** The address of an agent or gateway. */
   ipOf(name: string): string {
     return (this.#gateways.get(name) ?? this.agent(name)).host.ip;

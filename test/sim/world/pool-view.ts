@@ -38,6 +38,8 @@ const EVENTS: Partial<Record<MemberStatus, 'member-join' | 'member-leave' | 'mem
  * order.
  */
 export class PoolOracle {
+  /** Hosts whose gossip gets through cut links. */
+  readonly exempt = new Set<Host>();
   readonly #clock: SimulatedClock;
   readonly #links: Links;
   readonly #random: Random;
@@ -133,6 +135,7 @@ export class PoolOracle {
 
   #isReachable(host: Host): boolean {
     if (!host.isUp || host.isPaused) return false;
+    if (this.exempt.has(host)) return true;
     const others = [...this.#views.keys()].filter((other) => other !== host && other.isUp);
     const reaching = others.filter((other) => this.#links.isConnected(host.ip, other.ip));
     return others.length === 0 || 2 * reaching.length >= others.length;

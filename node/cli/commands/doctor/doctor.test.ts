@@ -159,6 +159,10 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { brokenLinks: [{ Node: 'c1', Kind: 'gateway-unreachable', Checks: 1, Example: 'service:a' }] },
     { 'gateway-unreachable': 'c1: a gateway cannot reach this agent and relays its heartbeats (service:a)' },
   ],
+  [
+    { brokenLinks: [{ Node: 'c1', Kind: 'leader-unreachable', Checks: 1, Example: '' }] },
+    { 'leader-unreachable': 'c1: this agent cannot reach the leader to report its checks' },
+  ],
   [{ catalogDrift: ['c1 is missing'] }, { 'catalog-mismatch': 'c1 is missing' }],
   [
     { members: [member('n1'), { ...member('n2'), Addr: '10.0.0.2' }] },

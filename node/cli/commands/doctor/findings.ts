@@ -161,6 +161,12 @@ export const FINDINGS: readonly FindingKind[] = [
     find: (facts) => brokenLinks(facts, 'gateway-unreachable'),
   },
   {
+    name: 'leader-unreachable',
+    when: 'An agent is alive in gossip but cannot reach the leader, so its health checks are out of date in the catalog.',
+    remedy: "Check the route from the agent to the servers' RPC port, 8300 by default.",
+    find: (facts) => brokenLinks(facts, 'leader-unreachable'),
+  },
+  {
     name: 'catalog-mismatch',
     when: "A node's ID, address or liveness in the catalog disagrees with gossip.",
     remedy:
@@ -437,11 +443,9 @@ function isLocal(address: string): boolean {
 }
 
 function brokenLinks({ brokenLinks: all = [] }: ClusterFacts, kind: LinkFinding['Kind']): readonly string[] {
-  const found = all.filter(({ Kind }) => Kind === kind);
-  return capped(
-    found.map(
-      ({ Checks, Example, Node }) =>
-        `${Node}: ${LINK_FINDING_TEXTS[kind]} (${Example}${Checks > 1 ? ` and ${Checks - 1} more` : ''})`,
-    ),
-  );
+  const describe = ({ Checks, Example, Node }: LinkFinding) => {
+    const more = Checks > 1 ? ` and ${Checks - 1} more` : '';
+    return `${Node}: ${LINK_FINDING_TEXTS[kind]}${Example && ` (${Example}${more})`}`;
+  };
+  return capped(all.filter(({ Kind }) => Kind === kind).map(describe));
 }

@@ -2,15 +2,15 @@
 
 import { nameKey } from '../../../state/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
-import { sessionsOfCheck } from '../../../state/sessions.ts';
 import type { Tables } from '../../../state/tables.ts';
 import { betterHosts, type Host } from './hosts.ts';
+import { createPins } from './pins.ts';
 
 /** Lets gateways discover a new agent, and keeps one that restarts in a loop from receiving services. */
 const SETTLE_MS = 10_000;
 /** Repeats moves that a failed trial or a backoff prevented. */
 const RESCAN_MS = 60_000;
-export const MOVES_PER_TICK = 25;
+const MOVES_PER_TICK = 25;
 /** Bounds the work of one tick to a few milliseconds. */
 const HASHES_PER_TICK = 20_000;
 
@@ -23,7 +23,6 @@ export interface PlannedMove {
 export class BalanceScan {
   /** The service IDs that the current pass has yet to visit. */
   #unvisited: string[] = [];
-  #aliasTargets: ReadonlySet<string> = new Set();
   /** By host key: its traits, and when they will have been unchanged for long enough. */
   #hosts: ReadonlyMap<string, { readonly traits: string; readonly settledMs: number }> = new Map();
   #nextPassMs = Number.POSITIVE_INFINITY;
@@ -36,6 +35,7 @@ export class BalanceScan {
   tick(tables: Tables, hosts: readonly Host[], room: number, nowMs: number): PlannedMove[] {
     this.#noteHosts(hosts, nowMs);
     if (this.#unvisited.length === 0 && nowMs >= this.#nextPassMs) this.#startPass(tables, nowMs);
+    const isPinned = createPins(tables);
     const planned: PlannedMove[] = [];
     const limit = Math.min(room, MOVES_PER_TICK);
     for (let hashes = 0; hashes < HASHES_PER_TICK && planned.length < limit; hashes += hosts.length + 1) {
@@ -43,7 +43,7 @@ export class BalanceScan {
       if (id === undefined) break;
       const record = tables.floating.get(nameKey(id));
       if (record === undefined) continue;
-      const better = betterHosts(record, this.#isPinned(tables, record), hosts);
+      const better = betterHosts(record, isPinned(record), hosts);
       const settledMs = this.#hosts.get(better[0]?.key ?? '')?.settledMs;
       if (settledMs === undefined) continue;
       if (nowMs < settledMs) this.#nextPassMs = Math.min(this.#nextPassMs, settledMs);
@@ -64,25 +64,7 @@ export class BalanceScan {
   }
 
   #startPass(tables: Tables, nowMs: number): void {
-    const records = tables.floating.values();
-    this.#unvisited = records.map(({ id }) => id);
-    const checks = records.flatMap(({ parts }) => parts.flatMap((part) => part.checks));
-    this.#aliasTargets = new Set(
-      checks.flatMap(({ definition }) => definition?.AliasService || []).map(nameKey),
-    );
+    this.#unvisited = tables.floating.values().map(({ id }) => id);
     this.#nextPassMs = nowMs + RESCAN_MS;
-  }
-
-  /** An alias check finds its target by node, and a session that names a node ends when its check leaves that node. */
-  #isPinned(tables: Tables, { node, parts }: FloatingRecord): boolean {
-    return parts.some(
-      ({ checks, service }) =>
-        this.#aliasTargets.has(nameKey(service.ID)) ||
-        checks.some(
-          ({ check, definition }) =>
-            (definition?.AliasService && !definition.AliasNode) ||
-            sessionsOfCheck(tables, nameKey(node), check.CheckID).length > 0,
-        ),
-    );
   }
 }

@@ -13,11 +13,13 @@ import {
   type Doubt,
   type ExchangeRequest,
   type ExchangeResponse,
+  isWorse,
   MAX_BATCH,
   type RelayedHeartbeat,
   SECOND_OPINION_MS,
   type Verdict,
 } from '../../../rpc/floating-messages.ts';
+import { ISOLATED_TAG } from '../../../rpc/server-members.ts';
 import { nameKey } from '../../../state/byte-text.ts';
 import { clusterLevel } from '../../../state/cluster-level.ts';
 import { floatingOn } from '../../../state/floating-records.ts';
@@ -28,7 +30,7 @@ import { BalanceScan, type PlannedMove } from './balance-scan.ts';
 import {
   betterHosts,
   COORDINATION_LEVEL,
-  fitFor,
+  destinations,
   type Host,
   hostsOf,
   preferring,
@@ -37,6 +39,7 @@ import {
 import { type FindingChange, LinkFindings } from './link-findings.ts';
 import { Mailboxes } from './mailboxes.ts';
 import { MoveBackoff } from './move-backoff.ts';
+import { createPins } from './pins.ts';
 import { hasTtl, isProbed, probeLimitMs, probeTask, Relocator } from './relocator.ts';
 import { type OpinionInput, SecondOpinion } from './second-opinion.ts';
 
@@ -49,6 +52,7 @@ const MAX_TRIALS = 128;
 const MAX_DESTINATIONS = 3;
 /** Below the gateway's write timeout. The periodic scan moves what is left. */
 const DRAIN_MS = 10_000;
+const MAX_ID_LENGTH = 64;
 const DRAIN_ROUNDS = 4;
 const DRAIN_PAUSE_MS = 600;
 
@@ -77,6 +81,7 @@ export class FloatingCoordinator {
   readonly #draining = new Map<string, number>();
   readonly #stops: (() => void)[] = [];
   #cachedHosts: readonly Host[] | undefined;
+  #cachedPins: ((record: FloatingRecord) => boolean) | undefined;
   #reconnectedMs = 0;
   #trials = 0;
 
@@ -122,14 +127,19 @@ export class FloatingCoordinator {
    * @returns false if no floating service has the check
    * @throws ConsulError 503 unless that agent acknowledges it
    */
-  async relay({ check, isFromGateway, result }: RelayedHeartbeat): Promise<boolean> {
+  async relay({ check, id, result, unreachable }: RelayedHeartbeat): Promise<boolean> {
     await this.#relocator.handoverOf(this.#find(check)?.record.id ?? '');
     const found = this.#find(check);
     if (found === undefined) return false;
     if (!hasTtl(found.definition))
       throw refused(`CheckID ${JSON.stringify(check)} does not have associated TTL`);
     const { node } = found.record;
-    const task = { kind: 'heartbeat', check: found.check.CheckID, result: clipped(result) } as const;
+    const task = {
+      kind: 'heartbeat',
+      check: found.check.CheckID,
+      result: clipped(result),
+      id: id.slice(0, MAX_ID_LENGTH),
+    } as const;
     const isDelivered =
       this.#hostOf(node)?.takesTasks && (await this.#mailboxes.ask(node, task, SECOND_OPINION_MS));
     if (!isDelivered)
@@ -138,7 +148,7 @@ export class FloatingCoordinator {
         503,
         `The agent of check ${JSON.stringify(check)} did not acknowledge the update.`,
       );
-    if (isFromGateway) this.#findings.relayed(node, check, this.#nowMs());
+    if (unreachable === node) this.#findings.relayed(node, check, this.#nowMs());
     return true;
   }
 
@@ -157,7 +167,7 @@ export class FloatingCoordinator {
   async #moveAllFrom(node: string): Promise<void> {
     for (let round = 0; round < DRAIN_ROUNDS; round++) {
       const plans = floatingOn(this.#o.tables(), nameKey(node))
-        .map((record) => ({ record, hosts: betterHosts(record, false, this.#hosts()) }))
+        .map((record) => ({ record, hosts: betterHosts(record, this.#isPinned(record), this.#hosts()) }))
         .filter(({ hosts }) => hosts.length > 0);
       if (plans.length === 0) return;
       if (round > 0) await sleep(this.#o.env.clock, DRAIN_PAUSE_MS);
@@ -174,9 +184,7 @@ export class FloatingCoordinator {
     if (found === undefined || nameKey(found.record.node) !== nameKey(node)) return;
     const { definition, record } = found;
     const able = isProbed(definition)
-      ? witnesses(record, Boolean(definition?.ScriptArgs?.length), doubt.attempt, this.#hosts()).map(
-          ({ name }) => name,
-        )
+      ? witnesses(record, definition ?? {}, doubt.attempt, this.#hosts()).map(({ name }) => name)
       : [];
     const ordered = preferring((name) => this.#mailboxes.isResponsive(name), able);
     const opinion = new SecondOpinion(doubt, ordered, this.#nowMs(), this.#reconnectedMs);
@@ -190,7 +198,7 @@ export class FloatingCoordinator {
     const step = (input: OpinionInput) => {
       for (const effect of opinion.step(input, this.#nowMs()))
         if (effect.kind === 'ask') void ask(effect.witness);
-        else this.#announce(record, effect.verdict);
+        else this.#announce(record, definition, effect.verdict);
       timer?.cancel();
       const dueMs = opinion.nextDueMs;
       if (dueMs !== undefined)
@@ -199,24 +207,36 @@ export class FloatingCoordinator {
     step({ kind: 'tick' });
   }
 
-  #announce(record: FloatingRecord, verdict: Verdict): void {
+  #announce(record: FloatingRecord, definition: FloatingCheck['definition'], verdict: Verdict): void {
     const { check, kind } = verdict;
     this.#mailboxes.tell(record.node, verdict);
     if (kind !== 'alone') this.#o.metrics.counter(OPINIONS, { verdict: kind }).add();
-    if (kind === 'confirmed')
-      for (const node of [record.node, ...verdict.witnesses]) this.#findings.agreed(node, check);
+    if (kind === 'confirmed') this.#findings.confirmed(check);
     if (kind !== 'overruled') return;
-    this.#findings.disagreed(record.node, check, this.#nowMs());
+    void this.#noteDisagreement(record.node, definition, verdict);
     void this.#moveToWitness(record, verdict);
+  }
+
+  /** The target may have recovered between the two probes, so the overruled agent gets to probe again. */
+  async #noteDisagreement(
+    node: string,
+    definition: FloatingCheck['definition'],
+    { check, result }: Verdict,
+  ): Promise<void> {
+    if (!this.#findings.has(node, 'checks-disagree', check)) {
+      const again = await this.#mailboxes.ask(node, probeTask(definition, false), probeLimitMs(definition));
+      if (again === undefined || !isWorse(again.status, result?.status ?? '')) return;
+    }
+    this.#findings.disagreed(node, check, this.#nowMs());
   }
 
   /** A service that may not move yet keeps the witness's status, because its agent asks again after every probe. */
   async #moveToWitness(record: FloatingRecord, { check, witnesses: [witness = ''] }: Verdict): Promise<void> {
-    const host = this.#hostOf(witness);
-    if (host === undefined || !fitFor(record)(host)) return;
-    this.#findings.agreed(host.name, check);
+    this.#findings.agreed(witness, check);
     if (this.#relocator.isMoving(record.id) || !this.#backoff.mayMove(record.id, this.#nowMs())) return;
-    if (!(await this.#relocator.move(record, [host.name], check))) return;
+    const pair = [this.#hostOf(record.node) ?? [], this.#hostOf(witness) ?? []].flat();
+    if (!destinations(record, this.#isPinned(record), pair).some(({ name }) => name === witness)) return;
+    if (!(await this.#relocator.move(record, [witness], check))) return;
     this.#backoff.moved(record.id, this.#nowMs());
     this.#o.metrics.counter(MOVES, { reason: 'disagreement' }).add();
   }
@@ -225,9 +245,18 @@ export class FloatingCoordinator {
     const nowMs = this.#nowMs();
     const tables = this.#o.tables();
     this.#cachedHosts = undefined;
+    this.#cachedPins = undefined;
     for (const [key, untilMs] of this.#draining) if (nowMs >= untilMs) this.#draining.delete(key);
-    for (const change of this.#findings.tick(nowMs)) void this.#report(change);
-    if (tables.floating.size === 0 || clusterLevel(tables) < COORDINATION_LEVEL) return;
+    const isIdle = tables.floating.size === 0 || clusterLevel(tables) < COORDINATION_LEVEL;
+    for (const member of isIdle ? [] : this.#o.lan.members())
+      if (member.status === 'alive' && ISOLATED_TAG in member.tags)
+        this.#findings.isolated(member.name, nowMs);
+    for (const change of this.#findings.tick(nowMs)) {
+      void this.#report(change);
+      if (change.finding.Kind === 'leader-unreachable' && !change.isResolved)
+        void this.#moveAllFrom(change.finding.Node);
+    }
+    if (isIdle) return;
     for (const planned of this.#scan.tick(tables, this.#hosts(), MAX_TRIALS - this.#trials, nowMs)) {
       this.#trials++;
       void this.#relocate(planned).then(() => this.#trials--);
@@ -235,9 +264,13 @@ export class FloatingCoordinator {
   }
 
   async #relocate({ hosts, record }: PlannedMove): Promise<void> {
-    const reason = this.#hostOf(record.node)?.isDraining ? 'drain' : 'balance';
+    const current = this.#hostOf(record.node);
+    const reason = current?.isDraining || current?.isIsolated ? 'drain' : 'balance';
     if (reason === 'balance' && !this.#backoff.mayMove(record.id, this.#nowMs())) return;
-    const nodes = hosts.slice(0, MAX_DESTINATIONS).map(({ name }) => name);
+    const nodes = hosts
+      .slice(0, MAX_DESTINATIONS)
+      .map(({ name }) => name)
+      .filter((name) => reason === 'drain' || !this.#findings.has(name, 'gateway-unreachable'));
     const isStarted = this.#relocator.isMoving(record.id);
     const isMoved = await this.#relocator.move(
       record,
@@ -251,7 +284,7 @@ export class FloatingCoordinator {
     const text = LINK_FINDING_TEXTS[Kind];
     const detail = isResolved ? `resolved: ${text}` : text;
     if (isResolved) log.info(detail, { node });
-    else log.warn(detail, { node, check: Example });
+    else log.warn(detail, { node, ...(Example !== '' && { check: Example }) });
     try {
       await propose(nodeNoted({ node, detail }));
     } catch (error) {
@@ -270,10 +303,17 @@ export class FloatingCoordinator {
 
   #hosts(): readonly Host[] {
     const { datacenter, lan, tables } = this.#o;
-    this.#cachedHosts ??= hostsOf(lan.members(), datacenter, tables()).map((host) =>
-      this.#draining.has(host.key) ? { ...host, isDraining: true } : host,
-    );
+    this.#cachedHosts ??= hostsOf(lan.members(), datacenter, tables()).map((host) => ({
+      ...host,
+      isDraining: host.isDraining || this.#draining.has(host.key),
+      isIsolated: host.isIsolated && this.#findings.has(host.name, 'leader-unreachable'),
+    }));
     return this.#cachedHosts;
+  }
+
+  #isPinned(record: FloatingRecord): boolean {
+    this.#cachedPins ??= createPins(this.#o.tables());
+    return this.#cachedPins(record);
   }
 
   #hostOf(node: string): Host | undefined {

@@ -57,17 +57,16 @@ test('a script gets a second opinion only where scripts are enabled', () => {
     host('c3', { runsScripts: true, takesTasks: false }),
     host('s1', { runsScripts: true }),
   ];
-  expect([true, false].map((isScript) => names(witnesses(on('c1'), isScript, 0, hosts)))).toEqual([
-    's1',
-    'c2 s1',
-  ]);
+  expect(
+    [true, false].map((isScript) => names(witnesses(on('c1'), isScript ? SCRIPT : {}, 0, hosts))),
+  ).toEqual(['s1', 'c2 s1']);
 });
 
 test.each([5, 64, 65, 128, 200])('every one of %i agents is the first witness of some attempt', (count) => {
   const hosts = Array.from({ length: count + 1 }, (_, n) => host(`c${n}`));
   const first = Array.from(
     { length: 20 * count },
-    (_, attempt) => witnesses(on('c0'), false, attempt, hosts)[0],
+    (_, attempt) => witnesses(on('c0'), {}, attempt, hosts)[0],
   );
   expect(new Set(first).size).toBe(count);
 });
@@ -80,6 +79,7 @@ test("a check of localhost runs only on its agent's machine or the service's", (
     host('c2', { address: '192.0.2.1' }),
   ];
   const record = on('s1', { HTTP: 'http://localhost:9100/' });
-  expect(names(witnesses(record, false, 0, hosts))).toBe('c2 s2');
+  expect(names(witnesses(record, { TCP: ':80' }, 0, hosts))).toBe('c2 s2');
+  expect(witnesses(record, { TCP: '192.0.2.1:80' }, 0, hosts)).toHaveLength(3);
   expect(names(betterHosts(record, false, hosts))).not.toContain('c1');
 });

@@ -1,14 +1,22 @@
 /** Ranks the agents that can run a floating service: as a witness, after a failure, and for balance. Pure. */
 
 import { isLoopbackHost } from '../../../../shared/cross-origin.ts';
+import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import { byRendezvous } from '../../../../shared/rendezvous.ts';
 import type { GossipMember } from '../../../gossip/types.ts';
-import { DRAIN_TAG, hasHttpApi, memberLevel, SCRIPTS_TAG } from '../../../rpc/server-members.ts';
+import {
+  DRAIN_TAG,
+  hasHttpApi,
+  ISOLATED_TAG,
+  memberLevel,
+  SCRIPTS_TAG,
+} from '../../../rpc/server-members.ts';
 import { nameKey } from '../../../state/byte-text.ts';
 import { passes } from '../../../state/checks.ts';
 import { probesLocalhost } from '../../../state/host-bound.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
+import { localAliasOf } from './pins.ts';
 
 /** The protocol level of second opinions, heartbeat relay and rebalancing. */
 export const COORDINATION_LEVEL = 4;
@@ -26,6 +34,8 @@ export interface Host {
   readonly isDraining: boolean;
   /** All its node checks pass. They count towards the health of every instance on it. */
   readonly isHealthy: boolean;
+  /** It reports that it cannot reach the leader. */
+  readonly isIsolated: boolean;
   readonly runsScripts: boolean;
   /** It runs a release that takes tasks from the leader. */
   readonly takesTasks: boolean;
@@ -46,6 +56,7 @@ export function hostsOf(members: readonly GossipMember[], datacenter: string, ta
       isServer: member.tags.role === 'consul',
       isDraining: DRAIN_TAG in member.tags,
       isHealthy: tables.nodes.get(nameKey(member.name))?.checks.every(passes) ?? false,
+      isIsolated: ISOLATED_TAG in member.tags,
       runsScripts: SCRIPTS_TAG in member.tags,
       takesTasks: memberLevel(member) >= COORDINATION_LEVEL,
     }));
@@ -55,7 +66,7 @@ export function hostsOf(members: readonly GossipMember[], datacenter: string, ta
 export function successors(record: FloatingRecord, hosts: readonly Host[]): Host[] {
   const willing = othersThan(record, hosts).filter(({ isDraining }) => !isDraining);
   const isFit = fitFor(record);
-  return preferring(isFit, ranked(record.id, willing));
+  return preferring(isFit, ranked(record, willing));
 }
 
 /**
@@ -64,12 +75,13 @@ export function successors(record: FloatingRecord, hosts: readonly Host[]): Host
  */
 export function witnesses(
   record: FloatingRecord,
-  isScript: boolean,
+  definition: CheckDefinition,
   attempt: number,
   hosts: readonly Host[],
 ): Host[] {
+  const isScript = Boolean(definition.ScriptArgs?.length);
   const able = othersThan(record, hosts)
-    .filter(probesSameTargets(record, hosts))
+    .filter(probesSameTargets(record, [definition], hosts))
     .filter(
       ({ isDraining, runsScripts, takesTasks }) => takesTasks && !isDraining && (runsScripts || !isScript),
     );
@@ -77,46 +89,58 @@ export function witnesses(
     able.length > MAX_WITNESS_POOL
       ? rotated(able, attempt - (attempt % MAX_WITNESS_POOL)).slice(0, MAX_WITNESS_POOL)
       : able;
-  return rotated(ranked(record.id, pool), attempt);
+  return rotated(ranked(record, pool), attempt);
 }
 
-/**
- * The agents that suit a service better than its current one, best first. Empty if it should stay.
- *
- * @param isPinned an alias check or a session depends on its node, so that only a drain may move it
- */
+/** The agents that suit a service better than its current one, best first. Empty if it should stay. */
 export function betterHosts(record: FloatingRecord, isPinned: boolean, hosts: readonly Host[]): Host[] {
   const current = hosts.find(({ key }) => key === nameKey(record.node));
-  if (current === undefined || !current.takesTasks || (isPinned && !current.isDraining)) return [];
-  const isFit = fitFor(record);
-  const isSameTarget = probesSameTargets(record, hosts);
-  const hasAddress = record.parts.every(({ service }) => service.Address !== '');
-  // A service without an address resolves to its node's. Only a drain may change that, or the targets of its checks.
-  const isSameService = (host: Host) =>
-    (hasAddress || host.address === current.address) && isSameTarget(host);
-  const order = ranked(
-    record.id,
-    hosts.filter((host) => isFit(host) && host.takesTasks && (current.isDraining || isSameService(host))),
-  );
-  if (!isFit(current)) return order;
+  if (current === undefined) return [];
+  const order = destinations(record, isPinned, hosts);
+  if (!fitFor(record)(current)) return order;
   // The shares are unknown while some agents cannot take theirs.
   return hosts.every(({ takesTasks }) => takesTasks) ? order.slice(0, order.indexOf(current)) : [];
 }
 
+/**
+ * The agents on which a service would be the same and as healthy, best first. Only a drain may change the service.
+ *
+ * @param isPinned an alias check or a session depends on its node
+ */
+export function destinations(record: FloatingRecord, isPinned: boolean, hosts: readonly Host[]): Host[] {
+  const current = hosts.find(({ key }) => key === nameKey(record.node));
+  if (current === undefined || !current.takesTasks || (isPinned && !current.isDraining)) return [];
+  const isFit = fitFor(record);
+  const definitions = record.parts.flatMap(({ checks }) =>
+    checks.flatMap(({ definition }) => definition ?? []),
+  );
+  const isSameTarget = probesSameTargets(record, definitions, hosts);
+  // A service without an address resolves to its node's.
+  const hasAddress = record.parts.every(({ service }) => service.Address !== '');
+  const isSameService = (host: Host) =>
+    (hasAddress || host.address === current.address) && isSameTarget(host);
+  return ranked(
+    record,
+    hosts.filter((host) => isFit(host) && host.takesTasks && (current.isDraining || isSameService(host))),
+  );
+}
+
 /** Whether an agent can take the service without changing its health. */
-export function fitFor({ parts }: FloatingRecord): (host: Host) => boolean {
+function fitFor({ parts }: FloatingRecord): (host: Host) => boolean {
   const hasScript = parts.some(({ checks }) =>
     checks.some(({ definition }) => definition?.ScriptArgs?.length),
   );
-  return ({ isDraining, isHealthy, runsScripts }) => !isDraining && isHealthy && (runsScripts || !hasScript);
+  return ({ isDraining, isHealthy, isIsolated, runsScripts }) =>
+    !isDraining && isHealthy && !isIsolated && (runsScripts || !hasScript);
 }
 
 /** On another machine, a check of `localhost` would judge the service by some other process. */
-function probesSameTargets({ node, parts }: FloatingRecord, hosts: readonly Host[]): (host: Host) => boolean {
-  const isLocal = parts.some(({ checks }) =>
-    checks.some(({ definition }) => definition && probesLocalhost(definition)),
-  );
-  if (!isLocal) return () => true;
+function probesSameTargets(
+  { node, parts }: FloatingRecord,
+  definitions: readonly CheckDefinition[],
+  hosts: readonly Host[],
+): (host: Host) => boolean {
+  if (!definitions.some(probesLocalhost)) return () => true;
   const own = nameKey(node);
   const machines = [hosts.find(({ key }) => key === own)?.address, parts[0]?.service.Address];
   return ({ address }) => machines.includes(address) || isLoopbackHost(address);
@@ -127,8 +151,12 @@ export function preferring<T>(isPreferred: (item: T) => boolean, items: readonly
   return [...items.filter(isPreferred), ...items.filter((item) => !isPreferred(item))];
 }
 
-/** The order in which gateways choose owners: client agents first, each group by rendezvous hash. */
-function ranked(id: string, hosts: readonly Host[]): Host[] {
+/**
+ * The order in which gateways choose owners: client agents first, each group by rendezvous hash. A service follows the
+ * target of its alias check.
+ */
+function ranked(record: FloatingRecord, hosts: readonly Host[]): Host[] {
+  const id = localAliasOf(record) ?? record.id;
   return preferring(
     ({ isServer }) => !isServer,
     byRendezvous(id, hosts, ({ name }) => name),

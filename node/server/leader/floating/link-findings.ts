@@ -7,6 +7,9 @@ const DISAGREEMENT_MS = 150_000;
 const RELAY_MS = 60_000;
 /** Gateways also relay briefly after an agent's restart, until they try it again. */
 const MIN_RELAY_SPAN_MS = 3000;
+const ISOLATION_REPORT_MS = 1500;
+/** After an outage of the servers, agents need a few seconds to reconnect and withdraw their reports. */
+const MIN_ISOLATION_MS = 8000;
 const MAX_CHECKS_PER_FINDING = 10_000;
 
 interface Evidence {
@@ -36,10 +39,28 @@ export class LinkFindings {
     this.#evidence.get(`checks-disagree ${node}`)?.checks.delete(check);
   }
 
+  /** The check fails on two agents, so its failure on any other says nothing about that one. */
+  confirmed(check: string): void {
+    for (const { checks, kind } of this.#evidence.values())
+      if (kind === 'checks-disagree') checks.delete(check);
+  }
+
   /** A gateway's heartbeat reached this agent only through another. */
   relayed(node: string, check: string, nowMs: number): void {
     const evidence = this.#add(node, 'gateway-unreachable', check, nowMs, RELAY_MS);
     if (nowMs - evidence.firstMs >= MIN_RELAY_SPAN_MS) evidence.isConclusive = true;
+  }
+
+  /** Call every second while gossip says that the agent cannot reach the leader. */
+  isolated(node: string, nowMs: number): void {
+    const evidence = this.#add(node, 'leader-unreachable', '', nowMs, ISOLATION_REPORT_MS);
+    if (nowMs - evidence.firstMs >= MIN_ISOLATION_MS) evidence.isConclusive = true;
+  }
+
+  /** Whether there is such a finding, and the check is among its evidence if one is given. */
+  has(node: string, kind: LinkFinding['Kind'], check?: string): boolean {
+    const evidence = this.#evidence.get(`${kind} ${node}`);
+    return evidence?.isConclusive === true && (check === undefined || evidence.checks.has(check));
   }
 
   list(): LinkFinding[] {

@@ -8,6 +8,7 @@ import { floatingAssign } from '../../../rpc/endpoints.ts';
 import { isWorse, SECOND_OPINION_MS, type Task } from '../../../rpc/floating-messages.ts';
 import { nameKey } from '../../../state/byte-text.ts';
 import { currentParts } from '../../../state/floating-records.ts';
+import { isSameData } from '../../../state/interning.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import { MAX_MOVES } from '../../endpoints/floating.ts';
 import type { LeaderContext } from '../leader-context.ts';
@@ -71,7 +72,8 @@ export class Relocator {
   }
 
   async #passesOn(node: string, record: FloatingRecord, passedCheck: string | undefined): Promise<boolean> {
-    const probed = this.#checksOf(record).filter(
+    // The statuses of an isolated agent's checks are out of date.
+    const probed = (this.#isIsolated(record) ? [] : this.#checksOf(record)).filter(
       ({ check, definition }) =>
         isProbed(definition) && isWorse('critical', check.Status) && check.CheckID !== passedCheck,
     );
@@ -90,10 +92,14 @@ export class Relocator {
   }
 
   /** A move takes its statuses from the catalog, so the catalog must have each TTL check's last update. */
-  async #handOver(record: FloatingRecord, node: string): Promise<boolean> {
+  async #handOver(tried: FloatingRecord, node: string): Promise<boolean> {
+    // Applications that register again with every heartbeat change the generation all the time.
+    const record = this.#o.tables().floating.get(nameKey(tried.id));
+    if (record?.since !== tried.since || !isSameData(definitionsOf(record), definitionsOf(tried)))
+      return false;
     const { id, generation } = record;
-    if (this.#o.tables().floating.get(nameKey(id))?.generation !== generation) return false;
-    const releases = this.#checksOf(record)
+    // An isolated agent cannot be told, and has gateways relay its heartbeats instead.
+    const releases = (this.#isIsolated(record) ? [] : this.#checksOf(record))
       .filter(({ definition }) => hasTtl(definition))
       .map(async ({ check: { CheckID: check, Status } }) => {
         const result = await this.#mailboxes.ask(record.node, { kind: 'release', check }, SECOND_OPINION_MS);
@@ -122,9 +128,17 @@ export class Relocator {
     this.#isCommitting = false;
   }
 
+  #isIsolated({ node }: FloatingRecord): boolean {
+    return this.#findings.has(node, 'leader-unreachable');
+  }
+
   #checksOf(record: FloatingRecord): FloatingCheck[] {
     return currentParts(this.#o.tables(), record).flatMap(({ checks }) => checks);
   }
+}
+
+function definitionsOf({ parts }: FloatingRecord): unknown {
+  return parts.map(({ checks }) => checks.map(({ definition }) => definition));
 }
 
 export function isProbed(definition: CheckDefinition | null): boolean {
