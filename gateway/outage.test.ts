@@ -45,6 +45,9 @@ function setUp(variables: Variables = INIT) {
     /** A server that is cut from its peers, and still considers itself the leader. */
     cut: undefined as string | undefined,
     faults: new Map<string, Fault>(),
+    /** Agents that hold health reads. */
+    held: new Set<string>(),
+    latencyMs: 0,
     tokens: new Set(['own', 'ann', 'ops']),
   };
   const json = (value: unknown) => textResponse(200, JSON.stringify(value), ['X-Consul-Index', '7']);
@@ -56,7 +59,7 @@ function setUp(variables: Variables = INIT) {
     const token = headerOf(headers, 'x-consul-token') ?? '';
     const hasServer = cluster.faults.size < SERVERS.length;
     if (target === '/v1/internal/acl/authorize') return json([{ Allow: hasServer && token === 'ops' }]);
-    if (!hasServer) return undefined;
+    if (!hasServer || (cluster.held.has(name) && target.startsWith('/v1/health/'))) return undefined;
     const leader = name === cluster.cut ? name : cluster.leader;
     if (target === POOL_PATH)
       return json(
@@ -81,6 +84,7 @@ function setUp(variables: Variables = INIT) {
     request.onStart?.((reason) => aborted.abort(reason));
     const waitMs = Number(/wait=(\d+)ms/.exec(request.target)?.[1] ?? 0);
     if (waitMs > 0 && !cluster.faults.has(name)) await sleep(clock, waitMs, aborted.signal);
+    if (cluster.latencyMs > 0) await sleep(clock, cluster.latencyMs, aborted.signal);
     if (cluster.faults.get(name) === 'refused') throw new UpstreamError('not-sent', 'refused');
     const response = cluster.faults.has(name) ? undefined : respond(name, request);
     if (response !== undefined) return response;
@@ -147,10 +151,11 @@ function setUp(variables: Variables = INIT) {
       for (const name of servers) cluster.faults.set(name, fault);
       await clock.advanceAsync(forMs);
     },
-    restart: async () => {
+    restart: async (downMs = 0, upMs = 500) => {
       await gateway.services.stop();
+      await clock.advanceAsync(downMs);
       gateway = start();
-      await clock.advanceAsync(500);
+      await clock.advanceAsync(upMs);
     },
   };
 }
@@ -214,6 +219,60 @@ test('a name that only its view has served for hours resolves through an hour wi
   await expectKnown([DNS], 0);
   await clock.advanceAsync(0.2 * HOUR_MS);
   expect((await request(DNS)).text).toContain('"Status":2');
+});
+
+test.each(SERVERS)('a lookup reaches %s before the others are known to be silent', async (survivor) => {
+  const { cluster, expectKnown, request } = setUp();
+  await expectKnown([DNS], 0);
+  for (const name of [...SERVERS, 'c1']) if (name !== survivor) cluster.held.add(name);
+  for (let i = 0; i < 16; i++) {
+    const { text, tookMs } = await request(DNS.replace('web', `rare-${i}`));
+    expect(text).toContain('192.0.2.1');
+    expect(tookMs).toBeLessThanOrEqual(25);
+  }
+});
+
+test('without a quorum, validating an idle token does not wait for a silent server', async () => {
+  const { clock, expectKnown, fail } = setUp();
+  await expectKnown([DNS], 0);
+  await fail('silent', ['s1', 's2']);
+  for (let i = 0; i < 30; i++) {
+    await expectKnown([DNS], 50);
+    await clock.advanceAsync(1100);
+  }
+});
+
+describe('a gateway that restarts while the servers are silent', () => {
+  const duringOutage = async () => {
+    const gateway = setUp();
+    await gateway.expectKnown(DISCOVERY, 0);
+    await gateway.fail('silent');
+    return gateway;
+  };
+
+  test('does not detect the outage anew', async () => {
+    const { expectKnown, restart } = await duringOutage();
+    await restart(1000, 0);
+    await expectKnown(DISCOVERY, 0);
+  });
+
+  test('refuses a token that was revoked two seconds ago, although the servers are slow', async () => {
+    const { cluster, request, restart } = await duringOutage();
+    const restarted = restart(2000, 0);
+    cluster.faults.clear();
+    cluster.tokens.delete('ann');
+    cluster.latencyMs = 100;
+    await restarted;
+    expect((await request(DNS)).text).not.toContain('192.0.2.1');
+  });
+
+  test('stops serving stored responses as soon as a server responds', async () => {
+    const { cluster, request, restart } = await duringOutage();
+    const restarted = restart(100, 10);
+    cluster.faults.clear();
+    await restarted;
+    expect((await request('/metrics', 'own')).text).toContain('\nproconsul_gateway_outage 0\n');
+  });
 });
 
 test('a lookup of a new name waits out a short outage', async () => {

@@ -24,7 +24,7 @@ export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: 
   const config = { ...DEFAULT_DNS_CONFIG, ...dns, altDomain, domain, nodeName: 'gateway' };
   const resolvers = new LruCache<string, DnsResolver>(MAX_RESOLVERS);
   const readPool: ReadThrough = async (target, headers) =>
-    expectBuffered(await dispatch(internalRead(target, headers)));
+    expectBuffered(await dispatch({ ...internalRead(target, headers), isUrgent: true }));
   let { datacenter } = upstream.settings;
 
   const create = (read: ReadThrough, token: string, recursor: Recursor | undefined) =>

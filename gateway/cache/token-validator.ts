@@ -222,7 +222,12 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
 }
 
 async function readToken(dispatch: Dispatch, token: string): Promise<UpstreamResponse> {
-  const response = await dispatch({ ...internalRead(SELF, credentials(token)), ...TIMEOUT, kind: SELF_KIND });
+  const response = await dispatch({
+    ...internalRead(SELF, credentials(token)),
+    ...TIMEOUT,
+    kind: SELF_KIND,
+    isUrgent: true,
+  });
   // Without a default token on the agent, this endpoint needs the anonymous token spelled out.
   return token === '' && response.status === 403 ? readToken(dispatch, 'anonymous') : response;
 }

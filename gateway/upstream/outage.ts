@@ -4,6 +4,7 @@ import { type Clock, type Timer, until } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { NodePool, PoolNode } from './node-pool.ts';
 import type { Get } from './pool-listing.ts';
+import type { SavedPool } from './saved-pool.ts';
 import { UpstreamError } from './transport.ts';
 
 export interface OutageState {
@@ -18,6 +19,8 @@ export interface OutageState {
 export interface OutageDetector extends OutageState {
   /** Probes the servers, unless a round of probes is running or scheduled. Repeats for as long as none responds. */
   suspect(): void;
+  /** Assumes an outage until the given monotonic time, or until this process has a verdict of its own. */
+  inherit(untilMs: number): void;
   /** Reports other evidence of a working server. */
   clear(): void;
   stop(): void;
@@ -26,6 +29,7 @@ export interface OutageDetector extends OutageState {
 export interface OutageDetectorOptions {
   readonly pool: NodePool;
   readonly get: Get;
+  readonly saved: Pick<SavedPool, 'saveOutage'> | undefined;
   readonly sharesWork: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -41,6 +45,7 @@ const MAX_PROBED_CLIENTS = 2;
 export function createOutageDetector({
   pool,
   get,
+  saved,
   sharesWork,
   clock,
   logger,
@@ -55,10 +60,15 @@ export function createOutageDetector({
   /** Whether the last round was served through a client agent, so that failed probes of servers prove nothing. */
   let isRelayed = false;
   let isStopped = false;
+  let hasVerdict = false;
+  let inheritedUntilMs = Number.NEGATIVE_INFINITY;
 
+  const isInherited = () => !hasVerdict && clock.monotonicMs() < inheritedUntilMs;
   const settle = (served: boolean): void => {
     if (served && isOutage) logger.info('a server responds again');
     if (!served && !isOutage) logger.error('no server responds; serving stored responses where possible');
+    if (!served || isOutage) saved?.saveOutage(!served);
+    hasVerdict = true;
     if (!isOutage) beganMs = clock.monotonicMs();
     isServed = served;
     isOutage = !served;
@@ -94,17 +104,22 @@ export function createOutageDetector({
       if (!pending.has(node)) void probe(node);
   };
   return {
-    isOutage: (forAtLeastMs = 0) => isOutage && clock.monotonicMs() - beganMs >= forAtLeastMs,
+    isOutage: (forAtLeastMs = 0) =>
+      isOutage ? clock.monotonicMs() - beganMs >= forAtLeastMs : forAtLeastMs === 0 && isInherited(),
     isDegraded: () => round !== undefined,
     waitFor: (work, limitMs) =>
       until(clock, limitMs, (wake) => {
         work.then(wake, wake);
-        if (isOutage) queueMicrotask(wake);
+        if (isOutage || isInherited()) queueMicrotask(wake);
         // Workers cancel a request without running its cleanup.
         else if (sharesWork) waiters.add(wake);
         return () => waiters.delete(wake);
       }),
     suspect,
+    inherit: (untilMs) => {
+      inheritedUntilMs = untilMs;
+      if (isInherited()) for (const wake of waiters) wake();
+    },
     clear: () => settle(true),
     stop: () => {
       isStopped = true;

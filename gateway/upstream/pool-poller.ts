@@ -85,14 +85,16 @@ interface Polling extends PoolPollerOptions {
 }
 
 export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
+  const saved =
+    given.store && given.discovery !== false
+      ? createSavedPool(given.store, given.seeds, given.clock)
+      : undefined;
   const options: Polling = {
     ...given,
     restrict: restrictToConfigured(given.seeds, getter(given), fanOutWidth(given.transport), given.clock),
-    outage: createOutageDetector({ ...given, get: getter(given) }),
+    outage: createOutageDetector({ ...given, saved, get: getter(given) }),
   };
-  const { pool, transport, clock, random, logger, outage, store } = options;
-  const saved =
-    store && options.discovery !== false ? createSavedPool(store, options.seeds, clock) : undefined;
+  const { pool, transport, clock, random, logger, outage } = options;
   /** Whether the pool holds a listing from the pool endpoint, possibly from before a restart. */
   let hasListed = false;
   let wasDenied = false;
@@ -202,12 +204,14 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     return running;
   };
   const restore = async (): Promise<void> => {
-    const agents = (await saved?.load()) ?? [];
+    if (saved === undefined) return;
+    const [agents, outageUntilMs] = await Promise.all([saved.load(), saved.loadOutage()]);
     if (agents.length === 0 || (hasListed && hasLeader)) return;
     const unknown = agents.filter(({ name }) => !hasListed || pool.byName(name) === undefined);
     pool.apply(unknown, clock.monotonicMs(), false);
     hasListed = true;
     outage.suspect();
+    outage.inherit(outageUntilMs);
   };
   const schedule = (delayMs: number): void => {
     timer?.cancel();

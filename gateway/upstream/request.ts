@@ -24,6 +24,8 @@ export interface PoolRequest {
   readonly retryForMs?: number | undefined;
   /** Overrides the first-byte timeout of each attempt. */
   readonly limitMs?: number | undefined;
+  /** A small read whose client cannot wait for failure detection. It may be hedged to several servers. */
+  readonly isUrgent?: boolean | undefined;
 }
 
 /**

@@ -1,6 +1,7 @@
-/** Keeps the last pool listing across restarts, so that a gateway finds the client agents while no seed responds. */
+/** Keeps the pool's state across restarts, so that a gateway can serve requests while no seed responds. */
 
 import type { Clock } from '../../shared/env.ts';
+import { REVALIDATE_MS } from '../../shared/permission-epoch.ts';
 import { isRecord, parseJson } from '../http/message.ts';
 import type { ListedAgent } from './pool-listing.ts';
 
@@ -14,15 +15,22 @@ export interface SavedPool {
   /** Returns the agents that were last saved for the same seeds, none of them as the leader. */
   load(): Promise<readonly ListedAgent[]>;
   save(agents: readonly ListedAgent[]): void;
+  /** Returns the monotonic time until which an outage that another process observed may be assumed to last. */
+  loadOutage(): Promise<number>;
+  /** Records that no server has responded up to now, or that one has. */
+  saveOutage(isOutage: boolean): void;
 }
 
 const TTL_MS = 7 * 86_400_000;
 /** An unchanged listing is written again, so that the store does not evict it. */
 const REWRITE_MS = 60_000;
+/** The revocation bound. Tokens are not validated during an outage, and the servers may have returned since. */
+const OUTAGE_TTL_MS = 2 * REVALIDATE_MS;
 
 export function createSavedPool(store: PoolStore, seeds: readonly string[], clock: Clock): SavedPool {
   // Other seeds may belong to another cluster.
   const key = `pool:${seeds.toSorted().join(',')}`;
+  const outageKey = `outage:${key}`;
   let last = { text: '', atMs: 0 };
   return {
     load: async () => {
@@ -35,6 +43,16 @@ export function createSavedPool(store: PoolStore, seeds: readonly string[], cloc
       if (text === last.text && clock.monotonicMs() - last.atMs < REWRITE_MS) return;
       last = { text, atMs: clock.monotonicMs() };
       void store.set(key, new TextEncoder().encode(text), TTL_MS);
+    },
+    loadOutage: async () => {
+      const observedMs = parseJson(new TextDecoder().decode(await store.get(outageKey)));
+      // After the clock has been set back, the observation's age is unknown.
+      if (typeof observedMs !== 'number' || observedMs > clock.nowMs()) return Number.NEGATIVE_INFINITY;
+      return clock.monotonicMs() - (clock.nowMs() - observedMs) + OUTAGE_TTL_MS;
+    },
+    saveOutage: (isOutage) => {
+      const text = JSON.stringify(isOutage ? clock.nowMs() : null);
+      void store.set(outageKey, new TextEncoder().encode(text), OUTAGE_TTL_MS);
     },
   };
 }

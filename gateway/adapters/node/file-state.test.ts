@@ -71,3 +71,9 @@ test('an unusable directory is logged once and fails nothing', async () => {
   expect(records.map(({ level }) => level)).toEqual(['ERROR']);
   expect(await open().get('a')).toBeUndefined();
 });
+
+test('a short-lived value reaches other processes without waiting for a flush', async () => {
+  const { open } = setUp();
+  await open().set('key', VALUE, 2000);
+  expect(await open().get('key')).toEqual(VALUE);
+});

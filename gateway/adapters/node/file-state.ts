@@ -17,6 +17,8 @@ export interface FileStateOptions {
 }
 
 const FLUSH_MS = 1000;
+/** A value that expires this soon is written at once, because it would spend much of its life in the queue. */
+const SHORT_TTL_MS = 2 * FLUSH_MS;
 const MAX_FILES_PER_FLUSH = 200;
 const SWEEP_MS = 60_000;
 /** The least that a file counts toward the limit, which also bounds the number of files. */
@@ -69,9 +71,10 @@ export function openFileState({
     await rename(temporary, pathOf(key));
     hasFailed = false;
   };
+  const createFolder = () => change(async () => void (await mkdir(folder, { recursive: true, mode: 0o700 })));
   const flush = async (maxFiles: number): Promise<void> => {
     if (queued.size === 0) return;
-    await change(async () => void (await mkdir(folder, { recursive: true, mode: 0o700 })));
+    await createFolder();
     for (const key of [...queued.keys()].slice(0, maxFiles)) await change(() => write(key));
     if (clock.monotonicMs() - sweptMs < SWEEP_MS) return;
     sweptMs = clock.monotonicMs();
@@ -89,6 +92,9 @@ export function openFileState({
       if (queuedBytes + growth > maxBytes) return;
       queuedBytes += growth;
       queued.set(key, { value, expiresMs: clock.nowMs() + ttlMs });
+      if (ttlMs > SHORT_TTL_MS || before !== undefined) return;
+      await createFolder();
+      await change(() => write(key));
     },
     delete: (key) => {
       dequeue(key);
