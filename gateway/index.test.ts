@@ -1,8 +1,9 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { Hono } from 'hono';
 import { bearerAuth } from 'hono/bearer-auth';
 import { compress } from 'hono/compress';
 import { etag } from 'hono/etag';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import manifest from '../package.json' with { type: 'json' };
 import { eventually } from '../shared/testing/eventually.ts';
 import { createGateway as createNodeGateway } from './adapters/node/index.ts';
@@ -85,6 +86,16 @@ test.each([
   await app.request('/v1/kv/framed', { method: 'PUT', headers, body: body(), duplex: 'half' });
   const { lastHeaders } = pool.node('s1');
   expect([lastHeaders['content-length'], lastHeaders['transfer-encoding']]).toEqual(framing);
+});
+
+test('on Node, closing during the first poll logs no error', async () => {
+  const printed = vi.spyOn(console, 'error').mockImplementation(() => undefined);
+  onTestFinished(() => printed.mockRestore());
+  const { close } = createNodeGateway({ nodes: [pool.node('s1').url], logLevel: 'err' });
+  await close();
+  // The aborted poll fails after `close` has returned.
+  await delay(100);
+  expect(printed.mock.calls).toEqual([]);
 });
 
 test('the error for a second copy of Hono names the supported versions', () => {

@@ -101,6 +101,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let running: Promise<void> | undefined;
   let timer: Timer | undefined;
   let isStarted = false;
+  /** Stopping closes the transport, which fails a poll in flight. On Workers, the poller is never started. */
+  let isStopped = false;
   let latest: PoolListing | undefined;
   let startedAtMs = Number.NEGATIVE_INFINITY;
   let wasReachable = true;
@@ -137,7 +139,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       (isLeaderDoubted && (await askFollower())) ||
       (await pollAgents(options, options.sharesWork ? open : new Map()));
     if (listing === undefined) {
-      if (wasReachable)
+      if (wasReachable && !isStopped)
         logger.error('failed to list the pool from any agent', { tried: pool.nodes().length });
       wasReachable = false;
       hasLeader = false;
@@ -262,6 +264,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     },
     stop: () => {
       isStarted = false;
+      isStopped = true;
       outage.stop();
       timer?.cancel();
     },
