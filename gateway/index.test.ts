@@ -88,14 +88,16 @@ test.each([
   expect([lastHeaders['content-length'], lastHeaders['transfer-encoding']]).toEqual(framing);
 });
 
-test('on Node, closing during the first poll logs no error', async () => {
-  const printed = vi.spyOn(console, 'error').mockImplementation(() => undefined);
-  onTestFinished(() => printed.mockRestore());
-  const { close } = createNodeGateway({ nodes: [pool.node('s1').url], logLevel: 'err' });
+test('on Node, closing during the first poll logs no warning or error', async () => {
+  const printers = ['log', 'warn', 'error'].map((name) =>
+    vi.spyOn(console, name).mockImplementation(() => undefined),
+  );
+  onTestFinished(() => vi.restoreAllMocks());
+  const { close } = createNodeGateway({ nodes: [pool.node('s1').url], logLevel: 'warn' });
   await close();
   // The aborted poll fails after `close` has returned.
   await delay(100);
-  expect(printed.mock.calls).toEqual([]);
+  expect(printers.flatMap(({ mock }) => mock.calls)).toEqual([]);
 });
 
 test('the error for a second copy of Hono names the supported versions', () => {

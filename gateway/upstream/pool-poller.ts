@@ -81,6 +81,7 @@ type PendingPolls = Map<PoolNode, Promise<PoolListing | undefined>>;
 
 interface Polling extends PoolPollerOptions {
   readonly restrict: RestrictListing;
+  readonly isStopped: () => boolean;
   readonly outage: OutageDetector;
 }
 
@@ -91,6 +92,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       : undefined;
   const options: Polling = {
     ...given,
+    isStopped: () => isStopped,
     restrict: restrictToConfigured(given.seeds, getter(given), fanOutWidth(given.transport), given.clock),
     outage: createOutageDetector({ ...given, saved, get: getter(given) }),
   };
@@ -327,7 +329,7 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
     return isDiscoverable ? listing : await options.restrict(listing, node.url);
   } catch (error) {
     if (!(error instanceof UpstreamError)) throw error;
-    if (awaitsServers(node, error, options.outage)) return undefined;
+    if (options.isStopped() || awaitsServers(node, error, options.outage)) return undefined;
     const wasHealthy = node.circuit.state === 'closed';
     pool.note(node, 'broken', clock.monotonicMs());
     node.isLeader = false;
