@@ -227,7 +227,7 @@ const TOLERANCE = gauge(
 const BROKEN_LINKS = gauge(
   'floating.broken_link',
   'checks',
-  'Floating checks that point to a broken link of the agent `node`, by `kind`: `checks-disagree`, `gateway-unreachable` or `leader-unreachable`. Reported only by the leader.',
+  'Floating checks that point to a broken link of the agent `node`, by `kind`: `checks-disagree`, `gateway-unreachable` or `leader-unreachable`. 0, without labels, if there are none. Reported only by the leader.',
 );
 const NODES = gauge('state.nodes', 'nodes', 'Nodes in the catalog.');
 const INSTANCES = gauge('state.service_instances', 'instances', 'Instances of services in the catalog.');
@@ -266,6 +266,10 @@ export function collectServerGauges(registry: Metrics, sources: ServerGaugeSourc
       series.set(Checks);
       brokenLinks.add(series);
     }
+    setOrClear(
+      registry.gauge(BROKEN_LINKS),
+      duties() !== undefined && brokenLinks.size === 0 ? 0 : undefined,
+    );
     for (const resolved of earlier.difference(brokenLinks)) {
       // statsd keeps a gauge's last value.
       resolved.set(0);
