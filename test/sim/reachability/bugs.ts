@@ -88,7 +88,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   bug(
     'expiry-without-grace',
     4,
-    /healthy \S+ttl\d is failing/,
+    /healthy \S+ttl\d is failing|session was lost/,
     DOUBTS,
     'Math.min(ttlMs, MAX_HEARTBEAT_GRACE_MS)',
     '0',

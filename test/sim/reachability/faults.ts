@@ -138,14 +138,19 @@ export const crash: Fault = async ({ cluster, oracle, random, trace }) => {
 };
 
 export const outage: Fault = async ({ cluster, oracle, random, trace }) => {
+  // Some instances are failing by then, and become due for removal during the outage.
+  await cluster.sleep(between(random, 0, 60_000));
   const forMs = between(random, 20_000, 90_000);
   trace('all servers crash');
   oracle.disturb(forMs);
   for (const node of SERVERS) cluster.kill(node);
   await cluster.sleep(forMs);
   trace('all servers restart');
-  oracle.serversBackMs = cluster.nowMs;
   await Promise.all(SERVERS.map((node) => cluster.restart(node)));
+  while (!SERVERS.some((node) => cluster.agent(node).server?.isLeader())) {
+    oracle.serversBackMs = cluster.nowMs;
+    await cluster.sleep(20);
+  }
   await cluster.sleep(20_000);
 };
 

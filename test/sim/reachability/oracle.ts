@@ -27,7 +27,7 @@ export class Oracle {
   readonly #moves = new Map<string, number[]>();
   /** Until when a fault may delay publication. */
   #disturbedUntilMs = 0;
-  /** When the servers last returned from an outage. */
+  /** When the servers last had no leader after an outage. */
   serversBackMs = Number.NEGATIVE_INFINITY;
   /** No fault so far justifies a move. */
   forbidsMoves = false;

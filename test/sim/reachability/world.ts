@@ -43,7 +43,7 @@ export const THEMES: readonly Theme[] = [
   { lanes: [[cutGateways, refutedSuspicion]], withTtl: ['mortal'], forbidsMoves: true },
   { lanes: [[crash, drain]], probed: ['mortal'], withTtl: ['toggled', 'toggled', 'mortal'] },
   { lanes: [[blindAgent], [cutGateways], [crash, cutLink]], probed: ['mortal'], withTtl: ['mortal'] },
-  { lanes: [[cutGateways], [outage]], probed: ['mortal'], withTtl: ['mortal', 'mortal'] },
+  { lanes: [[cutGateways], [outage]], probed: ['mortal', 'mortal', 'mortal'], withTtl: ['mortal', 'mortal'] },
   { lanes: [], probed: ['flapping', 'secluded', 'secluded'] },
   { lanes: [[isolate]], probed: ['mortal', 'mortal'], withTtl: ['mortal'] },
   { lanes: [[cornerGateway]], forbidsMoves: true },

@@ -8,7 +8,7 @@ import type { Config } from '../../../node/config/config.ts';
 import { DEFAULT_CONFIG } from '../../../node/config/testing/default-config.ts';
 import type { GossipEvent, GossipPool } from '../../../node/gossip/types.ts';
 import { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
-import { SCRIPTS_TAG, VERSION_TAG } from '../../../node/rpc/server-members.ts';
+import { VERSION_TAG } from '../../../node/rpc/server-members.ts';
 import type { Server } from '../../../node/server/options.ts';
 import { clientTags, serverTags } from '../../../node/server/testing/fake-gossip.ts';
 import { sendQuery } from '../../../shared/dns/testing/fake-catalog.ts';
@@ -26,7 +26,7 @@ import { type SimulatedAgent, startAgent } from './agent.ts';
 import { trackZlib } from './zlib.ts';
 
 export const SERVERS = ['server1', 'server2', 'server3'];
-/** Only the first runs script checks. */
+/** Only the first runs script checks. It does not announce that, so a script check stays where a failover puts it. */
 export const CLIENTS = ['client1', 'client2'];
 export const NODES = [...CLIENTS, ...SERVERS];
 
@@ -281,7 +281,6 @@ export class SecuredCluster {
     const lan = this.#join(host, {
       ...tags,
       [VERSION_TAG]: PRODUCT_VERSION,
-      ...(config.enableScriptChecks && { [SCRIPTS_TAG]: '1' }),
       pc_http: `${host.ip}:${HTTP_PORT}`,
     });
     if (former !== undefined) this.#gossip({ kind: 'member-update', members: [lan.localMember()] });

@@ -69,7 +69,7 @@ const step = fc.oneof(
     arbitrary: fc.record({
       kind: oneOf('replace'),
       node: oneOf(...CLIENTS, ...NODES),
-      downMs: oneOf(0, 4000),
+      downMs: oneOf(0, 6000),
       meanwhile: fc.option(request(FLOATING_IDS)),
     }),
   },
