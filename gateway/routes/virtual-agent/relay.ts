@@ -15,8 +15,8 @@ export interface RelayOptions {
   readonly clock: Clock;
 }
 
-/** An agent applies a heartbeat in memory. Waiting longer for it would use up a short TTL. */
-const DIRECT_TIMEOUT_MS = 1000;
+/** An agent waits up to 1 s for silent servers to revalidate a token. Waiting much longer would use up a short TTL. */
+const DIRECT_TIMEOUT_MS = 1500;
 /** The leader waits 2 s for the assigned agent. */
 const RELAY_TIMEOUT_MS = 2500;
 /** The gateway may have lost more than one link, so it does not wait for one relay before it tries the next. */
@@ -48,11 +48,8 @@ export async function deliverHeartbeat(
   const direct = canOwn(owner, clock.monotonicMs())
     ? await sendTo(owner, request, DIRECT_TIMEOUT_MS).catch(undelivered)
     : undefined;
-  if (
-    direct !== undefined &&
-    (headerOf(direct.headers, 'x-proconsul-isolated') === undefined || !poller.hasLeader())
-  )
-    return direct;
+  const isConclusive = direct !== undefined && headerOf(direct.headers, 'x-proconsul-isolated') === undefined;
+  if (isConclusive || !poller.hasLeader()) return direct;
   return (await relay(options, owner, relayed(request, owner))) ?? direct;
 }
 

@@ -179,7 +179,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     6,
     /healthy \S+ttl\d is failing/,
     RELAY,
-    '!poller.hasLeader()',
-    'true',
+    'isConclusive || !poller',
+    'direct || !poller',
   ),
 ];
