@@ -270,7 +270,14 @@ describe('credentials in the URL', () => {
     };
     const { output } = await run(`http://user:s3cret@${target}/a@b?key=s3cret`);
     expect(seen).toEqual(['/a@b?key=s3cret', `Basic ${btoa('user:s3cret')}`]);
-    expect(output).toBe(`HTTP GET http://${target}/a@b: 200 OK Output: ok`);
+    expect(output).toBe(`HTTP GET http://${target}/a@b?key=<hidden>: 200 OK Output: ok`);
+  });
+
+  it('are told from other parameters by name or length', async () => {
+    handle = (_, response) => response.end();
+    const secret = '0123456789abcdef';
+    const { output } = await run(`http://${target}/?raw&full=1&Access_Token=a&k=${secret}&${secret}`);
+    expect(output).toContain('/?raw&full=1&Access_Token=<hidden>&k=<hidden>&<hidden>: 200');
   });
 
   it.each([

@@ -30,6 +30,9 @@ export interface HttpCheckOptions {
 
 /** The same limit as Go's client. */
 const MAX_REDIRECTS = 10;
+const SECRET_NAME = /auth|code|cred|jwt|key|pass|pw|secret|session|sig|token|user/i;
+/** Generated credentials are at least this long, whatever their parameter is called. */
+const MIN_SECRET_LENGTH = 16;
 
 interface Request {
   readonly url: URL;
@@ -44,12 +47,12 @@ export function httpCheck(options: HttpCheckOptions): CheckProbe {
   const method = options.method === '' ? 'GET' : options.method;
   const problem = urlProblem(options.url);
   if (problem !== undefined) {
-    const text = `${verb(method)} ${JSON.stringify(publicUrl(options.url))}: ${problem}`;
+    const text = `${verb(method)} ${JSON.stringify(shownUrl(options.url))}: ${problem}`;
     return () => Promise.resolve(critical(text));
   }
   const first: Request = {
     url: new URL(options.url),
-    shownUrl: publicUrl(options.url),
+    shownUrl: shownUrl(options.url),
     method,
     headers: requestHeaders(options.header),
     body: options.body,
@@ -153,7 +156,7 @@ function redirectTarget(request: Request, response: IncomingMessage): Request | 
   const isSimple = request.method === 'GET' || request.method === 'HEAD';
   return {
     url,
-    shownUrl: publicUrl(location),
+    shownUrl: shownUrl(location),
     method: keepsMethod || isSimple ? request.method : 'GET',
     headers: redirectHeaders(request, url),
     body: keepsMethod ? request.body : '',
@@ -218,4 +221,16 @@ function unbracketed(hostname: string): string {
 
 function errorCode(error: unknown): unknown {
   return typeof error === 'object' && error !== null ? Reflect.get(error, 'code') : messageOf(error);
+}
+
+/** Consul shows the query, which often explains a result. Only the parts that may be credentials are hidden. */
+function shownUrl(url: string): string {
+  const query = /^(?:\/|https?:\/\/[^/?]*\/)[^?]*\?(.*)/is.exec(url)?.[1];
+  // In a malformed URL, the text before an `@` may be the rest of a password.
+  if (query === undefined || (!url.startsWith('/') && !URL.canParse(url))) return publicUrl(url);
+  const parameters = query.split('&').map((parameter) => {
+    const [, name = '', value = ''] = /^([^=]*=)?(.*)/s.exec(parameter) ?? [];
+    return SECRET_NAME.test(name) || value.length >= MIN_SECRET_LENGTH ? `${name}<hidden>` : parameter;
+  });
+  return `${publicUrl(url)}?${parameters.join('&')}`;
 }
