@@ -45,7 +45,7 @@ function setUp(variables: Variables = INIT) {
     /** A server that is cut from its peers, and still considers itself the leader. */
     cut: undefined as string | undefined,
     faults: new Map<string, Fault>(),
-    /** Agents that hold health reads. */
+    /** Agents that hold health reads and owner lookups. */
     held: new Set<string>(),
     latencyMs: 0,
     tokens: new Set(['own', 'ann', 'ops']),
@@ -59,7 +59,9 @@ function setUp(variables: Variables = INIT) {
     const token = headerOf(headers, 'x-consul-token') ?? '';
     const hasServer = cluster.faults.size < SERVERS.length;
     if (target === '/v1/internal/acl/authorize') return json([{ Allow: hasServer && token === 'ops' }]);
-    if (!hasServer || (cluster.held.has(name) && target.startsWith('/v1/health/'))) return undefined;
+    if (name === 'c1' && target.startsWith('/v1/agent/check')) return json({ beat: {} });
+    if (!hasServer || (cluster.held.has(name) && /^\/v1\/health\/|\/holders\//.test(target)))
+      return undefined;
     const leader = name === cluster.cut ? name : cluster.leader;
     if (target === POOL_PATH)
       return json(
@@ -74,6 +76,7 @@ function setUp(variables: Variables = INIT) {
     if (!target.includes('stale') && (cluster.leader === undefined || name === cluster.cut)) return undefined;
     if (!cluster.tokens.has(token)) return textResponse(403, 'ACL not found');
     if (target === WRITE_SESSION_PATH) return json({ ID: '0123456789abcdef' });
+    if (target.includes('/holders/')) return json({ Nodes: ['c1'], Services: ['web'], Carrier: 'c1' });
     if (method === 'PUT' || target.startsWith('/v1/kv/')) return json(name);
     if (target.startsWith('/v1/catalog/services')) return json({ web: [] });
     return json(target.startsWith('/v1/health/') ? [INSTANCE] : {});
@@ -230,6 +233,19 @@ test.each(SERVERS)('a lookup reaches %s before the others are known to be silent
     expect(text).toContain('192.0.2.1');
     expect(tookMs).toBeLessThanOrEqual(25);
   }
+});
+
+test.each([
+  ...SERVERS.map((survivor) => [`only ${survivor} responds`, survivor, 50] as const),
+  ['all servers are silent', undefined, 3000] as const,
+])("a heartbeat's owner lookup does not time out if %s", async (_, survivor, withinMs) => {
+  const { cluster, fail, request } = setUp();
+  await request(DNS);
+  for (const name of [...SERVERS, 'c1']) if (name !== survivor) cluster.held.add(name);
+  if (survivor === undefined) await fail('silent', SERVERS, 0);
+  const { status, tookMs } = await request('/v1/agent/check/pass/beat', 'ann', 'PUT');
+  expect(status).toBe(200);
+  expect(tookMs).toBeLessThanOrEqual(withinMs);
 });
 
 test('without a quorum, validating an idle token does not wait for a silent server', async () => {

@@ -7,6 +7,7 @@ import { inParallel } from '../../in-parallel.ts';
 import type { Upstream } from '../../upstream/attempt.ts';
 import { fanOutWidth } from '../../upstream/connection-limits.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
+import { settlesWithin } from '../../upstream/outage.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
 import { agentHas, internalRequest, liveAgents, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
 import { isFiltered } from './fan-out.ts';
@@ -48,6 +49,8 @@ export type FindOwner = (query: OwnerQuery) => Promise<OwnerResult>;
 const NO_OWNER: OwnerResult = { agents: [], abandoned: [], assignedAgentState: undefined };
 /** How long to wait for a leader before falling back to a stale read. */
 const RETRY_FOR_MS = 2000;
+/** An outage that is detected meanwhile ends the wait sooner. */
+const MAX_LOOKUP_MS = 30_000;
 
 /** Asks the servers, and the agents themselves in front of Consul or while the servers cannot tell. */
 export function createOwnerLookup(
@@ -60,7 +63,8 @@ export function createOwnerLookup(
   const viaServers = findOwnerViaServers(pool, dispatch, nowMs);
   return async (query) => {
     if (poller.isPlainConsul()) return findOwnerViaAgents(liveAgents(pool, nowMs()), sendTo, width, query);
-    const found = poller.isOutage() ? undefined : await viaServers(query);
+    const lookup = poller.isOutage() ? undefined : viaServers(query);
+    const found = lookup && (await settlesWithin(lookup, MAX_LOOKUP_MS, poller)) ? await lookup : undefined;
     if (found !== undefined) return found;
     // A client agent may have been ejected only because it was waiting for the servers.
     const nodes = pool
@@ -109,6 +113,8 @@ function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: () => nu
         const response = await dispatch({
           ...internalRequest(caller, 'GET', target),
           retryForMs: RETRY_FOR_MS,
+          // A heartbeat that waited for a silent server would miss its TTL.
+          isUrgent: !needsLeader,
         });
         if (response.status === 403) return { ...NO_OWNER, isForbidden: true, refusal: response };
         // The agent reports the invalid ID.
