@@ -32,6 +32,8 @@ const SETTLE_MS = 30_000;
 const POLL_MS = 250;
 const TIMEOUT_MS = 600_000;
 
+type Report = Map<string, number>;
+
 const { values: flags } = parseArgs({
   options: {
     targets: { type: 'string', multiple: true, default: ['700', '7000'] },
@@ -61,11 +63,7 @@ if (flags.consul !== undefined && !isNginxInstalled())
 
 for (const targets of sizes) {
   for (const mode of flags.mode) {
-    const own = await measure(targets, mode === 'secured', { consul: undefined });
-    const peer =
-      (flags.consul ?? release) === undefined
-        ? undefined
-        : await measure(targets, mode === 'secured', { consul: flags.consul, release });
+    const [own, peer] = await measureBoth(targets, mode === 'secured');
     printRow(`${targets} targets, ${mode}`, ['Proconsul', flags.baseline ?? 'Consul', 'ratio']);
     for (const [name, value] of own) {
       const other = peer?.get(name);
@@ -78,11 +76,36 @@ for (const targets of sizes) {
   }
 }
 
+/** Two releases run at the same time, because the machine's speed varies by more than they differ. */
+async function measureBoth(targets: number, isSecured: boolean): Promise<[Report, Report?]> {
+  if (release === undefined) {
+    const own = await measure(targets, isSecured, { consul: undefined });
+    return flags.consul === undefined
+      ? [own]
+      : [own, await measure(targets, isSecured, { consul: flags.consul })];
+  }
+  const { promise: bothReady, resolve } = Promise.withResolvers<void>();
+  let waiting = 0;
+  const beforeSteady = () => {
+    if (++waiting === 2) resolve();
+    return bothReady;
+  };
+  // A run that fails must not leave the other one waiting, or its processes running.
+  const own = measure(targets, isSecured, { consul: undefined }, { beforeSteady }).finally(resolve);
+  // Two mass failures at once would saturate the machine.
+  const afterSteady = () => Promise.allSettled([own]);
+  const peer = measure(targets, isSecured, { consul: undefined, release }, { beforeSteady, afterSteady });
+  const runs = [own, peer.finally(resolve)] as const;
+  await Promise.allSettled(runs);
+  return Promise.all(runs);
+}
+
 async function measure(
   targets: number,
   isSecured: boolean,
   { consul, release }: Pick<ClusterOptions, 'consul' | 'release'>,
-): Promise<Map<string, number>> {
+  { beforeSteady, afterSteady }: Partial<Record<'beforeSteady' | 'afterSteady', () => Promise<unknown>>> = {},
+): Promise<Report> {
   console.error(`  … starting ${consul ?? release?.root ?? 'Proconsul'}`);
   await using cleanup = new AsyncDisposableStack();
   const cluster = await startTargetsCluster(
@@ -107,12 +130,14 @@ async function measure(
 
   const isAllPassing = async () => (await passingChecks(cluster)).length === targets;
   await secondsUntil('all checks to pass', isAllPassing);
+  await beforeSteady?.();
   // Lets Prometheus fetch the status changes, so that they do not count as steady load.
   await sleep(Math.min(steadyMs, SETTLE_MS));
   const { cpuMsPerSecond, residentMib } = await steadyUsage(cluster.pids);
   report.set('steady CPU, ms/s', cpuMsPerSecond);
   report.set('summed RSS, MiB', residentMib);
   await requireNoDiscoveryErrors(prometheus, prometheusPort);
+  await afterSteady?.();
 
   exporter.close().closeAllConnections();
   const isAllFailing = async () => (await passingChecks(cluster)).length === 0;
