@@ -1,11 +1,10 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { Hono } from 'hono';
 import { bearerAuth } from 'hono/bearer-auth';
 import { compress } from 'hono/compress';
 import { etag } from 'hono/etag';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import manifest from '../package.json' with { type: 'json' };
-import { eventually } from '../shared/testing/eventually.ts';
+import { eventually, turns } from '../shared/testing/eventually.ts';
 import { createGateway as createNodeGateway } from './adapters/node/index.ts';
 import { mountOf } from './http/web-exchange.ts';
 import { createGateway, type GatewayOptions } from './index.ts';
@@ -96,7 +95,7 @@ test('on Node, closing during the first poll logs no warning or error', async ()
   const { close } = createNodeGateway({ nodes: [pool.node('s1').url], logLevel: 'warn' });
   await close();
   // The aborted poll fails after `close` has returned.
-  await delay(100);
+  await turns(50);
   expect(printers.flatMap(({ mock }) => mock.calls)).toEqual([]);
 });
 
