@@ -83,11 +83,14 @@ describe.each(RUNTIMES)('$name', ({ name, prefix, dotSegments = [], start }) => 
   test('streams a change of the last of 100 topics', async () => {
     const topics = Array.from({ length: 100 }, (_, i) => `kv=${port}/topic${i}/`);
     const response = await call(`/v1/watch?${topics.join('&')}`);
-    await put(`/v1/kv/${port}/topic99/a`, 'v');
     let events = '';
+    let written: Promise<unknown> | undefined;
     for await (const chunk of response.body ?? []) {
       events += Buffer.from(chunk);
       if (events.includes('event: put')) break;
+      // Snapshots are produced on demand, so an earlier write could be part of one.
+      if (events.includes('/topic99/')) written ??= put(`/v1/kv/${port}/topic99/a`, 'v');
+      await written;
     }
     expect(events).toContain(`event: put\ndata: {"topic":"kv:${port}/topic99/"`);
   });
