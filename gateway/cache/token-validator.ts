@@ -62,7 +62,7 @@ export interface TokenValidatorOptions {
   /** How long a validation stays usable while no agent responds. */
   readonly ttlMs: number;
   readonly outage: OutageState;
-  /** Keeps validations across restarts. Whoever can write to it can pass as any token. */
+  /** Keeps validations across restarts. Write access to it allows impersonating any token. */
   readonly store?: SharedState | undefined;
   /** False where a request must not await another request's work (Workers). */
   readonly sharesWork: boolean;
@@ -127,7 +127,7 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
     saved?.save(token, validation);
   };
   /**
-   * Revocation takes two seconds at most, provided that a server responds within one. So nobody needs to wait for an
+   * Revocation takes two seconds at most, provided that a server responds within one. So no request waits for an
    * attempt that began while the previous validation was fresh, or that is overdue.
    */
   const attempt = (token: string, isFresh: boolean): Attempt => {

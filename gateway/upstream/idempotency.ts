@@ -169,7 +169,7 @@ function datacenterOf({ kind, target }: PoolRequest): string {
   return queryValue(query, 'datacenter') || queryValue(query, 'dc') || '';
 }
 
-/** What to tell the client, by the servers' refusal of a retry. */
+/** The client's error message for each refusal of a retry. */
 const UNKNOWN_OUTCOMES: ReadonlyMap<string, string> = new Map([
   [
     EXPIRED_REQUEST_ID,

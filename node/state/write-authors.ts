@@ -1,5 +1,5 @@
 /**
- * Who opened the write sessions and made the writes of a cluster below protocol level 4, whose state has no fields for
+ * The owners of write sessions and the authors of writes in a cluster below protocol level 4, whose state has no fields for
  * that. Each server learns it from the log entries that it applies, and knows nothing about those in a snapshot. It is
  * not replicated, so it must never decide whether a command is applied.
  */

@@ -194,6 +194,6 @@ function markRedirected(response: Response): Response {
 }
 
 function discard(response: Response): void {
-  // An error in the body of a response that nobody reads is irrelevant.
+  // An error in the body of a discarded response is irrelevant.
   response.body?.cancel().catch(() => undefined);
 }

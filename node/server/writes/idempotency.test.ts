@@ -207,7 +207,7 @@ describe('the result store', () => {
     expect(rememberedWrites.size).toBe(0);
   });
 
-  test("lets nobody evict another owner's session by opening many", () => {
+  test("opening many sessions does not evict another owner's", () => {
     const harness = new Harness(1).raiseLevel();
     harness.by = 'victim';
     const session = open(harness);

@@ -15,7 +15,7 @@ export type Content = Schema | { readonly bytes: string };
 export type Storage = 'storable' | 'no-store';
 
 /**
- * What makes it safe to repeat a request whose outcome is unknown:
+ * The condition for safely retrying a request whose outcome is unknown:
  * - `idempotent`: repeating it has no effect, even after other writes, because it only reads, names an ID that is
  *   never reused, or has a single, periodic sender.
  * - `key`: an idempotency key. The write must map to one log command.
