@@ -80,6 +80,14 @@ describe('trimming', () => {
     expect([whole.answers.length, whole.additional.length]).toEqual([12, 24]);
   });
 
+  it('keeps every instance when only the metadata does not fit', async () => {
+    for (let total = 1; total <= 25; total++) {
+      const resolver = resolverWith(total, { enableTruncate: true });
+      const { answers, tc } = await counts(resolver, 'SRV', { udpSize: 1232 });
+      expect({ total, answers, tc }).toEqual({ total, answers: Math.min(total, 19), tc: total > 19 });
+    }
+  });
+
   it('measures a capped answer without compression', async () => {
     const resolver = resolverWith(12, { enableTruncate: true, udpAnswerLimit: 5 });
     expect(await counts(resolver, 'A')).toMatchObject({ answers: 5, tc: true });

@@ -64,8 +64,8 @@ export interface Measure {
 }
 
 /**
- * Keeps as many answers as fit, but at least one. If answers are removed, the additional section is reduced
- * to one address record or CNAME chain per remaining SRV target.
+ * Keeps as many answers as fit, but at least one. Before any answer is removed, the additional section is
+ * reduced to one address record or CNAME chain per SRV target.
  */
 export function trimSections(
   sections: Sections,
@@ -89,10 +89,10 @@ export function trimSections(
   if (fits(whole)) return isCapped ? withTruncation(whole, enableTruncate) : whole;
   if (whole.answers.length <= 1) return isCapped ? withTruncation(whole, enableTruncate) : whole;
   const count = largestFitting(whole.answers, addresses, limits.maxBytes, (n) => fits(firstAnswers(n)));
-  return withTruncation(firstAnswers(count), enableTruncate);
+  return withTruncation(firstAnswers(count), enableTruncate && count < rule.total);
 }
 
-/** The largest n, 1 ≤ n < all, for which `fits(n)`; 1 when none does. Sizes grow with n. */
+/** The largest n, 1 ≤ n ≤ all, for which `fits(n)`; 1 when none does. Sizes grow with n. */
 function largestFitting(
   answers: readonly ResourceRecord[],
   addresses: ReadonlyMap<string, ResourceRecord>,
@@ -124,7 +124,7 @@ function possiblyFitting(
   for (const answer of answers) {
     bytes += smallestSize(answer);
     for (const address of addressesOfTarget(answer, addresses, seen)) bytes += smallestSize(address);
-    if (bytes > maxBytes || count === answers.length - 1) break;
+    if (bytes > maxBytes) break;
     count++;
   }
   return count;
