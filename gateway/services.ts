@@ -138,11 +138,13 @@ function prometheusTargetsOf(
   logger: Logger,
 ): ServiceDiscovery {
   if (upstream.sharesWork) return createServiceDiscovery(caches.readHeld, logger);
-  return (request) => {
-    // Storing a response needs a fresh validation of the token, which each read of a batch would request on its own.
-    const validated: Dispatch = (read) => live(read).finally(() => caches.tokens.since(read));
-    const discover = caches.discoveryFallback(invocationReads(validated, upstream));
-    const read = (target: string, headers: HeaderList) => discover(internalRead(target, headers));
+  return async (request) => {
+    // Workers cannot share a validation in progress, so each read would otherwise spend a subrequest on its own.
+    const validatedMs = upstream.clock.monotonicMs();
+    await caches.tokens.since(request);
+    const discover = caches.discoveryFallback(invocationReads(live, upstream));
+    const read = (target: string, headers: HeaderList) =>
+      discover({ ...internalRead(target, headers), validatedMs });
     return createServiceDiscovery(read, logger, MAX_BATCH_READS)(request);
   };
 }

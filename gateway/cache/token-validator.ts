@@ -25,6 +25,8 @@ import type { SharedState } from './store.ts';
 export interface Caller {
   readonly target: string;
   readonly headers: HeaderList;
+  /** When the client request that this read is part of called `since`. Its reads share that validation. */
+  readonly validatedMs?: number | undefined;
 }
 
 /** A permission in the format of `POST /v1/internal/acl/authorize`. */
@@ -153,10 +155,11 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
     const last = aclsEnabled === true ? validations.get(token) : undefined;
     const sentMs = aclsEnabled === true ? last?.sentMs : lastSentMs;
     // Age counts up to the request's arrival. Otherwise a slow agent would disable the caches that relieve it.
-    const arrivedMs = clock.monotonicMs();
+    const arrivedMs = caller.validatedMs ?? clock.monotonicMs();
     const ageMs = arrivedMs - (sentMs ?? Number.NEGATIVE_INFINITY);
     if (ageMs < PREFETCH_MS) return epochStart(token, arrivedMs - REVALIDATE_MS);
     const lastKnown = () => epochStart(token, arrivedMs - ttlMs);
+    if (caller.validatedMs !== undefined) return lastKnown();
     const canFallBack = last !== undefined && lastKnown() !== undefined;
     if (outage.isOutage()) {
       noteFailure(token);

@@ -1,12 +1,13 @@
 /** The Workers build on a model of Cloudflare's limits and cache, in front of real default-deny agents. */
 
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { GatewayOptions } from '../../gateway/api.ts';
 import { type Call, gatewayOn } from '../../gateway/testing/on-platform.ts';
 import { workersPlatform } from '../../gateway/testing/platform-model.ts';
 import { AGENT_PROGRAM } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { BATCH_PATH } from '../../shared/model/read-batch.ts';
+import { PREFETCH_MS } from '../../shared/permission-epoch.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { releaseBuild } from '../releases.ts';
@@ -15,6 +16,7 @@ const TOKEN = '0c5b7e1a-3d42-4f8b-a6c9-7e2d1f0b4a58';
 const AUTH = { 'X-Consul-Token': TOKEN };
 const ACL = `acl { enabled = true default_policy = "deny" tokens { initial_management = "${TOKEN}" } }`;
 const network = fetch;
+type Link = Parameters<typeof workersPlatform>[0];
 
 const names = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 const SERVICES = names('s', 150);
@@ -47,8 +49,12 @@ function useAgent(program: () => string) {
     for (const name of SERVICES) await register(name, 80);
   });
   afterAll(() => agent?.stop('SIGKILL'));
-  const worker = (plan: Parameters<typeof workersPlatform>[1], settings: GatewayOptions['settings'] = {}) => {
-    const platform = workersPlatform(network, plan);
+  const worker = (
+    plan: Parameters<typeof workersPlatform>[1],
+    settings: GatewayOptions['settings'] = {},
+    link: Link = network,
+  ) => {
+    const platform = workersPlatform(link, plan);
     return { counts: platform.counts, call: gatewayOn(platform, { nodes: [url], token: TOKEN, settings }) };
   };
   return { send, put, register, worker };
@@ -93,8 +99,20 @@ async function expectTimelyWatch({ put, register, worker }: Agent, subrequests: 
   expect(stream.hasEnded).toBe(false);
 }
 
+/** Each subrequest advances the monotonic clock far enough for a token validation to become due. */
+function slowLink(): Link {
+  const now = performance.now.bind(performance);
+  let skippedMs = 0;
+  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + skippedMs);
+  onTestFinished(() => clock.mockRestore());
+  return (url, init) => {
+    skippedMs += PREFETCH_MS;
+    return network(url, init);
+  };
+}
+
 async function expectTargets({ worker }: Agent, subrequests: number) {
-  const { call, counts } = worker({ subrequests });
+  const { call, counts } = worker({ subrequests }, {}, slowLink());
   const response = await call('/v1/prometheus/sd', { headers: AUTH });
   const groups = (await response.json()) as { labels: Record<string, string> }[];
   expect(groups.map(({ labels }) => labels.__meta_consul_service)).toEqual(expect.arrayContaining(SERVICES));
