@@ -15,7 +15,7 @@ test('parses quoted and unquoted keys and values', () => {
 test.each([
   [
     'provider=vsphere host=x',
-    'provider "vsphere" is not supported, only aws, azure, gce, k8s, mdns: name servers by',
+    'provider "vsphere" is not supported, only aws, azure, gce, k8s, mdns, srv: name servers by',
   ],
   ['provider=constructor', 'provider "constructor" is not supported'],
   ['provider=aws tag_key=a', 'provider=aws needs tag_value'],

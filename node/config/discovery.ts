@@ -22,6 +22,7 @@ const PROVIDERS = {
   gce: [[], ['tag_value', 'label_key', 'label_value', 'project_name', 'zone_pattern', 'credentials_file']],
   k8s: [[], ['kubeconfig', 'namespace', 'label_selector', 'field_selector', 'host_network']],
   mdns: [['service'], ['domain', 'timeout', 'v6', 'v4']],
+  srv: [['service', 'domain'], ['proto']],
 } as const;
 
 export type Provider = keyof typeof PROVIDERS;

@@ -43,6 +43,6 @@ test('an unknown provider fails startup with a remedy', async () => {
   const agent = await startAgent(folder.path, 'lost', ['-retry-join=provider=vsphere host=x']);
   expect(await agent.process.exited).toMatchObject({ code: 1 });
   expect(agent.process.output()).toContain(
-    'provider "vsphere" is not supported, only aws, azure, gce, k8s, mdns:',
+    'provider "vsphere" is not supported, only aws, azure, gce, k8s, mdns, srv:',
   );
 });

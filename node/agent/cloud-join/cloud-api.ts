@@ -12,6 +12,8 @@ export interface Cloud {
   readonly send?: typeof sendRequest;
   /** Overrides the standard mDNS multicast group. */
   readonly multicastDns?: { readonly address: string; readonly port: number };
+  /** Overrides the system's DNS servers, as `ip:port`. */
+  readonly nameServers?: readonly string[];
 }
 
 /**

@@ -12,7 +12,11 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, afterEach, expect, test, vi } from 'vitest';
 import { nameFromText } from '../../../shared/dns/name.ts';
+import { resolverOf } from '../../../shared/dns/testing/example-catalog.ts';
+import { FakeCatalog } from '../../../shared/dns/testing/fake-catalog.ts';
 import { realEnv } from '../../../shared/env.ts';
+import { silentLogger } from '../../../shared/log.ts';
+import { startDnsServer } from '../../../shared/node/dns/dns-server.ts';
 import { stallTolerantEnv } from '../../../shared/testing/stall-tolerant-env.ts';
 import { readDiscovery } from '../../config/discovery.ts';
 import { sendRequest } from '../../lib/http-client.ts';
@@ -422,6 +426,36 @@ function mdnsAnswer(query: Buffer): Buffer {
     record(host, 28, Buffer.from('fd000000000000000000000000000007', 'hex')),
   ]);
 }
+
+test('srv: finds the targets and ports of the SRV records', async () => {
+  const catalog = new FakeCatalog().addNode({ name: 'one', address: '10.0.0.1' });
+  // Too many for a UDP answer.
+  const ports = Array.from({ length: 40 }, (_, i) => 8301 + i);
+  for (const port of ports) catalog.addInstance({ node: 'one', service: 'serf', id: `${port}`, port });
+  catalog.addInstance({
+    node: 'one',
+    service: 'serf',
+    port: 9000,
+    address: 'two.example.com',
+    tags: ['udp'],
+  });
+  const resolver = resolverOf(catalog, { enableTruncate: true });
+  const options = { addresses: ['127.0.0.1'], port: 0, resolver, env: realEnv, log: silentLogger };
+  const server = await startDnsServer(options);
+  closing.push(server.close);
+  const network = { env: {}, clock: realEnv.clock, nameServers: [`127.0.0.1:${server.addresses[0]?.port}`] };
+  expect((await find('provider=srv service=serf domain=consul', network)).sort()).toEqual([
+    ...ports.map((port) => `one.node.dc1.consul:${port}`),
+    'two.example.com:9000',
+  ]);
+  expect(await find('provider=srv service=serf proto=udp domain=consul.', network)).toEqual([
+    'two.example.com:9000',
+  ]);
+  await expect(find('provider=srv service=none domain=consul', network)).rejects.toThrow(
+    'srv: querySrv ENOTFOUND _none._tcp.consul',
+  );
+  expect(() => readDiscovery('provider=srv service=serf')).toThrow('provider=srv needs domain');
+});
 
 test("includes the cloud API's error message", async () => {
   const google = await cloud({});

@@ -1,4 +1,4 @@
-/** Cloud auto-join: discovers agents through a cloud API, Kubernetes or mDNS. */
+/** Cloud auto-join: discovers agents through a cloud API, Kubernetes or DNS. */
 
 import type { Discovery, Provider } from '../../config/discovery.ts';
 import type { Cloud, FindAgents } from './cloud-api.ts';
@@ -9,6 +9,7 @@ const PROVIDERS: Readonly<Record<Provider, () => Promise<FindAgents>>> = {
   gce: async () => (await import('./gce.ts')).findOnGoogle,
   k8s: async () => (await import('./k8s.ts')).findInKubernetes,
   mdns: async () => (await import('./mdns.ts')).findByMulticast,
+  srv: async () => (await import('./srv.ts')).findBySrvRecords,
 };
 
 /** @throws Error that begins with the provider's name */
