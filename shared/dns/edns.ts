@@ -3,6 +3,8 @@
 const OPTION_CLIENT_SUBNET = 8;
 const OPTION_PADDING = 12;
 
+const RCODE_BADVERS = 16;
+
 const FAMILY_IPV4 = 1;
 const FAMILY_IPV6 = 2;
 
@@ -21,6 +23,8 @@ export interface EdnsOptions {
   /** The sender's advertised UDP payload size, unclamped: 0–65535. */
   readonly udpSize: number;
   readonly isDnssecOk: boolean;
+  /** Only version 0 is defined. */
+  readonly version: number;
   /** High 8 bits of the response code. */
   readonly extendedRcode: number;
   readonly subnet: ClientSubnet | undefined;
@@ -52,6 +56,7 @@ export function readEdns(recordClass: number, ttl: number, rdata: Uint8Array): E
   return {
     udpSize: recordClass,
     isDnssecOk: (ttl & 0x8000) !== 0,
+    version: (ttl >>> 16) & 0xff,
     extendedRcode: (ttl >>> 24) & 0xff,
     subnet,
     hasPadding,
@@ -80,6 +85,13 @@ export function encodeOpt(
     view.setUint8(18, subnet.scopeBits);
     bytes.set(subnet.address.subarray(0, prefix), 19);
   }
+  return bytes;
+}
+
+/** The OPT record of a BADVERS reply, which names version 0 as the highest supported (RFC 6891 §6.1.3). */
+export function encodeBadVersionOpt(udpSize: number): Uint8Array {
+  const bytes = encodeOpt(udpSize, false, undefined);
+  bytes[5] = RCODE_BADVERS >> 4;
   return bytes;
 }
 

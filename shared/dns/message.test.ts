@@ -170,13 +170,9 @@ describe('malformed messages', () => {
     else expect(vetted.verdict === 'refuse' && hexOf(vetted.reply)).toBe(reply.replaceAll(' ', ''));
   });
 
-  it('ignores trailing bytes and the EDNS version', () => {
+  it('ignores trailing bytes', () => {
     const trailing = validateRequest(bytes(`${WEB_QUERY} ffff ffff`));
     expect(trailing.verdict === 'answer' && trailing.request.type).toBe(1);
-    const versioned = validateRequest(
-      bytes('1234 0100 0001 0000 0000 0001 00 0001 0001 00 0029 0400 00010000 0000'),
-    );
-    expect(versioned.verdict === 'answer' && versioned.request.edns?.udpSize).toBe(1024);
   });
 
   it('throw only DnsFormatError', { tags: 'long' }, () => {

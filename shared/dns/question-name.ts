@@ -88,6 +88,16 @@ function readOutside(labels: readonly string[], type: number, zones: Zones): Que
 
 /** @param labels lower case, without the zone */
 export function parseZoneLabels(labels: readonly string[], type: number, ownDatacenter: string): QueryTarget {
+  // `web.service.admin.port`. The port is taken out first, because its name may be a keyword.
+  const at = labels.findLastIndex((label, i) => label === 'service' && labels[i + 2] === 'port');
+  const [port, , ...suffix] = labels.slice(at + 1);
+  if (at < 1 || port === undefined || suffix.some((label) => KEYWORDS.has(label)))
+    return parseLookup(labels, type, ownDatacenter);
+  const target = parseLookup([...labels.slice(0, at + 1), ...suffix], type, ownDatacenter);
+  return target.kind === 'service' && target.port === undefined ? { ...target, port } : INVALID;
+}
+
+function parseLookup(labels: readonly string[], type: number, ownDatacenter: string): QueryTarget {
   const at = labels.findLastIndex((label) => KEYWORDS.has(label) || isShortForm(label, type));
   const keyword = labels[at];
   if (keyword === undefined) return INVALID;

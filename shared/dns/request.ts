@@ -1,12 +1,12 @@
 /**
- * Validates incoming messages, which are dropped, rejected with a header-only reply or passed to the
+ * Validates incoming messages, which are dropped, rejected with a reply without records or passed to the
  * resolver.
  */
 
-import { type EdnsOptions, readEdns } from './edns.ts';
+import { type EdnsOptions, encodeBadVersionOpt, readEdns } from './edns.ts';
 import { DnsFormatError, FLAG_QR, FLAG_RD, HEADER_BYTES, MessageReader, skipName } from './message.ts';
 import { binaryText } from './name.ts';
-import { RCODE_FORMERR, RCODE_NOTIMP, TYPE_OPT } from './record-types.ts';
+import { RCODE_FORMERR, RCODE_NOERROR, RCODE_NOTIMP, TYPE_OPT } from './record-types.ts';
 
 const OPCODE_QUERY = 0;
 
@@ -47,7 +47,11 @@ export function validateRequest(message: Uint8Array): ValidationResult {
   if (uint16(message, 4) !== 1 || answers > 1 || authority > 1 || additional > 2)
     return refuse(message, flags, RCODE_FORMERR);
   try {
-    return { verdict: 'answer', request: readRequest(message, flags, answers + authority, additional) };
+    const request = readRequest(message, flags, answers + authority, additional);
+    const { edns } = request;
+    if (edns === undefined || edns.version === 0) return { verdict: 'answer', request };
+    const opt = encodeBadVersionOpt(edns.udpSize);
+    return { verdict: 'refuse', reply: emptyReply(message, request, RCODE_NOERROR, opt) };
   } catch (thrown) {
     if (!(thrown instanceof DnsFormatError)) throw thrown;
     return refuse(message, flags, RCODE_FORMERR);
@@ -58,11 +62,22 @@ export function validateRequest(message: Uint8Array): ValidationResult {
 export function declineQuery(message: Uint8Array, rcode: number): Uint8Array | undefined {
   const validated = validateRequest(message);
   if (validated.verdict !== 'answer') return validated.verdict === 'refuse' ? validated.reply : undefined;
-  const { flags, question } = validated.request;
-  const reply = new Uint8Array(HEADER_BYTES + question.length);
+  return emptyReply(message, validated.request, rcode);
+}
+
+function emptyReply(
+  message: Uint8Array,
+  { flags, question }: DnsRequest,
+  rcode: number,
+  opt?: Uint8Array,
+): Uint8Array {
+  const reply = new Uint8Array(HEADER_BYTES + question.length + (opt?.length ?? 0));
   reply.set(headerOnly(message, flags, rcode));
   reply[5] = 1;
   reply.set(question, HEADER_BYTES);
+  if (opt === undefined) return reply;
+  reply[11] = 1;
+  reply.set(opt, HEADER_BYTES + question.length);
   return reply;
 }
 

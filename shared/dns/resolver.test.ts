@@ -7,7 +7,14 @@ import { DEFAULT_DNS_CONFIG } from './config.ts';
 import type { DnsLookups } from './lookups.ts';
 import { createResolver, type DnsResolver } from './resolver.ts';
 import { EXAMPLE_CONFIG, exampleCatalog, resolverOf } from './testing/example-catalog.ts';
-import { buildQuery, FakeCatalog, type PlainAnswer, promised, sendQuery } from './testing/fake-catalog.ts';
+import {
+  buildQuery,
+  FakeCatalog,
+  type PlainAnswer,
+  plainAnswer,
+  promised,
+  sendQuery,
+} from './testing/fake-catalog.ts';
 
 const SOA = 'consul. 0 SOA ns.consul. hostmaster.consul. 1700000000 3600 600 86400 0';
 
@@ -88,6 +95,46 @@ describe('names and zones', () => {
     expect(await srv('multi.service.consul')).toHaveLength(2);
     expect((await sendQuery(resolver, 'none.port.multi.service.consul', 'SRV')).rcode).toBe('NXDOMAIN');
   });
+
+  it.each([
+    ['multi.service.admin.port.consul', ['9000 n1.node.dc1.consul.', '9001 n1.node.dc1.consul.']],
+    ['v2.Multi.service.Admin.port.consul', ['9001 n1.node.dc1.consul.']],
+    ['_multi._v2.service.admin.port.consul', ['9001 n1.node.dc1.consul.']],
+    ['v2.multi.service.admin.port.dc2.consul', ['9001 n1.node.dc2.consul.']],
+    ['v2.multi.service.admin.port.dc2.dc.consul', ['9001 n1.node.dc2.consul.']],
+    ['multi.service.query.port.consul', ['7000 n1.node.dc1.consul.']],
+    ['multi.service.none.port.consul', []],
+    ['service.admin.port.consul', []],
+    ['query.port.multi.service.admin.port.consul', []],
+  ])('takes the port name after the service label in %s', async (name, expected) => {
+    const port = (Name: string, Port: number) => ({ Name, Port, Default: Name === 'admin' });
+    const catalog = exampleCatalog()
+      .addInstance({
+        node: 'n1',
+        service: 'multi',
+        id: 'a',
+        ports: [port('admin', 9000), port('query', 7000)],
+      })
+      .addInstance({ node: 'n1', service: 'multi', id: 'b', ports: [port('admin', 9001)], tags: ['v2'] });
+    const { answers, rcode } = await sendQuery(resolverOf(catalog), name, 'SRV');
+    expect(answers.map((answer) => answer.split(' ').slice(-2).join(' ')).sort()).toEqual(expected);
+    expect(rcode).toBe(expected.length === 0 ? 'NXDOMAIN' : 'NOERROR');
+  });
+
+  it.each(['web.service.consul', 'www.example.com'])(
+    'answers EDNS version 1 for %s with BADVERS',
+    async (name) => {
+      const query = buildQuery(name, 'A', { udpSize: 1232 });
+      // The version is the seventh of the OPT record's eleven bytes.
+      const versionAt = query.length - 5;
+      query[versionAt] = 1;
+      const reply =
+        (await resolverOf(exampleCatalog()).answer(query, 'udp', '127.0.0.1')) ?? new Uint8Array();
+      const { answers, message, rcode } = plainAnswer(reply);
+      expect([rcode, message.edns?.extendedRcode, reply[versionAt], answers]).toEqual(['NOERROR', 1, 0, []]);
+      expect(reply.length).toBe(query.length);
+    },
+  );
 
   it('finds proxies by connect and gateways by ingress, tags ignored', async () => {
     const catalog = exampleCatalog()
