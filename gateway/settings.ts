@@ -282,6 +282,14 @@ const SETTINGS = {
     type: ['be the dns_config of the agents as JSON, such as {"only_passing":true}', parseDnsConfig],
     default: '{}',
   }),
+  localityZone: setting('GATEWAY_LOCALITY_ZONE', {
+    help: 'Availability zone of the gateway. If set, DNS answers prefer the healthy instances in this zone.',
+    type: text,
+  }),
+  localityRegion: setting('GATEWAY_LOCALITY_REGION', {
+    help: 'Region of the gateway. If set, DNS answers prefer the healthy instances in this region, after those in -locality-zone.',
+    type: text,
+  }),
   datacenter: setting('GATEWAY_DATACENTER', {
     help: 'Local datacenter in DNS names. If unset, it is taken from the agents.',
     type: [

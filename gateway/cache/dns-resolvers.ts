@@ -1,6 +1,7 @@
 /** The resolvers behind DNS over HTTPS, UDP and TCP: one per ACL token, so that cached answers never cross tokens. */
 
-import { DEFAULT_DNS_CONFIG } from '../../shared/dns/config.ts';
+import { DEFAULT_DNS_CONFIG, type DnsConfig } from '../../shared/dns/config.ts';
+import { missingLocalityWarning } from '../../shared/dns/locality.ts';
 import type { Recursor } from '../../shared/dns/recursion.ts';
 import { createResolver, type DnsResolver } from '../../shared/dns/resolver.ts';
 import { ConsulError } from '../../shared/errors.ts';
@@ -20,8 +21,10 @@ const MAX_RESOLVERS = 64;
 const MAX_CACHED_LOOKUPS = 500;
 
 export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: Logger): DnsResolvers {
-  const { altDomain, dns, domain, dnsRecursors, token: ownToken } = upstream.settings;
-  const config = { ...DEFAULT_DNS_CONFIG, ...dns, altDomain, domain, nodeName: 'gateway' };
+  const { dnsRecursors, token: ownToken } = upstream.settings;
+  const config = dnsConfigOf(upstream.settings);
+  const warning = missingLocalityWarning(config, '-locality-zone or -locality-region');
+  if (warning !== undefined) log.warn(warning);
   const resolvers = new LruCache<string, DnsResolver>(MAX_RESOLVERS);
   const readPool: ReadThrough = async (target, headers) =>
     expectBuffered(await dispatch({ ...internalRead(target, headers), isUrgent: true }));
@@ -51,6 +54,27 @@ export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: 
         (error: unknown) => create(() => Promise.reject(error), token, recursor),
       );
     },
+  };
+}
+
+function dnsConfigOf({
+  altDomain,
+  dns,
+  domain,
+  localityRegion,
+  localityZone,
+}: Upstream['settings']): DnsConfig {
+  const locality = { region: localityRegion, zone: localityZone };
+  const localityAwareLookup =
+    localityZone === '' && localityRegion === '' ? dns.localityAwareLookup : 'always';
+  return {
+    ...DEFAULT_DNS_CONFIG,
+    ...dns,
+    altDomain,
+    domain,
+    locality,
+    localityAwareLookup,
+    nodeName: 'gateway',
   };
 }
 

@@ -14,6 +14,10 @@ export const DNS_SETTINGS = struct(
       { file: 'service_ttl' },
     ),
     onlyPassing: bool('Excludes instances with a warning check as well as critical ones.'),
+    localityAwareLookup: text<'off' | 'always'>(
+      "With `always`, answers hold only the healthy instances in the agent's `locality.zone`, or else those in its `locality.region`, or else all.",
+      { default: 'off', oneOf: ['off', 'always'] },
+    ),
     enableTruncate: bool('Sets the TC flag when answers are omitted.'),
     udpAnswerLimit: int(
       'Maximum number of answers in a 512-byte UDP response. Values above 8 are treated as 8.',
@@ -63,6 +67,8 @@ export interface DnsConfig extends DnsSettings {
   readonly altDomain: string;
   /** The local datacenter in lower case. Used for reverse lookups and for names without a datacenter. */
   readonly datacenter: string;
+  /** Where the resolver runs; '' if unknown. */
+  readonly locality: { readonly region: string; readonly zone: string };
   /** Used in telemetry labels. */
   readonly nodeName: string;
   /**
@@ -78,6 +84,7 @@ export const DEFAULT_DNS_CONFIG: DnsConfig = {
   domain: 'consul.',
   altDomain: '',
   datacenter: 'dc1',
+  locality: { region: '', zone: '' },
   nodeName: '',
   recursors: [],
   translateWanAddrs: false,

@@ -7,6 +7,7 @@ import { LruCache } from '../lru-cache.ts';
 import { chain, isPromise, type MaybePromise } from '../maybe-promise.ts';
 import type { DnsConfig } from './config.ts';
 import type { ClientSubnet } from './edns.ts';
+import { isLocalityAware } from './locality.ts';
 import { type DnsLookups, recoverUnlessDelegated } from './lookups.ts';
 import { FLAG_AA, FLAG_RA } from './message.ts';
 import { MessageWriter } from './message-writer.ts';
@@ -53,8 +54,8 @@ export interface DnsResolver {
     clientPort?: number,
   ): MaybePromise<Uint8Array | undefined>;
   /**
-   * Whether the answer depends on the client, as for prepared queries. Shared caches must not store such
-   * answers.
+   * Whether the answer depends on the client, as for prepared queries and zone-aware lookups. Shared caches
+   * must not store such answers.
    */
   dependsOnClient(query: Uint8Array): boolean;
   /**
@@ -77,9 +78,9 @@ export function createResolver(config: DnsConfig, lookups: DnsLookups, deps: Dns
       answerMessage(active, deps, query, transport, clientAddress, clientPort),
     dependsOnClient(query) {
       const validated = validateRequest(query);
-      return (
-        validated.verdict === 'answer' && parseNameCached(active, validated.request).target.kind === 'query'
-      );
+      if (validated.verdict !== 'answer') return false;
+      const { kind } = parseNameCached(active, validated.request).target;
+      return kind === 'query' || isLocalityAware(active.context.config);
     },
     reconfigure(next) {
       active = activate(next, lookups, deps, writer);

@@ -7,6 +7,7 @@ import { chain, chainAll, type MaybePromise } from '../maybe-promise.ts';
 import type { HealthEntry } from '../model/catalog.ts';
 import { serviceTtlSeconds, ttlSeconds } from './config.ts';
 import { isHealthy } from './health.ts';
+import { nearbyInstances } from './locality.ts';
 import type { PreparedQueryAnswer, ServiceLookup } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import type { Name } from './name.ts';
@@ -86,6 +87,7 @@ function typeForm(type: number): number {
   return hasMeaning ? type : 0;
 }
 
+/** Renders the nearest group of instances that has records of the queried type. */
 function renderSampler(
   { config, zone }: ResolverContext,
   type: number,
@@ -93,7 +95,12 @@ function renderSampler(
   datacenter: string,
   ttl: number,
 ): InstanceSampler {
-  return renderInstances(entries, { type, datacenter, ttl, config, zone });
+  const rendering = { type, datacenter, ttl, config, zone };
+  for (const nearby of nearbyInstances(entries, config)) {
+    const sampler = renderInstances(nearby, rendering);
+    if (sampler.distinct > 0) return sampler;
+  }
+  return renderInstances(entries, rendering);
 }
 
 function queryTtl({ config, log }: ResolverContext, answer: PreparedQueryAnswer): number {

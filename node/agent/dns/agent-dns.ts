@@ -1,6 +1,7 @@
 /** Starts and reloads the agent's DNS server. */
 
 import type { DnsConfig } from '../../../shared/dns/config.ts';
+import { missingLocalityWarning } from '../../../shared/dns/locality.ts';
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { startDnsServer } from '../../../shared/node/dns/dns-server.ts';
@@ -56,6 +57,11 @@ export async function startAgentDns(
     times: { domain: metrics.sample(DOMAIN_TIME, labels), ptr: metrics.sample(PTR_TIME, labels) },
     staleQueries: metrics.counter(STALE, labels),
   };
+  const warnAboutLocality = (active: DnsConfig) => {
+    const warning = missingLocalityWarning(active, 'locality.zone or locality.region');
+    if (warning !== undefined) options.log.warn(warning);
+  };
+  warnAboutLocality(dnsConfigOf(config));
   const resolver = createAgentResolver(dnsConfigOf(config), options);
   const server = await startDnsServer({
     addresses: [...config.dnsAddresses],
@@ -85,6 +91,7 @@ export async function startAgentDns(
   return {
     reload({ dns, recursors }) {
       const next = dnsConfigOf({ ...config, dns, recursors });
+      warnAboutLocality(next);
       resolver.reconfigure(next);
       workers?.reconfigure(next);
     },
@@ -100,9 +107,10 @@ function dnsConfigOf({
   datacenter,
   dns,
   domain,
+  locality,
   nodeName,
   recursors,
   translateWanAddrs,
 }: Config): DnsConfig {
-  return { ...dns, altDomain, datacenter, domain, nodeName, recursors, translateWanAddrs };
+  return { ...dns, altDomain, datacenter, domain, locality, nodeName, recursors, translateWanAddrs };
 }

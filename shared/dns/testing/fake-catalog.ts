@@ -5,6 +5,7 @@ import { parseIp } from '../../ip.ts';
 import type {
   HealthCheck,
   HealthEntry,
+  Locality,
   Node,
   Service,
   ServiceAddress,
@@ -30,6 +31,7 @@ export interface FakeNode {
   readonly meta?: Record<string, string>;
   readonly tagged?: Record<string, string>;
   readonly datacenter?: string;
+  readonly locality?: Locality;
 }
 
 export interface FakeInstance {
@@ -41,6 +43,7 @@ export interface FakeInstance {
   readonly address?: string;
   readonly tags?: string[];
   readonly weights?: Weights;
+  readonly locality?: Locality;
   readonly tagged?: Record<string, ServiceAddress>;
   /** `connect` and `ingress` lookups find instances of that kind only. */
   readonly kind?: ServiceLookup['kind'];
@@ -61,7 +64,7 @@ export class FakeCatalog implements DnsLookups {
   #entries: { entry: HealthEntry; kind: ServiceLookup['kind'] }[] = [];
   readonly #results = new Map<string, readonly HealthEntry[]>();
 
-  addNode({ name, address, id = '', meta = {}, tagged, datacenter = 'dc1' }: FakeNode): this {
+  addNode({ name, address, id = '', meta = {}, tagged, datacenter = 'dc1', locality }: FakeNode): this {
     this.nodes.push({
       ID: id,
       Node: name,
@@ -69,6 +72,7 @@ export class FakeCatalog implements DnsLookups {
       Datacenter: datacenter,
       TaggedAddresses: tagged ?? null,
       Meta: meta,
+      ...(locality !== undefined && { Locality: locality }),
       CreateIndex: 1,
       ModifyIndex: 1,
     });
@@ -273,6 +277,7 @@ function fakeService(instance: FakeInstance): Service {
     Address: instance.address ?? '',
     ...(instance.tagged !== undefined && { TaggedAddresses: instance.tagged }),
     Meta: {},
+    ...(instance.locality !== undefined && { Locality: instance.locality }),
     Port: instance.port ?? 0,
     ...(instance.ports === undefined ? {} : { Ports: instance.ports }),
     Weights: instance.weights ?? { Passing: 1, Warning: 1 },
