@@ -14,6 +14,12 @@ export function listenAddress(configured: string): string {
   return configured === '0.0.0.0' && hasIpv6() && acceptsMappedIpv4() ? '::' : configured;
 }
 
+/** Returns the IP versions that a UDP socket bound to `0.0.0.0` or `::` receives. */
+export function wildcardFamilies(bound: string): number[] {
+  if (bound === '0.0.0.0') return [4];
+  return acceptsMappedIpv4() ? [4, 6] : [6];
+}
+
 function hasIpv6(): boolean {
   try {
     return Object.values(networkInterfaces()).some((list) => list?.some(({ family }) => family === 'IPv6'));

@@ -102,7 +102,13 @@ const answer: DnsResolver['answer'] = (message, transport, address, port) =>
 async function run(): Promise<void> {
   const listeners = await Promise.all(
     task.addresses.map(({ address, port }) =>
-      listenUdp(address, port, { answer }, DEFAULT_DNS_SERVER_LIMITS, log, true),
+      listenUdp(address, port, {
+        resolver: { answer },
+        limits: DEFAULT_DNS_SERVER_LIMITS,
+        clock,
+        log,
+        reusePort: true,
+      }),
     ),
   );
   const reportMetrics = () => {

@@ -99,11 +99,11 @@ async function bindBoth(address: string, options: DnsServerOptions, limits: DnsS
 
 async function bindUdp(
   address: string,
-  { port, resolver, log }: DnsServerOptions,
+  { port, resolver, env, log }: DnsServerOptions,
   limits: DnsServerLimits,
 ): Promise<UdpListener> {
   try {
-    return await listenUdp(address, port, resolver, limits, log);
+    return await listenUdp(address, port, { resolver, limits, clock: env.clock, log });
   } catch (thrown) {
     throw bindError('udp', address, port, thrown);
   }

@@ -1,17 +1,29 @@
 /** The DNS server's UDP listener. Synchronous answers are sent without allocating a promise. */
 
 import dgram from 'node:dgram';
+import { once } from 'node:events';
 import { isIP } from 'node:net';
 import type { DnsResolver } from '../../dns/resolver.ts';
-import { plainAddress } from '../../ip.ts';
+import type { Clock } from '../../env.ts';
+import { parseIp, plainAddress } from '../../ip.ts';
 import type { Logger } from '../../log.ts';
-import { listenAddress } from '../dual-stack.ts';
+import { listenAddress, wildcardFamilies } from '../dual-stack.ts';
+import { AddressSockets } from './address-sockets.ts';
 
 export interface UdpLimits {
   /** Maximum queries awaiting a lookup. Further queries are dropped, and their clients retry. */
   readonly maxPending: number;
-  /** Maximum length of the send queue. Further answers are dropped. */
+  /** Maximum length of a socket's send queue. Further answers are dropped. */
   readonly maxUnsent: number;
+}
+
+export interface UdpOptions {
+  readonly resolver: Pick<DnsResolver, 'answer'>;
+  readonly limits: UdpLimits;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** Sets SO_REUSEPORT, so that several listeners share the queries to one address. */
+  readonly reusePort?: boolean;
 }
 
 export interface UdpListener {
@@ -22,71 +34,94 @@ export interface UdpListener {
 /** Absorbs bursts while the event loop is busy. The kernel may grant less. */
 const RECEIVE_BUFFER_BYTES = 1 << 20;
 
-/**
- * @param reusePort sets SO_REUSEPORT, so that several sockets share the queries to one address
- * @throws the `dgram` error if the address cannot be bound
- */
-export async function listenUdp(
-  address: string,
-  port: number,
-  resolver: Pick<DnsResolver, 'answer'>,
-  limits: UdpLimits,
-  log: Logger,
-  reusePort = false,
-): Promise<UdpListener> {
+/** Lets specific and wildcard sockets share a port. On Linux, SO_REUSEADDR would also admit other users. */
+const SHARED_PORT = process.platform === 'linux' ? { reusePort: true } : { reuseAddr: true };
+
+/** @throws the `dgram` error if the address cannot be bound */
+export async function listenUdp(address: string, port: number, options: UdpOptions): Promise<UdpListener> {
+  const { clock, log, reusePort = false } = options;
   const bound = listenAddress(address);
-  const family = isIP(bound) === 6 ? 6 : 4;
-  const socket = dgram.createSocket({
-    type: family === 6 ? 'udp6' : 'udp4',
-    recvBufferSize: RECEIVE_BUFFER_BYTES,
-    reusePort,
-    // Replies always go to IP addresses. A synchronous lookup saves one event loop turn per reply.
-    lookup: (hostname, _options, callback) => callback(null, hostname, family),
-  });
-  await new Promise<void>((resolve, reject) => {
-    socket.once('error', reject);
-    socket.bind({ address: bound, port }, () => {
-      socket.off('error', reject);
-      resolve();
-    });
-  });
-  // A failed send affects only one client.
-  socket.on('error', (error) => log.debug('DNS answer not sent', { error: error.message }));
-  let closed: Promise<void> | undefined;
-  serveDatagrams(socket, resolver, limits, () => closed !== undefined);
+  const isWildcard = parseIp(bound)?.every((byte) => byte === 0) === true;
+  const socket = await bindSocket(bound, port, isWildcard ? SHARED_PORT : { reusePort }, log);
+  const boundPort = socket.address().port;
+  const responder = createResponder(options);
+  const open = async (local: string) => responder.serve(await bindSocket(local, boundPort, SHARED_PORT, log));
+  const specific = isWildcard
+    ? new AddressSockets({ port: boundPort, families: wildcardFamilies(bound), open, clock, log })
+    : undefined;
+  const started = specific?.start();
+  responder.serve(socket, specific);
+  await started;
+  let closed: Promise<unknown> | undefined;
   return {
-    port: socket.address().port,
-    close() {
-      closed ??= new Promise((resolve) => socket.close(() => resolve()));
-      return closed;
+    port: boundPort,
+    async close() {
+      closed ??= Promise.all([socket[Symbol.asyncDispose](), specific?.close()]);
+      await closed;
     },
   };
 }
 
-function serveDatagrams(
-  socket: dgram.Socket,
-  resolver: Pick<DnsResolver, 'answer'>,
-  limits: UdpLimits,
-  isClosed: () => boolean,
-): void {
+async function bindSocket(
+  address: string,
+  port: number,
+  sharing: Pick<dgram.SocketOptions, 'reuseAddr' | 'reusePort'>,
+  log: Logger,
+): Promise<dgram.Socket> {
+  const family = isIP(address) === 6 ? 6 : 4;
+  const socket = dgram.createSocket({
+    type: family === 6 ? 'udp6' : 'udp4',
+    recvBufferSize: RECEIVE_BUFFER_BYTES,
+    ...sharing,
+    // Replies always go to IP addresses. A synchronous lookup saves one event loop turn per reply.
+    lookup: (hostname, _options, callback) => callback(null, hostname, family),
+  });
+  const listening = once(socket, 'listening');
+  socket.bind({ address, port });
+  await listening.catch((error: unknown) => {
+    socket.close();
+    throw error;
+  });
+  // A failed send affects only one client.
+  return socket.on('error', (error) => log.debug('DNS answer not sent', { error: error.message }));
+}
+
+/** Answers the queries of any number of sockets, within one limit on pending queries. */
+function createResponder({ resolver, limits }: UdpOptions) {
   let pending = 0;
-  const send = (reply: Uint8Array | undefined, port: number, address: string) => {
-    if (reply === undefined || isClosed() || socket.getSendQueueCount() >= limits.maxUnsent) return;
-    socket.send(reply, port, address);
+  const send = (socket: dgram.Socket, reply: Uint8Array | undefined, port: number, address: string) => {
+    try {
+      if (reply !== undefined && socket.getSendQueueCount() < limits.maxUnsent)
+        socket.send(reply, port, address);
+    } catch {
+      // The socket was closed during the lookup.
+    }
   };
-  const sendLater = async (reply: Promise<Uint8Array | undefined>, port: number, address: string) => {
+  const sendLater = async (
+    socket: dgram.Socket,
+    reply: ReturnType<DnsResolver['answer']>,
+    { address, port }: dgram.RemoteInfo,
+    specific: AddressSockets | undefined,
+  ) => {
     pending++;
     try {
-      send(await reply, port, address);
+      const client = plainAddress(address);
+      const [bytes, senders = []] = await Promise.all([reply, specific?.sendersFor(client, port)]);
+      for (const sender of senders) send(sender, bytes, port, client);
+      if (senders.length === 0) send(socket, bytes, port, address);
     } finally {
       pending--;
     }
   };
-  socket.on('message', (query, from) => {
-    // Port 0 cannot be answered; it only comes from forged packets.
-    if (pending >= limits.maxPending || from.port === 0) return;
-    const reply = resolver.answer(query, 'udp', plainAddress(from.address), from.port);
-    if (reply instanceof Promise) void sendLater(reply, from.port, from.address);
-    else send(reply, from.port, from.address);
-  });
+  return {
+    /** @param specific the sockets that reply in place of a wildcard socket */
+    serve: (socket: dgram.Socket, specific?: AddressSockets) =>
+      socket.on('message', (query, from) => {
+        // Port 0 cannot be answered; it only comes from forged packets.
+        if (pending >= limits.maxPending || from.port === 0) return;
+        const reply = resolver.answer(query, 'udp', plainAddress(from.address), from.port);
+        if (reply instanceof Promise || specific !== undefined) void sendLater(socket, reply, from, specific);
+        else send(socket, reply, from.port, from.address);
+      }),
+  };
 }
