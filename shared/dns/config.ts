@@ -3,6 +3,10 @@
 import { fromTree } from '../model/read-tree.ts';
 import { bool, durationMs, int, mapOf, type Static, struct, text, unused } from '../model/schema.ts';
 
+// `self` names the field in an agent's `DebugConfig`, where `doctor` reads it.
+const ENABLE_TRUNCATE = { default: false, self: 'DNSEnableTruncate' };
+const UDP_ANSWER_LIMIT = { default: 3, min: 0, self: 'DNSUDPAnswerLimit' };
+
 /** TTLs on the wire are whole seconds, rounded down. */
 export const DNS_SETTINGS = struct(
   'DNS server settings.',
@@ -18,13 +22,10 @@ export const DNS_SETTINGS = struct(
       "With `always`, answers hold only the healthy instances in the agent's `locality.zone`, or else those in its `locality.region`, or else all.",
       { default: 'off', oneOf: ['off', 'always'] },
     ),
-    enableTruncate: bool('Sets the TC flag when answers are omitted.'),
+    enableTruncate: bool('Sets the TC flag when answers are omitted.', ENABLE_TRUNCATE),
     udpAnswerLimit: int(
       'Maximum number of answers in a 512-byte UDP response. Values above 8 are treated as 8.',
-      {
-        default: 3,
-        min: 0,
-      },
+      UDP_ANSWER_LIMIT,
     ),
     aRecordLimit: int(
       'Maximum number of A or AAAA records for a service, on any transport; 0 means unlimited. Does not apply to SRV.',

@@ -9,6 +9,8 @@ import { TOKENS } from '../secured-config.ts';
 
 useSecuredCluster();
 
+const RULES = 'operator = "read" agent_prefix "" { policy = "read" } node_prefix "" { policy = "read" }';
+
 const folder = temporaryFolder();
 let server: TestAgent;
 let client: TestAgent;
@@ -22,8 +24,7 @@ beforeAll(async () => {
     `-retry-join=127.0.0.1:${server.ports.serfLan}`,
   ]);
   await waitForLeader(client);
-  const rules = 'operator = "read" agent_prefix "" { policy = "read" } node_prefix "" { policy = "read" }';
-  token = (await createToken(server.url, rules)).secret;
+  token = (await createToken(server.url, `${RULES} service_prefix "" { policy = "read" }`)).secret;
 });
 
 afterAll(async () => {
@@ -80,4 +81,37 @@ test('reports a catalog record that disagrees with gossip', async () => {
     return (await findings('catalog-mismatch'))[0];
   }, 'the finding');
   expect(found).toBe('client has the address 127.0.0.2, but the catalog has 192.0.2.9');
+});
+
+test('warns about a service that does not fit in a default DNS answer', async () => {
+  const statuses = {
+    large: ['passing', 'passing', 'passing', 'warning'],
+    ailing: ['passing', 'passing', 'passing', 'critical'],
+  };
+  for (const [Service, list] of Object.entries(statuses))
+    for (const [i, Status] of list.entries())
+      await putJson(`${server.url}/v1/catalog/register`, {
+        Node: `external-${i}`,
+        Address: `192.0.2.${i + 20}`,
+        Service: { Service },
+        Check: { Name: Service, ServiceID: Service, Status },
+      });
+  const report = async (agent: TestAgent, secret: string) =>
+    JSON.parse((await cli(agent, 'doctor', '-format=json', `-token=${secret}`)).stdout);
+  const Text = 'service "large" has 4 healthy instances, but a default DNS answer holds 3';
+  expect((await report(server, token)).Warnings).toMatchObject([{ Name: 'dns-answer-size', Text }]);
+  expect(await findings('dns-')).toEqual([]);
+  expect((await cli(server, 'doctor')).stdout).toContain(`Warning: dns-answer-size: ${Text}\n`);
+  expect(await report(server, (await createToken(server.url, RULES)).secret)).toMatchObject({
+    Warnings: [],
+    Unseen: ['DNS answer sizes of the services that the token cannot read'],
+  });
+  await client.process.stop();
+  client.start([
+    '-bind=127.0.0.2',
+    `-retry-join=127.0.0.1:${server.ports.serfLan}`,
+    '-hcl=dns_config { enable_truncate = true }',
+  ]);
+  await waitForLeader(client);
+  expect(await report(client, token)).toMatchObject({ Warnings: [], Unseen: [] });
 });

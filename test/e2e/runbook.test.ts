@@ -69,7 +69,10 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
       `. /etc/proconsul/env; proconsul doctor -format=json -token-file=/etc/proconsul/${token}.token`,
     );
     const { Findings, Unseen } = JSON.parse(output) as { Findings: { Name: string }[]; Unseen: string[] };
-    expect(Unseen).toEqual([]);
+    // The monitoring token cannot read services.
+    expect(
+      Unseen.filter((what) => token === 'management' || !what.startsWith('DNS answer sizes of')),
+    ).toEqual([]);
     return Findings.map(({ Name }) => Name).filter((name) => !/^disk-|^slow-disk|^late-gossip/.test(name));
   }
 

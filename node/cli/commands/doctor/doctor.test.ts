@@ -3,6 +3,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { type FakeAgent, startFakeAgent } from '../../testing/fake-agent.ts';
 import { runCli } from '../../testing/run-cli.ts';
 import { type AgentFacts, type ClusterFacts, FINDINGS } from './findings.ts';
+import { LARGE_SERVICES } from './large-services.ts';
 
 const DEBUG_CONFIG = {
   ACLDefaultPolicy: 'deny',
@@ -326,6 +327,15 @@ report lists the server as not checked. Run the command on that server as well.
 
 | Finding | Condition | Remedy |
 | --- | --- | --- |
-${rows.join('')}`;
+${rows.join('')}
+## Warnings
+
+A warning matters only to some installations and does not change the exit status. It covers the services that the token
+can read (\`service:read\`).
+
+| Warning | Condition | Remedy |
+| --- | --- | --- |
+| \`${LARGE_SERVICES.name}\` | ${LARGE_SERVICES.when} | ${LARGE_SERVICES.remedy} |
+`;
   await expect(page).toMatchFileSnapshot(join(import.meta.dirname, '../../../../docs/doctor.md'));
 });

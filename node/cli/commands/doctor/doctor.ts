@@ -8,6 +8,7 @@ import { type CliIo, command as defineCommand, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
 import { type AgentFacts, type ClusterFacts, FINDINGS } from './findings.ts';
+import { LARGE_SERVICES, readLargeServices } from './large-services.ts';
 
 /** Keeps an unreachable server from blocking the report. */
 const TIMEOUT_MS = 5000;
@@ -38,8 +39,9 @@ export const command = defineCommand({
   problems by severity, each with a remedy. The command is read-only.
 
   Exits with 0 if there are no findings, and with 1 if there are findings or
-  the agent could not be queried. With ACLs the token needs 'agent:read',
-  'node:read' and 'operator:read'.
+  the agent could not be queried. Warnings do not change the exit status.
+  With ACLs the token needs 'agent:read', 'node:read' and 'operator:read', and
+  'service:read' for the warning about DNS answer sizes.
 
       $ proconsul doctor -http-addr=https://10.0.0.1:8501 -token-file=management.token`,
   flags: { format: text('Output format: "pretty" or "json".', 'pretty'), ...CLIENT_FLAGS },
@@ -53,22 +55,38 @@ export const command = defineCommand({
     const findings = FINDINGS.flatMap(({ find, name, remedy }) =>
       find(facts).map((found): Finding => ({ Name: name, Text: found, Remedy: remedy })),
     );
+    const warnings = (facts.largeServices ?? []).map(
+      (Text): Finding => ({ Name: LARGE_SERVICES.name, Text, Remedy: LARGE_SERVICES.remedy }),
+    );
     const isHealthy = findings.length === 0;
     if (format === 'json')
-      io.out(renderJson({ Healthy: isHealthy, Findings: findings, Unseen: unseen }, true));
-    else io.out(report(findings, unseen, facts));
+      io.out(
+        renderJson({ Healthy: isHealthy, Findings: findings, Warnings: warnings, Unseen: unseen }, true),
+      );
+    else io.out(report(findings, warnings, unseen, facts));
     return isHealthy ? 0 : 1;
   },
 });
 
-function report(findings: readonly Finding[], unseen: readonly string[], { agents }: ClusterFacts): string {
-  const lines = findings.map(({ Name, Remedy, Text }, i) => {
-    const isLast = findings[i + 1]?.Name !== Name;
-    return `${Name}: ${Text}\n${isLast ? `    ${Remedy}\n` : ''}`;
-  });
+function report(
+  findings: readonly Finding[],
+  warnings: readonly Finding[],
+  unseen: readonly string[],
+  { agents }: ClusterFacts,
+): string {
+  const describe = (list: readonly Finding[], prefix: string) =>
+    list.map(({ Name, Remedy, Text }, i) => {
+      const isLast = list[i + 1]?.Name !== Name;
+      return `${prefix}${Name}: ${Text}\n${isLast ? `    ${Remedy}\n` : ''}`;
+    });
+  const lines = describe(findings, '');
   if (lines.length === 0)
     lines.push(`All is well with ${agents.map(({ self }) => self.Config.NodeName).join(', ')}.\n`);
-  return [...lines, ...unseen.map((what) => `Not checked: ${what}\n`)].join('');
+  return [
+    ...lines,
+    ...describe(warnings, 'Warning: '),
+    ...unseen.map((what) => `Not checked: ${what}\n`),
+  ].join('');
 }
 
 /** @returns the facts, and the checks that were skipped with their reasons */
@@ -99,7 +117,7 @@ async function collectFacts(
   const servers = await Promise.all(
     others.map((server) => orSkipped(`${server.node} itself`, serverFacts(server, clientAt, io))),
   );
-  const [autopilot, catalogDrift, hostBound, brokenLinks] =
+  const [autopilot, catalogDrift, hostBound, brokenLinks, large] =
     leader === ''
       ? []
       : await Promise.all([
@@ -113,7 +131,9 @@ async function collectFacts(
             'links between agents',
             client.get<ClusterFacts['brokenLinks']>('/v1/internal/proconsul/broken-links'),
           ),
+          orSkipped('DNS answer sizes', readLargeServices(client, target.self.DebugConfig)),
         ]);
+  if (large?.isFiltered) unseen.push('DNS answer sizes of the services that the token cannot read');
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
   const agents = [target, ...servers.filter((server) => server !== undefined)];
   return {
@@ -126,6 +146,7 @@ async function collectFacts(
       catalogDrift,
       hostBound,
       brokenLinks,
+      largeServices: large?.messages,
       syncRefused,
     },
     unseen: unseen.sort(),

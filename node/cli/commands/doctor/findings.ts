@@ -8,6 +8,7 @@ import {
 } from '../../../../shared/model/floating.ts';
 import type { MetricsReport } from '../../../lib/metrics.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
+import type { DnsDebugConfig } from './large-services.ts';
 
 const DAY_S = 86_400;
 const MAX_LISTED = 10;
@@ -34,7 +35,7 @@ export interface AgentFacts {
   readonly clock: { readonly aheadMs: number; readonly errorMs: number };
 }
 
-interface Settings {
+interface Settings extends DnsDebugConfig {
   readonly ACLDefaultPolicy: string;
   readonly ACLsEnabled: boolean;
   readonly AllowWriteHTTPFrom: readonly string[];
@@ -63,6 +64,8 @@ export interface ClusterFacts {
   readonly catalogDrift?: readonly string[] | undefined;
   /** Names of the agents whose catalog updates are refused. */
   readonly syncRefused?: readonly string[] | undefined;
+  /** Services that do not fit in a default DNS answer. */
+  readonly largeServices?: readonly string[] | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;
   readonly brokenLinks?: readonly LinkFinding[] | undefined;
   /** Undefined if the autopilot state could not be read. */

@@ -1,0 +1,49 @@
+/** Finds the services that have more healthy instances than a default DNS answer holds. */
+
+import { isHealthy } from '../../../../shared/dns/health.ts';
+import type { HealthEntry } from '../../../../shared/model/catalog.ts';
+import type { ApiClient } from '../../api-client.ts';
+
+/** Bounds the report, and the health reads behind it. */
+const MAX_SERVICES = 10;
+
+export const LARGE_SERVICES = {
+  name: 'dns-answer-size',
+  when: 'A service has more healthy instances than `dns_config.udp_answer_limit` (3), and the queried agent has `enable_truncate` off. Only the ten largest services are checked.',
+  remedy:
+    'This is harmless for clients that need one address. For load balancers that need all, set `dns_config.enable_truncate = true` on agents and in `-dns-config` on gateways, and give HAProxy `accepted_payload_size 8192`. See docs/dns.md.',
+};
+
+/** The agent's `DebugConfig`. Releases before 0.4.0 report only the port. */
+export interface DnsDebugConfig {
+  readonly DNSPort?: number;
+  readonly DNSEnableTruncate?: boolean;
+  readonly DNSUDPAnswerLimit?: number;
+}
+
+/** @returns one message per service, largest first, and whether ACLs hid any service */
+export async function readLargeServices(
+  client: ApiClient,
+  { DNSPort = 0, DNSEnableTruncate = false, DNSUDPAnswerLimit = 3 }: DnsDebugConfig,
+): Promise<{ messages: string[]; isFiltered: boolean }> {
+  if (DNSPort <= 0 || DNSEnableTruncate) return { messages: [], isFiltered: false };
+  const limit = Math.min(DNSUDPAnswerLimit, 8);
+  const listing = await client.send({ method: 'GET', path: '/v1/internal/ui/services' });
+  const text = new TextDecoder().decode(listing.bytes);
+  if (listing.status !== 200) throw new Error(`Unexpected response code: ${listing.status} (${text})`);
+  const largest = (JSON.parse(text) as { Name: string; InstanceCount: number }[])
+    // Clients of the servers' own service need only one of them.
+    .filter(({ Name, InstanceCount }) => InstanceCount > limit && Name !== 'consul')
+    .sort((a, b) => b.InstanceCount - a.InstanceCount)
+    .slice(0, MAX_SERVICES);
+  const messages: string[] = [];
+  for (const { Name } of largest) {
+    const entries = await client.get<HealthEntry[]>(`/v1/health/service/${encodeURIComponent(Name)}`);
+    const healthy = entries.filter((entry) => isHealthy(entry, false)).length;
+    if (healthy > limit)
+      messages.push(
+        `service "${Name}" has ${healthy} healthy instances, but a default DNS answer holds ${limit}`,
+      );
+  }
+  return { messages, isFiltered: listing.headers.get('x-consul-results-filtered-by-acls') === 'true' };
+}
