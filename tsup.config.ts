@@ -14,20 +14,33 @@ const shared = {
   removeNodeProtocol: false,
 } as const;
 
-// The web UI is built first, because the gateway library and the worker embed it.
-await build({
+const ui = {
   ...shared,
   config: false,
   silent: true,
-  entry: ['gateway/ui/app.tsx', 'gateway/ui/app.css'],
   outDir: 'dist/ui',
-  publicDir: 'gateway/ui/static',
   platform: 'browser',
   target: 'es2022',
   noExternal: [/.*/],
   minify: true,
   sourcemap: false,
+} satisfies Options;
+// The web UI is built first, because the gateway library and the worker embed it.
+await build({
+  ...ui,
+  entry: ['gateway/ui/app.tsx', 'gateway/ui/app.css'],
+  publicDir: 'gateway/ui/static',
+  // The import page loads the file readers on demand.
+  noExternal: [/^[^.]/],
+  esbuildPlugins: [
+    {
+      name: 'separate-readers',
+      setup: ({ onResolve }) =>
+        onResolve({ filter: /readers\.ts$/ }, () => ({ path: './readers.js', external: true })),
+    },
+  ],
 });
+await build({ ...ui, entry: ['shared/targets/readers.ts'] });
 const uiFiles = Object.keys(UI_FILE_TYPES).map((name) => [name, readFileSync(`dist/ui/${name}`, 'utf8')]);
 const embeddedUi = { PROCONSUL_UI: JSON.stringify(Object.fromEntries(uiFiles)) };
 

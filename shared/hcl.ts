@@ -20,15 +20,31 @@ export class HclError extends Error {
 /** Deeper nesting is refused rather than overflowing the stack. */
 const MAX_DEPTH = 100;
 
-type NumberReader = (source: string) => number | string;
+/** Lets a caller be stricter than HCL. A hook may throw to end the parsing. */
+export interface HclHooks {
+  /** Converts the source text of a number. */
+  readonly readNumber: (source: string) => number;
+  /** Called for each value, with the number of values before it in its block or list. */
+  readonly onValue?: (siblings: number) => void;
+  /** Called when a name is used again, except for another block. In HCL the last value wins. */
+  readonly onRepeated?: (name: string, firstOffset: number, offset: number) => void;
+}
 
 /**
  * Repeated blocks of one name become a list.
- * @param readNumber converts the source text of a number
  * @throws HclError `At 3:7: expected …`
  */
-export function parseHcl(text: string, readNumber?: NumberReader): Tree {
-  return new Reader(text, false, readNumber).body(undefined, 0);
+export function parseHcl(text: string): Tree {
+  return new Reader(text, false).body(undefined, 0);
+}
+
+/** Like `parseHcl`. `offsetOf` tells where a key of a block, or an index of a list, begins. */
+export function parseHclWithOffsets(
+  text: string,
+  hooks: HclHooks,
+): { readonly tree: Tree; readonly offsetOf: (container: TreeValue, key: string) => number } {
+  const reader = new Reader(text, false, hooks);
+  return { tree: reader.body(undefined, 0), offsetOf: (container, key) => reader.offsetOf(container, key) };
 }
 
 /**
@@ -56,15 +72,19 @@ export function lineColumn(text: string, offset: number): { readonly line: numbe
 class Reader {
   readonly #text: string;
   readonly #isJson: boolean;
-  readonly #readNumber: NumberReader;
+  readonly #hooks: HclHooks;
   /** Where each key of a block, or item of a list, begins. */
   readonly #offsets = new Map<TreeValue, Map<string, number>>();
   #at = 0;
 
-  constructor(text: string, isJson: boolean, readNumber: NumberReader = Number) {
+  constructor(text: string, isJson: boolean, hooks: HclHooks = { readNumber: Number }) {
     this.#text = text;
     this.#isJson = isJson;
-    this.#readNumber = readNumber;
+    this.#hooks = hooks;
+  }
+
+  offsetOf(container: TreeValue, key: string): number {
+    return this.#offsets.get(container)?.get(key) ?? 0;
   }
 
   /** Items up to `close`, or to the end of the text when undefined. */
@@ -97,7 +117,7 @@ class Reader {
     const word = this.#take(/[^\s,\]}#]+/y);
     if (word === 'true' || word === 'false') return word === 'true';
     if (this.#isJson && word === 'null') return null;
-    if (/^[+-]?[\d.]/.test(word) && !Number.isNaN(Number(word))) return this.#readNumber(word);
+    if (/^[+-]?[\d.]/.test(word) && !Number.isNaN(Number(word))) return this.#hooks.readNumber(word);
     this.#at = start;
     this.#fail(`Unknown token: ${JSON.stringify(word === '' ? (next ?? 'EOF') : word)}`);
   }
@@ -125,7 +145,10 @@ class Reader {
     const key = this.#key();
     const before = Object.hasOwn(items, key) ? items[key] : undefined;
     const next = this.#peek();
-    if (next === '=' || (this.#isJson && next === ':')) {
+    const isAssignment = next === '=' || (this.#isJson && next === ':');
+    if (before !== undefined && (isAssignment || typeof before !== 'object'))
+      this.#hooks.onRepeated?.(key, this.offsetOf(items, key), start);
+    if (isAssignment) {
       this.#at++;
       items[key] = this.value(depth);
       this.#note(items, key, start);
@@ -150,6 +173,7 @@ class Reader {
     }
     // Repeated blocks form a list.
     const list = Array.isArray(before) ? before : [before];
+    if (list !== before) this.#note(list, '0', this.offsetOf(items, key));
     items[key] = list;
     list.push(block);
     this.#note(list, String(list.length - 1), start);
@@ -222,6 +246,7 @@ class Reader {
 
   #note(container: TreeValue, key: string, offset: number): void {
     const offsets = this.#offsets.get(container) ?? new Map<string, number>();
+    this.#hooks.onValue?.(offsets.size);
     this.#offsets.set(container, offsets.set(key, offset));
   }
 

@@ -2,18 +2,31 @@
 
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { Uint64 } from '../model/schema.ts';
-import type { Row } from './row.ts';
+import { idPart, type Row } from './row.ts';
 
 /** The limit for all files of one run together. */
 export const MAX_INPUT_BYTES = 16 * 1024 * 1024;
 export const MAX_ENTRIES = 50_000;
-export const TOO_LARGE = `the input exceeds the limit of ${MAX_INPUT_BYTES / 1024 / 1024} MiB`;
-export const TOO_MANY = `the input exceeds the limit of ${MAX_ENTRIES} entries`;
+export const TOO_LARGE = `the input exceeds the limit of ${MAX_INPUT_BYTES / 1024 / 1024} MiB; split it into several runs`;
+export const TOO_MANY = `the input exceeds the limit of ${MAX_ENTRIES} entries; split it into several runs`;
+
+/** Precedes the flags of `apply` in a problem. The UI omits such problems, because it has selectors instead. */
+export const FLAGS_HINT = 'to read this file, add: ';
+
+/** The input exceeds a limit. Unlike a problem, this ends the reading of all files. */
+export class LimitError extends Error {
+  override readonly name = 'LimitError';
+}
 
 /** `location` is for messages: `targets.csv, row 4`. */
 export type ServiceInput =
-  | { readonly location: string; readonly definition: ServiceDefinition }
-  | { readonly location: string; readonly row: Row };
+  | { readonly location: string; readonly row: Row }
+  | {
+      readonly location: string;
+      readonly definition: ServiceDefinition;
+      /** From a `file_sd` file, so its ID is derived and it has no tags of its own. */
+      readonly isTarget?: true;
+    };
 
 export interface KeyInput {
   readonly location: string;
@@ -25,29 +38,32 @@ export interface KeyInput {
 export interface Input {
   readonly services: readonly ServiceInput[];
   readonly keys: readonly KeyInput[];
-  /** Each starts with its location. */
+  /** Each starts with its location and ends with a remedy. */
   readonly problems: readonly string[];
+  /** What was skipped or stored differently from how it is written. */
+  readonly warnings: readonly string[];
 }
 
-export const NO_INPUT: Input = { services: [], keys: [], problems: [] };
+/** An `Input` that a reader is still filling. */
+export type InputBuilder = { readonly [K in keyof Input]: Input[K][number][] };
 
-export function invalidInput(location: string, message: string): Input {
-  return { ...NO_INPUT, problems: [`${location}: ${message}`] };
-}
+export const emptyInput = (): InputBuilder => ({ services: [], keys: [], problems: [], warnings: [] });
 
 export function mergeInputs(inputs: readonly Input[]): Input {
   return {
     services: inputs.flatMap(({ services }) => services),
     keys: inputs.flatMap(({ keys }) => keys),
     problems: inputs.flatMap(({ problems }) => problems),
+    warnings: inputs.flatMap(({ warnings }) => warnings),
   };
 }
 
-export type Format = 'csv' | 'json' | 'yaml' | 'hcl';
+export type Format = 'csv' | 'xlsx' | 'json' | 'yaml' | 'hcl';
 
 const FORMATS: ReadonlyMap<string, Format> = new Map([
   ['csv', 'csv'],
   ['tsv', 'csv'],
+  ['xlsx', 'xlsx'],
   ['json', 'json'],
   ['yaml', 'yaml'],
   ['yml', 'yaml'],
@@ -58,21 +74,9 @@ export function formatOfName(fileName: string): Format | undefined {
   return FORMATS.get(/\.(\w+)$/.exec(fileName)?.[1]?.toLowerCase() ?? '');
 }
 
-/** Inspects the text if the name has no known extension, as with pasted text or a pipe. */
-export function formatOf(fileName: string, text: string): Format {
-  const start = text.slice(0, 1000).trimStart();
-  const guess = /^(\{|\[\s*[{\]])/.test(start)
-    ? 'json'
-    : /^(---|- \w+:|(services|keys):)/.test(start)
-      ? 'yaml'
-      : 'csv';
-  return formatOfName(fileName) ?? guess;
-}
-
-/** @throws Error for a ZIP or OLE container, which is what spreadsheets save by default */
-export function rejectWorkbook(bytes: Uint8Array, fileName: string): void {
-  if (['80,75,3,4', '208,207,17,224'].includes(bytes.subarray(0, 4).join()))
-    throw new Error(`${fileName}: this is a workbook or an archive; save the sheet as CSV`);
+/** A service name from a file's name: `node` for `targets/node.yml`. */
+export function nameOfFile(fileName: string): string {
+  return idPart(fileName.replace(/^.*[/\\]|\.\w+$/g, ''));
 }
 
 /** The encoding that a byte order mark declares. */

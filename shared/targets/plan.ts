@@ -1,13 +1,16 @@
 /** Validates declared services and computes the changes that make the registry match them. */
 
+import { formatDurationNs } from '../durations.ts';
 import { isEmptyJson } from '../json.ts';
 import { metadataProblem } from '../metadata.ts';
-import { checksOf, type ServiceDefinition } from '../model/definitions.ts';
+import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import type { TreeValue } from '../model/read-tree.ts';
 import { portsProblem } from '../service-ports.ts';
 import { weightsProblem } from '../weights.ts';
+import { EXPECTED_ADDRESS, isHost } from './address.ts';
 import { fileForm, identifiedChecks, idOf, ownerOf, withOwner } from './definition.ts';
 import type { ServiceInput } from './input.ts';
+import { hidePasswords, quoted } from './passwords.ts';
 import {
   deregister,
   idKey,
@@ -18,6 +21,8 @@ import {
   unmanagedReason,
 } from './registry.ts';
 import { definitionOfRow, MAX_PORT, type Row, rowId, rowProblems } from './row.ts';
+import { shownId, withDistinctTargets, withScrapeTag } from './scrape-target.ts';
+import { publicUrl } from './stored.ts';
 
 /** `adopt` only records the owner of an entry that already matches, so it is not drift. */
 export const ACTIONS = ['add', 'change', 'remove', 'adopt'] as const;
@@ -27,8 +32,10 @@ export interface Step {
   readonly action: Action;
   /** The service ID or key. */
   readonly name: string;
-  /** Descriptions of the changes, without key values or check secrets. */
+  /** Descriptions of the changes, without passwords in URLs or check secrets. */
   readonly details: readonly string[];
+  /** The diff of a key's value, if it has several lines. */
+  readonly diff?: readonly string[];
 }
 
 export interface ServiceStep extends Step {
@@ -53,10 +60,11 @@ export interface PlanOptions {
 }
 
 export function planServices(
-  inputs: readonly ServiceInput[],
+  declared: readonly ServiceInput[],
   instances: readonly RegisteredInstance[],
   options: PlanOptions,
 ): Plan<ServiceStep> {
+  const inputs = withDistinctTargets(declared);
   const registered = Map.groupBy(instances, idKey);
   const locations = new Map<string, string>();
   const checkOwners = new Map<string, string>();
@@ -70,7 +78,7 @@ export function planServices(
     if (first === undefined) locations.set(key, location);
     else if (id !== '')
       problems.push(
-        `${location}${'row' in input ? ', column id' : ''}: duplicate ID ${JSON.stringify(id)}, first used in ${first}`,
+        `${location}${'row' in input ? ', column id' : ''}: duplicate ID ${JSON.stringify(id)}, first used in ${first}; remove one, or give each its own id`,
       );
     const present =
       registered.get(key)?.find(({ Source }) => Source === 'floating') ?? registered.get(key)?.[0];
@@ -82,7 +90,9 @@ export function planServices(
       const other = checkOwners.get(CheckID.toLowerCase());
       if (other === undefined) checkOwners.set(CheckID.toLowerCase(), location);
       else
-        problems.push(`${location}: duplicate check ID ${JSON.stringify(CheckID)}, first used in ${other}`);
+        problems.push(
+          `${location}: duplicate check ID ${JSON.stringify(CheckID)}, first used in ${other}; give each check its own id`,
+        );
     }
     const outcome = planService(wanted, present, options);
     if (typeof outcome === 'string') problems.push(`${location}: ${outcome}`);
@@ -91,12 +101,12 @@ export function planServices(
   const unchanged = inputs.length - steps.length;
   for (const instance of options.prune && options.owner !== '' ? instances : []) {
     if (ownerOf(instance.Definition) !== options.owner || locations.has(idKey(instance))) continue;
-    const name = idOf(instance.Definition);
+    const name = shownId(instance.Definition);
     const reason = unmanagedReason(instance);
     if (reason !== undefined) problems.push(`cannot prune ${JSON.stringify(name)}. ${reason}`);
     else steps.push({ action: 'remove', name, details: [], write: (send) => deregister(send, instance) });
   }
-  return { steps, unchanged, problems };
+  return { steps, unchanged, problems: problems.map(hidePasswords) };
 }
 
 /** Decides what happens to an existing entry. `conflict`: it differs and has another owner. */
@@ -132,7 +142,7 @@ export function differences(before: ServiceDefinition, after: ServiceDefinition)
     const isSecret =
       /checks\.\d+\.(header|body|script_args)/.test(path) ||
       (path.endsWith('.http') && /[@?]/.test(from + to));
-    return isSecret ? `${path}: (hidden)` : `${path}: ${from} -> ${to}`;
+    return isSecret ? `${path}: (hidden)` : hidePasswords(`${path}: ${from} -> ${to}`);
   });
 }
 
@@ -148,6 +158,7 @@ function leaves(tree: TreeValue, path = ''): [path: string, json: string][] {
 
 function wantedDefinition(input: ServiceInput, base: ServiceDefinition | undefined): ServiceDefinition {
   const wanted = 'row' in input ? definitionOfRow(withExactMeta(input.row, base), base) : input.definition;
+  if ('isTarget' in input) return { ...withScrapeTag(wanted, base), ID: idOf(base ?? wanted) };
   if (base === undefined) return wanted;
   const sidecar = wanted.Connect?.SidecarService;
   const Port = base.Connect?.SidecarService?.Port;
@@ -174,7 +185,7 @@ function planService(
   present: RegisteredInstance | undefined,
   options: PlanOptions,
 ): ServiceStep | string | undefined {
-  const name = idOf(wanted);
+  const name = shownId(wanted);
   const obstacle = present && obstacleOf(present);
   if (obstacle !== undefined) return `cannot manage ${JSON.stringify(name)}. ${obstacle}`;
   const owner = present ? ownerOf(present.Definition) : '';
@@ -184,7 +195,10 @@ function planService(
   if (action === 'conflict') return conflictText(name, owner);
   if (options.owner === '' && owner !== '') details.push(`the next apply of owner ${owner} reverts this`);
   const definition = withOwner(wanted, options.owner || owner);
-  const problem = definitionProblem(definition) ?? options.validate?.(definition);
+  const problem =
+    definitionProblem(definition) ??
+    addressProblem(definition, present?.Definition) ??
+    options.validate?.(definition);
   return problem ?? { action, name, details, write: (send) => register(send, definition, present) };
 }
 
@@ -199,16 +213,43 @@ export function obstacleOf(instance: RegisteredInstance): string | undefined {
 
 function outline(definition: ServiceDefinition): string[] {
   const { Name, Address, Port, Tags = [], Meta = {} } = definition;
-  const checks = checksOf(definition).length;
   const parts = [
     `${Name} at ${Address || "the assigned agent's address"}${Port ? ` port ${Port}` : ''}`,
     Tags.length > 0 && `tags ${Tags.join(' ')}`,
     ...Object.entries(Meta)
       .map(([key, value]) => `${key}=${value}`)
       .sort(),
-    checks > 0 && `${checks} ${checks === 1 ? 'check' : 'checks'}`,
+    ...checksOf(definition).map(checkOutline),
   ];
-  return [parts.filter(Boolean).join(', ')];
+  return [hidePasswords(parts.filter(Boolean).join(', '))];
+}
+
+/** `check HTTP http://10.0.0.1/health every 10s`, without the query of a URL or the arguments of a script. */
+function checkOutline(check: CheckDefinition): string {
+  const { HTTP, ScriptArgs, TTL, Interval, Timeout, AliasNode, AliasService } = check;
+  const kind = (['TCP', 'UDP', 'GRPC', 'H2PING', 'OSService'] as const).find((field) => check[field]);
+  return [
+    'check',
+    HTTP && `HTTP ${publicUrl(HTTP)}`,
+    kind && `${kind} ${check[kind]}`,
+    ScriptArgs?.[0] && `script ${ScriptArgs[0]}`,
+    (AliasNode || AliasService) && `alias of ${[AliasNode, AliasService].filter(Boolean).join('/')}`,
+    TTL && `TTL ${formatDurationNs(TTL)}`,
+    Interval && `every ${formatDurationNs(Interval)}`,
+    Timeout && `timeout ${formatDurationNs(Timeout)}`,
+  ]
+    .filter(Boolean)
+    .join(' ');
+}
+
+/** A registered address is accepted, because the HTTP API allows any text. */
+function addressProblem(
+  { Address = '' }: ServiceDefinition,
+  base: ServiceDefinition | undefined,
+): string | undefined {
+  const isValid =
+    Address === '' || Address === base?.Address || Address.startsWith('unix://') || isHost(Address);
+  return isValid ? undefined : `the address ${quoted(Address)} is not ${EXPECTED_ADDRESS}`;
 }
 
 export function definitionProblem(definition: ServiceDefinition): string | undefined {

@@ -4,7 +4,9 @@ import { formatDurationNs, parseDurationNs } from '../durations.ts';
 import { metadataProblem } from '../metadata.ts';
 import type { CheckDefinition, ServiceDefinition } from '../model/definitions.ts';
 import { defaultPort } from '../service-ports.ts';
+import { EXPECTED_ADDRESS, isHost } from './address.ts';
 import { identifiedChecks, idOf, withOwner } from './definition.ts';
+import { quoted } from './passwords.ts';
 
 export const COLUMNS = [
   'name',
@@ -71,7 +73,7 @@ export function rowProblems(row: Row, base?: ServiceDefinition): CellProblem[] {
   for (const [column, isValid, expected] of RULES) {
     const cell = row[column];
     if (cell !== '' && cell !== before[column] && !isValid(cell))
-      problems.push({ column, message: `${JSON.stringify(cell.slice(0, 80))} is not ${expected}` });
+      problems.push({ column, message: `${quoted(cell)} is not ${expected}` });
   }
   for (const [key, value] of Object.entries(row.meta)) {
     const message = metadataProblem({ [key]: value })?.replace(/^.*'\): /s, '');
@@ -81,11 +83,7 @@ export function rowProblems(row: Row, base?: ServiceDefinition): CellProblem[] {
 }
 
 const RULES: readonly (readonly [Column, isValid: (cell: string) => boolean, expected: string])[] = [
-  [
-    'address',
-    (cell) => /^([\p{L}\p{N}._-]+|[\da-f]*:[\da-f]*:[\da-f:.]*(%\w+)?)$/iu.test(cell),
-    'a host name or IP address without a port',
-  ],
+  ['address', isHost, EXPECTED_ADDRESS],
   ['port', (cell) => parsePort(cell) !== 0, `a port from 1 to ${MAX_PORT}`],
   ['check.http', (cell) => /^https?:\/\//i.test(cell) && URL.canParse(cell), 'an http:// or https:// URL'],
   ['check.tcp', (cell) => parsePort(/^[^\s/]*:(\d+)$/.exec(cell)?.[1] ?? '') !== 0, 'of the form host:port'],
@@ -134,7 +132,7 @@ function checksOfRow(row: Row, base: ServiceDefinition): CheckDefinition[] {
 }
 
 /** Accepts the `9100.00` of a number-formatted cell. @returns 0 if the text is not a port */
-function parsePort(text: string): number {
+export function parsePort(text: string): number {
   const port = Number(/^(\d+)(?:[.,]00?)?$/.exec(text)?.[1] ?? 0);
   return port <= MAX_PORT ? port : 0;
 }

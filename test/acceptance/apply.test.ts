@@ -3,10 +3,14 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type RunOptions, runCli } from '../../node/cli/testing/run-cli.ts';
 import { realEnv } from '../../shared/env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { freePorts } from '../../shared/testing/ports.ts';
+import { startPrometheusWith } from '../e2e/prometheus.ts';
+import { findPrometheus } from '../e2e/tools.ts';
 import { releaseBuild } from '../releases.ts';
 import { CURRENT } from './release-cluster.ts';
 import { READ_RULES, startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
@@ -56,7 +60,7 @@ const rich = (ID: string) => ({
 
 test('plans, asks, applies, and writes nothing the second time', async () => {
   const path = file('first.json', { services: [rich('first')], keys: { 'first/a': 'secret-value' } });
-  const drift = await apply(path, 'first', '-check');
+  const drift = await apply(path, 'first', '-check -hide-values');
   expect(drift).toEqual({ ...success('2 to add'), code: 2 });
   expect(drift.out).not.toMatch(/hunter2|secret-value/);
   expect(await apply(path, 'first', '', { stdin: 'no' })).toEqual(failure('Nothing was changed'));
@@ -254,6 +258,140 @@ test('the documented example works with the documented policy', async () => {
   expect(run).toEqual(success('Applied 5'));
   expect(run.out).toContain(/^\+ service.*/m.exec(page)[0]);
 });
+
+test('the plan shows values and checks, but no password', async () => {
+  const keys = { shown: { env: 'prod', conf: 'a\nb\n', url: 'postgres://app:s3cret@db/x' } };
+  await apply(file('shown.json', { keys }), 'shown');
+  keys.shown = { env: 'test', conf: 'a\nc\n', url: 'postgres://app:s3cret@db/y' };
+  const services = [{ name: 'shown', check: { tcp: '127.0.0.1:1', interval: '1h' } }];
+  const probes = file('probes.json', [{ targets: ['https://mon:s3cret@a.example.test/x'] }]);
+  const { out } = await apply(file('shown.json', { keys, services }), 'shown', `-check -f=${probes}`);
+  for (const text of ['("prod" -> "test")', '    -b\n    +c\n', 'check TCP 127.0.0.1:1 every 1h', 'mon:***@'])
+    expect(out).toContain(text);
+  expect(out).not.toContain('s3cret');
+  const typo = file('typo.yaml', 'services: [{name: a, address: "10.0.0.1:9100"}]');
+  expect(await apply(typo, 'shown')).toEqual(failure('without a port'));
+});
+
+test('owns keys that it reads by prefix, and does not take unreadable ones for missing', async () => {
+  const path = file('tree.json', {
+    keys: { tree: Object.fromEntries(Array.from({ length: 200 }, (_, i) => [i, i])) },
+  });
+  expect(await apply(path, 'tree')).toEqual(success('Applied 200'));
+  expect(await apply(path, 'tree', '-check -prune')).toEqual(success('0 to remove, 200 unchanged'));
+  const token = await site.token('key_prefix "" { policy = "read" }\nkey "tree/77" { policy = "deny" }');
+  expect(await apply(path, 'tree', `-check -token=${token}`)).toEqual(failure('403'));
+});
+
+test.each(['yaml', 'json'])('arbitrary services and keys survive a %s export', async (format) => {
+  const text = fc.string({
+    unit: fc.constantFrom(...'a1.e-:#&*!|>"\'\\[{, \t\n\ré\u0085\u2028', 'null', '<<'),
+    maxLength: 6,
+  });
+  const name = (i: number, part: string) => `trip-${format}/${i}-${part}`;
+  const values = await fc.sample(text, { seed: 1, numRuns: 100 });
+  const keys = Object.fromEntries(values.map((each, i) => [name(i, each.replace(/[^ -~]/g, '')), each]));
+  const services = values
+    .slice(0, 20)
+    .map((each, i) => ({ name: `trip-${format}-${i}`, tags: [each], meta: { each } }));
+  const owner = `trip-${format}`;
+  expect(await apply(file('trip.json', { services, keys }), owner)).toEqual(success('Applied 120'));
+  const path = file(`trip-export.${format}`);
+  await cli(['export', `-owner=${owner}`, `-out=${path}`]);
+  expect(await apply(path, owner, '-check -prune')).toEqual(
+    success('0 to change, 0 to remove, 120 unchanged'),
+  );
+});
+
+test('files that 0.3.0 applied show no drift', async () => {
+  const paths = [
+    file(
+      'old-sd.yml',
+      '- targets: ["127.0.0.1:1", db, "[::1]:2", "https://u@A.example.test/x?y=1"]\n  labels: {rack: 07, no: ""}',
+    ),
+    file('old-rows.csv', "Title\nname;address;port;tags;Meta Team\nold-row;db_1;80,00;a, b;'=1"),
+    file('old-body.json', { Name: 'old-body', Check: { TTL: 3600e9 } }),
+    file(
+      'old-keys.yaml',
+      'service: {name: old-yaml, meta: {v: 1.10}}\nkeys: {old/a: 1.0, old/b: , old/c: {base64: YQ==, flags: 2}}',
+    ),
+  ];
+  const args = ['apply', '-owner=release', ...paths.map((path) => `-f=${path}`)];
+  const env = { ...process.env, CONSUL_HTTP_ADDR: site.gateway.url, CONSUL_HTTP_TOKEN: site.cluster.token };
+  expect(spawnSync(process.execPath, [releaseBuild('0.3.0').agent, ...args, '-yes'], { env }).status).toBe(0);
+  expect(await cli([...args, '-check', '-prune'])).toEqual(success('0 to remove, 10 unchanged'));
+});
+
+const prometheusProgram = findPrometheus();
+test.skipIf(!prometheusProgram)(
+  'Prometheus finds the same targets and labels as in a file_sd file',
+  async () => {
+    const target = fc.oneof(
+      fc.constantFrom(
+        '127.0.0.1:9',
+        'db',
+        'DB',
+        'fd00::1',
+        '[::1]:9',
+        'tcp://a:1',
+        'a/b',
+        'https://a/x?y=1',
+        'https://a/x/y/1',
+        '0.0.0.0:1',
+        'a:0',
+      ),
+      fc.string({ minLength: 1 }),
+    );
+    const labels = fc.record(
+      {
+        job: fc.constantFrom('consul', 'a b', 'x//y', ''),
+        __param_module: fc.constantFrom('icmp', 'ssh'),
+        team: fc.string(),
+      },
+      { requiredKeys: [] },
+    );
+    const groups = await fc.sample(
+      fc.record({ targets: fc.array(target, { maxLength: 6 }), labels }, { requiredKeys: [] }),
+      { seed: 1, numRuns: 80 },
+    );
+    const path = file('random.json', groups);
+    expect(await apply(path, 'sd')).toEqual(success('Applied'));
+    expect(await apply(path, 'sd', '-check -prune')).toEqual(success('0 to add, 0 to change, 0 to remove'));
+    expect(await call('catalog/service/consul')).toHaveLength(3);
+    const page = readFileSync(new URL('../../docs/prometheus.md', import.meta.url), 'utf8');
+    // As for a blackbox exporter, so that any text is a valid target and nothing is contacted but a closed port.
+    const probe = `      - { source_labels: [__address__], target_label: instance }
+      - { target_label: __address__, replacement: '127.0.0.1:1' }\n`;
+    const documented = /```yaml\n(.*?)```/s
+      .exec(page)[1]
+      .replace(
+        "'127.0.0.1:8500'",
+        `'${new URL(site.gateway.url).host}'\n        token: ${site.cluster.token}`,
+      );
+    const config = `${documented}${probe}      - { source_labels: [__meta_consul_service_metadata_proconsul_owner], regex: sd, action: keep }
+      - { target_label: via, replacement: registry }
+  - job_name: file
+    file_sd_configs: [{ files: ['${path}'] }]
+    relabel_configs:
+${probe}      - { target_label: via, replacement: file }
+      - { source_labels: [job], regex: file, target_label: job, replacement: consul }\n`;
+    const prometheus = startPrometheusWith(prometheusProgram, config, (await freePorts(1))[0]);
+    try {
+      const found = async (source: string) =>
+        ((await prometheus.targets()) ?? [])
+          .filter(({ labels }) => labels.via === source)
+          .map(({ labels, scrapeUrl }) => JSON.stringify([scrapeUrl, { ...labels, via: '' }]))
+          .sort();
+      const expected = await eventually(
+        async () => (await found('file')).length > 50 && found('file'),
+        'the file',
+      );
+      await expect.poll(() => found('registry')).toEqual(expected);
+    } finally {
+      await prometheus.stop();
+    }
+  },
+);
 
 test('works with a 0.2.0 client agent behind the gateway', async () => {
   await (await site.cluster.agent('client')).run(await releaseBuild('0.2.0'));

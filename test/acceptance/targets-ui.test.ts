@@ -6,6 +6,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import axe from 'axe-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { workbookOf } from '../../shared/targets/testing/workbook.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { type Browser, type BrowserPage, startBrowser } from '../e2e/browser.ts';
@@ -256,6 +257,33 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await choose('encoding', 'gbk');
     await press('Preview');
     await shows('site=北京');
+  });
+
+  test('imports a workbook with a title row and its own headers', async () => {
+    const path = join(site.cluster.folder, 'hosts.xlsx');
+    const rows = [
+      ['Servers, May'],
+      [],
+      ['IP地址', 'Listens on', 'Team', 'Notes'],
+      ['127.0.0.9', 9100, 'storage', 'old'],
+    ];
+    writeFileSync(path, workbookOf(rows));
+    await open('dc1/instances/import', 'File encoding');
+    const { result } = await page.send('Runtime.evaluate', {
+      expression: `document.querySelector('#files')`,
+    });
+    await page.send('DOM.setFileInputFiles', { objectId: result.objectId, files: [path] });
+    await press('Preview');
+    await shows('no column has the service name');
+    await page.type('[name=service]', 'sheet');
+    await choose('column-2', 'port');
+    await shows('port 9100');
+    await choose('column-4', 'ignore');
+    await page.until('the plan without notes', `!document.body.innerText.includes('notes=old')`);
+    await expectAccessible();
+    await press('Apply 1 change');
+    const { Definition } = await eventually(() => site.instance('sheet-127.0.0.9-9100'), 'the instance');
+    expect(Definition.Meta).toEqual({ team: 'storage' });
   });
 
   test('says why an instance is read-only, and hides check headers from a read-only token', async () => {

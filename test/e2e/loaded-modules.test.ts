@@ -29,7 +29,7 @@ it('starts a client agent without the server code and the libraries of optional 
 
   const urls = readFileSync(join(folder.path, 'loaded'), 'utf8').trim().split('\n');
   const libraries =
-    /node_modules\/(undici|jose|yaml|papaparse|koffi|aws4fetch|@aws-sdk|@peculiar|@opentelemetry)\//;
+    /node_modules\/(undici|jose|js-yaml|fflate|read-excel-file|koffi|aws4fetch|@aws-sdk|@peculiar|@opentelemetry)\//;
   expect.soft([...new Set(urls.flatMap((url) => libraries.exec(url)?.[1] ?? []))]).toEqual([]);
   expect
     .soft(readFileSync(join(folder.path, 'builtins'), 'utf8').match(/deps\/undici|http2\/core/)?.[0])

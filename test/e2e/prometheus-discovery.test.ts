@@ -208,7 +208,10 @@ describe.runIf(withHttp !== undefined)('http_sd_configs', () => {
       withConsul === undefined ? undefined : run(withConsul, consulJob('consul'), all),
     ]);
     if (consul === undefined) return;
-    expect(labelsByService(native)).toEqual(labelsByService(consul));
+    const expected = labelsByService(consul);
+    // The one difference: Prometheus itself writes a missing port as 0.
+    for (const labels of Object.values(expected)) labels.__address__ = labels.__address__.replace(/:0$/, '');
+    expect(labelsByService(native)).toEqual(expected);
   });
 
   test('serves unchanged data without upstream requests, and picks up changes', async () => {

@@ -277,7 +277,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     expect(await violations(page)).toEqual([]);
   });
 
-  test('all assets total less than 80 kB compressed', async () => {
+  test('the initial assets total less than 80 kB compressed', async () => {
     const sizes = await page.evaluate<number[]>(`Promise.all(
       ['', 'app.js', 'app.css', 'favicon.svg'].map(async (name) => {
         const packed = (await fetch('/ui/' + name)).body.pipeThrough(new CompressionStream('gzip'));

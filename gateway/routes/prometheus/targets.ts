@@ -1,6 +1,7 @@
 /** Converts service instances to Prometheus targets with the labels of `consul_sd_configs`. */
 
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
+import { targetText } from '../../../shared/targets/address.ts';
 
 /** One element of an `http_sd_configs` response. */
 export interface TargetGroup {
@@ -24,7 +25,7 @@ export function targetsOf(
 ): TargetGroup[] {
   return entries.map((entry) => {
     const { Node: node, Service: instance } = entry;
-    const port = String(instance.Port ?? 0);
+    const port = instance.Port ?? 0;
     const labels: Record<string, string> = {
       [`${PREFIX}address`]: node.Address,
       [`${PREFIX}dc`]: datacenter === '' ? node.Datacenter : datacenter,
@@ -33,13 +34,13 @@ export function targetsOf(
       [`${PREFIX}service`]: service,
       [`${PREFIX}service_address`]: instance.Address,
       [`${PREFIX}service_id`]: instance.ID,
-      [`${PREFIX}service_port`]: port,
+      [`${PREFIX}service_port`]: String(port),
       [`${PREFIX}tags`]: separator + (instance.Tags ?? []).join(separator) + separator,
     };
     addAll(labels, `${PREFIX}metadata_`, node.Meta);
     addAll(labels, `${PREFIX}service_metadata_`, instance.Meta);
     addAll(labels, `${PREFIX}tagged_address_`, node.TaggedAddresses);
-    return { targets: [hostPort(instance.Address || node.Address, port)], labels };
+    return { targets: [targetText(instance.Address || node.Address, port)], labels };
   });
 }
 
@@ -59,9 +60,4 @@ function addAll(
 ) {
   for (const [key, value] of Object.entries(values ?? {}))
     labels[prefix + key.replace(/[^a-zA-Z0-9_]/g, '_')] = value;
-}
-
-/** Encloses IPv6 addresses in brackets. */
-function hostPort(host: string, port: string): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }

@@ -2,26 +2,13 @@
 
 import { useState } from 'preact/hooks';
 import { messageOf } from '../../../shared/errors.ts';
-import { parseHcl } from '../../../shared/hcl.ts';
-import { readCsv } from '../../../shared/targets/csv.ts';
-import { readDocument, readJsonDocument } from '../../../shared/targets/document.ts';
-import {
-  declaredEncoding,
-  formatOf,
-  type Input,
-  invalidInput,
-  MAX_INPUT_BYTES,
-  mergeInputs,
-  rejectWorkbook,
-  TOO_LARGE,
-} from '../../../shared/targets/input.ts';
-import { type Plan, planServices, type ServiceStep } from '../../../shared/targets/plan.ts';
-import { readInstances, type Send } from '../../../shared/targets/registry.ts';
+import type { ServiceStep } from '../../../shared/targets/plan.ts';
 import { COLUMNS } from '../../../shared/targets/row.ts';
 import { PageHead } from '../parts.tsx';
 import { useScope } from '../scope.ts';
 import { SelectField } from './fields.tsx';
-import { PlanPreview, useWriter } from './plan.tsx';
+import { ImportPreview, type ParsedSource, parseSource, type Source } from './import-preview.tsx';
+import { Messages, useWriter } from './plan.tsx';
 import { useSend } from './registry.ts';
 
 const ENCODINGS = [
@@ -31,27 +18,28 @@ const ENCODINGS = [
 ] as const;
 const EXAMPLE = 'name,address,port,tags,meta.team\nnode-exporter,10.0.0.21,9100,metrics,storage';
 
-interface Source {
-  readonly text: string;
-  readonly files: readonly File[];
-  readonly encoding: string;
-}
-
 export function ImportPage() {
   const { go, href } = useScope();
   const send = useSend();
   const writer = useWriter();
-  const [source, setSource] = useState<Source>({ text: '', files: [], encoding: 'utf-8' });
-  const [preview, setPreview] = useState<{ readonly source: Source; readonly plan: Plan<ServiceStep> }>();
-  const onSubmit = async (event: Event): Promise<void> => {
-    event.preventDefault();
-    const plan = await planImport(source, send).catch((error) => ({
-      steps: [],
-      unchanged: 0,
-      problems: [messageOf(error)],
-    }));
-    setPreview({ source, plan });
+  const [source, setSource] = useState<Source>({ text: '', files: [], encoding: 'utf-8', sheet: '' });
+  const [preview, setPreview] = useState<{
+    readonly source: Source;
+    readonly result: ParsedSource | string;
+  }>();
+  const show = async (next: Source): Promise<void> => {
+    setSource(next);
+    setPreview({ source: next, result: await parseSource(next, send).catch(messageOf) });
   };
+  const onSubmit = (event: Event): Promise<void> => {
+    event.preventDefault();
+    return show(source);
+  };
+  const result = preview?.source === source ? preview.result : undefined;
+  const sheets =
+    typeof preview?.result === 'object'
+      ? preview.result.files.flatMap(({ table }) => table?.sheets ?? [])
+      : [];
   const apply = async (steps: readonly ServiceStep[]): Promise<void> => {
     setPreview(undefined);
     if (await writer.run(steps)) go(href('instances'));
@@ -61,7 +49,7 @@ export function ImportPage() {
       <PageHead title="Import instances" />
       <form class="card instance-form" onSubmit={onSubmit}>
         <div class="field">
-          <label for="cells">Paste cells from a spreadsheet, including the header row</label>
+          <label for="cells">Paste cells from a spreadsheet</label>
           <textarea
             id="cells"
             rows={7}
@@ -73,19 +61,21 @@ export function ImportPage() {
             onInput={(event) => setSource({ ...source, text: event.currentTarget.value })}
           />
           <p class="quiet" id="cells-hint">
-            Columns: {COLUMNS.join(', ')}, meta.KEY. A row with a registered ID replaces these fields of that
-            instance.
+            Columns: {COLUMNS.join(', ')}, meta.KEY. You can map other headers in the preview. A row with a
+            registered ID replaces these fields of that instance.
           </p>
         </div>
         <div class="field-row">
           <div class="field">
-            <label for="files">Or choose CSV, JSON or HCL files (up to 16 MiB)</label>
+            <label for="files">Or choose Excel, CSV, YAML, JSON or HCL files (up to 16 MiB)</label>
             <input
               id="files"
               type="file"
               multiple
-              accept=".csv,.tsv,.txt,.json,.hcl"
-              onChange={(event) => setSource({ ...source, files: [...(event.currentTarget.files ?? [])] })}
+              accept=".csv,.tsv,.txt,.xlsx,.yaml,.yml,.json,.hcl"
+              onChange={(event) =>
+                setSource({ ...source, sheet: '', files: [...(event.currentTarget.files ?? [])] })
+              }
             />
           </div>
           <SelectField
@@ -95,6 +85,15 @@ export function ImportPage() {
             options={ENCODINGS}
             change={(encoding) => setSource({ ...source, encoding })}
           />
+          {new Set(sheets).size > 1 && (
+            <SelectField
+              label="Sheet"
+              name="sheet"
+              value={source.sheet || (sheets[0] ?? '')}
+              options={[...new Set(sheets)].map((name) => [name, name] as const)}
+              change={(sheet) => show({ ...source, sheet })}
+            />
+          )}
         </div>
         <div class="actions">
           <button
@@ -106,52 +105,8 @@ export function ImportPage() {
         </div>
       </form>
       {writer.status}
-      {preview?.source === source && (
-        <PlanPreview plan={preview.plan} apply={() => apply(preview.plan.steps)} />
-      )}
+      {typeof result === 'string' && <Messages title="Cannot read the input" lines={[result]} />}
+      {typeof result === 'object' && <ImportPreview parsed={result} apply={apply} />}
     </>
   );
-}
-
-async function planImport({ text, files, encoding }: Source, send: Send): Promise<Plan<ServiceStep>> {
-  if (files.reduce((sum, { size }) => sum + size, text.length) > MAX_INPUT_BYTES) throw new Error(TOO_LARGE);
-  const fromFiles = await Promise.all(
-    files.map(async (file) => parse(await decode(file, encoding), file.name)),
-  );
-  const input = mergeInputs([parse(text, 'pasted'), ...fromFiles]);
-  const plan = planServices(input.services, await readInstances(send), { owner: '' });
-  const keys = input.keys
-    .slice(0, 1)
-    .map(({ location }) => `${location}: import keys with "proconsul apply"`);
-  return { ...plan, problems: [...input.problems, ...keys, ...plan.problems] };
-}
-
-async function decode(file: File, encoding: string): Promise<string> {
-  const bytes = new Uint8Array(await file.arrayBuffer());
-  rejectWorkbook(bytes, file.name);
-  try {
-    return new TextDecoder(declaredEncoding(bytes) ?? encoding, { fatal: true })
-      .decode(bytes)
-      .replaceAll('\r\n', '\n');
-  } catch {
-    throw new Error(`${file.name} is not valid ${encoding}; choose its file encoding`);
-  }
-}
-
-function parse(text: string, name: string): Input {
-  try {
-    switch (formatOf(name, text)) {
-      case 'csv':
-        return readCsv(text, name);
-      case 'json':
-        return readJsonDocument(text, name);
-      case 'hcl':
-        return readDocument(parseHcl(text), name);
-      // A YAML parser would exceed the UI's size budget.
-      case 'yaml':
-        return invalidInput(name, 'import YAML with "proconsul apply"');
-    }
-  } catch (error) {
-    return invalidInput(name, messageOf(error));
-  }
 }

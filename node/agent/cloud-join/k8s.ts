@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { parse } from 'yaml';
+import { CORE_SCHEMA, loadAll, mergeTag } from 'js-yaml';
 import { joinHostPort } from '../../../shared/go-errors.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
 import { at, type FindAgents, fetchAllPages, fetchJson, listAt, textAt } from './cloud-api.ts';
@@ -53,7 +53,7 @@ function clusterFrom(file: string, env: NodeJS.ProcessEnv): Cluster {
 }
 
 function clusterOfFile(path: string): Cluster {
-  const config: unknown = parse(readTextFile(path));
+  const [config] = loadAll(readTextFile(path), { schema: CORE_SCHEMA.withTags(mergeTag) });
   const named = (list: string, name: string, key: string) =>
     at(
       listAt(config, list).find((each) => at(each, 'name') === name),

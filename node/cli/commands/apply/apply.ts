@@ -1,9 +1,11 @@
 /** `apply`: makes the registry match files that declare services and keys. */
 
+import { setFlagsFromString } from 'node:v8';
 import { messageOf } from '../../../../shared/errors.ts';
 import { requireAddressable } from '../../../../shared/id-paths.ts';
 import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import { type BulkFailure, writeAll } from '../../../../shared/targets/bulk.ts';
+import { hidePasswords } from '../../../../shared/targets/passwords.ts';
 import {
   type Action,
   type Plan,
@@ -20,6 +22,7 @@ import { bool, type CliIo, list, text } from '../../command.ts';
 import { readInput } from './files.ts';
 import { type KeyStep, planKeys, writeKeys } from './keys.ts';
 import { senderFor } from './send.ts';
+import { TABLE_FLAGS, tableOptions } from './table-flags.ts';
 
 const EXIT_DRIFT = 2;
 const CONCURRENCY = 32;
@@ -31,25 +34,31 @@ export const command = clientCommand({
   synopsis: 'Makes services and keys match a file or directory',
   usage: `Usage: proconsul apply -f PATH -owner NAME [options]
 
-  Reads services and keys from YAML, JSON or HCL, and services from CSV or
-  Prometheus file_sd files. Validates all input, prints a plan and asks for
+  Reads services and keys from YAML, JSON or HCL, and services from CSV, .xlsx
+  or Prometheus file_sd files. Validates all input, prints a plan and asks for
   confirmation. Only differences are written, so the command is safe to repeat.
   The input is limited to 16 MiB and 50,000 entries.
 
-  CSV columns: name, id, address, port, tags, meta.KEY, check.http, check.tcp
-  and check.interval.
+  Table columns: name, id, address, port, tags, meta.KEY, check.http, check.tcp
+  and check.interval. Usual titles such as Host and IP Address are recognized.
 
       $ proconsul apply -f targets.csv -owner monitoring
+      $ proconsul apply -f hosts.xlsx -owner monitoring -service node -port 9100
+      $ proconsul apply -tree config/ -prefix app -owner app
       $ proconsul apply -f registry/ -owner monitoring -prune -yes
       $ proconsul apply -f registry/ -owner monitoring -prune -check`,
   flags: {
     f: list('File or directory to read. Repeatable.'),
+    tree: list('Directory whose files are stored as keys, named by their paths. Repeatable.'),
+    prefix: text('Folder to put all keys of the input in.'),
     owner: text('Name to record as the owner of these entries. Required.'),
     yes: bool('Apply the plan without asking.'),
     check: bool('Change nothing, and exit with 2 if the registry differs from the input.'),
     prune: bool('Remove entries of this owner that are not in the input.'),
     'allow-empty': bool('Let -prune remove all entries of the owner if the input is empty.'),
     'take-over': bool('Transfer entries that belong to another owner.'),
+    'hide-values': bool('Omit the values of keys from the plan.'),
+    ...TABLE_FLAGS,
     encoding: text(
       'Encoding of files without a byte order mark, such as gbk or windows-1252. Default: UTF-8.',
     ),
@@ -58,18 +67,35 @@ export const command = clientCommand({
   isLocal: true,
   async run({ client, flags, io }) {
     const { owner, prune } = flags;
-    if (flags.f.length === 0) throw new Error('Specify a file or directory with -f.');
+    if (flags.f.length + flags.tree.length === 0)
+      throw new Error('Specify a file or directory with -f or -tree.');
     if (!/^\w[\w.-]{0,63}$/.test(owner))
       throw new Error('Specify -owner: a name of up to 64 letters, digits, dots, dashes and underscores.');
-    const input = await readInput(flags.f, flags.encoding, (file) =>
-      io.err(`Skipped ${file}: unsupported file type\n`),
-    );
+    // By default the heap grows to four times its live size, and a syntax tree is live only while it is read.
+    setFlagsFromString('--heap-growing-percent=50');
+    const { encoding, sheet, prefix, tree: trees, 'allow-empty': allowsEmpty } = flags;
+    const input = await readInput(flags.f, {
+      ...tableOptions(flags),
+      encoding,
+      sheet,
+      prefix,
+      trees,
+      allowsEmpty,
+    });
+    if (input.warnings.length > 0)
+      io.err(problemLines(input.warnings.map((warning) => `Warning: ${warning}`)));
     if (input.services.length + input.keys.length === 0) {
       requireValid(input.problems);
       if (prune && !flags.check && !flags['allow-empty'])
         throw new Error(`The input is empty. To remove all entries of owner "${owner}", add -allow-empty.`);
     }
-    const options = { owner, prune, takeOver: flags['take-over'], validate };
+    const options = {
+      owner,
+      prune,
+      takeOver: flags['take-over'],
+      hidesValues: flags['hide-values'],
+      validate,
+    };
     const instances = input.services.length > 0 || prune ? await readInstances(senderFor(client)) : [];
     const services = planServices(input.services, instances, options);
     const keys = await planKeys(client, input.keys, options);
@@ -147,16 +173,18 @@ async function execute(
 
 function stepLines(kind: string, { steps }: Plan): string {
   return steps
-    .map(({ action, name, details }) =>
-      line(`${SIGNS[action]} ${kind} ${name}${details.length > 0 ? ` (${details.join('; ')})` : ''}`),
-    )
+    .flatMap(({ action, name, details, diff = [] }) => [
+      `${SIGNS[action]} ${kind} ${name}${details.length > 0 ? ` (${details.join('; ')})` : ''}`,
+      ...diff.map((each) => `    ${each}`),
+    ])
+    .map(line)
     .join('');
 }
 
 function problemLines(problems: readonly string[]): string {
   const omitted = problems.length - MAX_LISTED_PROBLEMS;
   return (
-    problems.slice(0, MAX_LISTED_PROBLEMS).map(line).join('') +
+    problems.slice(0, MAX_LISTED_PROBLEMS).map(hidePasswords).map(line).join('') +
     (omitted > 0 ? `... and ${omitted} more\n` : '')
   );
 }

@@ -2,22 +2,21 @@
 
 import { isUtf8 } from 'node:buffer';
 import { writeFileSync } from 'node:fs';
-import { stringify } from 'yaml';
+import { dump } from 'js-yaml';
 import { createKvClient } from '../../../../shared/client/kv.ts';
 import type { ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
-import { writeCsv } from '../../../../shared/targets/csv.ts';
 import { fileForm, idOf, ownerOf } from '../../../../shared/targets/definition.ts';
 import { formatOfName, MAX_ENTRIES, MAX_INPUT_BYTES } from '../../../../shared/targets/input.ts';
 import { obstacleOf } from '../../../../shared/targets/plan.ts';
 import { readInstances } from '../../../../shared/targets/registry.ts';
+import { writeCsv } from '../../../../shared/targets/tables/csv.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { type ClientCall, clientCommand } from '../../client-command.ts';
 import { list, text } from '../../command.ts';
+import { FILTERED_HEADER } from './key-reads.ts';
 import { keyNameProblem, keyOwner, MARKER_PREFIX, readMarkers } from './keys.ts';
 import { senderFor } from './send.ts';
-
-const FILTERED_HEADER = 'x-consul-results-filtered-by-acls';
 
 const FLAGS = {
   out: text('File to write, created with mode 0600. Default: standard output.'),
@@ -128,13 +127,7 @@ function writeDocument(
     keys: Object.fromEntries(keys.map((entry) => [entry.Key, keyForm(entry)])),
   };
   if (format === 'json') return `${JSON.stringify(document, undefined, 2)}\n`;
-  // Block scalars do not preserve every combination of leading blanks and line breaks.
-  return stringify(document, {
-    lineWidth: 0,
-    blockQuote: false,
-    doubleQuotedAsJSON: true,
-    compat: 'yaml-1.1',
-  });
+  return dump(document, { lineWidth: -1, noRefs: true, quoteStyle: 'double' });
 }
 
 function keyForm({ Value, Flags }: KvEntry): string | object {

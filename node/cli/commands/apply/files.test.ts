@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -11,7 +11,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 async function read(name: string, content: string | Buffer, encoding = '') {
   writeFileSync(join(folder, name), content);
-  const { services, keys, problems } = await readInput([join(folder, name)], encoding, () => {});
+  const { services, keys, problems } = await readInput([join(folder, name)], { encoding });
   return {
     services: services.map((each) => fileForm(each.definition ?? definitionOfRow(each.row))),
     keys: keys.map(({ key, value, flags }) => `${key}=${Buffer.from(value)} ${flags}`),
@@ -30,7 +30,7 @@ test.each([
   ],
   [
     'a.json',
-    '[{"Name":"web","Port":80,"Meta":{"v":"1.10"},"Check":{"CheckID":"c","TTL":"5s"}}, // note\n{"key":"a/b","value":"MDA3"}]',
+    '[{"Name":"web","Port":80,"Meta":{"v":"1.10"},"Check":{"CheckID":"c","TTL":"5s"}}, // note\n{"key":"a/b","flags":0,"value":"MDA3"}]',
   ],
 ])('reads services and keys from %s', async (name, content) => {
   expect(await read(name, content)).toEqual({
@@ -62,16 +62,63 @@ test.each([
   ['services:\n- {name: a, prot: 1}', 'service 1: unknown field "prot"'],
   ['servces: []', 'unknown section "servces"'],
   ['keys: {a: 1, a: 2}', 'duplicate key "a"'],
-  ['keys: {a: {b: c}}', 'key "a": expected text'],
+  ['keys: {a: [b, c]}', 'key "a": a list cannot be stored'],
+  ['keys: {a: {value: b, flag: 1}}', 'unknown field "flag"'],
+  ['[{key: app/env, value: prod}]', 'put the list under "keys"'],
+  ['[{key: app/env, val: prod}]', 'put the list under "keys"'],
+  ['keys: [{key: app/env, val: prod}]', 'unknown field "val"'],
+  ['keys:\n  a: !Secret123\n', 'a.yaml, line 2: unknown YAML tag; quote'],
+  ['keys:\n  a: &secret\n', 'quote a value that starts with "&"'],
+  ['keys:\n  a: #ff0000\n', 'quote a value that starts with "#"'],
+  ['services:\n- name: a\n  check:\n    ttl: 30', 'line 4, service 1: check.ttl is "30"; write a duration'],
+  ['services: [{name: a, port: 1, Port: 2}]', 'duplicate key "port"'],
+  ['service: {name: a}\ncheck: {ttl: 1s}', 'move each check'],
+  ['['.repeat(200), 'levels deep'],
   ['services: [\n{', 'line 2'],
 ])('reports the mistake in %j', async (content, problem) => {
   expect((await read('a.yaml', content)).problems).toEqual([expect.stringContaining(problem)]);
 });
 
-test('rejects a workbook and an oversized file', async () => {
-  await expect(read('a.xlsx', 'PK\x03\x04')).rejects.toThrow('save the sheet as CSV');
+test.each([
+  ['a.json', '{"keys":{"a":"1",\n"a":"2"}}', 'line 2: duplicate key "a", first used in line 1'],
+  ['a.hcl', 'keys {\n a = 1\n a = 2\n}', 'line 3: duplicate key "a", first used in line 2'],
+  ['a.json', '[{"key":"a","value":"prod"}]', 'exactly "key", "flags"'],
+  ['a.json', '{"keys":\n{"a":1,}}', 'line 2: invalid character'],
+  ['deep.json', '['.repeat(200), 'levels deep'],
+])('reports the mistake in %s: %j', async (name, content, problem) => {
+  expect((await read(name, content)).problems).toEqual([expect.stringContaining(problem)]);
+});
+
+test('resolves anchors, and turns nested maps into paths', async () => {
+  const text =
+    'x-base: &base {name: web, port: 1}\nkeys: {app: {db: {port: &p 5432}, on: true}}\nservices: [{<<: *base, port: *p}]';
+  expect(await read('a.yaml', text)).toEqual({
+    services: [{ id: 'web', name: 'web', port: 5432 }],
+    keys: ['app/db/port=5432 0', 'app/on=true 0'],
+    problems: [],
+  });
+});
+
+test('reads lists that are indented as only Prometheus allows', async () => {
+  const { services } = await read('node.yml', "- targets: [\n  'a:1',\n'b:2'\n]\n  labels: {x: y}");
+  expect(services).toMatchObject([{ address: 'a' }, { address: 'b', meta: { x: 'y' } }]);
+});
+
+test('reads a directory as keys, byte for byte', async () => {
+  const root = mkdtempSync(join(folder, 'tree-'));
+  mkdirSync(join(root, 'db'));
+  writeFileSync(join(root, 'db/app.conf'), 'a\r\n');
+  writeFileSync(join(root, '.hidden'), '');
+  symlinkSync('..', join(root, 'db/up'));
+  const { keys } = await readInput([], { trees: [root], prefix: 'app' });
+  expect(keys.map(({ key, value }) => [key, String(value)])).toEqual([['app/db/app.conf', 'a\r\n']]);
+  await expect(readInput([root])).rejects.toThrow('-tree');
+});
+
+test('rejects a damaged workbook and an oversized file', async () => {
+  expect((await read('a.xlsx', 'PK\x03\x04')).problems).toEqual([expect.stringContaining('damaged')]);
   truncateSync(join(folder, 'a.xlsx'), 2 ** 32);
-  await expect(readInput([join(folder, 'a.xlsx')], '', () => {})).rejects.toThrow('limit of 16 MiB');
+  await expect(readInput([join(folder, 'a.xlsx')])).rejects.toThrow('limit of 16 MiB');
 });
 
 test.each([
@@ -93,7 +140,7 @@ test('names a missing file and a broken link in a directory', async () => {
   const directory = mkdtempSync(join(folder, 'links-'));
   const path = join(directory, 'a.csv');
   const expected = { message: `open ${path}: no such file or directory` };
-  await expect(readInput([path], '', () => {})).rejects.toMatchObject(expected);
+  await expect(readInput([path])).rejects.toMatchObject(expected);
   symlinkSync('missing', path);
-  await expect(readInput([directory], '', () => {})).rejects.toMatchObject(expected);
+  await expect(readInput([directory])).rejects.toMatchObject(expected);
 });

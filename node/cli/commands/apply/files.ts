@@ -1,89 +1,150 @@
 /** Finds, decodes and parses the input files of `apply`. */
 
 import { isAscii, isUtf8 } from 'node:buffer';
-import { createReadStream, readdirSync, realpathSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { createReadStream, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { join, relative, sep } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { messageOf } from '../../../../shared/errors.ts';
 import { systemText } from '../../../../shared/go-errors.ts';
-import { parseHcl } from '../../../../shared/hcl.ts';
 import { decodeText } from '../../../../shared/node/text-file.ts';
-import { readCsv } from '../../../../shared/targets/csv.ts';
-import { readDocument, readJsonDocument } from '../../../../shared/targets/document.ts';
 import {
   declaredEncoding,
-  formatOf,
+  emptyInput,
+  FLAGS_HINT,
   formatOfName,
   type Input,
-  invalidInput,
+  type KeyInput,
   MAX_ENTRIES,
   MAX_INPUT_BYTES,
   mergeInputs,
-  rejectWorkbook,
   TOO_LARGE,
   TOO_MANY,
 } from '../../../../shared/targets/input.ts';
+import { type InputFile, type ParsedFile, parseFiles } from '../../../../shared/targets/readers.ts';
+import { columnKey, layoutOf, type TableOptions } from '../../../../shared/targets/tables/layout.ts';
+import { shellWord } from '../../../../shared/targets/tables/remedy.ts';
 
-/**
- * @param encoding of the files without a byte order mark; '' is UTF-8
- * @param onSkipped called for each file in a directory that has no supported extension
- * @throws Error if a file cannot be read or the input is too large
- */
-export async function readInput(
-  paths: readonly string[],
-  encoding: string,
-  onSkipped: (file: string) => void,
-): Promise<Input> {
-  const decode = decoderFor(encoding);
-  const contents = await readFiles(paths, onSkipped).catch((error: NodeJS.ErrnoException) => {
-    throw error.path === undefined ? error : new Error(`open ${error.path}: ${systemText(error)}`);
+export interface InputOptions extends TableOptions {
+  /** Of the files without a byte order mark. Default: UTF-8. */
+  readonly encoding?: string;
+  readonly sheet?: string;
+  /** Directories whose files are keys. */
+  readonly trees?: readonly string[];
+  /** A folder for all keys. */
+  readonly prefix?: string;
+  /** Accepts a directory that has files, but none to read. */
+  readonly allowsEmpty?: boolean;
+}
+
+/** @throws Error if a file cannot be read or the input is too large */
+export async function readInput(paths: readonly string[], options: InputOptions = {}): Promise<Input> {
+  const { sheet = '', prefix = '' } = options;
+  const own = emptyInput();
+  const { files, keys } = await readFiles(paths, options, own.warnings).catch(
+    (error: NodeJS.ErrnoException) => {
+      throw error.path === undefined ? error : new Error(`open ${error.path}: ${systemText(error)}`);
+    },
+  );
+  const parsed = await parseFiles(files, sheet);
+  if (parsed.reduce((sum, { entries }) => sum + entries, keys.length) > MAX_ENTRIES)
+    throw new Error(TOO_MANY);
+  own.problems.push(...unusedColumns(parsed, options));
+  const inputs = parsed.map(({ table, read }) => {
+    if (table === undefined || table.sheets.length < 2 || sheet !== '') return read(options);
+    const choices = table.sheets.map((name) => `-sheet ${shellWord(name)}`).join(' or ');
+    return {
+      ...emptyInput(),
+      problems: [`${table.name}: other sheets have content too; ${FLAGS_HINT}${choices}`],
+    };
   });
-  const inputs: Input[] = [];
-  for (const [file, bytes] of contents) {
-    rejectWorkbook(bytes, file);
-    inputs.push(
-      await parse(decode(bytes, file), file).catch((error) => invalidInput(file, messageOf(error))),
+  const input = mergeInputs([{ ...own, keys }, ...inputs]);
+  const folder = prefix.replace(/[^/]$/, '$&/');
+  return { ...input, keys: input.keys.map((each) => ({ ...each, key: folder + each.key })) };
+}
+
+/** A mistyped title would otherwise leave its column to `-other-columns`. */
+function unusedColumns(parsed: readonly ParsedFile[], options: TableOptions): string[] {
+  const columns = parsed.flatMap(({ table }) =>
+    table ? [...layoutOf(table, options).columns.entries()] : [],
+  );
+  const known = new Set(columns.flatMap(([at, { title }]) => [String(at + 1), columnKey(title)]));
+  return Object.keys(options.columns ?? {})
+    .filter((title) => !known.has(columnKey(title)))
+    .map(
+      (title) => `-column ${shellWord(title)}: no table has this column; use its title or its number from 1`,
     );
-  }
-  const input = mergeInputs(inputs);
-  if (input.services.length + input.keys.length > MAX_ENTRIES) throw new Error(TOO_MANY);
-  return input;
 }
 
 async function readFiles(
   paths: readonly string[],
-  onSkipped: (file: string) => void,
-): Promise<Map<string, Uint8Array>> {
-  const visited = new Set<string>();
-  const files = paths.flatMap((path) =>
-    statSync(path).isDirectory() ? filesIn(path, visited, onSkipped) : path,
+  { encoding = '', trees = [], allowsEmpty = false }: InputOptions,
+  warnings: string[],
+): Promise<{ files: InputFile[]; keys: KeyInput[] }> {
+  const decode = decoderFor(encoding);
+  const names = paths.flatMap((path) =>
+    statSync(path).isDirectory() ? inputFilesIn(path, allowsEmpty, warnings) : path,
   );
-  const contents = new Map<string, Uint8Array>();
-  let remainingBytes = MAX_INPUT_BYTES;
-  for (const file of files) {
+  const leaves = trees.flatMap((root) => filesIn(root).map((path) => ({ root, path })));
+  let remainingBytes = leaves.reduce((rest, { path }) => rest - statSync(path).size, MAX_INPUT_BYTES);
+  if (remainingBytes < 0) throw new Error(`${trees.join(', ')}: ${TOO_LARGE}`);
+  const files = new Map<string, InputFile>();
+  for (const name of names) {
     // The read itself is bounded, because a pipe has no size.
-    const bytes = await buffer(createReadStream(file, { end: remainingBytes }));
+    const bytes = await buffer(createReadStream(name, { end: remainingBytes }));
     remainingBytes -= bytes.length;
-    if (remainingBytes < 0) throw new Error(`${file}: ${TOO_LARGE}`);
-    contents.set(file, bytes);
+    if (remainingBytes < 0) throw new Error(`${name}: ${TOO_LARGE}`);
+    files.set(statSync(name).isFile() ? realpathSync(name) : name, {
+      name,
+      bytes,
+      text: () => decode(bytes, name),
+    });
   }
-  return contents;
+  const keys = leaves.map(({ root, path }) => ({
+    location: path,
+    key: relative(root, path).replaceAll(sep, '/'),
+    value: readFileSync(path),
+    flags: 0,
+  }));
+  return { files: [...files.values()], keys };
 }
 
-/** Follows symbolic links. Ignores hidden files and the `~$` lock files of Excel. */
-function filesIn(directory: string, visited: Set<string>, onSkipped: (file: string) => void): string[] {
-  if (visited.has(realpathSync(directory))) return [];
-  visited.add(realpathSync(directory));
-  return readdirSync(directory)
-    .filter((name) => !/^(\.|~\$)/.test(name))
-    .sort()
-    .flatMap((name) => {
-      const path = join(directory, name);
-      if (statSync(path).isDirectory()) return filesIn(path, visited, onSkipped);
-      if (formatOfName(name) !== undefined) return path;
-      onSkipped(path);
-      return [];
-    });
+/** Skips a workbook beside a CSV file of the same name, which is usually saved from it. */
+function inputFilesIn(directory: string, allowsEmpty: boolean, warnings: string[]): string[] {
+  const all = new Set(filesIn(directory));
+  const files = [...all].filter((path) => {
+    const isCopied = formatOfName(path) === 'xlsx' && all.has(path.replace(/\w+$/, 'csv'));
+    const reason = isCopied ? 'its CSV file is read instead' : !formatOfName(path) && 'unsupported file type';
+    if (reason) warnings.push(`Skipped ${path}: ${reason}`);
+    return !reason;
+  });
+  if (all.size > 0 && files.length === 0 && !allowsEmpty)
+    throw new Error(
+      `${directory} has no .csv, .tsv, .xlsx, .json, .yaml, .yml or .hcl file. Name another file with -f, or store the files as keys with -tree.`,
+    );
+  return files;
+}
+
+/** Follows symbolic links, except to an ancestor. Ignores hidden files and the `~$` lock files of Excel. */
+function filesIn(root: string): string[] {
+  const files: string[] = [];
+  let directories = 0;
+  const visit = (directory: string, ancestors: readonly string[]): void => {
+    const real = realpathSync(directory);
+    if (ancestors.includes(real)) return;
+    if (++directories > MAX_ENTRIES) throw new Error(`${root}: ${TOO_MANY}`);
+    const entries = readdirSync(directory, { withFileTypes: true }).filter(
+      ({ name }) => !/^(\.|~\$)/.test(name),
+    );
+    for (const entry of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
+      const path = join(directory, entry.name);
+      const type = entry.isSymbolicLink() ? statSync(path) : entry;
+      if (type.isDirectory()) visit(path, [...ancestors, real]);
+      else if (!type.isFile()) throw new Error(`${path} is not a regular file; move it out of ${root}`);
+      else if (files.push(path) > MAX_ENTRIES) throw new Error(`${root}: ${TOO_MANY}`);
+    }
+  };
+  visit(root, []);
+  return files;
 }
 
 function decoderFor(encoding: string): (bytes: Uint8Array, file: string) => string {
@@ -104,19 +165,4 @@ function decoderFor(encoding: string): (bytes: Uint8Array, file: string) => stri
       );
     }
   };
-}
-
-async function parse(text: string, file: string): Promise<Input> {
-  switch (formatOf(file, text)) {
-    case 'csv':
-      return readCsv(text, file);
-    case 'json':
-      return readJsonDocument(text, file);
-    case 'hcl':
-      return readDocument(parseHcl(text), file, () => parseHcl(text, String));
-    case 'yaml': {
-      const { parseYaml } = await import('./yaml.ts');
-      return mergeInputs(parseYaml(text).map((document) => readDocument(document, file)));
-    }
-  }
 }

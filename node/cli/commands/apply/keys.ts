@@ -20,8 +20,9 @@ import { statusOf } from '../../../../shared/targets/registry.ts';
 import type { ApiClient } from '../../api-client.ts';
 import type { Change } from '../migration/changes.ts';
 import type { Item } from '../migration/contents.ts';
-import { inParallel } from '../migration/sources.ts';
 import { write } from '../migration/writes.ts';
+import { readBatch, readKeys } from './key-reads.ts';
+import { valueChange } from './value-change.ts';
 
 export const MARKER_PREFIX = 'proconsul/owners/';
 const MAX_VALUE_BYTES = 512 * 1024;
@@ -37,6 +38,12 @@ export interface KeyStep extends Step {
   /** Undefined if only the markers change. */
   readonly change: Change | undefined;
   readonly markers: readonly Marker[];
+  /** The entry when it was planned. */
+  readonly present: KvEntry | undefined;
+}
+
+export interface KeyPlanOptions extends PlanOptions {
+  readonly hidesValues: boolean;
 }
 
 /** The markers that the token can read, by the key that they refer to. */
@@ -66,28 +73,29 @@ export function keyNameProblem(key: string): string | undefined {
 export async function planKeys(
   client: ApiClient,
   inputs: readonly KeyInput[],
-  options: PlanOptions,
+  options: KeyPlanOptions,
 ): Promise<Plan<KeyStep>> {
   const problems: string[] = [];
   const wanted = new Map<string, KeyInput>();
   for (const input of inputs) {
     const first = wanted.get(input.key);
-    const problem = first ? `duplicate key, first used in ${first.location}` : keyNameProblem(input.key);
+    const problem = first
+      ? `duplicate key, first used in ${first.location}; remove one of them`
+      : keyNameProblem(input.key);
     if (problem === undefined) wanted.set(input.key, input);
     else problems.push(`${input.location}: ${problem}`);
   }
   if (wanted.size === 0 && !options.prune) return { steps: [], unchanged: 0, problems };
   const markers = await readMarkers(client, options.owner);
-  const outcomes = await inParallel([...wanted.values()], async (input) =>
-    planKey(input, await client.kv.get(input.key), markers.get(input.key) ?? [], options),
-  );
-  const writes = outcomes.filter((outcome) => typeof outcome === 'object');
   const unwanted = [...markers.values()]
     .flat()
     .filter(({ owner, key }) => options.prune && owner === options.owner && !wanted.has(key));
-  const removals = await inParallel(unwanted, async (marker) =>
-    planRemoval(marker, await client.kv.get(marker.key)),
+  const entries = await readKeys(client, [...wanted.keys(), ...unwanted.map(({ key }) => key)]);
+  const outcomes = [...wanted.values()].map((input) =>
+    planKey(input, entries.get(input.key), markers.get(input.key) ?? [], options),
   );
+  const writes = outcomes.filter((outcome) => typeof outcome === 'object');
+  const removals = unwanted.map((marker) => planRemoval(marker, entries.get(marker.key), options));
   return {
     steps: [...writes, ...removals],
     unchanged: wanted.size - writes.length,
@@ -100,27 +108,37 @@ function planKey(
   { key, value, flags, location }: KeyInput,
   present: KvEntry | undefined,
   markers: readonly Marker[],
-  options: PlanOptions,
+  options: KeyPlanOptions,
 ): KeyStep | string | undefined {
-  const Value = Buffer.from(value).toString('base64');
-  const details = [
-    ...(present && (present.Value ?? '') === Value ? [] : [`new value of ${value.length} bytes`]),
-    ...(present && BigInt(present.Flags) !== BigInt(flags) ? [`flags: ${present.Flags} -> ${flags}`] : []),
-  ];
+  const bytes = Buffer.from(value);
+  const Value = bytes.toString('base64');
+  const isSameValue = present !== undefined && (present.Value ?? '') === Value;
+  const isSameFlags = BigInt(present?.Flags ?? 0) === BigInt(flags);
   const owner = present ? keyOwner(present, markers) : '';
-  const action = present ? actionFor(details.length === 0, owner, options) : 'add';
+  const action = present ? actionFor(isSameValue && isSameFlags, owner, options) : 'add';
   if (action === undefined) return undefined;
   if (action === 'conflict') return `${location}: ${conflictText(key, owner)}`;
-  if (action === 'adopt') return { action, name: key, details, markers, change: undefined };
-  if (value.length > MAX_VALUE_BYTES) return `${location}: the value exceeds ${MAX_VALUE_BYTES / 1024} KiB`;
-  return { action, name: key, details, markers, change: changeOf(key, { Value, Flags: flags }, present) };
+  const step = { action, name: key, markers, present };
+  if (action === 'adopt') return { ...step, details: [], change: undefined };
+  if (value.length > MAX_VALUE_BYTES)
+    return `${location}: the value exceeds ${MAX_VALUE_BYTES / 1024} KiB; split it into several keys`;
+  const shown = isSameValue
+    ? { details: [] }
+    : valueChange(present && bytesOf(present), bytes, options.hidesValues);
+  const details = [...shown.details, ...(isSameFlags ? [] : [`flags: ${present?.Flags ?? 0} -> ${flags}`])];
+  return { ...step, ...shown, details, change: changeOf(key, { Value, Flags: flags }, present) };
 }
 
-function planRemoval(marker: Marker, present: KvEntry | undefined): KeyStep {
-  const step = { action: 'remove', markers: [marker] } as const;
-  return present !== undefined && keyOwner(present, [marker]) !== ''
-    ? { ...step, name: marker.key, details: [], change: changeOf(marker.key, undefined, present) }
-    : { ...step, name: marker.entry.Key, details: ['outdated owner marker'], change: undefined };
+function planRemoval(marker: Marker, present: KvEntry | undefined, { hidesValues }: KeyPlanOptions): KeyStep {
+  const step = { action: 'remove', markers: [marker], present } as const;
+  if (present === undefined || keyOwner(present, [marker]) === '')
+    return { ...step, name: marker.entry.Key, details: ['outdated owner marker'], change: undefined };
+  const shown = valueChange(bytesOf(present), undefined, hidesValues);
+  return { ...step, ...shown, name: marker.key, change: changeOf(marker.key, undefined, present) };
+}
+
+function bytesOf({ Value }: KvEntry): Buffer {
+  return Buffer.from(Value ?? '', 'base64');
 }
 
 /** Markers follow their keys, so the next run adopts or cleans up whatever an interruption leaves behind. */
@@ -133,12 +151,11 @@ export async function writeKeys(
   const failures = new Map<KeyStep, string>();
   const commit = async (
     batch: readonly KeyStep[],
-    changesOf: (step: KeyStep) => Promise<Change[]>,
+    changesOf: (step: KeyStep) => Change[],
   ): Promise<KeyStep[]> => {
-    const pairs = await inParallel(batch, async (step) =>
-      (await changesOf(step)).map((change) => [change, step] as const),
+    const origins = new Map(
+      batch.flatMap((step) => changesOf(step).map((change) => [change, step] as const)),
     );
-    const origins = new Map(pairs.flat());
     for (const { change, reason } of await write(client, [...origins.keys()])) {
       const step = origins.get(change);
       if (step)
@@ -150,22 +167,24 @@ export async function writeKeys(
     return batch.filter((step) => !failures.has(step));
   };
   for (let at = 0; at < steps.length && !signal.aborted; at += BATCH_SIZE) {
-    const written = await commit(steps.slice(at, at + BATCH_SIZE), async ({ change }) =>
-      change ? [change] : [],
-    );
-    for (const _ of await commit(written, (step) => markerChanges(client, step, owner))) onWritten();
+    const written = await commit(steps.slice(at, at + BATCH_SIZE), ({ change }) => (change ? [change] : []));
+    const added = written.filter(({ action }) => action === 'add').map(({ name }) => name);
+    const created = new Map((await readBatch(client, added)).map((entry) => [entry.Key, entry]));
+    for (const _ of await commit(written, (step) =>
+      markerChanges(step, step.present ?? created.get(step.name), owner),
+    ))
+      onWritten();
   }
   return [...failures].map(([item, reason]) => ({ item, reason }));
 }
 
-async function markerChanges(
-  client: ApiClient,
+function markerChanges(
   { action, name, markers }: KeyStep,
+  entry: KvEntry | undefined,
   owner: string,
-): Promise<Change[]> {
+): Change[] {
   const removal = ({ entry }: Marker): Change => changeOf(entry.Key, undefined, entry);
   if (action === 'remove') return markers.map(removal);
-  const entry = await client.kv.get(name);
   if (entry === undefined || keyOwner(entry, markers) === owner) return [];
   const own = markers.find((marker) => marker.owner === owner);
   const content = { Value: btoa(String(entry.CreateIndex)), Flags: 0 };

@@ -1,0 +1,104 @@
+/** Parses the input of the import page, and plans it again whenever a column's field changes. */
+
+import { useMemo, useState } from 'preact/hooks';
+import {
+  declaredEncoding,
+  FLAGS_HINT,
+  MAX_INPUT_BYTES,
+  mergeInputs,
+  TOO_LARGE,
+} from '../../../shared/targets/input.ts';
+import { planServices, type ServiceStep } from '../../../shared/targets/plan.ts';
+import type * as Readers from '../../../shared/targets/readers.ts';
+import { type RegisteredInstance, readInstances, type Send } from '../../../shared/targets/registry.ts';
+import type { TableOptions } from '../../../shared/targets/tables/layout.ts';
+import { Messages, PlanPreview } from './plan.tsx';
+import { TablePreview } from './table-preview.tsx';
+
+export interface Source {
+  readonly text: string;
+  readonly files: readonly File[];
+  readonly encoding: string;
+  /** '' is the first sheet of a workbook. */
+  readonly sheet: string;
+}
+
+export interface ParsedSource {
+  readonly files: readonly Readers.ParsedFile[];
+  readonly instances: readonly RegisteredInstance[];
+  readonly layoutOf: typeof Readers.layoutOf;
+}
+
+const DEFAULT_OPTIONS: TableOptions = { otherColumns: 'meta' };
+
+export async function parseSource(
+  { text, files, encoding, sheet }: Source,
+  send: Send,
+): Promise<ParsedSource> {
+  if (files.reduce((sum, { size }) => sum + size, text.length) > MAX_INPUT_BYTES) throw new Error(TOO_LARGE);
+  const { parseFiles, layoutOf } = await import('../../../shared/targets/readers.ts');
+  const chosen = await Promise.all(
+    files.map(async (file) => {
+      const bytes = new Uint8Array(await file.arrayBuffer());
+      return { name: file.name, bytes, text: () => decode(bytes, file.name, encoding) };
+    }),
+  );
+  const pasted = text === '' ? [] : [{ name: 'pasted', bytes: new Uint8Array(), text: () => text }];
+  return {
+    files: await parseFiles([...pasted, ...chosen], sheet),
+    instances: await readInstances(send),
+    layoutOf,
+  };
+}
+
+export function ImportPreview({
+  parsed,
+  apply,
+}: {
+  parsed: ParsedSource;
+  apply: (steps: readonly ServiceStep[]) => void;
+}) {
+  const { files, instances, layoutOf } = parsed;
+  const [options, setOptions] = useState(() => files.map(() => DEFAULT_OPTIONS));
+  const { plan, warnings } = useMemo(() => {
+    const input = mergeInputs(files.map((file, at) => file.read(options[at] ?? DEFAULT_OPTIONS)));
+    const planned = planServices(input.services, instances, { owner: '' });
+    const problems = [
+      ...input.problems.filter((problem) => !problem.includes(FLAGS_HINT)),
+      ...input.keys.slice(0, 1).map(({ location }) => `${location}: import keys with "proconsul apply"`),
+      ...planned.problems,
+    ];
+    return { plan: { ...planned, problems }, warnings: input.warnings };
+  }, [files, instances, options]);
+  return (
+    <>
+      {files.map(({ table }, at) => {
+        const own = options[at] ?? DEFAULT_OPTIONS;
+        const change = (changed: TableOptions): void => setOptions(options.with(at, changed));
+        return (
+          table && (
+            <TablePreview
+              key={at}
+              table={table}
+              layout={layoutOf(table, own)}
+              options={own}
+              change={change}
+            />
+          )
+        );
+      })}
+      <Messages title="Warnings" status="warning" lines={warnings} />
+      <PlanPreview plan={plan} apply={() => apply(plan.steps)} />
+    </>
+  );
+}
+
+function decode(bytes: Uint8Array, name: string, encoding: string): string {
+  try {
+    return new TextDecoder(declaredEncoding(bytes) ?? encoding, { fatal: true })
+      .decode(bytes)
+      .replace(/\r\n?/g, '\n');
+  } catch {
+    throw new Error(`${name} is not valid ${encoding}; choose its file encoding`);
+  }
+}

@@ -1,0 +1,21 @@
+/** A service, key or mistake that has been found in a document but not decoded yet. */
+
+import type { InputBuilder } from '../input.ts';
+import type { Node } from './node.ts';
+
+export interface DocumentFile {
+  readonly name: string;
+  readonly format: 'json' | 'yaml' | 'hcl';
+}
+
+/** Decodes the entry into `input`. `service` names targets that have no `job` label; '' uses the file's name. */
+export type Entry = (input: InputBuilder, service: string) => void;
+
+/** `registry.yaml, line 12, service 3`. The label locates an entry in JSON that is all on one line. */
+export function locationOf({ name }: DocumentFile, { line }: Node, label: string): string {
+  return `${name}, line ${line}${label && `, ${label}`}`;
+}
+
+export function problemAt(file: DocumentFile, node: Node, label: string, message: string): Entry {
+  return ({ problems }) => problems.push(`${locationOf(file, node, label)}: ${message}`);
+}

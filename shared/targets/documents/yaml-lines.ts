@@ -1,0 +1,79 @@
+/** Scans YAML line by line, for what must happen before it is parsed. */
+
+import { LimitError, MAX_ENTRIES, TOO_MANY } from '../input.ts';
+import { MAX_VALUES, TOO_MANY_VALUES } from './node.ts';
+
+interface Line {
+  readonly offset: number;
+  readonly indent: number;
+  /** Without indentation and comment, and with every quoted scalar shortened to `q`. */
+  readonly content: string;
+  /** If the line continues a `[…]` or `{…}`, the column at which that collection's line ends; otherwise 0. */
+  readonly flowIndent: number;
+}
+
+const QUOTED_OR_COMMENT = /(?<=^|[\s[{,:])(?:"[^"\\]*(?:\\.[^"\\]*)*"|'[^']*(?:''[^']*)*')|(?<=^|\s)#.*/g;
+const FLOW_START = /(?:^(?:- +)*|: +)(?:[&!]\S* +)?[[{]/;
+const BLOCK_SCALAR_START = /(?:^|\s)[|>][\d+-]{0,2}$/;
+
+/**
+ * Refuses oversized input early, because the parser holds all its events at once, at 100 bytes each. The counts
+ * are lower bounds; the exact ones follow when the tree is built.
+ *
+ * @throws LimitError
+ */
+export function requireWithinLimits(text: string): void {
+  let [entries, values] = [0, 0];
+  let section = '';
+  let itemIndent = -1;
+  for (const { indent, content, flowIndent } of linesOf(text)) {
+    const isItem = /^-( |$)/.test(content);
+    if (indent === 0 && flowIndent === 0 && !isItem)
+      [section, itemIndent] = [/^\w*/.exec(content)?.[0] ?? '', -1];
+    if (isItem && itemIndent < 0) itemIndent = indent;
+    const isKey =
+      section === 'keys' && indent > 0 && /^(?!(- +)?(value|base64|flags):).*?: +[^\s&]/.test(content);
+    if (isKey || (isItem && indent === itemIndent && /^(services?)?$/.test(section))) entries++;
+    values += 1 + countOf(content, ',', flowIndent > 0 || FLOW_START.test(content));
+    if (entries > MAX_ENTRIES) throw new LimitError(TOO_MANY);
+    if (values > MAX_VALUES) throw new LimitError(TOO_MANY_VALUES);
+  }
+}
+
+/**
+ * Indents the continuation lines of `[…]` and `{…}` as YAML 1.2 demands. Prometheus accepts any indentation there,
+ * and many `file_sd` files rely on that. Line numbers do not change.
+ */
+export function withIndentedFlow(text: string): string {
+  const parts: string[] = [];
+  let copied = 0;
+  for (const { offset, indent, flowIndent } of linesOf(text)) {
+    if (indent >= flowIndent) continue;
+    parts.push(text.slice(copied, offset), ' '.repeat(flowIndent - indent));
+    copied = offset;
+  }
+  return parts.join('') + text.slice(copied);
+}
+
+/** Skips blank lines, comments and the content of block scalars. */
+function* linesOf(text: string): Generator<Line> {
+  let [depth, flowIndent, scalarIndent] = [0, 0, Number.POSITIVE_INFINITY];
+  for (const { 1: blanks = '', 2: rest = '', index: offset } of text.matchAll(/^( *)([^ \n].*)/gm)) {
+    const indent = blanks.length;
+    if (indent > scalarIndent) continue;
+    const content = rest.replace(QUOTED_OR_COMMENT, (found) => (found.startsWith('#') ? '' : 'q')).trim();
+    if (content === '') continue;
+    yield { offset, indent, content, flowIndent: depth > 0 ? flowIndent : 0 };
+    const nameIndent = indent + (/^(?:- +)*(?=.*:)/.exec(content.slice(0, 200))?.[0].length ?? 0);
+    scalarIndent = depth === 0 && BLOCK_SCALAR_START.test(content) ? nameIndent : Number.POSITIVE_INFINITY;
+    if (depth === 0) flowIndent = Math.min(nameIndent + 2, 100);
+    const isFlow = depth > 0 || FLOW_START.test(content);
+    depth = Math.max(0, depth + countOf(content, '[{', isFlow) - countOf(content, ']}', isFlow));
+  }
+}
+
+function countOf(content: string, characters: string, isFlow: boolean): number {
+  let count = 0;
+  for (let at = 0; isFlow && at < content.length; at++) if (characters.includes(content.charAt(at))) count++;
+  return count;
+}

@@ -1,0 +1,20 @@
+/** Keeps the passwords of URLs out of plans, messages and IDs. */
+
+/**
+ * After `://user:`, or after a leading `user:` as in a MySQL DSN. An unescaped password may contain `/` or `@`,
+ * but digits before a path are a port.
+ */
+const IN_AUTHORITY =
+  /(:\/\/[^\s:/"[]{0,256}|(?:^|")[\w.-]{1,256}(?=:[^\s"]{1,512}@\w+\()):(?!\d+[/?#])[^\s"]{1,512}@/g;
+const IN_QUERY = /([?&](?:password|passwd|pwd)=)[^\s&"]+/gi;
+
+/** Replaces the password of every URL in the text with `***`. */
+export function hidePasswords(text: string): string {
+  return text.replace(IN_AUTHORITY, '$1:***@').replace(IN_QUERY, '$1***');
+}
+
+/** Quotes user input for a message, without passwords and at a bounded length. */
+export function quoted(text: string): string {
+  const shown = hidePasswords(text.slice(0, 1000));
+  return JSON.stringify(shown.length > 80 ? `${shown.slice(0, 80)}…` : shown);
+}

@@ -1,0 +1,116 @@
+/** Reads input files of every format, for the CLI and the web UI. The UI loads this module on demand. */
+
+import { messageOf } from '../errors.ts';
+import { entriesOf } from './documents/document.ts';
+import type { Entry } from './documents/entry.ts';
+import { parseHclNodes } from './documents/hcl.ts';
+import { parseJsonNodes } from './documents/json.ts';
+import { DocumentError, type Node } from './documents/node.ts';
+import {
+  emptyInput,
+  type Format,
+  formatOfName,
+  type Input,
+  LimitError,
+  MAX_ENTRIES,
+  TOO_MANY,
+} from './input.ts';
+import { isComment, type Table } from './tables/cells.ts';
+import { parseCsv } from './tables/csv.ts';
+import { layoutOf, type TableOptions } from './tables/layout.ts';
+import { readTable } from './tables/table.ts';
+
+export { layoutOf };
+
+export interface InputFile {
+  readonly name: string;
+  readonly bytes: Uint8Array;
+  /** Decodes a text file, with LF line endings. */
+  readonly text: () => string;
+}
+
+/** A file whose entries are counted but not decoded yet, so that oversized input is refused quickly. */
+export interface ParsedFile {
+  readonly entries: number;
+  /** Present for CSV files and workbooks. */
+  readonly table?: Table;
+  read(options: TableOptions): Input;
+}
+
+/**
+ * A syntax error becomes a problem of the result.
+ *
+ * @param sheet the sheet to read from a workbook; '' is the first that has content
+ * @throws LimitError, or the error of `file.text`
+ */
+export async function parseFile({ name, bytes, text }: InputFile, sheet = ''): Promise<ParsedFile> {
+  const signature = bytes.subarray(0, 4).join();
+  if (signature === '208,207,17,224')
+    return failed(
+      `${name}: this is an .xls file or has a password; save it as .xlsx without a password, or as CSV`,
+    );
+  const content = signature === '80,75,3,4' ? undefined : text();
+  try {
+    if (content === undefined)
+      return ofTable(await (await import('./tables/workbook.ts')).parseWorkbook(bytes, name, sheet));
+    const format = formatOfName(name) ?? formatOfText(content);
+    if (format === 'csv' || format === 'xlsx') return ofTable(parseCsv(content, name));
+    const documents = await parseDocuments(content, format);
+    return ofEntries(entriesOf(documents, { name, format }));
+  } catch (error) {
+    if (error instanceof LimitError) throw new LimitError(`${name}: ${error.message}`);
+    return failed(
+      `${name}${error instanceof DocumentError ? `, line ${error.line}` : ''}: ${messageOf(error)}`,
+    );
+  }
+}
+
+/** Parses the files of one run. @throws LimitError as soon as they have too many entries together */
+export async function parseFiles(files: readonly InputFile[], sheet = ''): Promise<ParsedFile[]> {
+  const parsed: ParsedFile[] = [];
+  let entries = 0;
+  for (const file of files) {
+    const next = await parseFile(file, sheet);
+    entries += next.entries;
+    if (entries > MAX_ENTRIES) throw new LimitError(`${file.name}: ${TOO_MANY}`);
+    parsed.push(next);
+  }
+  return parsed;
+}
+
+/** For a name without a known extension, as with pasted text or a pipe. */
+function formatOfText(text: string): Format {
+  const start = text
+    .slice(0, 10_000)
+    .replace(/^\s*(#|\/\/).*/gm, '')
+    .trimStart();
+  if (/^(\{|\[\s*[{\]])/.test(start)) return 'json';
+  if (/^(services?|keys)\s*[={]/.test(start)) return 'hcl';
+  return /^(---|-\s+\{?\w+:|(services?|keys|x-[\w-]+):)/.test(start) ? 'yaml' : 'csv';
+}
+
+async function parseDocuments(text: string, format: 'json' | 'yaml' | 'hcl'): Promise<Node[]> {
+  if (format === 'yaml') return (await import('./documents/yaml.ts')).parseYamlNodes(text);
+  return format === 'json' ? parseJsonNodes(text) : [parseHclNodes(text)];
+}
+
+function ofTable(table: Table): ParsedFile {
+  const { headerRow } = layoutOf(table, {});
+  const entries = table.rows.filter((row) => row.number > headerRow && !isComment(row)).length;
+  return { entries, table, read: (options) => readTable(table, options) };
+}
+
+function ofEntries(entries: readonly Entry[]): ParsedFile {
+  return {
+    entries: entries.length,
+    read({ service = '' }) {
+      const input = emptyInput();
+      for (const entry of entries) entry(input, service);
+      return input;
+    },
+  };
+}
+
+function failed(problem: string): ParsedFile {
+  return { entries: 0, read: () => ({ ...emptyInput(), problems: [problem] }) };
+}

@@ -1,0 +1,45 @@
+/** The rows and cells of a CSV file or worksheet, before their meaning is known. */
+
+import { LimitError, MAX_ENTRIES, TOO_MANY } from '../input.ts';
+
+export interface Table {
+  /** For messages: the file, and the sheet if there are several. */
+  readonly name: string;
+  /** Without blank rows. */
+  readonly rows: readonly TableRow[];
+  /** The names of a workbook's visible sheets that have content. */
+  readonly sheets: readonly string[];
+}
+
+export interface TableRow {
+  /** Counted from 1, as in a spreadsheet. */
+  readonly number: number;
+  /** Not trimmed. */
+  readonly cells: readonly string[];
+  /** Starts with an unquoted `#`. */
+  readonly isMarked: boolean;
+  /** Why the row could not be split into cells. */
+  readonly problem?: string;
+}
+
+export const MAX_COLUMNS = 256;
+/** Leaves room for titles and comments. */
+export const MAX_ROWS = MAX_ENTRIES + 10_000;
+
+/** Cells that a spreadsheet would evaluate, or that reading would trim. They are written after an apostrophe. */
+export const NEEDS_ESCAPE = /^'*[=+\-@＝＋－＠\s]|\s$/;
+/** What a spreadsheet shows for a formula that failed. */
+export const FORMULA_ERROR = /^#(N\/A|(REF|VALUE|DIV\/0|NUM|NULL|SPILL|CALC)!|NAME\?)$/;
+
+export function isComment({ isMarked, cells }: TableRow): boolean {
+  return isMarked && !FORMULA_ERROR.test(cellText(cells[0]));
+}
+
+export function cellText(cell = ''): string {
+  return cell.startsWith("'") && NEEDS_ESCAPE.test(cell.slice(1)) ? cell.slice(1) : cell.trim();
+}
+
+/** @throws LimitError */
+export function requireFewRows(count: number): void {
+  if (count > MAX_ROWS) throw new LimitError(TOO_MANY);
+}

@@ -1,0 +1,82 @@
+/** Recognizes column titles and addresses, in English and Chinese. */
+
+import { hostAndPort, isHost, isIp } from '../address.ts';
+import { COLUMNS } from '../row.ts';
+
+export const META = 'meta.';
+export const IGNORE = 'ignore';
+/** The header must be among this many rows. */
+export const TITLE_ROWS = 50;
+
+/** Usual titles, in lower case and without spaces or punctuation. `host` is a name that serves as the address. */
+const SYNONYMS: Readonly<Record<string, string>> = {
+  name: 'service servicename job jobname app application 服务 服务名 服务名称 应用 应用名 应用名称',
+  id: 'serviceid instanceid 实例id 服务id',
+  address:
+    'ip ips ipaddress ipaddr ipv4 ipv6 ipv4address ipv6address addr hostip serverip hostaddress serviceaddress ' +
+    'ipport hostport target endpoint ip地址 地址 主机ip 服务器ip 内网ip 主机地址 服务地址 服务器地址',
+  host: 'host hosts hostname fqdn server servername dnsname domain 主机 主机名 主机名称 服务器 服务器名称 域名',
+  port: 'portnumber serviceport 端口 端口号 服务端口',
+  tags: 'tag 标签',
+  [IGNORE]: '序号',
+};
+const FIELDS_BY_TITLE: ReadonlyMap<string, string> = new Map([
+  ...COLUMNS.map((column) => [column.replace('.', ''), column] as const),
+  ...Object.entries(SYNONYMS).flatMap(([field, titles]) =>
+    titles.split(' ').map((title) => [title, field] as const),
+  ),
+]);
+
+/** Meta keys must be ASCII. */
+const TRANSLATIONS: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    comment: '备注 说明',
+    description: '描述',
+    env: '环境',
+    group: '分组 组',
+    hostname: '主机 主机名 主机名称 服务器名称',
+    name: '名称',
+    os: '操作系统 系统',
+    owner: '负责人',
+    project: '项目',
+    region: '区域 地域',
+    site: '机房',
+    team: '团队 部门',
+  }).flatMap(([key, titles]) => titles.split(' ').map((title) => [title, key] as const)),
+);
+
+/**
+ * Meta keys are case-sensitive, but headers are not. A key keeps its case only after a lower-case `meta`, so
+ * `META.TEAM` and `Meta Team` mean `team`, while an exported `meta.buildID` reads back unchanged.
+ *
+ * @returns one of `COLUMNS`, `meta.KEY`, `host` or `IGNORE`; '' for an unknown title
+ */
+export function fieldOfTitle(title: string): string {
+  if (title === '#') return IGNORE;
+  const [, prefix, key] = /^(meta)(?:\s*[._:-]|\s)\s*(.+)$/is.exec(title) ?? [];
+  if (key !== undefined) return META + (prefix === 'meta' ? key : key.toLowerCase()).replace(/\s+/g, '_');
+  const letters = title
+    .slice(0, 100)
+    .normalize('NFKC')
+    .toLowerCase()
+    .replace(/\(.*?\)|[^\p{L}\p{N}]/gu, '');
+  return FIELDS_BY_TITLE.get(letters) ?? '';
+}
+
+/** A Meta key for any title: `cost_center` for `Cost Center`. '' if nothing of the title can be used. */
+export function metaKeyOfTitle(title: string): string {
+  const words =
+    title
+      .normalize('NFKD')
+      .replace(/\p{M}/gu, '')
+      .toLowerCase()
+      .match(/[a-z\d]+/g) ?? [];
+  return TRANSLATIONS.get(title) ?? words.join('_').slice(0, 100);
+}
+
+/** Whether a cell can hardly be anything but an address: an IP address, `host:port` or a domain name. */
+export function looksLikeAddress(cell: string): boolean {
+  const { host, port } = hostAndPort(cell.trim());
+  if (isIp(host) || host === 'localhost') return true;
+  return isHost(host) && (port !== '' || /\.[a-z]{2,}\.?$/i.test(host)) && fieldOfTitle(host) === '';
+}
