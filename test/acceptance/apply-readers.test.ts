@@ -54,6 +54,11 @@ test.each([
   },
 );
 
+test('reads a file_sd file with as many targets as the limit allows', async () => {
+  const group = (at: number) => `- targets:\n${`  - h${at}\n`.repeat(25_000)}  labels: {a: b, c: d}\n`;
+  expect((await read('a.yaml', group(1) + group(2))).services).toHaveLength(50_000);
+});
+
 test('a workbook fills merged cells, and refuses formulas without a value', async () => {
   const merged = workbookOf(ROWS, (xml) =>
     xml.replace('</sheetData>', '$&<mergeCells><mergeCell ref="A3:A4"/></mergeCells>'),

@@ -2,6 +2,7 @@
 
 import { HclError, parseHclWithOffsets } from '../../hcl.ts';
 import type { TreeValue } from '../../model/read-tree.ts';
+import { LimitError, MAX_ENTRIES, TOO_MANY } from '../input.ts';
 import {
   collection,
   DocumentError,
@@ -14,6 +15,14 @@ import {
 
 /** @throws DocumentError, LimitError */
 export function parseHclNodes(text: string): Node {
+  // Counting the blocks first avoids building a tree that is refused anyway.
+  if (
+    !text
+      .matchAll(/^services? *\{/gm)
+      .drop(MAX_ENTRIES)
+      .next().done
+  )
+    throw new LimitError(TOO_MANY);
   const lineAt = lineFinder(text);
   // A number in the tree is an index into this list.
   const numbers: string[] = [];

@@ -26,6 +26,8 @@ export function requireWithinLimits(text: string): void {
   let [entries, values] = [0, 0];
   let section = '';
   let itemIndent = -1;
+  let targets = 0;
+  let isInTargets = false;
   for (const { indent, content, flowIndent } of linesOf(text)) {
     const isItem = /^-( |$)/.test(content);
     if (indent === 0 && flowIndent === 0 && !isItem)
@@ -34,8 +36,12 @@ export function requireWithinLimits(text: string): void {
     const isKey =
       section === 'keys' && indent > 0 && /^(?!(- +)?(value|base64|flags):).*?: +[^\s&]/.test(content);
     if (isKey || (isItem && indent === itemIndent && /^(services?)?$/.test(section))) entries++;
-    values += 1 + countOf(content, ',', flowIndent > 0 || FLOW_START.test(content));
-    if (entries > MAX_ENTRIES) throw new LimitError(TOO_MANY);
+    const commas = countOf(content, ',', flowIndent > 0 || FLOW_START.test(content));
+    values += 1 + commas;
+    const isNestedItem = isItem && indent > itemIndent;
+    if (flowIndent === 0 && !isNestedItem) isInTargets = /^(- +)?targets:/.test(content) && section === '';
+    if (isInTargets) targets += isNestedItem ? 1 : commas;
+    if (Math.max(entries, targets) > MAX_ENTRIES) throw new LimitError(TOO_MANY);
     if (values > MAX_VALUES) throw new LimitError(TOO_MANY_VALUES);
   }
 }

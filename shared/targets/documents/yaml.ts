@@ -13,6 +13,7 @@ import {
   YAMLException,
 } from 'js-yaml';
 import { LimitError, MAX_INPUT_BYTES } from '../input.ts';
+import { parseJsonNodes } from './json.ts';
 import {
   collection,
   DocumentError,
@@ -49,6 +50,12 @@ const TAG_KINDS: ReadonlyMap<string, Node['kind']> = new Map([
 
 /** @returns one node per document @throws DocumentError, LimitError */
 export function parseYamlNodes(source: string): Node[] {
+  try {
+    // JSON is YAML too, and its parser stops as soon as a limit is exceeded.
+    if (/^[\s[]*\{\s*"/.test(source)) return parseJsonNodes(source);
+  } catch (error) {
+    if (!(error instanceof DocumentError)) throw error;
+  }
   requireWithinLimits(source);
   try {
     return new Builder(source).documents();
