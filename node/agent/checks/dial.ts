@@ -3,7 +3,9 @@
  * cannot bypass them.
  */
 
+import { constants } from 'node:crypto';
 import { type BlockList, connect, isIP, type Socket } from 'node:net';
+import type { PeerCertificate, SecureContext } from 'node:tls';
 import { loadTls } from '../../../shared/node/builtin-tls.ts';
 import { trustSystem } from '../../../shared/node/system-trust.ts';
 
@@ -24,6 +26,7 @@ export interface DialSettings {
 }
 
 export interface DialTarget extends DialSettings {
+  /** Empty for this machine. */
   readonly host: string;
   readonly port: number;
   /** ALPN protocols in order of preference. */
@@ -32,17 +35,56 @@ export interface DialTarget extends DialSettings {
 
 /** The returned socket emits all errors, including those of the TCP connection under TLS. */
 export function dial({ host, port, denied, tls, protocols = [] }: DialTarget): Socket {
-  const socket = connect({ host, port, ...(denied === undefined ? {} : { blockList: denied }) });
+  const socket = connect({
+    host: host || 'localhost',
+    port,
+    ...(denied === undefined ? {} : { blockList: denied }),
+  });
   if (tls === undefined) return socket;
-  const { serverName, ...material } = tls;
-  if (tls.rejectUnauthorized && tls.ca === undefined) trustSystem();
-  const name = serverName || host;
+  const name = (tls.serverName || host || 'localhost').replace(/^\[(.*)\]$/, '$1').replace(/%.*|\.$/, '');
   return loadTls().connect({
-    ...material,
-    allowPartialTrustChain: tls.ca !== undefined,
+    secureContext: secureContext(tls),
+    rejectUnauthorized: tls.rejectUnauthorized,
+    checkServerIdentity,
     socket,
-    host,
+    host: name,
     ALPNProtocols: [...protocols],
+    // RFC 6066 §3 allows only host names.
     ...(isIP(name) === 0 ? { servername: name } : {}),
   });
+}
+
+/** By whether they verify. All checks of an agent have the same certificate and CAs, until a reload. */
+const contexts = new Map<boolean, { readonly settings: TlsSettings; readonly context: SecureContext }>();
+
+function secureContext(settings: TlsSettings): SecureContext {
+  const { rejectUnauthorized, ca, cert, key } = settings;
+  const known = contexts.get(rejectUnauthorized);
+  if (
+    known !== undefined &&
+    known.settings.ca === ca &&
+    known.settings.cert === cert &&
+    known.settings.key === key
+  )
+    return known.context;
+  if (rejectUnauthorized && ca === undefined) trustSystem();
+  const context = loadTls().createSecureContext({
+    ca,
+    cert,
+    key,
+    allowPartialTrustChain: true,
+    // Like Go, accept 1024-bit keys, and servers without RFC 5746, which is safe without renegotiation.
+    ciphers: `${loadTls().DEFAULT_CIPHERS}:@SECLEVEL=1`,
+    secureOptions: constants.SSL_OP_LEGACY_SERVER_CONNECT | constants.SSL_OP_NO_RENEGOTIATION,
+  });
+  contexts.set(rejectUnauthorized, { settings, context });
+  return context;
+}
+
+/** Unlike Node, Go accepts a wildcard directly below a top-level domain, such as `*.internal`. */
+function checkServerIdentity(name: string, certificate: PeerCertificate): Error | undefined {
+  const parent = /^[^.]+(\.[a-z][^.]*)$/i.exec(name)?.[1];
+  const names = certificate.subjectaltname?.toLowerCase().split(', ') ?? [];
+  if (parent !== undefined && names.includes(`dns:*${parent.toLowerCase()}`)) return undefined;
+  return loadTls().checkServerIdentity(name, certificate);
 }

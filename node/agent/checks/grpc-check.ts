@@ -54,12 +54,13 @@ export function grpcCheck(options: GrpcCheckOptions): CheckProbe {
   const service = slash < 0 ? '' : options.target.slice(slash + 1);
   const target = splitHostPort(address);
   if ('problem' in target) return () => Promise.resolve(critical(unavailable(`dial tcp: ${target.problem}`)));
+  const authority = options.tls?.serverName || address.replace(/^:/, 'localhost:');
   return async (signal) => {
     const limit = startTimeLimit(options.clock, options.timeoutMs, signal);
     let session: ClientHttp2Session | undefined;
     try {
       session = await openSession({ ...target, tls: options.tls, denied: options.denied }, limit.signal);
-      const reply = await call(session, service, limit.signal);
+      const reply = await call(session, authority, service, limit.signal);
       return resultOf(reply, options.target);
     } catch (error) {
       if (limit.isOver())
@@ -79,16 +80,25 @@ function resultOf(reply: Reply, shownTarget: string): CheckResult {
     const name = CODE_NAMES[reply.code] ?? `Code(${reply.code})`;
     return critical(`rpc error: code = ${name} desc = ${reply.message}`);
   }
-  return decodeHealthResponse(reply.body) === 'SERVING'
+  const status = decodeHealthResponse(reply.body);
+  if (status === undefined)
+    return critical('rpc error: code = Internal desc = grpc: failed to unmarshal the received message');
+  return status === 'SERVING'
     ? passing(`gRPC check ${shownTarget}: success`)
-    : critical("gRPC application didn't report service healthy");
+    : critical(`gRPC ${shownTarget} serving status: ${status}`);
 }
 
-function call(session: ClientHttp2Session, service: string, signal: AbortSignal): Promise<Reply> {
+function call(
+  session: ClientHttp2Session,
+  authority: string,
+  service: string,
+  signal: AbortSignal,
+): Promise<Reply> {
   return new Promise((resolve, reject) => {
     const stream = session.request(
       {
         ':method': 'POST',
+        ':authority': authority,
         ':path': '/grpc.health.v1.Health/Check',
         'content-type': 'application/grpc',
         'user-agent': 'Consul Health Check',

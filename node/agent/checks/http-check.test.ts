@@ -213,7 +213,7 @@ describe('failures', () => {
     const result = await run(`http://127.0.0.1:${port}/`);
     expect(result).toEqual({
       status: 'critical',
-      output: `Get "http://127.0.0.1:${port}/": net/http: HTTP/1.x transport connection broken: malformed HTTP response`,
+      output: `Get "http://127.0.0.1:${port}/": net/http: HTTP/1.x transport connection broken: malformed HTTP response "hello"`,
     });
     await closed(other);
   });

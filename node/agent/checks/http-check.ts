@@ -1,25 +1,29 @@
 /** HTTP checks: 2xx passes, 429 warns, everything else is critical. */
 
-import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http';
 import type { BlockList } from 'node:net';
+import { constants, gunzipSync } from 'node:zlib';
 import type { Clock } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { dialError, dialTimeout, isDialError, transportError } from '../../../shared/go-errors.ts';
-import { request } from '../../../shared/node/builtin-http.ts';
+import { dialError, isDialError, transportError } from '../../../shared/go-errors.ts';
 import { publicUrl } from '../../../shared/targets/stored.ts';
-import { dial, type TlsSettings } from './dial.ts';
+import { fromByteText } from '../../state/byte-text.ts';
+import { addressOf } from './check-url.ts';
+import type { TlsSettings } from './dial.ts';
+import { exchange } from './http-exchange.ts';
+import {
+  type CheckRequest,
+  firstRequest,
+  isRedirect,
+  type RequestSettings,
+  redirected,
+} from './http-request.ts';
+import type { ResponseHead, ResponseListener } from './http1-response.ts';
 import { OutputBuffer } from './output-buffer.ts';
 import { startTimeLimit, type TimeLimit } from './time-limit.ts';
 import { type CheckProbe, type CheckResult, critical } from './types.ts';
 
-export interface HttpCheckOptions {
+export interface HttpCheckOptions extends RequestSettings {
   readonly clock: Clock;
-  readonly url: string;
-  /** '' means GET. */
-  readonly method: string;
-  /** Each value becomes a header line. `Host` overrides the URL's host. */
-  readonly header: Readonly<Record<string, readonly string[]>>;
-  readonly body: string;
   /** If false, the redirect response determines the status. */
   readonly followsRedirects: boolean;
   readonly timeoutMs: number;
@@ -30,63 +34,96 @@ export interface HttpCheckOptions {
 
 /** The same limit as Go's client. */
 const MAX_REDIRECTS = 10;
+/** For a status line or location in the output. */
+const MAX_SHOWN_LENGTH = 1024;
+/** A gzip body is shown if it has at most this size, both before and after decompression. */
+const MAX_GZIP_BYTES = 256 * 1024;
 const SECRET_NAME = /auth|code|cred|jwt|key|pass|pw|secret|session|sig|token|user/i;
 /** Generated credentials are at least this long, whatever their parameter is called. */
 const MIN_SECRET_LENGTH = 16;
 
-interface Request {
-  readonly url: URL;
-  /** The URL for the output, which anyone who can read the service sees: as configured or redirected, without secrets. */
-  readonly shownUrl: string;
-  readonly method: string;
-  readonly headers: Readonly<Record<string, string | string[]>>;
-  readonly body: string;
-}
-
 export function httpCheck(options: HttpCheckOptions): CheckProbe {
-  const method = options.method === '' ? 'GET' : options.method;
-  const problem = urlProblem(options.url);
-  if (problem !== undefined) {
-    const text = `${verb(method)} ${JSON.stringify(shownUrl(options.url))}: ${problem}`;
-    return () => Promise.resolve(critical(text));
+  // Anyone who can read the service sees the output.
+  const url = shownUrl(options.url);
+  let first: CheckRequest;
+  try {
+    first = firstRequest(options);
+  } catch (error) {
+    const result = failure(options.method || 'GET', url, messageOf(error));
+    return () => Promise.resolve(result);
   }
-  const first: Request = {
-    url: new URL(options.url),
-    shownUrl: shownUrl(options.url),
-    method,
-    headers: requestHeaders(options.header),
-    body: options.body,
-  };
   return async (signal) => {
     const limit = startTimeLimit(options.clock, options.timeoutMs, signal);
     try {
-      return await probe(first, options, limit);
+      return await probe(first, url, options, limit);
     } finally {
       limit.release();
     }
   };
 }
 
-async function probe(first: Request, options: HttpCheckOptions, limit: TimeLimit): Promise<CheckResult> {
-  let current = first;
-  for (let redirects = 0; ; redirects++) {
-    let response: IncomingMessage;
-    try {
-      response = await send(current, options, limit.signal);
-    } catch (error) {
-      return critical(failureText(current, error, limit));
+async function probe(
+  first: CheckRequest,
+  firstUrl: string,
+  options: HttpCheckOptions,
+  limit: TimeLimit,
+): Promise<CheckResult> {
+  let request = first;
+  let url = firstUrl;
+  try {
+    for (let sent = 1; ; sent++) {
+      const body = new BodyReader(options);
+      const head = await exchange(request, options, body, limit.signal);
+      if (!options.followsRedirects || !isRedirect(head)) {
+        const status = fromByteText(head.status.slice(0, MAX_SHOWN_LENGTH));
+        return {
+          status: statusOf(head.code),
+          output: `HTTP ${first.method} ${firstUrl}: ${status} Output: ${body.text()}`,
+        };
+      }
+      if (head.location.length <= MAX_SHOWN_LENGTH) url = shownUrl(fromByteText(head.location));
+      if (sent === MAX_REDIRECTS)
+        return failure(first.method, url, `stopped after ${MAX_REDIRECTS} redirects`);
+      request = redirected(first, request, head);
     }
-    const next = options.followsRedirects ? redirectTarget(current, response) : undefined;
-    if (next === undefined) {
-      const body = await readBody(response, options.outputMaxSize);
-      const reason = `${response.statusCode} ${response.statusMessage ?? ''}`;
-      const output = `HTTP ${first.method} ${first.shownUrl}: ${reason} Output: ${body}`;
-      return { status: statusOf(response.statusCode ?? 0), output };
-    }
-    response.destroy();
-    if (redirects + 1 >= MAX_REDIRECTS)
-      return critical(`${verb(current.method)} ${JSON.stringify(next.shownUrl)}: stopped after 10 redirects`);
-    current = next;
+  } catch (error) {
+    return failure(first.method, url, failureText(request, error, limit));
+  }
+}
+
+/** Collects a response's body for the output, unless the response is a redirect to follow. */
+class BodyReader implements ResponseListener {
+  readonly #options: HttpCheckOptions;
+  readonly #output: OutputBuffer;
+  #compressed: OutputBuffer | undefined;
+
+  constructor(options: HttpCheckOptions) {
+    this.#options = options;
+    this.#output = new OutputBuffer(options.outputMaxSize);
+  }
+
+  head(head: ResponseHead): boolean {
+    if (head.contentEncoding.toLowerCase() === 'gzip') this.#compressed = new OutputBuffer(MAX_GZIP_BYTES);
+    return !this.#options.followsRedirects || !isRedirect(head);
+  }
+
+  body(chunk: Uint8Array): void {
+    (this.#compressed ?? this.#output).write(chunk);
+  }
+
+  /** Call once, after the body has ended. */
+  text(): string {
+    if (this.#compressed !== undefined) this.#output.write(decompressed(this.#compressed.bytes()));
+    return this.#output.text();
+  }
+}
+
+function decompressed(bytes: Uint8Array): Uint8Array {
+  try {
+    return gunzipSync(bytes, { finishFlush: constants.Z_SYNC_FLUSH, maxOutputLength: MAX_GZIP_BYTES });
+  } catch {
+    // A corrupt or oversized body does not change the result, and has nothing readable to show.
+    return new Uint8Array();
   }
 }
 
@@ -95,132 +132,15 @@ function statusOf(code: number): CheckResult['status'] {
   return code === 429 ? 'warning' : 'critical';
 }
 
-function send(
-  { url, method, headers, body }: Request,
-  { tls, denied }: HttpCheckOptions,
-  signal: AbortSignal,
-): Promise<IncomingMessage> {
-  return new Promise((resolve, reject) => {
-    const target = { host: unbracketed(url.hostname), port: portOf(url) };
-    const isTls = url.protocol === 'https:';
-    const options: RequestOptions = {
-      ...target,
-      defaultPort: isTls ? 443 : 80,
-      path: url.pathname + url.search,
-      method,
-      headers,
-      // A new connection per probe: a reused one would hide that the service stopped accepting.
-      createConnection: () => dial({ ...target, denied, tls: isTls ? tls : undefined }),
-      signal,
-    };
-    if (url.username !== '' || url.password !== '')
-      options.auth = `${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`;
-    let outgoing: ClientRequest;
-    try {
-      outgoing = request(options);
-    } catch (error) {
-      reject(error);
-      return;
-    }
-    outgoing.once('response', resolve);
-    // Keep listening: errors during the body are also emitted here, and the body reader handles them.
-    outgoing.on('error', reject);
-    // Node sets Content-Length automatically only for methods that usually have a body.
-    if (body !== '') outgoing.setHeader('Content-Length', Buffer.byteLength(body));
-    outgoing.end(body);
-  });
-}
-
-/**
- * Returns the body received so far, even after an error or timeout. Only the status code determines the
- * result.
- */
-function readBody(response: IncomingMessage, limitBytes: number): Promise<string> {
-  return new Promise((resolve) => {
-    const output = new OutputBuffer(limitBytes);
-    response.on('data', (chunk: Uint8Array) => output.write(chunk));
-    response.on('error', () => resolve(output.text()));
-    response.once('close', () => resolve(output.text()));
-  });
-}
-
-/** Builds the request that follows a redirect, by the rules of Go's client. */
-function redirectTarget(request: Request, response: IncomingMessage): Request | undefined {
-  const code = response.statusCode ?? 0;
-  const location = response.headers.location;
-  if (location === undefined || !URL.canParse(location, request.url)) return undefined;
-  const keepsMethod = code === 307 || code === 308;
-  if (!keepsMethod && code !== 301 && code !== 302 && code !== 303) return undefined;
-  const url = new URL(location, request.url);
-  if (urlProblem(url.href) !== undefined) return undefined;
-  const isSimple = request.method === 'GET' || request.method === 'HEAD';
-  return {
-    url,
-    shownUrl: shownUrl(location),
-    method: keepsMethod || isSimple ? request.method : 'GET',
-    headers: redirectHeaders(request, url),
-    body: keepsMethod ? request.body : '',
-  };
-}
-
-/** Strips credentials on a redirect to another host. */
-function redirectHeaders(request: Request, to: URL): Request['headers'] {
-  if (to.host === request.url.host) return request.headers;
-  const secret = new Set(['authorization', 'cookie', 'www-authenticate', 'host']);
-  return Object.fromEntries(
-    Object.entries(request.headers).filter(([name]) => !secret.has(name.toLowerCase())),
-  );
-}
-
-function requestHeaders(header: HttpCheckOptions['header']): Request['headers'] {
-  const headers: Record<string, string | string[]> = {};
-  const given = new Set<string>();
-  for (const [name, values] of Object.entries(header)) {
-    if (values.length === 0) continue;
-    given.add(name.toLowerCase());
-    headers[name] = values.length === 1 ? (values[0] ?? '') : [...values];
-  }
-  if (!given.has('user-agent')) headers['User-Agent'] = 'Consul Health Check';
-  if (!given.has('accept')) headers.Accept = 'text/plain, text/*, */*';
-  return headers;
-}
-
-function failureText(request: Request, error: unknown, limit: TimeLimit): string {
-  const start = `${verb(request.method)} ${JSON.stringify(request.shownUrl)}: `;
-  if (limit.isOver())
-    return `${start}context deadline exceeded (Client.Timeout exceeded while awaiting headers)`;
-  const host = unbracketed(request.url.hostname);
-  if (isDialError(error)) return start + dialError('tcp', host, portOf(request.url), error);
-  if (errorCode(error) === 'ETIMEDOUT') return start + dialTimeout('tcp', host, portOf(request.url));
-  return start + transportError(error);
-}
-
-function urlProblem(text: string): string | undefined {
-  if (!URL.canParse(text)) {
-    const scheme = /^[A-Za-z][A-Za-z0-9+.-]*:/.test(text);
-    return scheme ? 'http: no Host in request URL' : 'unsupported protocol scheme ""';
-  }
-  const { protocol } = new URL(text);
-  if (protocol === 'http:' || protocol === 'https:') return undefined;
-  return `unsupported protocol scheme ${JSON.stringify(protocol.slice(0, -1))}`;
-}
-
 /** Go names the method in errors as `Get`, `Post`. */
-function verb(method: string): string {
-  return method.charAt(0) + method.slice(1).toLowerCase();
+function failure(method: string, url: string, problem: string): CheckResult {
+  return critical(`${method.charAt(0)}${method.slice(1).toLowerCase()} ${JSON.stringify(url)}: ${problem}`);
 }
 
-function portOf(url: URL): number {
-  if (url.port !== '') return Number(url.port);
-  return url.protocol === 'https:' ? 443 : 80;
-}
-
-function unbracketed(hostname: string): string {
-  return hostname.startsWith('[') ? hostname.slice(1, -1) : hostname;
-}
-
-function errorCode(error: unknown): unknown {
-  return typeof error === 'object' && error !== null ? Reflect.get(error, 'code') : messageOf(error);
+function failureText(request: CheckRequest, error: unknown, limit: TimeLimit): string {
+  if (limit.isOver()) return 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)';
+  const { hostname, port } = addressOf(request.url);
+  return isDialError(error) ? dialError('tcp', hostname, port, error) : transportError(error);
 }
 
 /** Consul shows the query, which often explains a result. Only the parts that may be credentials are hidden. */

@@ -37,14 +37,18 @@ export class OutputBuffer {
     this.#next = (this.#next + retained.length) % this.#limit;
   }
 
-  /** Decodes the buffered bytes. A split character becomes U+FFFD. */
-  text(): string {
-    if (this.#ring === undefined) return '';
-    if (!this.isTruncated) return decoder.decode(this.#ring.subarray(0, Math.min(this.#total, this.#limit)));
+  bytes(): Uint8Array {
+    if (this.#ring === undefined) return new Uint8Array();
+    if (!this.isTruncated) return this.#ring.subarray(0, this.#total);
     const ordered = new Uint8Array(this.#limit);
     ordered.set(this.#ring.subarray(this.#next), 0);
     ordered.set(this.#ring.subarray(0, this.#next), this.#limit - this.#next);
-    return decoder.decode(ordered);
+    return ordered;
+  }
+
+  /** Decodes the buffered bytes. A split character becomes U+FFFD. */
+  text(): string {
+    return decoder.decode(this.bytes());
   }
 
   /** Like `text`, with Consul's truncation heading. Used by script checks. */

@@ -169,7 +169,7 @@ describe('gRPC', () => {
   it.each([
     ['', 'passing', 'gRPC check TARGET: success'],
     ['/web', 'passing', 'gRPC check TARGET/web: success'],
-    ['/db', 'critical', "gRPC application didn't report service healthy"],
+    ['/db', 'critical', 'gRPC TARGET/db serving status: NOT_SERVING'],
     ['/gone', 'critical', 'rpc error: code = NotFound desc = unknown service'],
     ['/web page', 'critical', 'rpc error: code = Unknown desc = unexpected HTTP status 404'],
   ])('service %j is %s', async (service, status, output) => {

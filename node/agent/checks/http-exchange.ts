@@ -1,0 +1,123 @@
+/** Sends one request of an HTTP check, over HTTP/1.1 or, if a TLS server selects it, HTTP/2. */
+
+import type { ClientHttp2Session } from 'node:http2';
+import type { Socket } from 'node:net';
+import { loadHttp2, STATUS_CODES } from '../../../shared/node/builtin-http.ts';
+import { addressOf } from './check-url.ts';
+import { type DialSettings, dial } from './dial.ts';
+import { authorityOf, type CheckRequest, fieldsOf, http1Text, targetOf } from './http-request.ts';
+import {
+  Http1ResponseParser,
+  MAX_HEAD_BYTES,
+  type ResponseHead,
+  type ResponseListener,
+} from './http1-response.ts';
+
+const PROTOCOLS = ['h2', 'http/1.1'];
+/** RFC 9113 §8.2.2. */
+const HTTP1_ONLY_FIELD = /^(?:connection|proxy-connection|keep-alive|upgrade|http2-settings|te)$/;
+const MAX_HTTP2_FIELDS = 10_000;
+
+type Finish = (error: unknown) => void;
+
+/**
+ * Uses a new connection, because a reused one would hide that the service stopped accepting. Once the head has
+ * arrived, an error or timeout only ends the body.
+ */
+export function exchange(
+  request: CheckRequest,
+  { tls, denied }: DialSettings,
+  listener: ResponseListener,
+  signal: AbortSignal,
+): Promise<ResponseHead> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const { hostname, port } = addressOf(request.url);
+    const isTls = request.url.scheme === 'https';
+    const socket = dial({ host: hostname, port, denied, tls: isTls ? tls : undefined, protocols: PROTOCOLS });
+    let session: ClientHttp2Session | undefined;
+    let received: ResponseHead | undefined;
+    const finish: Finish = (error) => {
+      signal.removeEventListener('abort', finish);
+      session?.destroy();
+      socket.destroy();
+      if (received === undefined) reject(error);
+      else resolve(received);
+    };
+    const recording: ResponseListener = {
+      head(head) {
+        received = head;
+        return listener.head(head);
+      },
+      body: (chunk) => listener.body(chunk),
+    };
+    signal.addEventListener('abort', finish);
+    socket.on('error', finish);
+    socket.once(isTls ? 'secureConnect' : 'connect', () => {
+      try {
+        if (Reflect.get(socket, 'alpnProtocol') !== 'h2')
+          return sendHttp1(socket, request, recording, finish);
+        session = http2Session(socket, finish);
+        sendHttp2(session, request, recording, finish);
+      } catch (error) {
+        finish(error);
+      }
+    });
+  });
+}
+
+function sendHttp1(socket: Socket, request: CheckRequest, listener: ResponseListener, finish: Finish): void {
+  const parser = new Http1ResponseParser(request.method, listener);
+  socket.on('data', (bytes: Buffer) => {
+    try {
+      if (parser.push(bytes)) finish(undefined);
+    } catch (error) {
+      finish(error);
+    }
+  });
+  socket.once('end', () => finish(parser.endError()));
+  socket.write(http1Text(request), 'latin1');
+}
+
+function http2Session(socket: Socket, finish: Finish): ClientHttp2Session {
+  const options = {
+    createConnection: () => socket,
+    settings: { enablePush: false, maxHeaderListSize: MAX_HEAD_BYTES },
+    maxHeaderListPairs: MAX_HTTP2_FIELDS,
+    strictFieldWhitespaceValidation: false,
+  };
+  // The socket is connected and the request names its own authority, so this one is unused.
+  return loadHttp2().connect('https://localhost', options).on('error', finish);
+}
+
+function sendHttp2(
+  session: ClientHttp2Session,
+  request: CheckRequest,
+  listener: ResponseListener,
+  finish: Finish,
+): void {
+  const fields = Object.groupBy(fieldsOf(request), ([name]) => name.toLowerCase());
+  const headers = Object.entries(fields)
+    .filter(([name]) => !HTTP1_ONLY_FIELD.test(name))
+    .map(([name, values = []]) => [name, values.map(([, value]) => value)]);
+  const stream = session.request(
+    {
+      ':method': request.method,
+      ':authority': authorityOf(request),
+      ':path': targetOf(request),
+      ...Object.fromEntries(headers),
+    },
+    { endStream: request.body === '' },
+  );
+  stream.once(
+    'response',
+    ({ ':status': code = 0, location = '', 'content-encoding': contentEncoding = '' }) => {
+      const status = `${code} ${STATUS_CODES[code] ?? ''}`;
+      if (!listener.head({ code, status, location, contentEncoding })) finish(undefined);
+    },
+  );
+  stream.on('data', (chunk: Uint8Array) => listener.body(chunk));
+  stream.on('error', finish);
+  for (const event of ['end', 'close']) stream.once(event, () => finish(new Error('unexpected EOF')));
+  if (request.body !== '') stream.end(request.body, 'latin1');
+}
