@@ -14,12 +14,18 @@ import { firstLineOf, record } from './history.ts';
 import { replaceInstance, touchHealth } from './instances.ts';
 import { isSameData } from './interning.ts';
 import type { InstanceRecord } from './records.ts';
-import { CLUSTER, invalidateSessionsOfCheck } from './sessions.ts';
+import {
+  CLUSTER,
+  followedSession,
+  invalidateSessionsOfCheck,
+  type NewSession,
+  sessionsOfCheck,
+} from './sessions.ts';
 import { raiseService, raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
-const CRITICAL = 'critical';
+export const CRITICAL = 'critical';
 export const PASSING = 'passing';
 
 /**
@@ -28,6 +34,40 @@ export const PASSING = 'passing';
  * @throws Refusal if its node or service is unknown
  */
 export function* ensureCheck(change: Change, registration: CheckRegistration): Steps<void> {
+  const ended = yield* storeCheck(change, registration);
+  if (ended.length > 0) yield* updateSessionChecks(change, ended, CRITICAL);
+}
+
+/**
+ * Sets the status of the checks that follow these sessions, which belong to one node. A critical check ends further
+ * sessions; a loop instead of recursion keeps a long chain from overflowing the stack.
+ */
+export function* updateSessionChecks(
+  change: Change,
+  sessions: readonly NewSession[],
+  Status: typeof PASSING | typeof CRITICAL,
+): Steps<void> {
+  const { tables } = change;
+  const nodeKey = nameKey(sessions[0]?.Node ?? CLUSTER);
+  // The node, or below a check's service, may be in the middle of its removal.
+  if (tables.nodes.get(nodeKey) === undefined || sessions.every(({ Name }) => Name === '')) return;
+  const followers = Map.groupBy(checksOn(tables, nodeKey).filter(followedSession), followedSession);
+  const pending = [...sessions];
+  for (const { ID, Name } of pending) {
+    const Output = `Session '${ID}' ${Status === PASSING ? 'in force' : 'is invalid'}`;
+    for (const check of followers.get(Name) ?? []) {
+      if (check.ServiceID && !tables.instances.get(compoundKey(nodeKey, nameKey(check.ServiceID)))) continue;
+      for (const ended of yield* storeCheck(change, { ...check, Status, Output })) pending.push(ended);
+      yield;
+    }
+    followers.delete(Name);
+  }
+}
+
+const NO_SESSIONS: readonly NewSession[] = [];
+
+/** @returns the node's sessions that a critical status has ended */
+function* storeCheck(change: Change, registration: CheckRegistration): Steps<readonly NewSession[]> {
   const { tables, index } = change;
   const nodeKey = nameKey(registration.Node);
   const node = tables.nodes.get(nodeKey);
@@ -41,13 +81,14 @@ export function* ensureCheck(change: Change, registration: CheckRegistration): S
   });
   const isUnchanged =
     existing !== undefined && isSameData({ ...existing, ModifyIndex: 0 }, { ...check, ModifyIndex: 0 });
+  const ended = check.Status === CRITICAL ? sessionsOfCheck(tables, nodeKey, check.CheckID) : NO_SESSIONS;
   if (check.Status === CRITICAL) {
     yield* invalidateSessionsOfCheck(change, nodeKey, check.CheckID);
     const placed = tables.floatingByCheck.get(nameKey(check.CheckID));
     if (placed !== undefined && nameKey(placed.node) === nodeKey)
       yield* invalidateSessionsOfCheck(change, CLUSTER, check.CheckID);
   }
-  if (isUnchanged) return;
+  if (isUnchanged) return ended;
   if (existing !== undefined) {
     unindexCheck(tables, nodeKey, existing);
     // Notify the watchers of the previous service and status too.
@@ -57,6 +98,7 @@ export function* ensureCheck(change: Change, registration: CheckRegistration): S
   raiseTable(tables, 'checks', index);
   yield* touchCheck(change, nodeKey, check);
   if (existing?.Status !== check.Status) recordHistory(change, existing, check);
+  return ended;
 }
 
 /** Removes a check, if it exists, and invalidates its dependent sessions. */
@@ -93,7 +135,9 @@ export function* removeCheck(change: Change, nodeKey: string, existing: HealthCh
   raiseTable(tables, 'checks', index);
   if (existing.ServiceID === '') raiseTable(tables, 'services', index);
   yield* touchCheck(change, nodeKey, existing);
+  const ended = sessionsOfCheck(tables, nodeKey, existing.CheckID);
   yield* invalidateSessionsOfCheck(change, nodeKey, existing.CheckID);
+  if (ended.length > 0) yield* updateSessionChecks(change, ended, CRITICAL);
 }
 
 /** All checks on a node, ordered by check ID. */

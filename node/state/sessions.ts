@@ -38,13 +38,19 @@ export function createSession(change: Change, created: NewSession, owner?: Sessi
       ? floatingCheck(tables, nameKey(checkId))
       : tables.checks.get(compoundKey(nodeKey, nameKey(checkId)));
     if (check === undefined) throw new Refusal(`Missing check '${checkId}' registration`);
-    if (check.Status === 'critical') throw new Refusal(`Check '${checkId}' is in critical state`);
+    if (check.Status === 'critical' && followedSession(check) === undefined)
+      throw new Refusal(`Check '${checkId}' is in critical state`);
   }
   const session = sessionRecord(created, index);
   storeSession(tables, owner === undefined ? session : { ...session, owner });
   raiseTable(tables, 'sessions', index);
   touchSession(change, created);
   record(change, 'session', 'created', entryOf(session));
+}
+
+/** The session name that a session check follows. Only protocol level 4 stores one. */
+export function followedSession({ Definition, Type }: HealthCheck): string | undefined {
+  return (Type === 'session' && Definition.SessionName) || undefined;
 }
 
 /** Invalidates a session, if it exists: releases or deletes its keys and deletes its prepared queries. */

@@ -278,6 +278,9 @@ export const HealthCheckDefinition = struct(
     AliasNode: optional(text()),
     AliasService: optional(text()),
     TTL: optional(duration('Nanoseconds.')),
+    SessionName: optional(
+      text('For the type `session`: the name of the session that the check follows.', { level: 4 }),
+    ),
   },
   { name: 'HealthCheckDefinition', isApart: true, drops: 'all' },
 );

@@ -7,7 +7,7 @@ import {
   parseDurationNs,
 } from '../../../shared/durations.ts';
 import { refused } from '../../../shared/errors.ts';
-import type { Steps } from '../../lib/steps.ts';
+import { runToCompletion, type Steps } from '../../lib/steps.ts';
 import type { SessionCreateArgs } from '../../rpc/endpoints.ts';
 import {
   sessionCreate,
@@ -18,8 +18,10 @@ import {
 } from '../../rpc/endpoints.ts';
 import { compoundKey, nameKey } from '../../state/byte-text.ts';
 import { SERF_HEALTH } from '../../state/catalog-writes.ts';
-import { prefixed } from '../../state/change.ts';
+import { type Change, prefixed } from '../../state/change.ts';
+import { CRITICAL, PASSING, updateSessionChecks } from '../../state/checks.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
+import type { SessionOwner } from '../../state/records.ts';
 import { sessionOwner } from '../../state/session-owners.ts';
 import type { NewSession } from '../../state/sessions.ts';
 import {
@@ -46,8 +48,7 @@ const sessionCreated = logCommand(
   'session-create',
   2,
   (change, { session }: { session: NewSession; nowMs?: number }) => {
-    prefixed('apply failed: ', () => createSession(change, session));
-    return session.ID;
+    return startSession(change, session);
   },
 );
 
@@ -59,8 +60,7 @@ const clusterSessionCreated = logCommand(
   'cluster-session-create',
   2,
   (change, { session }: { session: NewSession }) => {
-    prefixed('apply failed: ', () => createSession(change, session));
-    return session.ID;
+    return startSession(change, session);
   },
 );
 
@@ -69,8 +69,7 @@ const ownedSessionCreated = logCommand(
   3,
   (change, { session }: { session: NewSession }) => {
     const owner = change.by === '' ? undefined : sessionOwner(change.tables, change.by);
-    prefixed('apply failed: ', () => createSession(change, session, owner));
-    return session.ID;
+    return startSession(change, session, owner);
   },
 );
 
@@ -78,7 +77,9 @@ export const sessionEnded = logCommand(
   'session-destroy',
   2,
   function* (change, { id }: { id: string; nowMs: number }): Steps<true> {
+    const session = change.tables.sessions.get(id.toLowerCase());
     yield* invalidateSession(change, id);
+    if (session !== undefined) yield* updateSessionChecks(change, [session], CRITICAL);
     return true;
   },
   (tables, { id }) => isBulkInvalidation(tables, [{ ID: id }]),
@@ -108,6 +109,12 @@ export const sessionHandlers = [
     return sessionEnded({ id, nowMs: env.clock.nowMs() });
   }),
 ];
+
+function startSession(change: Change, session: NewSession, owner?: SessionOwner): string {
+  prefixed('apply failed: ', () => createSession(change, session, owner));
+  runToCompletion(updateSessionChecks(change, [session], PASSING));
+  return session.ID;
+}
 
 /**
  * Picks the node for a session created without one. It is cluster-scoped unless it names an agent's own
