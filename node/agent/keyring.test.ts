@@ -82,10 +82,4 @@ describe('keyringOperation', () => {
     );
     expect(calls).toEqual([]);
   });
-
-  test('requires a server', async () => {
-    await expect(keyringOperation({ ...parts, isServer: false }, LIST, false, '')).rejects.toThrow(
-      'keyring operations must run against a server node',
-    );
-  });
 });

@@ -1,4 +1,4 @@
-/** Gossip keys of all pools that a server can reach: its own WAN pool, and the LAN pool of each datacenter. */
+/** Gossip keys of the WAN pool and of each datacenter's LAN pool. A client agent reaches them through a server. */
 
 import { badBase64At } from '../../shared/base64.ts';
 import { listErrors, refused, toConsulError } from '../../shared/errors.ts';
@@ -6,6 +6,7 @@ import type { Backend } from '../rpc/backend.ts';
 import {
   catalogListDatacenters,
   internalKeyringOperation,
+  internalKeyringRelay,
   type KeyringArgs,
   type KeyringResult,
 } from '../rpc/endpoints.ts';
@@ -26,19 +27,24 @@ export async function keyringOperation(
   isLocalOnly: boolean,
   token: string,
 ): Promise<readonly KeyringResult[]> {
-  if (!parts.isServer) throw refused('keyring operations must run against a server node');
   const keyProblem = problemOf(args);
   const responses: KeyringResult[] = [];
+  // An error here, such as a server that needs an upgrade, ends the operation before any pool has changed.
+  if (!isLocalOnly && !parts.isServer && keyProblem === undefined)
+    responses.push(
+      ...(await parts.backend.write(
+        internalKeyringRelay,
+        { ...args, pool: 'wan' },
+        { datacenter: '', token },
+      )),
+    );
   if (!isLocalOnly && parts.pools.wan !== undefined)
     responses.push(
       keyProblem === undefined ? await onWan(parts, args) : failed(parts.datacenter, true, keyProblem),
     );
   for (const datacenter of isLocalOnly ? [parts.datacenter] : await datacenters(parts.backend)) {
-    responses.push(
-      keyProblem === undefined
-        ? await onLan(parts.backend, datacenter, args, token)
-        : failed(datacenter, false, keyProblem),
-    );
+    if (keyProblem === undefined) responses.push(...(await onLan(parts, datacenter, args, token)));
+    else responses.push(failed(datacenter, false, keyProblem));
   }
   const errors = responses.flatMap(errorsOf);
   if (errors.length > 0) throw refused(listErrors(errors));
@@ -54,15 +60,16 @@ async function onWan({ datacenter, pools }: KeyringParts, args: KeyringArgs): Pr
 
 /** Converts errors to results, so that an unreachable datacenter does not hide the others. */
 async function onLan(
-  backend: Backend,
+  { backend, isServer }: KeyringParts,
   datacenter: string,
   args: KeyringArgs,
   token: string,
-): Promise<KeyringResult> {
+): Promise<readonly KeyringResult[]> {
   try {
-    return await backend.write(internalKeyringOperation, args, { datacenter, token });
+    if (isServer) return [await backend.write(internalKeyringOperation, args, { datacenter, token })];
+    return await backend.write(internalKeyringRelay, { ...args, pool: 'lan' }, { datacenter, token });
   } catch (error) {
-    return failed(datacenter, false, toConsulError(error).message);
+    return [failed(datacenter, false, toConsulError(error).message)];
   }
 }
 

@@ -395,6 +395,13 @@ export const internalKeyringOperation = writeEndpoint(
   KeyringArgs,
   KeyringResult,
 );
+/** Runs a client agent's keyring operation on one pool of the receiving server. Empty if it has no WAN pool. */
+export const internalKeyringRelay = writeEndpoint(
+  'Internal.KeyringRelay',
+  struct('', { ...KeyringArgs.fields, pool: choice('', 'lan', 'wan') }),
+  listOf(KeyringResult),
+  4,
+);
 
 const QueryApplyArgs = unionOf(
   '',

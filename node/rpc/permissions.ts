@@ -413,6 +413,9 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   autoEncryptSign: { needs: ({ node }) => [writing('node', node)] },
 
   internalEventFire: { needs: ({ name }) => [withGenericDenial(writing('event', name))] },
+  internalKeyringRelay: {
+    needs: ({ operation }) => [operation === 'list' ? reading('keyring') : writing('keyring')],
+  },
   internalKeyringOperation: {
     needs: ({ operation }) => [operation === 'list' ? reading('keyring') : writing('keyring')],
   },

@@ -15,6 +15,7 @@ import {
   floatingHeartbeat,
   internalEventFire,
   internalKeyringOperation,
+  internalKeyringRelay,
   operatorRaftConfiguration,
   operatorRaftRemovePeer,
   operatorServerHealth,
@@ -130,6 +131,10 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
     operation(internalKeyringOperation, false, async ({ operation: wanted, key, relayFactor }) => {
       const result = await lan.keyOperation(wanted, Buffer.from(key, 'base64'), relayFactor);
       return toKeyringResult(result, datacenter, false);
+    }),
+    operation(internalKeyringRelay, false, async ({ operation: wanted, key, relayFactor, pool }) => {
+      const result = await options[pool]?.keyOperation(wanted, Buffer.from(key, 'base64'), relayFactor);
+      return result === undefined ? [] : [toKeyringResult(result, datacenter, pool === 'wan')];
     }),
   ];
 }
