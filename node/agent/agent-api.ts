@@ -29,6 +29,8 @@ import { buildStats, debugConfig, runtimeStats, type Stats, toApiMember } from '
 
 export interface AgentApiParts {
   readonly config: Config;
+  /** `config` with the changes that reloads have applied. */
+  readonly effectiveConfig: () => Config;
   readonly nodeId: string;
   readonly env: Env;
   readonly log: Logger;
@@ -68,7 +70,7 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
         Version: CONSUL_API_VERSION,
         BuildDate: BUILD_DATE,
       },
-      DebugConfig: debugConfig(config, nodeId),
+      DebugConfig: debugConfig(parts.effectiveConfig(), nodeId),
       Coord: config.disableCoordinates ? null : pools.lan.coordinate(),
       Member: toApiMember(pools.lan.localMember()),
       Stats: stats(),

@@ -38,6 +38,7 @@ import { createPools, type Pools } from './pools.ts';
 import { recordLastSeen, refuseOldServer } from './rejoin-age.ts';
 import { createRemoteExec } from './remote-exec/remote-exec.ts';
 import { createRpcSecurity, warnIfUnauthenticated } from './rpc-security.ts';
+import { withReloaded } from './self.ts';
 import { connectServiceManager, type ServiceManager } from './service-manager.ts';
 import { startTelemetrySinks } from './telemetry/sinks.ts';
 import { createAgentTokens, persistedTokens } from './token-file.ts';
@@ -81,6 +82,7 @@ export interface Agent {
 export async function createAgent(options: AgentOptions): Promise<Agent> {
   const { config, env, log } = options;
   const { dataDir } = config;
+  let effective = config;
   const tls = new AgentTls(config);
   if (dataDir !== undefined) ensureDataDir(dataDir);
   const nodeId = ownNodeId(dataDir, config.nodeId, env);
@@ -243,6 +245,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       warnOfFixedLimits(config, next, log);
       http?.setMaxConnectionsPerClient(next.maxConnectionsPerClient);
       metrics.setFilter(metricsFilter(next.telemetry));
+      effective = { ...withReloaded(config, next), tls: tls.settings };
     } finally {
       local.resumeSync();
     }
@@ -250,6 +253,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
 
   const api = createAgentApi({
     config,
+    effectiveConfig: () => effective,
     nodeId,
     env,
     log,

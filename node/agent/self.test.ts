@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
-import { debugConfig } from './self.ts';
+import { debugConfig, withReloaded } from './self.ts';
 
 /** Fields that Nomad, Vault, Terraform and monitoring scripts read. */
 const READ_BY_CLIENTS =
@@ -11,4 +11,13 @@ const READ_BY_CLIENTS =
 
 test.each(READ_BY_CLIENTS.split(' '))('DebugConfig has %s', (name) => {
   expect(debugConfig(DEFAULT_CONFIG, 'id')).toHaveProperty(name);
+});
+
+test('after a reload, DebugConfig shows only the changes that have taken effect', () => {
+  const next = { ...DEFAULT_CONFIG, nodeMeta: { rack: 'a' }, recursors: ['192.0.2.1'], nodeName: 'renamed' };
+  expect(debugConfig(withReloaded(DEFAULT_CONFIG, next), 'id')).toMatchObject({
+    NodeMeta: { rack: 'a' },
+    DNSRecursors: ['192.0.2.1'],
+    NodeName: DEFAULT_CONFIG.nodeName,
+  });
 });

@@ -96,6 +96,11 @@ export class AgentTls {
     };
   }
 
+  /** The `tls` block in force. */
+  get settings(): Config['tls'] {
+    return this.#loaded.config.tls;
+  }
+
   setAutomatic(automatic: AutomaticCredentials): void {
     this.#automatic = automatic;
     this.#renew();
