@@ -2,8 +2,13 @@
 
 const SERVICE_ID = /^spiffe:\/\/[^/]+(?:\/ap\/default)?\/ns\/default\/dc\/[^/]+\/svc\/([^/?#]+)$/;
 
+/** Escaped like a Go URL path, because Consul's SDK compares the text. A slash stays escaped, to remain one segment. */
 export function serviceUri(clusterId: string, datacenter: string, service: string): string {
-  return `spiffe://${clusterId}.consul/ns/default/dc/${datacenter}/svc/${encodeURIComponent(service)}`;
+  const segment = encodeURI(service).replace(
+    /[/?#!'()*]/g,
+    (c) => `%${c.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
+  return `spiffe://${clusterId}.consul/ns/default/dc/${datacenter}/svc/${segment}`;
 }
 
 /** @returns undefined unless the URI identifies a service */
