@@ -48,6 +48,7 @@ export const COMPATIBILITY_SETTINGS = {
   }),
   ...unused('there is no service mesh', {
     meshGatewayWanFederation: bool('', { file: 'connect.enable_mesh_gateway_wan_federation' }),
+    sidecarDeregisterAfter: text('', { file: 'connect.default_deregister_critical_service_after' }),
     caLeafRootChangeSpread: text('', { file: 'connect.test_ca_leaf_root_change_spread' }),
     enableCentralServiceConfig: bool('', { default: true }),
     grpcAddresses: text('', { file: 'addresses.grpc' }),
@@ -116,7 +117,13 @@ export const COMPATIBILITY_SETTINGS = {
     enableStreaming: bool('', { file: 'rpc.enable_streaming', default: true }),
     useStreamingBackend: bool('', { default: true }),
   }),
-  ...unused('there are no experimental features', { experiments: stringList('') }),
+  ...unused('there are no experimental features', {
+    experiments: stringList(''),
+    featureGates: anything(''),
+  }),
+  ...unused('request bodies have built-in size limits', {
+    httpMaxRequestBodySize: anything('', { file: 'limits.http_max_request_body_size' }),
+  }),
   ...unused('version information is set at build time', {
     version: text(''),
     versionPrerelease: text(''),

@@ -261,6 +261,7 @@ export const TELEMETRY = struct('Metrics sinks and filters.', {
     dev: true,
     self: 'Telemetry.DisableHostname',
   }),
+  ...unused('certificate expiry is always monitored', { certificate: anything('') }),
   filterDefault: bool('Whether to emit metrics that match no `prefix_filter` rule.', {
     default: true,
     self: 'Telemetry.FilterDefault',

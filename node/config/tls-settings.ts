@@ -3,6 +3,7 @@
 import { listErrors } from '../../shared/errors.ts';
 import { isTree, mergeTrees, setIn, type Tree, valueIn } from '../../shared/model/read-tree.ts';
 import {
+  anything,
   type Fields,
   type Schema,
   type Static,
@@ -10,7 +11,7 @@ import {
   transformed,
   unused,
 } from '../../shared/model/schema.ts';
-import { bool, checked, type SettingNotes, text } from './setting-kinds.ts';
+import { bool, checked, rejected, type SettingNotes, text } from './setting-kinds.ts';
 
 /** Maps Consul's TLS version names to OpenSSL's. */
 export const TLS_VERSIONS = {
@@ -83,6 +84,7 @@ function shared(self?: string) {
       ),
       suitesProblem,
     ),
+    ...rejected('key exchange groups are not configurable', { tlsEcdhCurves: anything('') }),
   };
 }
 
