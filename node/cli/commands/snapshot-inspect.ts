@@ -63,7 +63,13 @@ export const command = defineCommand({
     const tables = largestFirst(sums.tables, (name) => RECORDS[name] ?? name);
     const keys = largestFirst(sums.keys, (name) => name);
     if (flags.format === 'json') {
-      const report = { Meta, Stats: tables, ...(flags.kvdetails ? { StatsKV: keys } : {}) };
+      const report = {
+        Meta,
+        Stats: tables,
+        StatsKV: flags.kvdetails ? keys : null,
+        TotalSize: totalOf(tables),
+        TotalSizeKV: totalOf(keys),
+      };
       return `${JSON.stringify(report, null, 3)}\n`;
     }
     const head = Object.entries(Meta).map(([name, value]) => ` ${name.padEnd(13)}${value}\n`);
@@ -85,16 +91,19 @@ function largestFirst(sums: SnapshotContents['sums']['tables'], nameOf: (key: st
     .sort((a, b) => b.Sum - a.Sum || (a.Name < b.Name ? -1 : 1));
 }
 
+function totalOf(sizes: readonly SizeOf[]): number {
+  return sizes.reduce((sum, { Sum }) => sum + Sum, 0);
+}
+
 function sizeTable(title: string, sizes: readonly SizeOf[]): string {
   const rule = ['----', '----', '----'];
-  const total = sizes.reduce((sum, { Sum }) => sum + Sum, 0);
   const rows = sizes.map(({ Count, Name, Sum }) => [Name, String(Count), byteSize(Sum)]);
   const lines = spacedTable(6, [
     [title, 'Count', 'Size'],
     rule,
     ...rows,
     rule,
-    ['Total', '', byteSize(total)],
+    ['Total', '', byteSize(totalOf(sizes))],
   ]);
   return lines.replace(/^/gm, ' ').slice(0, -1);
 }

@@ -1,5 +1,6 @@
 /** `kv import`: imports the output of `kv export`. */
 
+import { posix } from 'node:path';
 import { messageOf } from '../../../../shared/errors.ts';
 import { withoutComments } from '../../../../shared/json-file.ts';
 import { listOf, type Static, struct, text, uint64 } from '../../../../shared/model/schema.ts';
@@ -19,7 +20,7 @@ export const command = clientCommand({
     if (more.length > 0) throw new Error(`Error! Too many arguments (expected 1, got ${more.length + 1})`);
     const entries = parseEntries(await readArgument(readText(data, io)), data);
     for (const { flags, key: given, value } of await withErrorPrefix('Cannot unmarshal data', entries)) {
-      const key = prefix + given;
+      const key = prefix === '' ? given : posix.join(prefix, given);
       const bytes = decoded(value, `Error base 64 decoding value for key ${key}`);
       const written = writeKey(client, key, bytes, { flags });
       await withErrorPrefix(`Error! Failed writing data for key ${key}`, written);
