@@ -91,7 +91,7 @@ function entryPermissions(request: RegisterRequest, facts: PermissionContext): r
       // An unknown service needs no permission, since the write is rejected later.
       if (name !== undefined) required.push(writing('service', name));
     }
-    if (id) required.push(...replacedCheckPermissions(node, CheckID || Name || '', facts));
+    required.push(...replacedCheckPermissions(node, CheckID || Name || '', facts));
   }
   return orAnyWrite(required);
 }
@@ -262,9 +262,11 @@ function operationPermissions(op: TxnOp, facts: PermissionContext): readonly Req
     return [...names].map((name) => writing('service', name));
   }
   const { CheckID, Name, Node, ServiceID, ServiceName } = op.check;
-  if (!ServiceID) return [writing('node', facts.nodeName(Node) ?? Node)];
+  const ofNode = writing('node', facts.nodeName(Node) ?? Node);
+  // As in a deregistration, a node's token may remove any of its checks.
+  if (!ServiceID && op.verb.startsWith('delete')) return [ofNode];
   return [
-    writing('service', facts.serviceName(Node, ServiceID) ?? ServiceName),
+    ServiceID ? writing('service', facts.serviceName(Node, ServiceID) ?? ServiceName) : ofNode,
     ...replacedCheckPermissions(Node, CheckID || Name, facts),
   ];
 }
