@@ -64,12 +64,12 @@ test('updating a check through the catalog needs write access to its existing no
     ['node "n" { policy = "write" }', 'node', '', true],
     ['service "db" { policy = "write" }', 'db', 'db', true],
   ] as const) {
-    const token = await createToken(server.url, rules);
+    const { secret: token } = await createToken(server.url, rules);
     const Check = { Node: 'n', CheckID, ServiceID, Status: 'passing' };
     expect((await put('catalog/register', { ...base, SkipNodeUpdate: true, Check }, token)).status).toBe(
       isAllowed ? 200 : 403,
     );
-    expect((await put('txn', [{ Check: { Verb: 'set', Check } }], token)).status).toBe(isAllowed ? 200 : 403);
+    expect((await put('txn', [{ Check: { Verb: 'set', Check } }], token)).status).toBe(isAllowed ? 200 : 409);
   }
 });
 
