@@ -2,16 +2,13 @@
 
 import { ConsulError, refused } from '../../shared/errors.ts';
 import { isList, isMap, isStruct, isUnion, type Schema, validationError } from '../../shared/model/schema.ts';
-import { BASE_LEVEL, FIRST_RELEASE } from '../../shared/wire/protocol-level.ts';
+import { BASE_LEVEL, FIRST_RELEASE, UPGRADE_REQUIRED } from '../../shared/wire/protocol-level.ts';
 import { type AnyEndpoint, isEndpoint } from './endpoint.ts';
 import * as declared from './endpoints.ts';
 
 export const ENDPOINTS: ReadonlyMap<string, AnyEndpoint> = new Map(
   Object.values(declared).flatMap((each) => (isEndpoint(each) ? [[each.name, each]] : [])),
 );
-
-/** Identifies the error by its text, because 0.2.0 agents relay only the error codes that they know. */
-const UPGRADE_REQUIRED = 'Upgrade required: ';
 
 /** The highest level among the endpoint and the argument fields that are present. */
 export function levelOfCall(name: string, args: unknown): number {

@@ -33,6 +33,7 @@ import { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { Intention } from '../../shared/model/intention.ts';
 import { KvEntry } from '../../shared/model/kv.ts';
 import { KvVersioning, KvVersions } from '../../shared/model/kv-versions.ts';
+import { LedgerEntry, Migration, MigrationOutcome, MigrationUpdate } from '../../shared/model/migration.ts';
 import {
   PreparedQuery,
   PreparedQueryDefinition,
@@ -166,6 +167,10 @@ export const kvRollback = writeEndpoint(
   choice('', 'restored', 'conflict', 'missing'),
   3,
 );
+
+export const migrationGet = readEndpoint('Migration.Get', {}, Migration, 4);
+export const migrationLedger = readEndpoint('Migration.Ledger', {}, listOf(LedgerEntry), 4);
+export const migrationUpdate = writeEndpoint('Migration.Update', MigrationUpdate, MigrationOutcome, 4);
 
 const SessionCreateArgs = struct('', {
   ...SESSION_FIELDS,

@@ -305,6 +305,11 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   kvVersionsPurge: { needs: ({ key, isPrefix }) => [isPrefix ? writingTree(key) : writing('key', key)] },
   kvRollback: { needs: ({ key }) => [writing('key', key)] },
 
+  migrationGet: OPERATOR_READ,
+  // The ledger names objects of every kind, and an update can write any key.
+  migrationLedger: { needs: () => [writing('acl')] },
+  migrationUpdate: { needs: () => [writing('acl')] },
+
   sessionCreate: { needs: ({ Node }, facts) => [writing('session', facts.nodeName(Node) ?? Node)] },
   sessionDestroy: {
     needs: sessionDestroyPermissions,

@@ -7,6 +7,7 @@ import type { Change } from './change.ts';
 import { BULK_THRESHOLD, Refusal } from './change.ts';
 import { RECURSIVE_DELETE, record } from './history.ts';
 import { intern } from './interning.ts';
+import { requireHome, requireHomeOfTree } from './key-homes.ts';
 import { overlapping, retainTree, retainValue } from './kv-versions.ts';
 import { ALL, type KeyRange, type MapSnapshot } from './ordered-map.ts';
 import type { PackedBytes } from './packed-bytes.ts';
@@ -28,6 +29,7 @@ export interface KvWrite {
  * no-op.
  */
 export function setKey(change: Change, write: KvWrite): true {
+  requireHome(change.tables, write.key);
   const key = byteText(write.key);
   const existing = change.tables.kv.get(key);
   put(change, key, existing, write, existing?.session ?? '', 0);
@@ -36,6 +38,7 @@ export function setKey(change: Change, write: KvWrite): true {
 
 /** Check-and-set on ModifyIndex. 0 requires that the key does not exist. */
 export function setKeyIfUnchanged(change: Change, write: KvWrite, modifyIndex: number): boolean {
+  requireHome(change.tables, write.key);
   const key = byteText(write.key);
   const existing = change.tables.kv.get(key);
   if ((existing?.modifyIndex ?? 0) !== modifyIndex) return false;
@@ -50,6 +53,7 @@ export function setKeyIfUnchanged(change: Change, write: KvWrite, modifyIndex: n
  */
 export function lockKey(change: Change, write: KvWrite, session: string): boolean {
   const { tables, nowMs } = change;
+  requireHome(tables, write.key);
   const key = byteText(write.key);
   if (isLockDelayed(tables, key, nowMs)) return false;
   if (session === '') throw new Refusal('missing session');
@@ -77,6 +81,7 @@ export function hasLockDelay(tables: Tables, key: string, nowMs: number): boolea
  * @throws Refusal if no session is given
  */
 export function unlockKey(change: Change, write: KvWrite, session: string): boolean {
+  requireHome(change.tables, write.key);
   if (session === '') throw new Refusal('missing session');
   const key = byteText(write.key);
   const existing = change.tables.kv.get(key);
@@ -91,15 +96,22 @@ export function releaseKey(change: Change, record: KvRecord): void {
 }
 
 export function deleteKey(change: Change, key: string): true {
+  requireHome(change.tables, key);
+  copyKey(change, key, undefined);
+  return true;
+}
+
+/** Sets a key, or deletes it if `write` is undefined, wherever its home is. */
+export function copyKey(change: Change, key: string, write: KvWrite | undefined): void {
   const bytes = byteText(key);
   const existing = change.tables.kv.get(bytes);
-  if (existing !== undefined) {
+  if (write !== undefined) put(change, bytes, existing, write, existing?.session ?? '', 0);
+  else if (existing !== undefined) {
     retainValue(change, bytes, existing, true);
     remove(change, bytes, existing);
     record(change, 'key', 'deleted', { Key: existing.key }, existing.modifyIndex);
     addTombstone(change, bytes);
   }
-  return true;
 }
 
 /** @returns false when the key has another ModifyIndex; a missing key counts as deleted */
@@ -118,6 +130,7 @@ export function isLongTreeDelete(tables: Tables, prefix: string): boolean {
 /** Deletes all keys with the prefix. '' deletes every key. */
 export function* deleteTree(change: Change, prefix: string): Steps<true> {
   const { tables, watches, index } = change;
+  requireHomeOfTree(tables, prefix);
   const bytes = byteText(prefix);
   yield* retainTree(change, bytes);
   const tree = keysFrom(bytes);

@@ -8,6 +8,7 @@ import type { HealthCheck, Node, Service } from '../../shared/model/catalog.ts';
 import type { ConfigEntry } from '../../shared/model/config-entry.ts';
 import type { CertificateAuthority } from '../../shared/model/connect.ts';
 import type { KvVersioning } from '../../shared/model/kv-versions.ts';
+import type { Migration } from '../../shared/model/migration.ts';
 import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
 import type { Uint64 } from '../../shared/model/schema.ts';
 import { BASE_LEVEL, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
@@ -257,6 +258,20 @@ export const SECTIONS: readonly Section[] = [
     rows: (tables) => entriesOf(tables.autopilot.snapshot()),
     load: (tables, [key, config]: readonly [string, AutopilotConfig]) =>
       void tables.autopilot.set(byteCopy(key), internDeep(config)),
+  },
+  {
+    name: 'migration',
+    level: 4,
+    rows: (tables) => entriesOf(tables.migration.snapshot()),
+    load: (tables, [key, state]: readonly [string, Migration]) =>
+      void tables.migration.set(byteCopy(key), internDeep(state)),
+  },
+  {
+    name: 'migration-ledger',
+    level: 4,
+    rows: (tables) => entriesOf(tables.migrationLedger.snapshot()),
+    load: (tables, [name, value]: readonly [string, string]) =>
+      void tables.migrationLedger.set(byteCopy(name), byteCopy(value)),
   },
   {
     name: 'write-sessions',

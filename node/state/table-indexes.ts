@@ -17,6 +17,7 @@ export type TableName =
   | 'coordinates'
   | 'prepared-queries'
   | 'config-entries'
+  | 'migration'
   | 'floating';
 
 /** When a service last lost its last instance. */

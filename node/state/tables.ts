@@ -6,6 +6,7 @@ import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { ConfigEntry } from '../../shared/model/config-entry.ts';
 import type { CertificateAuthority } from '../../shared/model/connect.ts';
 import type { KvVersioning } from '../../shared/model/kv-versions.ts';
+import type { Migration } from '../../shared/model/migration.ts';
 import { OrderedMap } from './ordered-map.ts';
 import { catalogSize, kvSize, kvVersionsSize, recordSize } from './record-size.ts';
 import type {
@@ -128,6 +129,11 @@ export class Tables {
 
   /** One record under `config`. */
   readonly autopilot = new OrderedMap<AutopilotConfig>();
+
+  /** One record, see `key-homes`. Empty unless a migration is in progress. */
+  readonly migration = new OrderedMap<Migration>();
+  /** byteText(name) → what `import` has recorded about an object that it copied. */
+  readonly migrationLedger = new OrderedMap<string>(recordSize);
 
   /** (kind of change) */
   readonly history = new OrderedMap<HistoryRecord>();

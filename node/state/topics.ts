@@ -28,6 +28,8 @@ export const topic = {
   authority: 'authority',
   /** The autopilot configuration. */
   autopilot: 'autopilot',
+  /** The state or the ledger of a migration. */
+  migration: 'migration',
   /** Any placement of a floating service. */
   floating: 'floating',
   /** Tombstones were reaped. */

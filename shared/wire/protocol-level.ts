@@ -10,3 +10,6 @@ export const BASE_LEVEL: ProtocolLevel = 2;
 
 /** The highest level that this release supports. */
 export const SUPPORTED_LEVEL: ProtocolLevel = 4;
+
+/** Identifies a level error by its text, because 0.2.0 agents relay only the error codes that they know. */
+export const UPGRADE_REQUIRED = 'Upgrade required: ';

@@ -3,6 +3,7 @@
 import { renderJson } from '../../../shared/json.ts';
 import { openApiDocument } from '../../../shared/model/api/openapi.ts';
 import { type INTERNAL_OPERATIONS, OPERATIONS } from '../../../shared/model/api/operations.ts';
+import { MigrationUpdate } from '../../../shared/model/migration.ts';
 import { UPGRADE_PROTOCOL } from '../../../shared/wire/http.ts';
 import {
   catalogDefinitions,
@@ -14,6 +15,9 @@ import {
   internalNodeDump,
   internalNodeInfo,
   internalServiceSummary,
+  migrationGet,
+  migrationLedger,
+  migrationUpdate,
   writeSessionOpen,
 } from '../../rpc/endpoints.ts';
 import { filterByAcl } from '../authorize.ts';
@@ -23,10 +27,13 @@ import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { batch } from './batch.ts';
 import { floatingPlacement } from './floating-placement.ts';
-import { requiredPathParameter, withoutNamespaces, write } from './parts.ts';
+import { decodeBytes, requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 
 /** The UI falls back to stale data while there is no leader. */
 const UI_READ: ServeStyle = { ...PLAIN_READ, staleWithoutLeader: true };
+
+/** Room for the names in a migration update, beside one value of the maximum size in base64. */
+const MIGRATION_OVERHEAD_BYTES = 1024 * 1024;
 
 export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   ...withoutNamespaces({
@@ -55,6 +62,16 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   internalFloatingCheck: (request) => floatingPlacement(request, 'check'),
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
   internalBrokenLinks: (request) => serveRead(request, floatingFindings, {}, PLAIN_READ),
+  internalMigration: (request) => serveRead(request, migrationGet, {}, PLAIN_READ),
+  internalMigrationLedger: (request) => serveRead(request, migrationLedger, {}, PLAIN_READ),
+  internalMigrationUpdate: async (request) => {
+    const limit = 2 * request.context.config.kvMaxValueSize + MIGRATION_OVERHEAD_BYTES;
+    const body = await request.body(limit, () => `Request body too large, max size: ${limit} bytes`);
+    return jsonReply(
+      await write(request, migrationUpdate, decodeBytes(body, MigrationUpdate)),
+      request.isPretty,
+    );
+  },
   internalDefinitions: (request) => {
     const args = { id: request.query.text('service-id'), name: request.query.text('service-name') };
     return serveRead(request, catalogDefinitions, args, PLAIN_READ);

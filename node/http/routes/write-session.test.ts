@@ -38,6 +38,7 @@ describe('writes that map to one Raft command', () => {
         "catalogRegister",
         "configDelete",
         "configPut",
+        "internalMigrationUpdate",
         "kvDelete",
         "kvPut",
         "kvRollback",

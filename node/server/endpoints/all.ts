@@ -16,6 +16,7 @@ import { healthHandlers } from './health.ts';
 import { historyHandlers } from './history.ts';
 import { kvHandlers } from './kv.ts';
 import { kvVersionHandlers } from './kv-versions.ts';
+import { migrationHandlers } from './migration.ts';
 import { preparedQueryHandlers } from './prepared-query.ts';
 import { sessionHandlers } from './session.ts';
 import { txnHandlers } from './txn.ts';
@@ -37,6 +38,7 @@ const HANDLERS: readonly AnyHandler[] = [
   ...historyHandlers,
   ...kvHandlers,
   ...kvVersionHandlers,
+  ...migrationHandlers,
   ...preparedQueryHandlers,
   ...sessionHandlers,
   ...txnHandlers,

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
-import type { RegisterRequest } from '../../../shared/model/catalog.ts';
+import { BLANK_CHECK, type RegisterRequest } from '../../../shared/model/catalog.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import type { GossipMember, MemberStatus } from '../../gossip/types.ts';
 import { isSteps, runToCompletion } from '../../lib/steps.ts';
@@ -124,6 +124,17 @@ describe('reconcile', () => {
     expect(catalog.node('c1')).toMatchObject({ Node: { Address: '127.0.0.1', ID: ID_C1 }, Services: {} });
     expect(roster).toEqual([]);
   });
+
+  test.each(['left', 'failed'] as const)(
+    'a %s member does not touch the placeholder of its name',
+    async (status) => {
+      const Check = { ...BLANK_CHECK, Node: 'c1', CheckID: 'old-serfHealth', Status: 'passing' };
+      await catalog.write(catalogRegister, { ...external('c1'), Check });
+      await reconciler.reconcile(client(status));
+      expect(catalog.node('c1')).not.toBeNull();
+      expect(catalog.serfHealth('c1')).toBeUndefined();
+    },
+  );
 
   test('a live server also gets the service consul and a place in Raft', async () => {
     await reconciler.reconcile(server('alive'));

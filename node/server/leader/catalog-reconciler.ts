@@ -8,6 +8,7 @@ import {
   type Node,
   type RegisterRequest,
 } from '../../../shared/model/catalog.ts';
+import { PLACEHOLDER_CHECK } from '../../../shared/model/migration.ts';
 import type { TxnNodeOp } from '../../../shared/model/txn.ts';
 import type { GossipMember } from '../../gossip/types.ts';
 import {
@@ -126,7 +127,7 @@ export class CatalogReconciler {
 
   async #failed(member: GossipMember): Promise<void> {
     const found = this.#o.state.read(catalogNodeServices, { node: member.name, filter: '' });
-    if (found === null) return;
+    if (found === null || this.#isPlaceholder(member.name)) return;
     if (this.#serfCheck(member.name)?.Status === 'critical') return;
     await this.#afterDraining(
       () => this.#floating.clearFailed(member.name),
@@ -176,6 +177,7 @@ export class CatalogReconciler {
     }
     if (isServer && id !== undefined && id !== '') await this.#roster.remove(id);
     if (this.#o.state.read(catalogNodeServices, { node: name, filter: '' }) === null) return;
+    if (this.#isPlaceholder(name)) return;
     this.#o.log.info('deregistering member', { member: name, reason });
     await this.#afterDraining(
       () => this.#floating.clear(name),
@@ -194,6 +196,12 @@ export class CatalogReconciler {
     if (service === null) return true;
     const known = found.Services[CONSUL_SERVICE];
     return known !== undefined && known.Port === service.Port && isSameMeta(known.Meta, service.Meta);
+  }
+
+  /** Whether `import` has registered the name for a machine that is back in Consul. */
+  #isPlaceholder(node: string): boolean {
+    const checks = this.#o.state.read(healthNodeChecks, { node, filter: '' });
+    return !checks.some(isSerfCheck) && checks.some(({ CheckID }) => CheckID === PLACEHOLDER_CHECK);
   }
 
   #serfCheck(node: string): HealthCheck | undefined {

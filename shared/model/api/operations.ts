@@ -3,6 +3,7 @@
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
 import { Holders, HostBoundService, LinkFinding } from '../floating.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
+import { LedgerEntry, MIGRATION_PATH, Migration, MigrationOutcome, MigrationUpdate } from '../migration.ts';
 import { BATCH_PATH, BatchResult } from '../read-batch.ts';
 import { anything, bool, int, listOf, mapOf, optional, struct, text } from '../schema.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../ui.ts';
@@ -104,6 +105,28 @@ export const INTERNAL_OPERATIONS = {
     "Lists agents whose check results disagree with the others', or that a gateway cannot reach.",
     listOf(LinkFinding),
     READ,
+  ),
+  internalMigration: get(
+    MIGRATION_PATH,
+    'no-store',
+    'The state of a migration from Consul.',
+    Migration,
+    READ,
+  ),
+  internalMigrationLedger: get(
+    `${MIGRATION_PATH}/ledger`,
+    'no-store',
+    'Lists the objects that `import` has copied.',
+    listOf(LedgerEntry),
+    READ,
+  ),
+  internalMigrationUpdate: put(
+    MIGRATION_PATH,
+    'key',
+    'Changes the state of a migration, for `import` and `move`.',
+    MigrationOutcome,
+    ['dc'],
+    { body: MigrationUpdate },
   ),
   internalDefinitions: get(
     '/v1/internal/proconsul/definitions',

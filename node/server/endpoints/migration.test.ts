@@ -1,0 +1,69 @@
+import { expect, test } from 'vitest';
+import * as rpc from '../../rpc/endpoints.ts';
+import { Harness, streamOf } from '../testing/harness.ts';
+import { kvWrite, registration, sessionArgs } from '../testing/samples.ts';
+
+const homes = (rules) => Object.entries(rules).map(([Prefix, Home]) => ({ Prefix, Home }));
+
+function mirroring(rules = { '': 'consul', 'moved/': 'proconsul', 'moved/not/': 'consul' }) {
+  const harness = new Harness().raiseLevel();
+  harness.write(rpc.catalogRegister, registration('n1'));
+  const session = harness.write(rpc.sessionCreate, sessionArgs('n1'));
+  const update = (change) => harness.write(rpc.migrationUpdate, change);
+  update({ Importer: 'first', Homes: homes(rules) });
+  return { harness, session, update };
+}
+
+test.each(['set', 'cas', 'lock', 'unlock', 'delete', 'delete-cas', 'delete-tree'])(
+  '%s is refused while Consul is the home of the key, also in a transaction',
+  (verb) => {
+    const { harness, session } = mirroring();
+    const remedy = 'proconsul move -prefix=app/';
+    expect(harness.refusal(rpc.kvApply, kvWrite(verb, 'app/a', '', { session }))).toContain(remedy);
+    const ops = [{ kind: 'kv', verb, key: 'app/a', value: null, flags: 0, index: '0', session }];
+    expect(harness.write(rpc.txnApply, { ops }).Errors[0].What).toContain(remedy);
+    expect(harness.refusal(rpc.kvApply, kvWrite(verb, 'moved/a', '', { session }))).toBeUndefined();
+  },
+);
+
+test('a recursive delete is refused if it covers a prefix of Consul', () => {
+  expect(mirroring().harness.refusal(rpc.kvApply, kvWrite('delete-tree', 'moved/'))).toContain(
+    '-prefix=moved/not/',
+  );
+});
+
+test('a prefix cannot leave while a lock under it is held or in its lock delay', () => {
+  const { harness, session, update } = mirroring();
+  harness.write(rpc.kvApply, kvWrite('lock', 'moved/lock', '', { session }));
+  const leave = () => update({ Homes: homes({ '': 'consul', 'moved/': 'to-consul' }) });
+  expect(leave).toThrow('the lock "moved/lock" is held');
+  harness.write(rpc.sessionDestroy, { id: session });
+  expect(leave).toThrow('lock delay');
+  harness.env.clock.advance(15_001);
+  expect(leave()).toBe('applied');
+  expect(harness.refusal(rpc.kvApply, kvWrite('set', 'moved/a'))).toContain('is moving');
+});
+
+test('only the current importer copies keys, atomically and never into a prefix that has moved', () => {
+  const { harness, update } = mirroring();
+  const copy = (Key, Index = 0) => ({ Key, Value: Buffer.from('v'), Flags: 0, Index, Delete: false });
+  expect(update({ IfImporter: 'other', Keys: [copy('a')] })).toBe('superseded');
+  expect(update({ IfHomesIndex: 1, Keys: [copy('a')] })).toBe('stale');
+  expect(update({ Keys: [copy('a'), copy('moved/a')] })).toBe('stale');
+  expect(update({ Keys: [copy('a'), copy('b', 7)] })).toBe('stale');
+  expect(harness.value(rpc.kvListKeys, { prefix: '', separator: '' })).toEqual([]);
+  expect(update({ IfImporter: 'first', Keys: [copy('a')] })).toBe('applied');
+  expect(harness.value(rpc.kvListKeys, { prefix: '', separator: '' })).toEqual(['a']);
+});
+
+test('homes and the ledger survive a snapshot, and the end of the migration lifts the refusals', async () => {
+  const { harness, update } = mirroring();
+  update({ Ledger: [{ Name: 'keys/é', Value: 'x' }] });
+  const restored = new Harness();
+  await restored.machine.restore(streamOf(await harness.snapshot()));
+  expect(restored.value(rpc.migrationLedger, {})).toEqual([{ Name: 'keys/é', Value: 'x' }]);
+  expect(restored.refusal(rpc.kvApply, kvWrite('set', 'a'))).toContain('still Consul');
+  update({ Importer: '', Homes: [], ClearLedger: true });
+  expect(harness.write(rpc.kvApply, kvWrite('set', 'a'))).toBe(true);
+  expect(harness.value(rpc.migrationLedger, {})).toEqual([]);
+});
