@@ -16,6 +16,7 @@ import type { Backend } from '../rpc/backend.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import { autoEncryptSign, connectCaRoots, type SignedAgent } from '../rpc/endpoints.ts';
 import { type Follower, follow } from '../rpc/follow.ts';
+import type { RpcRequest } from '../rpc/messages.ts';
 import { type RpcSecurity, secureNetwork } from '../rpc/secure-network.ts';
 import { serverMember } from '../rpc/server-members.ts';
 import type { AgentTls } from '../tls/agent-tls.ts';
@@ -61,7 +62,11 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
       const wait = new AbortController();
       let pauseMs: number;
       try {
-        const { key, signed } = await requestCertificate(options, log);
+        const { key, signed } = await requestCertificate(
+          options,
+          serverAddresses(options.config, options.lan),
+          log,
+        );
         tls.setAutomatic({ ...signed, own: { cert: signed.cert, key } });
         log.info('automatically upgraded to TLS');
         onIssued();
@@ -115,8 +120,9 @@ async function untilServerKnown({ env, lan }: AutoEncryptOptions, signal: AbortS
 }
 
 /** Rejects with the last failure when no server signed. */
-async function requestCertificate(
-  { config, env, lan, security, token }: AutoEncryptOptions,
+export async function requestCertificate(
+  { config, env, security, token }: Pick<AutoEncryptOptions, 'config' | 'env' | 'security' | 'token'>,
+  addresses: readonly string[],
   log: Logger,
 ): Promise<{ readonly key: string; readonly signed: SignedAgent }> {
   const pair = await promisify(generateKeyPair)('ec', {
@@ -131,24 +137,11 @@ async function requestCertificate(
     dnsNames: config.autoEncrypt.dnsSan,
     ipAddresses: config.autoEncrypt.ipSan,
   };
-  const call = {
-    kind: 'write',
-    name: autoEncryptSign.name,
-    args,
-    datacenter: '',
-    token: token(),
-    consistency: 'default',
-    maxStaleMs: undefined,
-    minIndex: 0,
-    waitMs: 0,
-    pretty: false,
-    isForwarded: false,
-    traceparent: undefined,
-  } as const;
+  const call = directCall('write', autoEncryptSign.name, args, token());
   const pool = new ConnectionPool(env, secureNetwork(preferringGossipKey(security)));
   let failure: unknown = new Error('no auto-encrypt server addresses available for use');
   try {
-    for (const address of serverAddresses(config, lan)) {
+    for (const address of addresses) {
       try {
         const reply = await pool.call(address, call);
         // The endpoint's name fixes the type of its result.
@@ -162,6 +155,24 @@ async function requestCertificate(
     pool.close();
   }
   throw failure;
+}
+
+/** A call to one server, for an agent that has no `Backend` yet. */
+export function directCall(kind: 'read' | 'write', name: string, args: unknown, token: string): RpcRequest {
+  return {
+    kind,
+    name,
+    args,
+    datacenter: '',
+    token,
+    consistency: 'default',
+    maxStaleMs: undefined,
+    minIndex: 0,
+    waitMs: 0,
+    pretty: false,
+    isForwarded: false,
+    traceparent: undefined,
+  };
 }
 
 /** Authenticates as the first request did, because the servers may no longer trust the current certificate. */

@@ -70,7 +70,7 @@ type OpenInput = Omit<RequestInput, 'body'> & {
  * @throws Error for an invalid flag or environment variable
  */
 export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io: CliIo): Promise<ApiClient> {
-  const setting: Setting = (flag, variable) => String(flags.get(flag) ?? io.env[variable] ?? '');
+  const setting = settingsOf(flags, io);
   const target = resolveTarget(setting, io);
   const token = tokenOf(setting);
   if (target.isTls && target.options.ca === undefined)
@@ -254,6 +254,15 @@ function readCaCertificates(file: string, folder: string): string[] {
     throw new Error(`lstat ${folder}: ${systemText(error)}`);
   }
   return names.map((name) => readNamedFile(join(folder, name), 'Error loading CA Path: ', readPemFile));
+}
+
+/** The token that `createApiClient` would send. */
+export function secretOf(flags: ReadonlyMap<string, FlagValue>, io: CliIo): string {
+  return tokenOf(settingsOf(flags, io));
+}
+
+function settingsOf(flags: ReadonlyMap<string, FlagValue>, io: CliIo): Setting {
+  return (flag, variable) => String(flags.get(flag) ?? io.env[variable] ?? '');
 }
 
 /** Flags override environment variables. At the same level, a token file overrides a token. */

@@ -39,6 +39,7 @@ export const rootCommand: CommandGroup = {
     maint: () => import('./commands/maint.ts'),
     members: () => import('./commands/members.ts'),
     monitor: () => import('./commands/monitor.ts'),
+    move: () => import('./commands/migration/move.ts'),
     operator: () => import('./commands/operator/operator.ts'),
     peering: async () => ({ command: (await import('./commands/mesh.ts')).peering }),
     reload: () => import('./commands/reload.ts'),

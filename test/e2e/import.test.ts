@@ -9,7 +9,7 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { findConsul } from './tools.ts';
 
-const consul = findConsul();
+const consul = findConsul('1.');
 const OLD_TOKEN = '11111111-1111-1111-1111-111111111111';
 const NEW_TOKEN = '33333333-1111-1111-1111-111111111111';
 const APP_TOKEN = '22222222-2222-2222-2222-222222222222';
@@ -166,6 +166,20 @@ describe.runIf(consul !== undefined)('a Consul server and a Proconsul server, bo
     expect(JSON.parse(await present.send('GET', '/v1/kv/many/0'))).toMatchObject([{ Flags: 1 }]);
     expect(await imported('-apply', '-only=kv', '-overwrite')).toContain('Wrote 1 of 1 differences');
     expect(JSON.parse(await present.send('GET', '/v1/kv/many/0'))).toMatchObject([{ Flags: 0 }]);
+  });
+
+  test("a rerun updates what it imported, and the cluster's own objects only with -overwrite", async () => {
+    const defaults = (Name: string, Protocol: string) => ({ Kind: 'service-defaults', Name, Protocol });
+    await present.send('PUT', '/v1/config', defaults('own', 'grpc'));
+    await old.send('PUT', '/v1/config', defaults('own', 'http'));
+    await old.send('PUT', '/v1/config', defaults('db', 'http'));
+    expect(await imported('-apply', '-only=config')).toContain(
+      'Conflict: config entries: service-defaults/own',
+    );
+    expect(await present.send('GET', '/v1/config/service-defaults/db')).toContain('"http"');
+    expect(await present.send('GET', '/v1/config/service-defaults/own')).toContain('"grpc"');
+    await imported('-apply', '-only=config', '-overwrite');
+    expect(await present.send('GET', '/v1/config/service-defaults/own')).toContain('"http"');
   });
 
   test('-follow replicates changes and preserves writes to the new cluster', async () => {

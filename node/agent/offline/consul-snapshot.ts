@@ -7,7 +7,7 @@ import { open } from 'node:fs/promises';
 import { DecodeError, EndOfInput, MsgpackReader } from '../../gossip/codec/msgpack-reader.ts';
 import { readArchive } from '../../server/snapshot/archive-reader.ts';
 
-/** The importable record types. Others, such as indexes, coordinates and certificates, are skipped. */
+/** The record types that are decoded. */
 const RECORDS = {
   0: 'registration',
   2: 'key',
@@ -20,8 +20,16 @@ const RECORDS = {
   23: 'role',
   25: 'binding-rule',
   27: 'auth-method',
+  30: 'federation-state',
+  35: 'peering',
 } as const;
-export type ConsulRecordKind = (typeof RECORDS)[keyof typeof RECORDS];
+/** An `unreadable` record stands for one that was skipped, and has its `Name` and the `Reason`. */
+export type ConsulRecordKind = (typeof RECORDS)[keyof typeof RECORDS] | 'unreadable';
+
+/** Types that each cluster derives or keeps for itself: sessions, indexes, coordinates, certificates and the like. */
+const CLUSTER_LOCAL: ReadonlySet<number> = new Set([
+  3, 5, 6, 11, 13, 14, 15, 16, 21, 29, 31, 32, 33, 34, 38, 40,
+]);
 
 const isImportable = (type: number): type is keyof typeof RECORDS => Object.hasOwn(RECORDS, type);
 
@@ -88,28 +96,44 @@ class RecordReader {
       return reader.position;
     }
     const type = reader.verbatim(1)[0] ?? 0;
-    if (!isImportable(type)) {
-      reader.skip();
-      return reader.position;
-    }
-    const kind = RECORDS[type];
-    const value = reader.any();
-    const record = kind === 'config-entry' && value instanceof Uint8Array ? entryIn(value) : value;
-    if (typeof record === 'object' && record !== null) this.#onRecord(kind, readable(kind, record));
+    reader.skip();
+    if (isImportable(type)) this.#decode(RECORDS[type], bytes.subarray(1, reader.position));
+    else if (!CLUSTER_LOCAL.has(type))
+      this.#onRecord('unreadable', { Name: `type ${type}`, Reason: 'unknown record type' });
     return reader.position;
+  }
+
+  /** @param bytes one well-formed value, which may use types that the reader lacks */
+  #decode(kind: ConsulRecordKind, bytes: Uint8Array): void {
+    let Name: string = kind;
+    try {
+      let record = new MsgpackReader(bytes).any();
+      if (kind === 'config-entry' && record instanceof Uint8Array) {
+        const reader = new MsgpackReader(record);
+        const Kind = reader.string();
+        Name = `${kind} ${Kind}`;
+        // Consul computes these from API gateways and their routes.
+        if (Kind === 'bound-api-gateway') return;
+        record = { ...entryIn(reader), Kind };
+      }
+      if (typeof record === 'object' && record !== null) this.#onRecord(kind, readable(kind, record));
+    } catch (error) {
+      if (!(error instanceof DecodeError || error instanceof EndOfInput)) throw error;
+      this.#onRecord('unreadable', { Name, Reason: `unknown encoding (${error.message})` });
+    }
   }
 }
 
 /**
  * A config entry is nested msgpack: its kind, then the request. A proxy-defaults entry is nested once more.
  */
-function entryIn(bytes: Uint8Array): unknown {
-  const reader = new MsgpackReader(bytes);
-  reader.skip();
+function entryIn(reader: MsgpackReader): object {
   const request = reader.any();
   const entry =
     typeof request === 'object' && request !== null && 'Entry' in request ? request.Entry : undefined;
-  return entry instanceof Uint8Array ? new MsgpackReader(entry).any() : entry;
+  const fields = entry instanceof Uint8Array ? new MsgpackReader(entry).any() : entry;
+  if (typeof fields !== 'object' || fields === null) throw new DecodeError('config entry expected');
+  return fields;
 }
 
 function readable(kind: ConsulRecordKind, record: object): Readonly<Record<string, unknown>> {
@@ -126,7 +150,12 @@ function withTexts(value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString();
   if (Array.isArray(value)) return value.map(withTexts);
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, withTexts(inner)]));
+  return Object.fromEntries(
+    Object.entries(value).map(([name, inner]) => [
+      name,
+      name === 'LastTransitionTime' && inner instanceof Uint8Array ? timeIn(inner) : withTexts(inner),
+    ]),
+  );
 }
 
 const SECONDS_BEFORE_1970 = 62_135_596_800n;

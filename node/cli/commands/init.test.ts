@@ -96,3 +96,20 @@ test.each([
 ])('rejects %j', async (args, err) => {
   expect(await init(...args)).toEqual({ code: 1, out: '', err: `${err}\n` });
 });
+
+test('adopts a CA without copying its key, and rejects a key of another CA', async () => {
+  await init();
+  const [ca, key, otherKey] = ['consul-agent-ca.pem', 'consul-agent-ca-key.pem', 'client/key.pem'].map(
+    (name) => join(out, name),
+  );
+  out = `${out}-new`;
+  expect((await init(`-ca=${ca}`)).err).toContain('must be given together');
+  expect((await init(`-ca=${ca}`, `-ca-key=${otherKey}`)).err).toContain('is not its key');
+  expect(await init(`-ca=${ca}`, `-ca-key=${key}`, '-auto-encrypt')).toMatchObject({ code: 0 });
+  const { publicKey } = new X509Certificate(readFileSync(ca));
+  expect(new X509Certificate(read('server1/cert.pem')).verify(publicKey)).toBe(true);
+  expect(readdirSync(out)).not.toContain('consul-agent-ca-key.pem');
+  const { auto_encrypt, encrypt, retry_join } = config('server1');
+  expect(JSON.parse(read('join.json'))).toEqual({ retry_join, encrypt });
+  expect(auto_encrypt).toEqual({ allow_tls: true });
+});

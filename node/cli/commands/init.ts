@@ -1,12 +1,16 @@
 /** `init`: generates the configuration and credentials of a secured cluster, one folder per machine. */
 
-import { randomBytes, randomUUID } from 'node:crypto';
+import { createPrivateKey, randomBytes, randomUUID, X509Certificate } from 'node:crypto';
 import { existsSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
+import { messageOf } from '../../../shared/errors.ts';
 import { joinHostPort, systemText } from '../../../shared/go-errors.ts';
+import { readPemFile } from '../../../shared/node/text-file.ts';
 import { makeFolder } from '../../agent/data-dir.ts';
-import { command as defineCommand, int, list, text } from '../command.ts';
+import type { CertifiedKey } from '../../tls/credentials.ts';
+import { bool, command as defineCommand, int, list, text } from '../command.ts';
+import { readNamedFile } from '../data-argument.ts';
 
 const HTTPS_PORT = 8501;
 const MAX_SERVERS = 99;
@@ -26,6 +30,11 @@ export const command = defineCommand({
       'IP address or host name of a server, once for each. Default server1, server2 and so on. Repeatable.',
     ),
     datacenter: text('Datacenter of the cluster. Default dc1.', 'dc1'),
+    ca: text(
+      'Adopt this CA certificate, such as that of a Consul cluster, so that machines keep their certificates. Also writes join.json for `move`.',
+    ),
+    'ca-key': text('The private key of -ca. It is not copied.'),
+    'auto-encrypt': bool('Let the servers issue certificates to agents that use `auto_encrypt.tls`.'),
     days: int('Certificate validity in days. The CA is valid twice as long. Default 1825.', 1825),
     'data-dir': text(
       'Data directory of the agents and the gateway. Default /var/lib/proconsul.',
@@ -46,7 +55,8 @@ export const command = defineCommand({
     const addresses = address.length > 0 ? address : names;
     const validity = { days, nowMs: io.clock.nowMs() };
     const cluster = { addresses, dataDir: flags['data-dir'], datacenter, names, out, validity };
-    save(out, await filesOf(cluster));
+    const adopted = adoptedAuthority(flags.ca, flags['ca-key'], validity.nowMs);
+    save(out, await filesOf({ ...cluster, adopted, allowsAutoEncrypt: flags['auto-encrypt'] }));
     return nextSteps(out, names);
   },
 });
@@ -59,6 +69,27 @@ interface Cluster {
   readonly dataDir: string;
   readonly out: string;
   readonly validity: { readonly days: number; readonly nowMs: number };
+  /** An existing CA to use instead of a new one. */
+  readonly adopted: CertifiedKey | undefined;
+  readonly allowsAutoEncrypt: boolean;
+}
+
+/** @throws Error unless the files hold a valid CA and its key */
+function adoptedAuthority(certFile: string, keyFile: string, nowMs: number): CertifiedKey | undefined {
+  if (certFile === '' && keyFile === '') return undefined;
+  if (certFile === '' || keyFile === '') throw new Error('-ca and -ca-key must be given together');
+  const read = (path: string) => readNamedFile(path, 'Error reading CA: ', readPemFile);
+  const authority = { cert: read(certFile), key: read(keyFile) };
+  try {
+    const certificate = new X509Certificate(authority.cert);
+    if (!certificate.ca) throw new Error('it is not a CA certificate');
+    if (!certificate.checkPrivateKey(createPrivateKey(authority.key)))
+      throw new Error(`${keyFile} is not its key`);
+    if (certificate.validToDate.getTime() <= nowMs) throw new Error('it has expired');
+  } catch (error) {
+    throw new Error(`Cannot adopt ${certFile}: ${messageOf(error)}`);
+  }
+  return authority;
 }
 
 /** @throws Error for an invalid flag, including names that are not valid in a certificate */
@@ -83,10 +114,11 @@ function check(
  * run.
  */
 async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
-  const { addresses, dataDir, datacenter, names, out, validity } = cluster;
+  const { addresses, adopted, allowsAutoEncrypt, dataDir, datacenter, names, out, validity } = cluster;
   const { createCaCertificate: createAuthority, createLeaf } = await import('../../tls/certificate.ts');
   // The CA must outlive the leaf certificates in order to sign their renewals.
-  const authority = createAuthority({ ...validity, days: 2 * validity.days, permittedDomains: [] });
+  const authority =
+    adopted ?? createAuthority({ ...validity, days: 2 * validity.days, permittedDomains: [] });
   const [management, agent, gateway, discovery] = Array.from({ length: 4 }, () => randomUUID());
   const shared = {
     datacenter,
@@ -99,10 +131,13 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
     telemetry: { prometheus_retention_time: '24h', disable_hostname: true },
   };
   const acl = { enabled: true, default_policy: 'deny', enable_token_persistence: true };
-  const files = new Map([
-    ['consul-agent-ca.pem', authority.cert],
-    ['consul-agent-ca-key.pem', authority.key],
-  ]);
+  const files = new Map([['consul-agent-ca.pem', authority.cert]]);
+  if (adopted === undefined) files.set('consul-agent-ca-key.pem', authority.key);
+  else
+    files.set(
+      'join.json',
+      `${JSON.stringify({ retry_join: addresses, encrypt: shared.encrypt }, null, 2)}\n`,
+    );
 
   /** @param address undefined for client agents, which share a folder */
   async function addAgent(folder: string, address: string | undefined, own: object): Promise<void> {
@@ -151,6 +186,7 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
       node_name: name,
       server: true,
       bootstrap_expect: names.length,
+      ...(allowsAutoEncrypt && { auto_encrypt: { allow_tls: true } }),
       acl: { ...acl, tokens: { agent, ...initial } },
     });
   await addAgent('client', undefined, { acl: { ...acl, tokens: { agent } } });

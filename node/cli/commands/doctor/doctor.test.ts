@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
+import { NO_MIGRATION } from '../../../../shared/model/migration.ts';
 import { type FakeAgent, startFakeAgent } from '../../testing/fake-agent.ts';
 import { runCli } from '../../testing/run-cli.ts';
 import { type AgentFacts, type ClusterFacts, FINDINGS } from './findings.ts';
@@ -79,6 +80,8 @@ const quorum = (voters: number, unhealthy = 0) => ({
     Array.from({ length: voters }, (_, i) => [`id${i}`, { Name: `s${i}`, Healthy: i >= unhealthy }]),
   ),
 });
+
+const mirroring = (rest) => ({ ...NO_MIGRATION, Importer: 'i', Source: 'old:8500', ...rest });
 
 const HEALTHY: ClusterFacts = {
   agents: [server('n1'), server('n2'), server('n3')],
@@ -164,6 +167,18 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { brokenLinks: [{ Node: 'c1', Kind: 'leader-unreachable', Checks: 1, Example: '' }] },
     { 'leader-unreachable': 'c1: this agent cannot reach the leader to report its checks' },
   ],
+  [{ migration: mirroring({}) }, {}],
+  [
+    { migration: mirroring({ SeenMs: -20_000, Problems: ['a was written'] }) },
+    {
+      'importer-stopped': 'the importer from old:8500 stopped 20 s ago',
+      'migration-conflict': 'a was written',
+    },
+  ],
+  [
+    { migration: mirroring({ LagMs: 61_000 }) },
+    { 'importer-stopped': 'the importer from old:8500 is 61 s behind' },
+  ],
   [{ catalogDrift: ['c1 is missing'] }, { 'catalog-mismatch': 'c1 is missing' }],
   [
     { members: [member('n1'), { ...member('n2'), Addr: '10.0.0.2' }] },
@@ -247,6 +262,7 @@ describe('doctor', () => {
       'GET /v1/health/state/passing': { body: HEALTHY.members.map(({ Name }) => ({ Node: Name })) },
       'GET /v1/internal/proconsul/host-bound': { body: HEALTHY.hostBound },
       'GET /v1/internal/proconsul/broken-links': { body: [] },
+      'GET /v1/internal/proconsul/migration': { body: NO_MIGRATION },
       'GET /v1/status/leader': { body: '"10.0.0.1:8300"' },
       'GET /v1/operator/autopilot/state': { body: HEALTHY.autopilot },
       'GET /v1/internal/proconsul/pool': { body: others },

@@ -6,6 +6,7 @@ import type { Member } from '../../../../shared/model/agent.ts';
 import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
 import { type CliIo, command as defineCommand, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
+import { readMigration } from '../migration/ledger.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
 import { type AgentFacts, type ClusterFacts, FINDINGS } from './findings.ts';
 import { LARGE_SERVICES, readLargeServices } from './large-services.ts';
@@ -117,7 +118,7 @@ async function collectFacts(
   const servers = await Promise.all(
     others.map((server) => orSkipped(`${server.node} itself`, serverFacts(server, clientAt, io))),
   );
-  const [autopilot, catalogDrift, hostBound, brokenLinks, large] =
+  const [autopilot, catalogDrift, hostBound, brokenLinks, large, migration] =
     leader === ''
       ? []
       : await Promise.all([
@@ -132,6 +133,7 @@ async function collectFacts(
             client.get<ClusterFacts['brokenLinks']>('/v1/internal/proconsul/broken-links'),
           ),
           orSkipped('DNS answer sizes', readLargeServices(client, target.self.DebugConfig)),
+          orSkipped('the migration from Consul', readMigration(client)),
         ]);
   if (large?.isFiltered) unseen.push('DNS answer sizes of the services that the token cannot read');
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
@@ -147,6 +149,7 @@ async function collectFacts(
       hostBound,
       brokenLinks,
       largeServices: large?.messages,
+      migration,
       syncRefused,
     },
     unseen: unseen.sort(),

@@ -6,6 +6,7 @@ import {
   LINK_FINDING_TEXTS,
   type LinkFinding,
 } from '../../../../shared/model/floating.ts';
+import { IMPORTER_SILENCE_MS, type Migration } from '../../../../shared/model/migration.ts';
 import type { MetricsReport } from '../../../lib/metrics.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 import type { DnsDebugConfig } from './large-services.ts';
@@ -68,6 +69,7 @@ export interface ClusterFacts {
   readonly largeServices?: readonly string[] | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;
   readonly brokenLinks?: readonly LinkFinding[] | undefined;
+  readonly migration?: Migration | undefined;
   /** Undefined if the autopilot state could not be read. */
   readonly autopilot:
     | {
@@ -148,6 +150,29 @@ export const FINDINGS: readonly FindingKind[] = [
       "The agent's log names the update and the reason. Unless that is the storage quota, set a valid token with `proconsul acl set-agent-token agent`, or register the service again with one.",
     find: ({ syncRefused = [] }) =>
       capped(syncRefused.map((name) => `${name}: the servers refuse its catalog updates`)),
+  },
+  {
+    name: 'importer-stopped',
+    when: 'A migration from Consul is in progress, but its importer has stopped or is a minute behind.',
+    remedy:
+      'Run `proconsul import -apply -mirror` again, or check its output: each cluster has outdated instances and keys of the other. See docs/moving-from-consul.md.',
+    find({ agents, migration }) {
+      const { host } = agents.find(({ self }) => self.Config.Server) ?? agents[0] ?? {};
+      if (!migration?.Importer || host === undefined) return [];
+      const silentMs = Number(host.CollectionTime) / 1e6 - migration.SeenMs;
+      const importer = `the importer from ${migration.Source}`;
+      if (silentMs > IMPORTER_SILENCE_MS) return [`${importer} stopped ${Math.round(silentMs / 1000)} s ago`];
+      return migration.LagMs < 60_000
+        ? []
+        : [`${importer} is ${Math.round(migration.LagMs / 1000)} s behind`];
+    },
+  },
+  {
+    name: 'migration-conflict',
+    when: 'The importer cannot copy a key or an instance, for example after a write to Consul under a prefix that has moved.',
+    remedy:
+      'Stop the writer, then give the item the same value in both clusters. See docs/moving-from-consul.md.',
+    find: ({ migration }) => capped(migration?.Importer ? migration.Problems : []),
   },
   {
     name: 'checks-disagree',

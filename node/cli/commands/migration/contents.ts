@@ -43,6 +43,10 @@ export interface Contents {
   readonly keys: readonly Fields[];
   /** Each node includes its `Services` and `Checks`. */
   readonly nodes: readonly Fields[];
+  /** The names of cluster peers and federated datacenters, and the snapshot records that were skipped. */
+  readonly peers?: readonly string[];
+  readonly datacenters?: readonly string[];
+  readonly unreadable?: readonly Fields[];
 }
 
 /** In write order: each kind may reference earlier ones. */
@@ -155,13 +159,14 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
     }
   }
   for (const entry of contents.configEntries) {
-    const { Kind, Name } = entry;
+    // Consul omits the name of the only `mesh` entry.
+    const { Kind, Name = Kind } = entry;
     if (typeof Kind === 'string' && isConfigEntryKind(Kind))
       add(
         'config entries',
         configEntrySchema(Kind),
         entry,
-        withoutLegacyFields(entry),
+        withoutLegacyFields({ ...entry, Name }),
         () => `${Kind}/${Name}`,
       );
     else unsupported('config entries', `${Kind}/${Name}`, 'unsupported config entry kind');
@@ -188,7 +193,7 @@ export function itemsOf(contents: Contents, nowMs: number): Items {
   for (const key of contents.keys) {
     const { Session, ...given } = key;
     add('keys', Key, key, given, ({ Key: name }) => name);
-    if (Session) skip('keys', key.Key, 'its lock (Session): the holder must acquire it again');
+    if (Session) skip('keys', key.Key, 'its lock (Session): the holder keeps it in the source cluster');
   }
   for (const node of contents.nodes) {
     const { Services, Checks, Meta, ...fields } = node;

@@ -1,13 +1,21 @@
 /** `diff`: compares the client-visible state of two clusters. */
 
 import { renderJson } from '../../../../shared/json.ts';
+import type { KvEntry } from '../../../../shared/model/kv.ts';
 import { isPlainObject } from '../../../../shared/model/schema.ts';
 import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
 import { type CliIo, command as defineCommand, text } from '../../command.ts';
 import { newlyUnsupported } from './changes.ts';
 import { type Contents, type Fields, type Items, itemsOf, KINDS, list } from './contents.ts';
-import { dnsAnswers } from './dns-answers.ts';
-import { GOSSIP_CHECK, isOnlyServer, PLACEHOLDER_CHECK } from './placeholder-node.ts';
+import { dnsAnswers, dnsServerOf } from './dns-answers.ts';
+import { unguarded } from './key-plan.ts';
+import {
+  GOSSIP_CHECK,
+  GUARD_NODE,
+  isOnlyServer,
+  isPlaceholderCheck,
+  MIRROR_META,
+} from './placeholder-node.ts';
 import { ALL_PARTS, contentsOf, OLD_FLAGS, oldSource, partsOf } from './sources.ts';
 
 const { 'http-addr': _, ...NEW_FLAGS } = CLIENT_FLAGS;
@@ -55,7 +63,7 @@ export const command = defineCommand({
     const unsupported = newlyUnsupported(itemsOf(there, nowMs), itemsOf(here, nowMs));
     const lines = [...differences(oldItems, newItems), ...unsupported.map((line) => `! ${line}`)];
     if (selected.includes('dns') && typeof old !== 'string')
-      lines.push(...(await dnsDifferences([old, oldAt], [present, newAt], io)));
+      lines.push(...(await dnsDifferences([old, oldAt], [present, newAt], flags.only !== '', io)));
     io.out(lines.join(''));
     return lines.length === 0 ? 0 : 2;
   },
@@ -63,15 +71,17 @@ export const command = defineCommand({
 
 /** Keeps only the node and check fields that clients rely on. The others vary with the agent version. */
 function visible(contents: Contents): Contents {
-  const others = contents.nodes.filter((node) => !node.PeerName && !isOnlyServer(node));
+  const others = contents.nodes.filter(
+    (node) => !node.PeerName && !isOnlyServer(node) && node.Node !== GUARD_NODE,
+  );
   const nodes = others.map((node) => {
     const { Address, Meta, Node } = node;
     const Services = list(node.Services).filter(({ Service }) => Service !== 'consul');
     const meta = Object.entries(isPlainObject(Meta) ? Meta : {}).filter(
-      ([key]) => !key.startsWith('consul-'),
+      ([key]) => !key.startsWith('consul-') && key !== MIRROR_META,
     );
     const Checks = list(node.Checks).map(({ CheckID, Name, ServiceID, Status }) => ({
-      CheckID: CheckID === PLACEHOLDER_CHECK ? GOSSIP_CHECK : CheckID,
+      CheckID: isPlaceholderCheck({ CheckID }) ? GOSSIP_CHECK : CheckID,
       Name,
       ServiceID,
       Status,
@@ -79,7 +89,8 @@ function visible(contents: Contents): Contents {
     Checks.sort((a, b) => (String(a.CheckID) < String(b.CheckID) ? -1 : 1));
     return { Node, Address, Meta: Object.fromEntries(meta), Services, Checks };
   });
-  return { ...contents, nodes };
+  const keys = contents.keys.flatMap((key) => unguarded({ Flags: 0, ...key } as Fields & KvEntry) ?? []);
+  return { ...contents, keys, nodes };
 }
 
 function differences(old: Items, present: Items): string[] {
@@ -110,13 +121,29 @@ function differing(a: Fields, b: Fields): string[] {
 
 type AgentConnection = readonly [client: ApiClient, at: string];
 
-async function dnsDifferences(old: AgentConnection, present: AgentConnection, io: CliIo): Promise<string[]> {
+/** @param isRequired whether it is an error if DNS cannot be compared from this machine */
+async function dnsDifferences(
+  old: AgentConnection,
+  present: AgentConnection,
+  isRequired: boolean,
+  io: CliIo,
+): Promise<string[]> {
+  const [oldServer, newServer] = [await dnsServerOf(...old), await dnsServerOf(...present)];
+  if (oldServer === undefined || newServer === undefined) {
+    const [, at] = oldServer === undefined ? old : present;
+    const message = `DNS was not compared: the agent at ${at} serves it only on the loopback address of another machine`;
+    if (isRequired) throw new Error(message);
+    io.err(`${message}\n`);
+    return [];
+  }
   const namesAt = async ([client]: AgentConnection) =>
     Object.keys(await client.get<object>('/v1/catalog/services'));
   const names = new Set([...(await namesAt(old)), ...(await namesAt(present))]);
   names.delete('consul');
-  const answersAt = ([client, at]: AgentConnection) => dnsAnswers(client, at, [...names], io);
-  const [before, now] = [await answersAt(old), await answersAt(present)];
+  const [before, now] = [
+    await dnsAnswers(oldServer, [...names], io),
+    await dnsAnswers(newServer, [...names], io),
+  ];
   return [...before].flatMap(([question, answer]) =>
     answer === now.get(question) ? [] : [`~ DNS: ${question}: ${answer} → ${now.get(question)}\n`],
   );

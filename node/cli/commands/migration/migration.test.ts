@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { Packr } from 'msgpackr';
 import { describe, expect, test } from 'vitest';
 import { snapshotArchive } from '../../testing/snapshot-archive.ts';
 import { changesOf, replicatedItems } from './changes.ts';
@@ -9,6 +10,9 @@ import { type Fields, type Items, itemsOf } from './contents.ts';
 import { snapshotContents } from './snapshot-contents.ts';
 import { contentsOf, EMPTY_CONTENTS } from './sources.ts';
 
+import { survey } from './survey.ts';
+
+const pack = (value) => Buffer.from(new Packr({ useRecords: false }).pack(value));
 const NOW_MS = Date.parse('2026-12-24T12:00:00Z');
 const fixture = (version: string) =>
   fileURLToPath(new URL(`../../testing/consul-${version}.snap`, import.meta.url));
@@ -42,7 +46,7 @@ describe('a snapshot that Consul made', () => {
     [
       'with a malformed record',
       Buffer.from('\x81\xa9LastIndex\x05\x02\xc1', 'latin1'),
-      'the state in the snapshot: bytes expected',
+      'the state in the snapshot: unknown type code',
     ],
   ])('is rejected for a state %s', async (_, state, reason) => {
     const folder = mkdtempSync(join(tmpdir(), 'moving-'));
@@ -50,6 +54,32 @@ describe('a snapshot that Consul made', () => {
     writeFileSync(path, snapshotArchive({ state }));
     await expect(contentsOf(path, ['kv'], 'it')).rejects.toThrow(reason);
     rmSync(folder, { recursive: true });
+  });
+
+  test('imports the known entries among unknown ones, and lists those', async () => {
+    const entry = (Kind, body) => [Buffer.of(22), pack(Buffer.concat([pack(Kind), body]))];
+    const structKeys = Buffer.from('\x81\x81\xa1a\x01\x01', 'latin1');
+    const state = Buffer.concat([
+      pack({ LastIndex: 5 }),
+      ...entry('bound-api-gateway', structKeys),
+      ...entry('of-tomorrow', structKeys),
+      ...entry('mesh', pack({ Entry: {} })),
+      ...entry('service-splitter', pack({ Entry: { Name: 'a', Splits: [{ Weight: Math.fround(66.67) }] } })),
+      Buffer.of(99, 1),
+    ]);
+    const folder = mkdtempSync(join(tmpdir(), 'moving-'));
+    const path = join(folder, 'a.snap');
+    writeFileSync(path, snapshotArchive({ state }));
+    const contents = await snapshotContents(path);
+    rmSync(folder, { recursive: true });
+    expect(textsOf(itemsOf(contents, NOW_MS))['config entries']).toEqual({
+      'mesh/mesh': { Kind: 'mesh', Name: 'mesh', TransparentProxy: { MeshDestinationsOnly: false } },
+      'service-splitter/a': { Kind: 'service-splitter', Name: 'a', Splits: [{ Weight: 66.67 }] },
+    });
+    expect(await survey(path, contents)).toEqual([
+      'Left out: snapshot records: config-entry of-tomorrow: unknown encoding (string expected): 1',
+      'Left out: snapshot records: type 99: unknown record type: 1',
+    ]);
   });
 
   test('returns only the requested parts', async () => {

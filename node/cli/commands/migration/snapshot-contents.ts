@@ -19,12 +19,30 @@ export async function snapshotContents(path: string): Promise<Contents> {
     authMethods: of('auth-method'),
     bindingRules: of('binding-rule'),
     tokens: withNames(of('token'), of('policy'), of('role')),
-    configEntries: [...of('config-entry'), ...intentionEntries(of('intention'))],
+    configEntries: [...of('config-entry').map(asServed), ...intentionEntries(of('intention'))],
     queries: of('query'),
     autopilot: of('autopilot'),
     keys: of('key'),
     nodes: nodesIn(of('registration')),
+    peers: of('peering').flatMap(({ Peering }) => list([Peering]).map(({ Name }) => String(Name))),
+    datacenters: of('federation-state').flatMap(({ State }) =>
+      list([State]).map(({ Datacenter }) => String(Datacenter)),
+    ),
+    unreadable: of('unreadable'),
   };
+}
+
+/** Converts a stored config entry to the form that the API returns. */
+function asServed(entry: Fields): Fields {
+  // The stored `Protocol` repeats `Config.protocol`.
+  if (entry.Kind === 'proxy-defaults') return { ...entry, Protocol: '' };
+  if (entry.Kind !== 'service-splitter') return entry;
+  // Weights have two decimals and are stored as 32-bit floats.
+  const Splits = list(entry.Splits).map((split) => ({
+    ...split,
+    Weight: Number(Number(split.Weight).toFixed(2)),
+  }));
+  return { ...entry, Splits };
 }
 
 /** Resolves link names by ID, because stored names may be out of date. */

@@ -1,7 +1,8 @@
 /** Import sources: a running cluster (Proconsul, or Consul 1.8 or later) or a Consul snapshot file. */
 
 import { readEntries } from '../../../../shared/client/kv.ts';
-import { RequestError } from '../../../../shared/client/transport.ts';
+import { type ReadOptions, RequestError } from '../../../../shared/client/transport.ts';
+import { watch } from '../../../../shared/client/watch.ts';
 import { CONFIG_ENTRY_FIELDS } from '../../../../shared/model/config-entry-fields.ts';
 import { INTENTIONS_KIND } from '../../../../shared/model/intention.ts';
 import { type ApiClient, createApiClient } from '../../api-client.ts';
@@ -61,7 +62,14 @@ export async function oldSource(
   flags: Readonly<Record<keyof typeof OLD_FLAGS, string>>,
   io: CliIo,
 ): Promise<Source> {
-  if (!isAddress(at)) return at;
+  return isAddress(at) ? oldClient(at, flags, io) : at;
+}
+
+export function oldClient(
+  at: string,
+  flags: Readonly<Record<keyof typeof OLD_FLAGS, string>>,
+  io: CliIo,
+): Promise<ApiClient> {
   const given = SETTINGS.map((name) => [name, flags[`old-${name}`]] as const).filter(
     ([, value]) => value !== '',
   );
@@ -97,9 +105,7 @@ async function read(source: Source, parts: readonly Part[]): Promise<Contents> {
 }
 
 /** The permissions required to read all of a part, including its secrets. */
-const REQUIRED_PERMISSIONS: Readonly<
-  Record<Part, readonly { readonly Resource: string; readonly Access: string }[]>
-> = {
+const REQUIRED_PERMISSIONS: Readonly<Record<Part, readonly Permission[]>> = {
   acl: [{ Resource: 'acl', Access: 'write' }],
   config: [{ Resource: 'acl', Access: 'write' }],
   kv: [{ Resource: 'key', Access: 'read' }],
@@ -113,16 +119,53 @@ const REQUIRED_PERMISSIONS: Readonly<
  * Lists silently omit items that the token cannot read. These would look deleted and be removed from the
  * target.
  */
-async function checkPermissions(client: ApiClient, parts: readonly Part[]): Promise<void> {
-  const needs = parts.flatMap((part) => REQUIRED_PERMISSIONS[part].map((need) => ({ ...need, Segment: '' })));
+export function checkPermissions(client: ApiClient, parts: readonly Part[]): Promise<void> {
+  return requirePermissions(
+    client,
+    parts.flatMap((part) => REQUIRED_PERMISSIONS[part]),
+  );
+}
+
+export interface Permission {
+  readonly Resource: string;
+  readonly Access: string;
+  /** The name of one node, service or key. Default: all. */
+  readonly Segment?: string;
+}
+
+/** @throws Error that names a missing permission, or RequestError for an unknown token */
+export async function requirePermissions(client: ApiClient, needs: readonly Permission[]): Promise<void> {
   try {
-    const decisions = list(await client.write('POST', '/v1/internal/acl/authorize', {}, needs));
+    const asked = needs.map((need) => ({ Segment: '', ...need }));
+    const decisions = list(await client.write('POST', '/v1/internal/acl/authorize', {}, asked));
     const missing = decisions.find(({ Allow }) => Allow !== true);
     if (missing !== undefined)
-      throw new Error(`the token must have ${missing.Resource}:${missing.Access} for everything`);
+      throw new Error(
+        `the token must have ${missing.Resource}:${missing.Access} for ${missing.Segment || 'everything'}`,
+      );
   } catch (error) {
     if (!hasNoAcls(error)) throw error;
   }
+}
+
+/** Yields whenever a key may have changed. */
+export function watchKeys(
+  client: ApiClient,
+  io: CliIo,
+  onRetry: (error: unknown) => void,
+): AsyncGenerator<unknown> {
+  // Listing top-level prefixes gives a small response whose index covers all keys.
+  const keys = (each: ReadOptions) => readEntries(client, '/v1/kv/', { keys: true, separator: '/' }, each);
+  return watch(keys, { signal: io.interrupted, onRetry }, client.env);
+}
+
+/** Yields whenever a node, service or check may have changed. */
+export function watchCatalog(
+  client: ApiClient,
+  io: CliIo,
+  onRetry: (error: unknown) => void,
+): AsyncGenerator<unknown> {
+  return client.watch('/v1/internal/ui/nodes', {}, { signal: io.interrupted, onRetry });
 }
 
 function hasNoAcls(error: unknown): boolean {

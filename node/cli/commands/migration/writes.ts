@@ -3,7 +3,7 @@
 import { valueBytes } from '../../../../shared/client/kv.ts';
 import { RequestError } from '../../../../shared/client/transport.ts';
 import { renderJson } from '../../../../shared/json.ts';
-import type { Uint64 } from '../../../../shared/model/schema.ts';
+import { isPlainObject, type Uint64 } from '../../../../shared/model/schema.ts';
 import type { TxnError } from '../../../../shared/model/txn.ts';
 import type { ApiClient } from '../../api-client.ts';
 import type { Change } from './changes.ts';
@@ -38,12 +38,14 @@ export async function write(client: ApiClient, changes: readonly Change[]): Prom
   // Finish each kind before the next, which may reference it.
   for (const [, group] of Map.groupBy(changes, ({ kind, wanted }) => `${kind} ${wanted === undefined}`)) {
     if (group[0]?.kind !== 'keys') await inParallel(group, (each) => attempt([each], writeOne(client, each)));
-    else for (const batch of batches(group)) await attempt(batch, writeKeys(client, batch, refusals));
+    else
+      for (const batch of batches(group, ({ wanted }) => wanted?.text.length ?? 0, MAX_TXN_OPERATIONS))
+        await attempt(batch, writeKeys(client, batch, refusals));
   }
   return refusals;
 }
 
-const isRefusal = (error: unknown): error is RequestError =>
+export const isRefusal = (error: unknown): error is RequestError =>
   error instanceof RequestError && error.status > 0;
 
 /** The API path and ID field of each kind that is written one object at a time. */
@@ -96,7 +98,7 @@ async function register(client: ApiClient, { present, wanted }: Change): Promise
   }
   // Transactions cannot set a node's locality.
   const SkipNodeUpdate = value.Locality === undefined;
-  await client.write('PUT', '/v1/catalog/register', {}, { ...value, SkipNodeUpdate });
+  await putKnownFields(client, '/v1/catalog/register', { ...value, SkipNodeUpdate });
   const retained = new Set(list(value.Checks).map(({ CheckID }) => CheckID));
   for (const { CheckID } of list(present?.value.Checks))
     if (!retained.has(CheckID))
@@ -111,7 +113,36 @@ async function remove(client: ApiClient, present: Item | undefined): Promise<voi
     Service === undefined
       ? { Node: { Verb: 'delete-cas', Node: { Node, ModifyIndex } } }
       : { Service: { Verb: 'delete-cas', Node, Service: { ...(Service as Fields), ModifyIndex } } };
-  await client.write('PUT', '/v1/txn', {}, [operation]);
+  await putKnownFields(client, '/v1/txn', [operation]);
+}
+
+/** The fields that each target has rejected as unknown. */
+const unknownFields = new WeakMap<ApiClient, Set<string>>();
+
+/** An old release of Consul rejects a registration with fields of later ones, and names one at a time. */
+async function putKnownFields(client: ApiClient, path: string, body: unknown): Promise<void> {
+  const unknown = unknownFields.get(client) ?? new Set();
+  unknownFields.set(client, unknown);
+  for (;;) {
+    const omitted = new Set(unknown);
+    try {
+      return await client.write('PUT', path, {}, without(body, omitted));
+    } catch (error) {
+      const name = isRefusal(error) ? /json: unknown field "(\w+)"/.exec(error.reason)?.[1] : undefined;
+      if (name === undefined || omitted.has(name)) throw error;
+      unknown.add(name);
+    }
+  }
+}
+
+function without(value: unknown, names: ReadonlySet<string>): unknown {
+  if (Array.isArray(value)) return value.map((item) => without(item, names));
+  if (!isPlainObject(value)) return value;
+  const kept = Object.entries(value).filter(([name]) => !names.has(name));
+  // The keys of metadata are the user's.
+  return Object.fromEntries(
+    kept.map(([name, inner]) => [name, name.endsWith('Meta') ? inner : without(inner, names)]),
+  );
 }
 
 /** Returns 0 for a missing object, which makes the CAS create-only. */
@@ -120,17 +151,22 @@ function indexOf(shown: Fields = {}): Uint64 {
   return typeof ModifyIndex === 'number' || typeof ModifyIndex === 'bigint' ? ModifyIndex : 0;
 }
 
-function* batches(changes: readonly Change[]): Generator<Change[]> {
-  let batch: Change[] = [];
+/** Splits items into batches of at most `maxItems` that fit a transaction. A larger item is alone in its batch. */
+export function* batches<T>(
+  items: readonly T[],
+  lengthOf: (item: T) => number,
+  maxItems: number,
+): Generator<T[]> {
+  let batch: T[] = [];
   let length = 0;
-  for (const change of changes) {
-    const own = change.wanted?.text.length ?? 0;
-    if (batch.length === MAX_TXN_OPERATIONS || (batch.length > 0 && length + own > MAX_TXN_LENGTH)) {
+  for (const item of items) {
+    const own = lengthOf(item);
+    if (batch.length === maxItems || (batch.length > 0 && length + own > MAX_TXN_LENGTH)) {
       yield batch;
       batch = [];
       length = 0;
     }
-    batch.push(change);
+    batch.push(item);
     length += own;
   }
   if (batch.length > 0) yield batch;
@@ -151,29 +187,44 @@ async function writeKeys(client: ApiClient, changes: readonly Change[], refusals
     if (!isWritten) refusals.push({ change: only, reason: CHANGED });
     return;
   }
-  let left = changes;
-  while (left.length > 0) {
-    const body = renderJson(left.map(operationOf), false);
+  for (const [change, reason] of await transact(client, changes, (each) => [operationOf(each)]))
+    refusals.push({ change, reason });
+}
+
+/** Writes the items in one transaction, which is repeated without those that fail. @returns their reasons */
+export async function transact<T>(
+  client: ApiClient,
+  items: readonly T[],
+  operationsOf: (item: T) => readonly Fields[],
+): Promise<ReadonlyMap<T, string>> {
+  const reasons = new Map<T, string>();
+  for (let left = items; left.length > 0; left = left.filter((item) => !reasons.has(item))) {
+    const operations = left.flatMap((item) => operationsOf(item).map((operation) => ({ item, operation })));
+    const body = renderJson(
+      operations.map(({ operation }) => operation),
+      false,
+    );
     const response = await client.send({ method: 'PUT', path: '/v1/txn', body, accept: [409] });
-    if (response.status === 200) return;
+    if (response.status === 200) break;
     const { Errors } = JSON.parse(Buffer.from(response.bytes).toString()) as {
       readonly Errors: readonly TxnError[];
     };
-    const reasons = new Map(Errors.map(({ OpIndex, What }) => [OpIndex, reasonOf(What)]));
-    const refused = left.flatMap((change, at) => {
-      const reason = reasons.get(at);
-      return reason === undefined ? [] : [{ change, reason }];
-    });
-    if (refused.length === 0) throw new Error('a transaction was refused without a reason');
-    refusals.push(...refused);
-    left = left.filter((_, at) => !reasons.has(at));
+    const known = reasons.size;
+    for (const { OpIndex, What } of Errors) {
+      const item = operations[OpIndex]?.item;
+      if (item !== undefined && !reasons.has(item)) reasons.set(item, reasonOf(What));
+    }
+    if (reasons.size === known) throw new Error('a transaction was refused without a reason');
   }
+  return reasons;
 }
 
-const CHANGED = 'modified concurrently, left unchanged';
+export const CHANGED = 'modified concurrently, left unchanged';
 
 function reasonOf(message: string): string {
-  return message.includes('index is stale') ? CHANGED : message;
+  return /index is stale|failed index check|failed to check index|^key ".*" exists$/.test(message)
+    ? CHANGED
+    : message;
 }
 
 function operationOf({ name, present, wanted }: Change): Fields {
