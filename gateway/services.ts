@@ -8,6 +8,7 @@ import { type Coalescer, type CoalescerOptions, createCoalescer } from './cache/
 import { createDnsResolvers, type DnsResolvers } from './cache/dns-resolvers.ts';
 import { createReadCaches, type ReadCaches } from './cache/read-caches.ts';
 import type { SharedState } from './cache/store.ts';
+import type { Caller } from './cache/token-validator.ts';
 import { createGauge, type Gauge } from './gauge.ts';
 import type { HeaderList } from './http/message.ts';
 import type { SharedBuckets } from './rate-limiter.ts';
@@ -22,7 +23,7 @@ import type { Upstream } from './upstream/attempt.ts';
 import { withinInvocationLimit } from './upstream/connection-limits.ts';
 import { registrationKeys } from './upstream/idempotency.ts';
 import { batchReads } from './upstream/read-batches.ts';
-import { type Dispatch, internalRead } from './upstream/request.ts';
+import { type Dispatch, internalRead, type PoolRequest } from './upstream/request.ts';
 import { createUpstream, type UpstreamOptions } from './upstream/upstream.ts';
 
 /** The platform dependencies that an adapter provides. */
@@ -143,8 +144,10 @@ function prometheusTargetsOf(
     const validatedMs = upstream.clock.monotonicMs();
     await caches.tokens.since(request);
     const discover = caches.discoveryFallback(invocationReads(live, upstream));
-    const read = (target: string, headers: HeaderList) =>
-      discover({ ...internalRead(target, headers), validatedMs });
+    const read = (target: string, headers: HeaderList) => {
+      const validated: PoolRequest & Caller = { ...internalRead(target, headers), validatedMs };
+      return discover(validated);
+    };
     return createServiceDiscovery(read, logger, MAX_BATCH_READS)(request);
   };
 }

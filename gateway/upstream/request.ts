@@ -26,8 +26,6 @@ export interface PoolRequest {
   readonly limitMs?: number | undefined;
   /** A small read whose client cannot wait for failure detection. It may be hedged to several servers. */
   readonly isUrgent?: boolean | undefined;
-  /** Set on the reads of a client request whose token was validated at this monotonic time. */
-  readonly validatedMs?: number | undefined;
 }
 
 /**

@@ -16,15 +16,13 @@ const NODES = {
 function catalogWith(statuses: Readonly<Record<string, string>> = {}): FakeCatalog {
   const catalog = new FakeCatalog();
   for (const [i, [name, locality]] of Object.entries(NODES).entries())
-    catalog
-      .addNode({ name, address: `10.0.0.${i + 1}`, locality })
-      .addInstance({
-        node: name,
-        service: 'web',
-        port: i + 1,
-        tags: [name],
-        checks: [statuses[name] ?? 'passing'],
-      });
+    catalog.addNode({ name, address: `10.0.0.${i + 1}`, locality }).addInstance({
+      node: name,
+      service: 'web',
+      port: i + 1,
+      tags: [name],
+      checks: [statuses[name] ?? 'passing'],
+    });
   return catalog;
 }
 
