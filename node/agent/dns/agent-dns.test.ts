@@ -176,3 +176,13 @@ describe('DNS worker threads', () => {
     await expect(open()).rejects.toThrow(`udp 127.0.0.1:${port}: bind: address already in use`);
   });
 });
+
+test('a reload warns that a new locality needs a restart, not that it is missing', async () => {
+  const { config, dns, logged, shown } = await start();
+  shown.level = 'WARN';
+  const locality = { region: 'eu', zone: 'a' };
+  dns.reload({ ...config, locality, dns: { ...config.dns, localityAwareLookup: 'always' } });
+  expect(logged.map(({ message }) => message).filter((message) => message.includes('locality'))).toEqual([
+    'a changed locality takes effect only after a restart',
+  ]);
+});

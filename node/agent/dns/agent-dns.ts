@@ -89,9 +89,11 @@ export async function startAgentDns(
     }
   }
   return {
-    reload({ dns, recursors }) {
+    reload({ dns, locality, recursors }) {
       const next = dnsConfigOf({ ...config, dns, recursors });
-      warnAboutLocality(next);
+      if (locality.region !== config.locality.region || locality.zone !== config.locality.zone)
+        options.log.warn('a changed locality takes effect only after a restart');
+      else warnAboutLocality(next);
       resolver.reconfigure(next);
       workers?.reconfigure(next);
     },
