@@ -7,10 +7,15 @@ import { expect, test } from 'vitest';
 
 /** The programs get only a loopback interface, neither the host's /run nor its cgroups, and none outlives the test. */
 const UNSHARE = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
+/** The shell stays as process 1 to reap orphans, which Patroni waits for. */
 const SETUP =
-  'ip link set lo up && mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /sys/fs/cgroup && exec "$@"';
+  'ip link set lo up && mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /sys/fs/cgroup && "$@"; exit';
 
 test.for([
+  ['balancers', 'keep all 50 instances across a leader kill: HAProxy, nginx, and HAProxy behind dnsmasq'],
+  ['consul-template', 'renders 50 instances and a key across a leader kill'],
+  ['patroni', 'keeps its primary across a leader kill and fails over to its replica'],
+  ['spring', 'registers, discovers and reloads its configuration across a leader kill'],
   ['vault', 'keeps its data across a leader kill and fails over to its standby'],
   ['opentofu', 'locks and stores a 2 MB state through the gateway'],
   ['traefik', 'honours maintenance mode and reaches a Connect-native service across a root rotation'],

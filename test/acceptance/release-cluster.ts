@@ -55,7 +55,12 @@ export class ReleaseCluster {
   }
 
   /** @param role the `init` folder to take the configuration from, on a secured cluster */
-  async agent(name: string, settings: object = {}, role = name): Promise<Machine> {
+  async agent(
+    name: string,
+    settings: object = {},
+    role = name,
+    moreFlags: readonly string[] = [],
+  ): Promise<Machine> {
     const [http = 0, https = 0, dns = 0, server = 0, serfLan = 0, serfWan = 0] = await freePorts(6);
     const secured = this.token !== '' && {
       ...JSON.parse(readFileSync(this.#initPath(role, 'agent.json'), 'utf8')),
@@ -72,7 +77,7 @@ export class ReleaseCluster {
     this.#httpsUrls.push(`https://127.0.0.1:${https}`);
     const flags = [`-config-file=${file}`, ...portFlags({ http, dns, server, serfLan, serfWan })];
     const agent = this.#machine(name, http, (build) =>
-      startProcess({ name, args: [build.agent, 'agent', ...flags] }),
+      startProcess({ name, args: [build.agent, 'agent', ...flags, ...moreFlags] }),
     );
     this.#agents.push(agent);
     return agent;
@@ -113,6 +118,11 @@ export class ReleaseCluster {
             checks.some(({ Node, CheckID }) => Node === name && CheckID === 'serfHealth'),
         );
       }, `${agent.name} to see all agents`);
+  }
+
+  /** The latest process of each machine that has been started. */
+  processes(): LocalProcess[] {
+    return this.#machines.flatMap(({ process }) => process ?? []);
   }
 
   fetch({ url }: Machine, path: string, init: RequestInit = {}): Promise<Response> {

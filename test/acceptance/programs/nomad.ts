@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { AclToken } from '../../../shared/model/acl.ts';
 import type { LeafCertificate } from '../../../shared/model/connect.ts';
-import { runScenario } from './scenario.ts';
+import { runScenario, UNPRIVILEGED } from './scenario.ts';
 
 const ISOLATION = `
 disable_update_check = true
@@ -63,9 +63,7 @@ await runScenario(
     writeFileSync('job.hcl', job(cluster.folder));
     writeFileSync('task.cjs', TASK);
     // An unprivileged Nomad needs no cgroups.
-    start(
-      `unshare --map-user=65534 --map-group=65534 env TMPDIR=/run ${run?.trim()} -dev -config isolation.hcl`,
-    );
+    start(`${UNPRIVILEGED} TMPDIR=/run ${run?.trim()} -dev -config isolation.hcl`);
     await until(async () =>
       (await (await fetch('http://127.0.0.1:4646/.well-known/jwks.json')).text()).includes('kid'),
     );

@@ -11,6 +11,11 @@ import { AbortPolling, eventually } from '../../../shared/testing/eventually.ts'
 import { CURRENT, type Machine, ReleaseCluster } from '../release-cluster.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
+export const CACHE = join(ROOT, '.cache');
+const PROGRAM_DIRS = ['conda/programs/bin', 'conda/nginx/bin', 'programs'];
+
+/** A prefix that runs a command as a user other than root. */
+export const UNPRIVILEGED = 'unshare --map-user=65534 --map-group=65534 env';
 
 export interface Scenario {
   readonly cluster: ReleaseCluster;
@@ -26,18 +31,20 @@ export interface Scenario {
   api<T>(path: string, body?: unknown): Promise<T>;
   /** Like `eventually`, but fails as soon as a started program exits by itself. */
   until: typeof eventually;
+  /** Kills the Raft leader. Resolves once `during` has run and the other servers have marked the leader as failed. */
+  killLeader(during?: () => Promise<unknown>): Promise<void>;
 }
 
 /** Runs `steps` and exits. On failure, prints the end of every log. */
 export async function runScenario(
-  section: string,
+  sections: string | readonly string[],
   serverCount: number,
   steps: (scenario: Scenario) => Promise<void>,
 ): Promise<never> {
   assert.deepEqual(Object.keys(networkInterfaces()), ['lo'], 'run this through programs.test.ts');
   const cluster = new ReleaseCluster();
   process.chdir(cluster.folder);
-  const PATH = `${join(ROOT, '.cache/conda/programs/bin')}:${process.env.PATH}`;
+  const PATH = [...PROGRAM_DIRS.map((dir) => join(CACHE, dir)), process.env.PATH].join(':');
   Object.assign(process.env, {
     PATH,
     HOME: cluster.folder,
@@ -56,7 +63,7 @@ export async function runScenario(
     cluster,
     servers,
     gateway,
-    commands: extractSection(section, agent, gateway),
+    commands: [sections].flat().flatMap((title) => extractSection(title, agent, gateway)),
     async sh(script = 'false') {
       const env = { ...process.env, CONSUL_HTTP_ADDR: gateway.url, CONSUL_HTTP_TOKEN: cluster.token };
       const prelude = `proconsul() { "${process.execPath}" "${CURRENT.agent}" "$@"; }`;
@@ -81,6 +88,7 @@ export async function runScenario(
         if (exitedProgram !== undefined) throw new AbortPolling(`exited: ${exitedProgram}`);
         return probe();
       }, String(probe)),
+    killLeader: (during) => killLeader(scenario, during),
   };
   try {
     for (const machine of machines) await machine.run(CURRENT);
@@ -90,7 +98,7 @@ export async function runScenario(
     await steps(scenario);
     console.log('passed');
   } catch (error) {
-    for (const each of [...machines.flatMap((machine) => machine.process ?? []), ...programs])
+    for (const each of [...cluster.processes(), ...programs])
       console.error(`== ${each.name}\n${each.output().slice(-3000)}`);
     console.error(error);
     process.exitCode = 1;
@@ -100,13 +108,31 @@ export async function runScenario(
   process.exit();
 }
 
+async function killLeader({ api, servers, until }: Scenario, during?: () => Promise<unknown>): Promise<void> {
+  await until(
+    async () => (await api<{ FailureTolerance: number }>('operator/autopilot/health')).FailureTolerance === 1,
+  );
+  const { Servers } = await api<{ Servers: { Leader: boolean; Node: string }[] }>(
+    'operator/raft/configuration',
+  );
+  const leader = servers.find(({ name }) => Servers.some(({ Leader, Node }) => Leader && Node === name));
+  assert.ok(leader?.process);
+  await leader.process.stop('SIGKILL');
+  await during?.();
+  await until(
+    async () =>
+      !(await api<{ Node: string }[]>('health/state/passing')).some(({ Node }) => Node === leader.name),
+  );
+}
+
 /** Writes the section's files. @returns its shell blocks */
 function extractSection(title: string, agent: Machine, gateway: Machine): string[] {
   const page = readFileSync(join(ROOT, 'docs/integrations.md'), 'utf8')
     .replaceAll('127.0.0.1:8500', new URL(agent.url).host)
     .replaceAll('gateway.example:8500', new URL(gateway.url).host)
-    .replaceAll(/\w+\.example:/g, '127.0.0.1:');
-  const section = page.split(/^## /m).find((each) => each.startsWith(`${title}\n`)) ?? '';
+    .replaceAll(/\w+\.example\b/g, '127.0.0.1');
+  const section = page.split(/^## /m).find((each) => each.startsWith(`${title}\n`));
+  assert.ok(section, `no section ${title}`);
   const commands: string[] = [];
   for (const [, language, text = ''] of section.matchAll(/^```(\w+)\n(.*?)^```/gms)) {
     if (language === 'sh') commands.push(text);

@@ -18,7 +18,7 @@ async function vault(port: number, path: string, body?: object): Promise<Record<
   return JSON.parse(text || '{}');
 }
 
-await runScenario('Vault', 3, async ({ api, commands: [setup, run], servers, sh, start, until }) => {
+await runScenario('Vault', 3, async ({ api, commands: [setup, run], killLeader, sh, start, until }) => {
   await sh(setup);
   writeFileSync('second.hcl', readFileSync('vault.hcl', 'utf8').replaceAll(`:${FIRST}`, `:${SECOND}`));
   const first = start(run);
@@ -42,20 +42,8 @@ await runScenario('Vault', 3, async ({ api, commands: [setup, run], servers, sh,
   const lockHolder = async () => (await api<{ Session: string }[]>('kv/vault/core/lock'))[0]?.Session;
   const session = await lockHolder();
 
-  await until(
-    async () => (await api<{ FailureTolerance: number }>('operator/autopilot/health')).FailureTolerance === 1,
-  );
-  const { Servers } = await api<{ Servers: { Leader: boolean; Node: string }[] }>(
-    'operator/raft/configuration',
-  );
-  const leader = servers.find(({ name }) => Servers.some(({ Leader, Node }) => Leader && Node === name));
-  assert.ok(session && leader?.process);
-  await leader.process.stop('SIGKILL');
-  await vault(FIRST, 'secret/after', { value: 'after' });
-  await until(
-    async () =>
-      !(await api<{ Node: string }[]>('health/state/passing')).some(({ Node }) => Node === leader.name),
-  );
+  assert.ok(session);
+  await killLeader(() => vault(FIRST, 'secret/after', { value: 'after' }));
   assert.equal(await lockHolder(), session);
 
   await first.stop();

@@ -1,0 +1,43 @@
+/** A Spring Boot application that registers, discovers and reads its configuration through the gateway. */
+
+import assert from 'node:assert/strict';
+import { symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { CACHE, runScenario } from './scenario.ts';
+
+async function read(path: string): Promise<string> {
+  return (await fetch(`http://127.0.0.1:8080/${path}`)).text();
+}
+
+await runScenario(
+  'Spring Cloud Consul',
+  3,
+  async ({ api, commands: [setup, run], killLeader, sh, start, until }) => {
+    await sh(setup);
+    symlinkSync(join(CACHE, 'programs/spring/target/orders.jar'), 'orders.jar');
+    for (const [Port, Status] of [
+      [1, 'passing'],
+      [2, 'critical'],
+    ] as const)
+      await api('agent/service/register', {
+        ID: `stock${Port}`,
+        Name: 'stock',
+        Port,
+        Check: { TTL: '1h', Status },
+      });
+    const app = start(`JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 ${run}`);
+    await until(async () => (await read('instances/orders')) === '[8080]');
+    assert.equal(await read('greeting'), 'hello');
+    assert.equal(await read('instances/stock'), '[1]');
+
+    await killLeader(async () => {
+      assert.equal(await read('instances/stock'), '[1]');
+      await sh('proconsul kv put config/orders/greeting welcome');
+    });
+    await until(async () => (await read('greeting')) === 'welcome');
+    assert.equal(await read('instances/orders'), '[8080]');
+
+    await app.stop('SIGTERM', 120_000);
+    assert.deepEqual(await api('catalog/service/orders'), []);
+  },
+);
