@@ -8,10 +8,11 @@ const E2E = [
   'node/gossip/serf-interop.test.ts',
 ];
 
-/** Acceptance tests, which run documented procedures on whole installations: `npm run test:rehearsals`. */
+/** Acceptance tests, which run documented procedures on whole installations, and other slow tests: `npm run test:rehearsals`. */
 const ACCEPTANCE = [
   'test/acceptance/**/*.test.ts',
-  'test/e2e/{chaos,consul-elections,docker,fuzz,import,majority-recovery,migration,packages,replacement-recovery,runbook,securing,upgrade}.test.ts',
+  'test/e2e/{chaos,consul-elections,docker,fuzz,import,majority-recovery,migration,packages,replacement-recovery,runbook,securing,ui,upgrade}.test.ts',
+  'test/sim/world.test.ts',
 ];
 
 const globalSetup = 'test/e2e/global-setup.ts';

@@ -22,7 +22,6 @@ const NEED_AN_OPEN_CLUSTER = [
   'lifecycle', // Queries agents that have no server to resolve a token.
   'secret-tokens', // Its made-up token must reach the caches.
   'service-manager', // Queries an agent before it has a leader.
-  'ui', // The browser starts without a token; the ACL pages get an agent of their own.
 ];
 
 const name = basename(expect.getState().testPath ?? '', '.test.ts');
