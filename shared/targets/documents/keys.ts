@@ -37,13 +37,35 @@ export function* keyEntries(section: Node, file: DocumentFile): Generator<Entry>
 /** Only the exact shape is accepted, because a plain value such as `prod` is valid base64 too. */
 export function exportedKeyEntry(node: Node, label: string, file: DocumentFile): Entry {
   const [key, flags, value] = ['key', 'flags', 'value'].map((name) => named(node, name));
+  // Consul Enterprise also exports these.
+  const scopes = ['namespace', 'partition'].flatMap((name) => named(node, name) ?? []);
+  const other = scopes.find((scope) => isCollection(scope) || !['', 'default'].includes(scope.text));
+  if (other !== undefined)
+    return problemAt(
+      file,
+      other,
+      label,
+      `the ${other.name} ${quoted(other.text)} is not supported; remove the field`,
+    );
   const isExact =
-    file.format === 'json' && node.items.length === 3 && key?.kind === 'text' && flags?.kind === 'number';
+    file.format === 'json' &&
+    node.items.length === 3 + scopes.length &&
+    key?.kind === 'text' &&
+    flags?.kind === 'number';
   if (isExact && (value?.kind === 'text' || value?.kind === 'null'))
     return keyEntry(key.text, node, [flags, { ...value, name: 'base64' }], file);
   const shape =
     'a list of keys must be the JSON of "kv export", with exactly "key", "flags" and a base64 "value"';
-  return problemAt(file, node, label, `${shape}; for plain values, put the list under "keys"`);
+  const base64 =
+    file.format === 'json'
+      ? 'add "flags": 0 where it is missing'
+      : 'put the list under "keys" and rename "value" to "base64"';
+  return problemAt(
+    file,
+    node,
+    label,
+    `${shape}. If the values are base64, ${base64}. If they are plain text, put the list under "keys"`,
+  );
 }
 
 function* treeEntries(path: string, node: Node, file: DocumentFile): Generator<Entry> {

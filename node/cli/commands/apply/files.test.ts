@@ -40,6 +40,11 @@ test.each([
   });
 });
 
+test('reads the kv export of Consul Enterprise', async () => {
+  const text = '[{"key":"a","flags":0,"value":"YQ==","namespace":"default","partition":"default"}]';
+  expect(await read('a.json', text)).toEqual({ services: [], keys: ['a=a 0'], problems: [] });
+});
+
 test('reads file_sd groups', async () => {
   const groups =
     '- targets: ["[::1]:9100"]\n  labels: {rack: 07}\n- targets: [https://shop.example/up]\n  labels: {job: site}';
@@ -83,6 +88,8 @@ test.each([
   ['a.json', '{"keys":{"a":"1",\n"a":"2"}}', 'line 2: duplicate key "a", first used in line 1'],
   ['a.hcl', 'keys {\n a = 1\n a = 2\n}', 'line 3: duplicate key "a", first used in line 2'],
   ['a.json', '[{"key":"a","value":"prod"}]', 'exactly "key", "flags"'],
+  ['a.json', '[{"key":"a","value":"YQ=="}]', 'If the values are base64, add "flags": 0'],
+  ['a.json', '[{"key":"a","flags":0,"value":"","namespace":"team"}]', 'namespace "team" is not supported'],
   ['a.json', '{"keys":\n{"a":1,}}', 'line 2: invalid character'],
   ['deep.json', '['.repeat(200), 'levels deep'],
 ])('reports the mistake in %s: %j', async (name, content, problem) => {
