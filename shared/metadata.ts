@@ -1,9 +1,9 @@
 /** Validates node and service metadata from configuration files, the API and the Raft log. */
 
-const MAX_PAIRS = 64;
-const MAX_KEY_LENGTH = 128;
+export const MAX_PAIRS = 64;
+export const MAX_KEY_LENGTH = 128;
 /** Bytes of UTF-8. */
-const MAX_VALUE_BYTES = 512;
+export const MAX_VALUE_BYTES = 512;
 
 const encoder = new TextEncoder();
 

@@ -1,11 +1,18 @@
 /** Keeps the passwords of URLs out of plans, messages and IDs. */
 
-/**
- * After `://user:`, or after a leading `user:` as in a MySQL DSN. An unescaped password may contain `/` or `@`,
- * but digits before a path are a port.
- */
-const IN_AUTHORITY =
-  /(:\/\/[^\s:/"[]{0,256}|(?:^|")[\w.-]{1,256}(?=:[^\s"]{1,512}@\w+\()):(?!\d+[/?#])[^\s"]{1,512}@/g;
+/** What precedes a password. */
+const USERS = [
+  /:\/\/[^\s:/"[]{0,256}/,
+  // A MySQL DSN.
+  /(?<![\w.-])[\w.-]{1,256}(?=:(?!\/\/)[^\s"]{1,512}@\w+\()/,
+  // A URL without a scheme, but not a mail address, SIP address or image digest.
+  /(?:^|")(?!mailto:|sips?:)[\w.-]{1,256}(?=:(?!\/\/)[^\s"]{1,512}@(?!sha\d+:)[\w[])/,
+];
+/** An unescaped password may contain `/` or `@`, but digits before a path are a port. */
+const IN_AUTHORITY = new RegExp(
+  String.raw`(${USERS.map(({ source }) => source).join('|')}):(?!\d+[/?#])[^\s"]{1,512}@`,
+  'g',
+);
 const IN_QUERY = /([?&](?:password|passwd|pwd)=)[^\s&"]+/gi;
 
 /** Replaces the password of every URL in the text with `***`. */

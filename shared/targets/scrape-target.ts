@@ -1,8 +1,9 @@
 /** How Prometheus targets are stored as service instances. */
 
+import { MAX_KEY_LENGTH, MAX_PAIRS, MAX_VALUE_BYTES } from '../metadata.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { ServiceInput } from './input.ts';
-import { hidePasswords } from './passwords.ts';
+import { hidePasswords, quoted } from './passwords.ts';
 import { idPart } from './row.ts';
 
 /** The Meta key for a target that address and port do not reproduce, such as a URL that an exporter probes. */
@@ -46,4 +47,21 @@ export function withScrapeTag(
   base: ServiceDefinition | undefined,
 ): ServiceDefinition {
   return base === undefined || base.Tags?.includes(SCRAPE_TAG) ? { ...target, Tags: [SCRAPE_TAG] } : target;
+}
+
+/** Names the Meta limit that a target exceeds, in the terms of its file. */
+export function targetLimitProblem({ Meta = {} }: ServiceDefinition, owner: string): string | undefined {
+  const labels = Object.keys(Meta).filter((key) => key !== PROBE_TARGET_KEY).length;
+  const maxLabels = MAX_PAIRS - (owner === '' ? 0 : 1) - (PROBE_TARGET_KEY in Meta ? 1 : 0);
+  if (labels > maxLabels)
+    return `the target has ${labels} labels, and the limit is ${maxLabels}; move some to relabel rules of the scrape job`;
+  for (const [key, value] of Object.entries(Meta)) {
+    const subject = key === PROBE_TARGET_KEY ? 'the target' : `the label ${quoted(key)}`;
+    const bytes = new TextEncoder().encode(value).length;
+    if (key.length > MAX_KEY_LENGTH)
+      return `the name of ${subject} has ${key.length} characters, and the limit is ${MAX_KEY_LENGTH}; shorten it`;
+    if (bytes > MAX_VALUE_BYTES)
+      return `${subject} has ${bytes} bytes, and the limit is ${MAX_VALUE_BYTES}; shorten it, or set it in a relabel rule of the scrape job`;
+  }
+  return undefined;
 }

@@ -2,6 +2,7 @@
 
 import type { ServiceDefinition } from '../../model/definitions.ts';
 import { hostAndPort, isHost, isIp, targetText } from '../address.ts';
+import { OWNER_KEY } from '../definition.ts';
 import { nameOfFile } from '../input.ts';
 import { quoted } from '../passwords.ts';
 import { idPart, MAX_PORT } from '../row.ts';
@@ -33,11 +34,10 @@ export function* targetEntries(group: Node, label: string, file: DocumentFile): 
   for (const [at, target] of (targets?.items ?? []).entries())
     yield ({ services, problems, warnings }, service) => {
       const location = locationOf(file, target, `${label}, target ${at + 1}`);
-      for (const each of at === 0 ? kept : [])
-        if (discoveredName(each.name) !== each.name)
-          warnings.push(
-            `${locationOf(file, each, label)}: Prometheus discovers the label ${quoted(each.name)} as ${discoveredName(each.name)}; add a relabel rule to restore its name`,
-          );
+      for (const each of at === 0 ? kept : []) {
+        const warning = labelWarning(each.name);
+        if (warning !== undefined) warnings.push(`${locationOf(file, each, label)}: ${warning}`);
+      }
       if (target.text === '') return warnings.push(`${location}: skipped, because it is empty`);
       const definition = instanceOf(target.text, meta.job || service || nameOfFile(file.name), meta);
       if (PROBE_TARGET_KEY in meta && meta[PROBE_TARGET_KEY] !== definition.Meta?.[PROBE_TARGET_KEY])
@@ -78,6 +78,14 @@ function* groupMistakes(group: Node, targets?: Node, labels?: Node): Generator<[
 /** Prometheus overrides `__address__` with the target, and an empty `job` or `__scheme__` with the job's setting. */
 function isEffective({ name, text }: Node): boolean {
   return name !== '__address__' && (text !== '' || !/^(job$|__)/.test(name));
+}
+
+function labelWarning(name: string): string | undefined {
+  const discovered = discoveredName(name);
+  if ([PROBE_TARGET_KEY, discoveredName(OWNER_KEY)].includes(discovered))
+    return `the label ${quoted(name)} is reserved, and the documented scrape job does not keep it; rename it`;
+  if (discovered === name) return undefined;
+  return `Prometheus discovers the label ${quoted(name)} as ${discovered}; add a relabel rule to restore its name`;
 }
 
 /** Prometheus 3 allows any label name, but Meta keys are restricted. */
