@@ -116,6 +116,7 @@ class RecordReader {
         if (Kind === 'bound-api-gateway') return;
         record = { ...entryIn(reader), Kind };
       }
+      if (kind === 'peering' && record instanceof Uint8Array) record = { Name: peerNameIn(record) };
       if (typeof record === 'object' && record !== null) this.#onRecord(kind, readable(kind, record));
     } catch (error) {
       if (!(error instanceof DecodeError || error instanceof EndOfInput)) throw error;
@@ -134,6 +135,14 @@ function entryIn(reader: MsgpackReader): object {
   const fields = entry instanceof Uint8Array ? new MsgpackReader(entry).any() : entry;
   if (typeof fields !== 'object' || fields === null) throw new DecodeError('config entry expected');
   return fields;
+}
+
+/** A peering is a protobuf message that starts with its ID and its name, each shorter than 128 bytes. */
+function peerNameIn(message: Uint8Array): Uint8Array {
+  const [idTag, idLength = 0] = message;
+  const [nameTag, nameLength = 0] = message.subarray(2 + idLength);
+  if (idTag !== 0x0a || nameTag !== 0x12 || nameLength > 0x7f) throw new DecodeError('peer name expected');
+  return message.subarray(4 + idLength, 4 + idLength + nameLength);
 }
 
 function readable(kind: ConsulRecordKind, record: object): Readonly<Record<string, unknown>> {

@@ -65,6 +65,8 @@ describe('a snapshot that Consul made', () => {
       ...entry('of-tomorrow', structKeys),
       ...entry('mesh', pack({ Entry: {} })),
       ...entry('service-splitter', pack({ Entry: { Name: 'a', Splits: [{ Weight: Math.fround(66.67) }] } })),
+      Buffer.of(35),
+      pack(Buffer.from('\x0a\x242090b548-3b33-51e2-e9ed-6401a45c6cc9\x12\x02p2\x30\x01', 'latin1')),
       Buffer.of(99, 1),
     ]);
     const folder = mkdtempSync(join(tmpdir(), 'moving-'));
@@ -77,6 +79,7 @@ describe('a snapshot that Consul made', () => {
       'service-splitter/a': { Kind: 'service-splitter', Name: 'a', Splits: [{ Weight: 66.67 }] },
     });
     expect(await survey(path, contents)).toEqual([
+      'Unsupported: peer p2: cluster peering',
       'Left out: snapshot records: config-entry of-tomorrow: unknown encoding (string expected): 1',
       'Left out: snapshot records: type 99: unknown record type: 1',
     ]);

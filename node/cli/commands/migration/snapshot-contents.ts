@@ -24,7 +24,7 @@ export async function snapshotContents(path: string): Promise<Contents> {
     autopilot: of('autopilot'),
     keys: of('key'),
     nodes: nodesIn(of('registration')),
-    peers: of('peering').flatMap(({ Peering }) => list([Peering]).map(({ Name }) => String(Name))),
+    peers: of('peering').map(({ Name }) => String(Name)),
     datacenters: of('federation-state').flatMap(({ State }) =>
       list([State]).map(({ Datacenter }) => String(Datacenter)),
     ),
