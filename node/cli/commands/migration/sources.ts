@@ -2,7 +2,7 @@
 
 import { readEntries } from '../../../../shared/client/kv.ts';
 import { type ReadOptions, RequestError } from '../../../../shared/client/transport.ts';
-import { watch } from '../../../../shared/client/watch.ts';
+import { isRetryable, watch } from '../../../../shared/client/watch.ts';
 import { CONFIG_ENTRY_FIELDS } from '../../../../shared/model/config-entry-fields.ts';
 import { INTENTIONS_KIND } from '../../../../shared/model/intention.ts';
 import { type ApiClient, createApiClient } from '../../api-client.ts';
@@ -156,7 +156,7 @@ export function watchKeys(
 ): AsyncGenerator<unknown> {
   // Listing top-level prefixes gives a small response whose index covers all keys.
   const keys = (each: ReadOptions) => readEntries(client, '/v1/kv/', { keys: true, separator: '/' }, each);
-  return watch(keys, { signal: io.interrupted, onRetry }, client.env);
+  return watch(keys, { signal: io.interrupted, onRetry }, client.env, isTransient);
 }
 
 /** Yields whenever a node, service or check may have changed. */
@@ -165,7 +165,13 @@ export function watchCatalog(
   io: CliIo,
   onRetry: (error: unknown) => void,
 ): AsyncGenerator<unknown> {
-  return client.watch('/v1/internal/ui/nodes', {}, { signal: io.interrupted, onRetry });
+  const nodes = (each: ReadOptions) => client.read('/v1/internal/ui/nodes', {}, each);
+  return watch(nodes, { signal: io.interrupted, onRetry }, client.env, isTransient);
+}
+
+/** An `ApiClient` reports a connection failure as status 0. */
+function isTransient(error: unknown): boolean {
+  return isRetryable(error) || (error instanceof RequestError && error.status === 0);
 }
 
 function hasNoAcls(error: unknown): boolean {
