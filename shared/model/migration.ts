@@ -70,15 +70,17 @@ export const LedgerEntry = struct('Records an object that `import` has copied.',
 });
 export type LedgerEntry = Static<typeof LedgerEntry>;
 
-export const MigrationUpdate = struct('An atomic change. Omitted fields change nothing.', {
+export const MigrationUpdate = struct('An atomic change. Omitted and empty fields change nothing.', {
   IfImporter: optional(text('Applies the change only if this is the current importer.')),
-  IfHomesIndex: optional(int('Applies the change only if this is the current `HomesIndex`.')),
+  IfHomesIndex: optional(orNull(int('Applies the change only if this is the current `HomesIndex`.'))),
   Importer: optional(text()),
   Source: optional(text()),
   Homes: optional(listOf(KeyHome)),
   Refusal: optional(text()),
   Report: optional(struct('', REPORT)),
-  ClearLedger: optional(bool()),
+  End: optional(
+    choice('Removes the importer. `finish` also removes the homes and the ledger.', 'abandon', 'finish'),
+  ),
   Ledger: optional(listOf(LedgerEntry)),
   Keys: optional(
     listOf(

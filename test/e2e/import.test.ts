@@ -1,10 +1,13 @@
 /** Runs `proconsul import` against a real Consul, once and with `-follow`. */
 
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { AGENT_PROGRAM, freePorts, portFlags } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { STAND_IN_META } from '../../node/cli/commands/migration/placeholder-node.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { findConsul } from './tools.ts';
@@ -212,5 +215,102 @@ describe.runIf(consul !== undefined)('a Consul server and a Proconsul server, bo
     expect(await present.send('GET', '/v1/kv/many/1?raw')).toBe('by a client of the new cluster');
     await following.stop('SIGINT');
     expect(await following.exited).toEqual({ code: 0, signal: null });
+  });
+
+  describe('-mirror', () => {
+    const MIGRATION = '/v1/internal/proconsul/migration';
+    const state = async () => JSON.parse(await present.send('GET', MIGRATION));
+    const command = async (args, at = present.url, token = NEW_TOKEN) => {
+      const env = { CONSUL_HTTP_ADDR: at, CONSUL_HTTP_TOKEN: token };
+      const process = startProcess({ name: args[0], args: [AGENT_PROGRAM, ...args], env });
+      await process.exited;
+      return process.output();
+    };
+    const importers = [];
+    const mirroring = async (...args) => {
+      const importer = importing('-apply', '-mirror', '-overwrite', ...args);
+      importers.push(importer);
+      await eventually(() => importer.output().includes('Mirroring'), 'the first pass');
+      return importer;
+    };
+    afterAll(() => Promise.all(importers.map((importer) => importer.stop('SIGKILL'))));
+
+    test.each([[[]], [['-apply']]])('%j refuses a target without the migration API', async (flags) => {
+      const args = ['import', '-mirror', ...flags, `-old-token=${NEW_TOKEN}`, present.url];
+      expect(await command(args, old.url, OLD_TOKEN)).toContain('Proconsul 0.4.0 or later');
+    });
+
+    test('fails if a restored snapshot predates the migration', async () => {
+      const file = join(folder.path, 'before.snap');
+      await command(['snapshot', 'save', file]);
+      const importer = await mirroring();
+      await command(['snapshot', 'restore', file]);
+      expect(await importer.exited).toMatchObject({ code: 1 });
+      expect(importer.output()).toContain('Both clusters accept writes');
+    });
+
+    test('keeps copying after its connections break', async () => {
+      const sockets = [];
+      const proxy = createServer((socket) => {
+        const upstream = connect(Number(new URL(old.url).port), '127.0.0.1');
+        for (const each of [socket, upstream]) sockets.push(each.on('error', () => each.destroy()));
+        socket.pipe(upstream).pipe(socket);
+      });
+      await once(proxy.listen(0, '127.0.0.1'), 'listening');
+      const { port } = proxy.address() as AddressInfo;
+      const flags = ['-apply', '-mirror', '-overwrite', `-old-token=${OLD_TOKEN}`];
+      const importer = startProcess({
+        name: 'import',
+        args: [AGENT_PROGRAM, 'import', ...flags, `http://127.0.0.1:${port}`],
+        env: { CONSUL_HTTP_ADDR: present.url, CONSUL_HTTP_TOKEN: NEW_TOKEN },
+      });
+      importers.push(importer);
+      await eventually(() => importer.output().includes('Mirroring'), 'the first pass');
+      for (const socket of sockets) socket.destroy();
+      await old.send('PUT', '/v1/kv/after-break', '');
+      await eventually(
+        async () => (await present.send('GET', '/v1/kv/?keys')).includes('after-break'),
+        'the copy',
+      );
+      await importer.stop('SIGINT');
+      proxy.close();
+      expect(await importer.exited).toMatchObject({ code: 0 });
+    });
+
+    test('is abandoned by -finish before any key has moved', async () => {
+      await mirroring();
+      expect(await imported('-finish')).toContain('abandoned');
+      expect(await state()).toMatchObject({ Importer: '', Homes: [{ Prefix: '', Home: 'consul' }] });
+    });
+
+    test('is ended by -finish -force, which removes stand-ins and lists frozen copies', async () => {
+      const importer = await mirroring();
+      await old.send('PUT', '/v1/agent/service/register', { Name: 'unmoved' });
+      const nodes = () => present.send('GET', '/v1/catalog/nodes');
+      await eventually(async () => (await nodes()).includes('"old"'), 'the copy');
+      const NodeMeta = { [STAND_IN_META.node]: 'm', [STAND_IN_META.lifetimeMs]: '3600000' };
+      await present.send('PUT', '/v1/catalog/register', { Node: 'm-moving', Address: '10.0.0.1', NodeMeta });
+      const output = await command(['import', '-finish', '-force']);
+      expect(await state()).toMatchObject({ Importer: '', Homes: [] });
+      expect(await present.send('PUT', '/v1/kv/after', '')).toBe('true');
+      expect(output).toContain('no longer updated here: old\n');
+      expect(await importer.exited).toMatchObject({ code: 0 });
+      expect(await nodes()).not.toContain('m-moving');
+    });
+
+    test('does not take the keys back when a service manager restarts it after the end', async () => {
+      const again = importing('-apply', '-mirror');
+      importers.push(again);
+      expect(await again.exited).toMatchObject({ code: 1 });
+      expect(again.output()).toContain('pass -force');
+      expect(await state()).toMatchObject({ Homes: [] });
+    });
+
+    test('is ended by -finish after all keys have moved', async () => {
+      await mirroring('-force');
+      expect(await command(['move', '-prefix='])).toContain('is the home of all keys');
+      expect(await imported('-finish')).toContain('finished');
+      expect(await state()).toMatchObject({ Importer: '', Homes: [] });
+    });
   });
 });

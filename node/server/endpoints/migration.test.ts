@@ -63,7 +63,7 @@ test('homes and the ledger survive a snapshot, and the end of the migration lift
   await restored.machine.restore(streamOf(await harness.snapshot()));
   expect(restored.value(rpc.migrationLedger, {})).toEqual([{ Name: 'keys/é', Value: 'x' }]);
   expect(restored.refusal(rpc.kvApply, kvWrite('set', 'a'))).toContain('still Consul');
-  update({ Importer: '', Homes: [], ClearLedger: true });
+  update({ End: 'finish' });
   expect(harness.write(rpc.kvApply, kvWrite('set', 'a'))).toBe(true);
   expect(harness.value(rpc.migrationLedger, {})).toEqual([]);
 });

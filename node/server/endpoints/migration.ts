@@ -47,7 +47,9 @@ export const migrationHandlers = [
 function applyUpdate(change: Change, given: MigrationUpdate): MigrationOutcome {
   const { index, nowMs, tables, watches } = change;
   const before = migrationOf(tables);
-  const { Homes, Importer = before.Importer, Report, Source = before.Source } = given;
+  const { End, Report, Source = before.Source } = given;
+  const Importer = End === undefined ? (given.Importer ?? before.Importer) : '';
+  const Homes = End === 'finish' ? [] : given.Homes;
   if ((given.IfImporter ?? before.Importer) !== before.Importer) return 'superseded';
   if ((given.IfHomesIndex ?? before.HomesIndex) !== before.HomesIndex) return 'stale';
   for (const { Delete, Flags: flags, Index, Key: key, Value } of given.Keys ?? []) {
@@ -56,7 +58,7 @@ function applyUpdate(change: Change, given: MigrationUpdate): MigrationOutcome {
     copyKey(change, key, Delete ? undefined : { key, flags, value: packBytes(Value ?? new Uint8Array(0)) });
   }
   if (Homes !== undefined) requireNoLocksAway(change, Homes);
-  if (given.ClearLedger === true) tables.migrationLedger.deleteRange(ALL);
+  if (End === 'finish') tables.migrationLedger.deleteRange(ALL);
   for (const { Name, Value } of given.Ledger ?? [])
     if (Value === '') tables.migrationLedger.delete(byteText(Name));
     else tables.migrationLedger.set(byteText(Name), Value);

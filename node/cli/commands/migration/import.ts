@@ -9,8 +9,8 @@ import { table } from '../../table.ts';
 import { type Change, changesOf, newlyUnsupported, replicatedItems } from './changes.ts';
 import { IMPORTED, importRecords, touchesOwn, withFreeNames } from './conflicts.ts';
 import { type Contents, type Items, itemsOf, KINDS, leftoverText } from './contents.ts';
-import { Ledger, readMigration, Superseded, updateMigration } from './ledger.ts';
-import { finish, mirror, takeOver } from './mirror.ts';
+import { Ledger, requireMigrationSupport, Superseded } from './ledger.ts';
+import { finish, finishWithoutSource, isStateLost, mirror, takeOver } from './mirror.ts';
 import { hasAgent, isMirrored, isOnlyServer, placeholderNode } from './placeholder-node.ts';
 import {
   ALL_PARTS,
@@ -57,7 +57,7 @@ export const command = clientCommand({
     ),
     finish: bool('End the migration that -mirror began, and remove the mirrored instances from the source.'),
     force: bool(
-      'With -finish, end the migration despite conflicting keys, or without SOURCE if that cluster is gone. With -mirror, accept a source whose servers have all changed.',
+      'With -finish, end the migration despite conflicting keys, or without SOURCE if that cluster is gone. With -mirror, accept a source whose servers have all changed, or begin again after -finish.',
     ),
     only: text(`Comma-separated parts to import: ${ALL_PARTS.join(', ')}. Default: all.`),
     details: bool('List every item that is written.'),
@@ -66,7 +66,7 @@ export const command = clientCommand({
   maxArgs: 1,
   async run({ args, client, flags, io }) {
     const [at] = args;
-    if (at === undefined && flags.finish && flags.force) return endWithoutSource(client);
+    if (at === undefined && flags.finish && flags.force) return finishWithoutSource(client);
     if (at === undefined) throw new Error('Missing SOURCE argument');
     const parts = partsOf(flags.only, ALL_PARTS);
     const old = await oldSource(at, flags, io);
@@ -76,6 +76,7 @@ export const command = clientCommand({
       if (typeof old === 'string') throw new Error(`${flag} needs a running cluster, not a file`);
       if (flags.only !== '') throw new Error(`${flag} covers all parts and cannot be used with -only`);
       if (flags.finish) return finish(old, at, client, flags.force, io);
+      await requireMigrationSupport(client);
       if (flags.apply) return migrate({ client, io, ...flags }, old, at);
     }
     if (flags.follow && !flags.apply) throw new Error('-follow needs -apply');
@@ -118,18 +119,15 @@ async function migrate(
     await Promise.all([mirror(clusters, run.overwrite, io), ...following]);
   } catch (error) {
     if (!(error instanceof Superseded)) throw error;
+    if (await isStateLost(run.client))
+      throw new Error(
+        'This cluster has lost the state of the migration, probably to a snapshot restore. Both clusters accept writes to all keys: start the importer again.',
+      );
     io.out('Stopping: another importer or -finish has taken over.\n');
   } finally {
     ended.abort();
   }
   return 0;
-}
-
-async function endWithoutSource(client: ApiClient): Promise<string> {
-  const { Homes, Importer } = await readMigration(client);
-  if (Importer === '' && Homes.length === 0) throw new Error('No migration is in progress');
-  await updateMigration(client, { Importer: '', Homes: [], ClearLedger: true });
-  return 'The migration is finished. This cluster is the home of all keys.\n';
 }
 
 interface Run {

@@ -33,6 +33,16 @@ export async function readMigration(client: ApiClient): Promise<Migration> {
   }
 }
 
+/** @throws Error if the agent or a server is too old for `import -mirror` */
+export async function requireMigrationSupport(client: ApiClient): Promise<void> {
+  try {
+    await client.get(MIGRATION_PATH);
+  } catch (error) {
+    if (!isUnsupported(error)) throw error;
+    throw new Error('-mirror needs Proconsul 0.4.0 or later on all servers of this cluster and on its agent');
+  }
+}
+
 /** @returns false if an index has changed @throws Superseded, RequestError */
 export async function updateMigration(client: ApiClient, update: Update): Promise<boolean> {
   const outcome = await client.write<MigrationOutcome>('PUT', MIGRATION_PATH, {}, update);

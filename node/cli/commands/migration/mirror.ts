@@ -3,13 +3,22 @@
 import { randomUUID } from 'node:crypto';
 import { pause, until } from '../../../../shared/env.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import type { Migration } from '../../../../shared/model/migration.ts';
+import { type Migration, PLACEHOLDER_CHECK } from '../../../../shared/model/migration.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { type CliIo, withErrorPrefix } from '../../command.ts';
+import type { Fields } from './contents.ts';
 import { Ledger, readMigration, Superseded, updateMigration } from './ledger.ts';
 import { CatalogMirror, readCatalog } from './mirror-catalog.ts';
 import { type Clusters, mirrorKeys, type PassResult } from './mirror-keys.ts';
-import { ALIVE, GUARD_NODE, hasAgent, isOnlyServer } from './placeholder-node.ts';
+import {
+  ALIVE,
+  GUARD_NODE,
+  hasAgent,
+  hasCheck,
+  isOnlyServer,
+  metaOf,
+  STAND_IN_META,
+} from './placeholder-node.ts';
 import { requirePermissions, watchCatalog, watchKeys } from './sources.ts';
 
 export const REPORT_INTERVAL_MS = 2000;
@@ -22,11 +31,14 @@ const HIGH_LAG_MS = 10_000;
 const MAX_REPORTED_PROBLEMS = 20;
 /** The ledger entry with the old cluster's servers. */
 const SERVERS = 'source/servers';
+/** The only ledger entry that a finished migration leaves. */
+const FINISHED = 'source/finished';
+const FINISH = { End: 'finish' as const, Ledger: [{ Name: FINISHED, Value: 'true' }] };
 
 /**
  * Makes this process the importer, which stops any other. On the first run, Consul becomes the home of all keys.
  *
- * @param force accepts a source that shares no server with the last run's
+ * @param force accepts a source that shares no server with the last run's, and begins again after a finished migration
  */
 export async function takeOver(
   old: ApiClient,
@@ -43,7 +55,13 @@ export async function takeOver(
   const [servers, own] = await Promise.all([serversOf(old), serversOf(client)]);
   if (servers.some((server) => own.includes(server))) throw new Error('SOURCE belongs to this cluster');
   const importer = randomUUID();
-  const last = (await Ledger.open(client)).get(SERVERS)?.split(' ');
+  const stored = await Ledger.open(client);
+  // A service manager may restart the importer that -finish has stopped.
+  if (!force && stored.get(FINISHED) !== undefined)
+    throw new Error(
+      "This cluster's migration is finished. To begin another, which makes SOURCE the home of all keys, pass -force.",
+    );
+  const last = stored.get(SERVERS)?.split(' ');
   if (!force && last !== undefined && !servers.some((server) => last.includes(server)))
     throw new Error(
       `The migration began with the servers ${last.join(', ')}. If SOURCE is that cluster, pass -force.`,
@@ -53,12 +71,24 @@ export async function takeOver(
     IfHomesIndex: HomesIndex,
     Homes: [{ Prefix: '', Home: 'consul' } as const],
   };
-  const start = { ...first, Importer: importer, Source: source, Report: { LagMs: 0, Problems: [] } };
+  const start = {
+    ...first,
+    Importer: importer,
+    Source: source,
+    Report: { LagMs: 0, Problems: [] },
+    Ledger: [{ Name: FINISHED, Value: '' }],
+  };
   if (!(await withErrorPrefix('Error starting the mirror', updateMigration(client, start))))
     throw new Error('Another importer started at the same time');
   const ledger = await Ledger.open(client, importer);
   await ledger.set([{ Name: SERVERS, Value: servers.join(' ') }]);
   return { old, client, ledger, importer };
+}
+
+/** Whether the importer that was just stopped has neither a successor nor a record of the migration's end. */
+export async function isStateLost(client: ApiClient): Promise<boolean> {
+  const { Homes } = await readMigration(client);
+  return Homes.length === 0 && (await Ledger.open(client)).get(FINISHED) === undefined;
 }
 
 const serversOf = (client: ApiClient) => client.get<string[]>('/v1/status/peers');
@@ -224,17 +254,37 @@ export async function finish(
   do await pause(io.clock, REPORT_INTERVAL_MS);
   while ((await catalog.removeCopies()) > 0);
   if (!isComplete) await old.write('PUT', '/v1/catalog/deregister', {}, { Node: GUARD_NODE });
-  const end = { IfImporter: clusters.importer, IfHomesIndex: HomesIndex, Importer: '' };
-  if (!(await updateMigration(client, isComplete ? { ...end, Homes: [], ClearLedger: true } : end)))
+  await removeStandIns(client);
+  const fence = { IfImporter: clusters.importer, IfHomesIndex: HomesIndex };
+  if (!(await updateMigration(client, { ...fence, ...(isComplete ? FINISH : { End: 'abandon' }) })))
     throw new Error(`A prefix is moving. ${restart}`);
   if (!isComplete)
     return 'The migration is abandoned. Consul is the home of all keys and has no copies of instances.\n';
   const left = (await readCatalog(old, 'consul')).nodes.filter(
     (node) => hasAgent(node) && !isOnlyServer(node),
   );
-  const warnings = left.map(({ Node }) => `Still in Consul, and no longer updated here: ${Node}\n`);
-  return `${warnings.join('')}The migration is finished. You can stop the old servers.\n`;
+  return `${unmovedText(left)}The migration is finished. You can stop the old servers.\n`;
 }
+
+export async function finishWithoutSource(client: ApiClient): Promise<string> {
+  const { Homes, Importer } = await readMigration(client);
+  if (Importer === '' && Homes.length === 0) throw new Error('No migration is in progress');
+  await removeStandIns(client);
+  const { nodes } = await readCatalog(client, 'proconsul');
+  await updateMigration(client, FINISH);
+  const left = nodes.filter((node) => hasCheck(node, PLACEHOLDER_CHECK) && !hasAgent(node));
+  return `${unmovedText(left)}The migration is finished. This cluster is the home of all keys.\n`;
+}
+
+/** Without an importer, the stand-in of a killed `move` would never expire. */
+async function removeStandIns(client: ApiClient): Promise<void> {
+  for (const node of await client.get<Fields[]>('/v1/catalog/nodes'))
+    if (STAND_IN_META.node in metaOf(node))
+      await client.write('PUT', '/v1/catalog/deregister', {}, { Node: node.Node });
+}
+
+const unmovedText = (nodes: readonly Fields[]) =>
+  nodes.map(({ Node }) => `Still in Consul, and no longer updated here: ${Node}\n`).join('');
 
 /** @returns whether that home is the new cluster @throws Error unless all keys have the same home */
 function hasOneHome({ Homes, Importer }: Migration): boolean {

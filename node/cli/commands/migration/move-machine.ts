@@ -103,7 +103,11 @@ async function checked(move: Move): Promise<Plan> {
       ({ Name, Status, Tags }) => Name === name && Status === ALIVE && Tags.id === (id ?? Tags.id),
     );
   if (!(await isMember(from, NodeID)))
-    throw new Error(`${name} is not a live member of the ${from.name} cluster`);
+    throw new Error(
+      (await isMember(to, NodeID))
+        ? `${name} has already moved to ${to.name}`
+        : `${name} is not a live member of the ${from.name} cluster`,
+    );
   if (await isMember(to)) throw new Error(`The ${to.name} cluster already has a live member named ${name}`);
   if ((await from.cluster.get<AgentSelf>('/v1/agent/self')).Config.NodeID === NodeID)
     throw new Error(
