@@ -12,7 +12,8 @@ const E2E = [
 const ACCEPTANCE = [
   'test/acceptance/**/*.test.ts',
   'test/e2e/{chaos,consul-elections,docker,fuzz,import,majority-recovery,migration,packages,replacement-recovery,runbook,securing,ui,upgrade}.test.ts',
-  'test/sim/world.test.ts',
+  'test/e2e/{lifecycle,prometheus-discovery,workers-limits}.test.ts',
+  'test/sim/{world,reachability/reachability}.test.ts',
 ];
 
 const globalSetup = 'test/e2e/global-setup.ts';

@@ -12,8 +12,10 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { TOKENS } from '../secured-config.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { type Prometheus, startPrometheusWith } from './prometheus.ts';
+import { useSecuredCluster } from './security.ts';
 import { findPrometheus, findPrometheusWithHttp } from './tools.ts';
 
+useSecuredCluster();
 const withConsul = findPrometheus();
 const withHttp = findPrometheusWithHttp();
 

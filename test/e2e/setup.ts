@@ -4,22 +4,13 @@ import { basename } from 'node:path';
 import { expect } from 'vitest';
 import { useSecuredCluster } from './security.ts';
 
-const CONFIGURE_SECURITY_THEMSELVES = [
-  'fuzz',
-  'gateway-acl',
-  'init',
-  'openapi',
-  'tls',
-  'without-token',
-  'workers-limits',
-];
+const CONFIGURE_SECURITY_THEMSELVES = ['fuzz', 'gateway-acl', 'init', 'openapi', 'tls', 'without-token'];
 const NEED_AN_OPEN_CLUSTER = [
   'consul-peer', // The Consul peer runs without TLS or ACLs.
   'quick-start', // Runs the README's commands.
   'gateway-redis', // With ACLs, a gateway cannot validate a new token during an outage.
   'hostile-gateway', // Writes raw requests without a token.
   'kv-walkthrough', // Runs a guide's commands.
-  'lifecycle', // Queries agents that have no server to resolve a token.
   'secret-tokens', // Its made-up token must reach the caches.
   'service-manager', // Queries an agent before it has a leader.
 ];
