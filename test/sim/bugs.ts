@@ -369,8 +369,8 @@ export const BUGS: readonly Bug[] = [
     edits: [
       {
         file: 'node/state/kv.ts',
-        find: '    addTombstone(change, bytes);\n  }\n  return true;',
-        replace: '  }\n  return true;',
+        find: '    addTombstone(change, bytes);\n  }\n}',
+        replace: '  }\n}',
       },
     ],
   },
