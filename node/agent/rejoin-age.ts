@@ -24,6 +24,7 @@ export function refuseOldServer(dataDir: string, maxAgeMs: number, clock: Clock)
 /** Records a timestamp every hour. @returns a stop function that writes the final timestamp */
 export function recordLastSeen(dataDir: string, clock: Clock, log: Logger): () => Promise<void> {
   let timer: Timer | undefined;
+  let written = Promise.resolve();
   const write = async () => {
     try {
       const text = JSON.stringify({ last_seen_unix: Math.floor(clock.nowMs() / 1000) });
@@ -34,12 +35,13 @@ export function recordLastSeen(dataDir: string, clock: Clock, log: Logger): () =
   };
   const tick = () => {
     timer = clock.setTimer(WRITE_INTERVAL_MS, tick);
-    void write();
+    written = written.then(write);
   };
   tick();
   return () => {
     timer?.cancel();
-    return write();
+    // An earlier write that finished later would replace the final timestamp.
+    return written.then(write);
   };
 }
 
