@@ -64,3 +64,16 @@ test('only unsent requests and early rejections are known to have had no effect'
   expect(mayHaveApplied({ kind: 'broken' })).toBe(true);
   expect(mayHaveApplied(answer('leadership lost while committing log'))).toBe(true);
 });
+
+test.each([
+  'session shutdown',
+  'connection reset',
+  'unexpected EOF',
+  'write tcp 127.0.0.1:41613->127.0.0.1:11013: write: connection reset by peer',
+  'write tcp [::1]:41613->[::1]:11013: write: broken pipe',
+  'read tcp 127.0.0.1:41613->127.0.0.1:11013: read: connection reset by peer',
+])("after Consul's error %s, only an idempotent request is retried", (text) => {
+  expect(verdictOf({ kind: 'answer', text }, 'always')).toBe('later');
+  expect(verdictOf({ kind: 'answer', text }, 'never')).toBe('answer');
+  expect(mayHaveApplied({ kind: 'answer', text })).toBe(true);
+});

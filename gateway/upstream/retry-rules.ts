@@ -32,19 +32,21 @@ const NOT_APPLIED: ReadonlySet<string> = new Set([
 ]);
 
 /** The error prefix used when an agent cannot connect to the server that it forwards to. */
-const UNREACHED = 'rpc error getting client: failed to get conn: ';
+const UNREACHED = /^rpc error getting client: failed to (?:get conn|start stream): /;
 
 /** Transient errors during a leader change. A write that gets one may have been applied. */
 const LEADER_CHANGES: ReadonlySet<string> = new Set([
   'Not ready to serve consistent reads',
   'leadership lost while committing log',
-  'EOF',
-  'stream closed',
   'agent is shutting down',
   'Agent is shutting down',
   'raft is already shutdown',
   'server is not running',
 ]);
+
+/** The connection to the server that a request was forwarded to broke. Consul reports each layer's own error. */
+const BROKEN_FORWARDING =
+  /^(?:(?:unexpected )?EOF|stream closed|session shutdown|connection reset|(?:read|write) tcp \S+ (?:read: |write: )?(?:connection reset by peer|broken pipe|use of closed network connection))$/;
 
 /** Prefixes added by RPC forwarding and, since Consul 1.11, by a failed Raft apply. */
 const PREFIXES = /^(?:(?:rpc error making call|raft apply failed|apply failed): )+/;
@@ -69,7 +71,7 @@ export function verdictOf(failure: Failure, replay: Replay): Verdict {
       return isIdempotent ? 'elsewhere' : 'answer';
     case 'answer':
       if (isNotApplied(failure.text)) return replay === 'never' ? 'answer' : 'later';
-      return LEADER_CHANGES.has(failure.text) && isIdempotent ? 'later' : 'answer';
+      return isInterrupted(failure.text) && isIdempotent ? 'later' : 'answer';
   }
 }
 
@@ -77,17 +79,21 @@ export function verdictOf(failure: Failure, replay: Replay): Verdict {
 export async function isLeadershipLost(response: UpstreamResponse): Promise<boolean> {
   if (!isFailure(response)) return false;
   const text = await unwrappedError(response);
-  return isNotApplied(text) || LEADER_CHANGES.has(text);
+  return isNotApplied(text) || isInterrupted(text);
 }
 
 /** Whether something may have been applied although the attempt failed. */
 export function mayHaveApplied(failure: Failure): boolean {
-  if (failure.kind === 'answer') return LEADER_CHANGES.has(failure.text);
+  if (failure.kind === 'answer') return isInterrupted(failure.text);
   return failure.kind !== 'not-sent' && failure.kind !== 'over-limit';
 }
 
+function isInterrupted(text: string): boolean {
+  return LEADER_CHANGES.has(text) || BROKEN_FORWARDING.test(text);
+}
+
 function isNotApplied(text: string): boolean {
-  return NOT_APPLIED.has(text) || text.startsWith(UNREACHED);
+  return NOT_APPLIED.has(text) || UNREACHED.test(text);
 }
 
 /** Returns the error message without its wrapping prefixes. */

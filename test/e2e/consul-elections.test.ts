@@ -78,7 +78,9 @@ describe.runIf(consul !== undefined)('three Consul servers behind the gateway', 
     await Promise.all(clients);
     // An in-flight write may have been applied. Consul has no idempotency keys, so it is not retried.
     const isIndeterminate = (failure: string) =>
-      /^write 50\d .*(may or may not|: EOF$|: stream closed$)/.test(failure);
+      /^write 50\d .*(may or may not|rpc error making call: .*(EOF|stream closed|session shutdown|connection reset|broken pipe|closed network connection))/.test(
+        failure,
+      );
     expect(failures.filter((failure) => !isIndeterminate(failure))).toEqual([]);
     expect(failures.length).toBeLessThanOrEqual(CLIENTS);
   });
