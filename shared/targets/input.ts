@@ -40,7 +40,7 @@ export interface Input {
   readonly keys: readonly KeyInput[];
   /** Each starts with its location and ends with a remedy. */
   readonly problems: readonly string[];
-  /** What was skipped or stored differently from how it is written. */
+  /** Warnings about skipped or altered input. */
   readonly warnings: readonly string[];
 }
 

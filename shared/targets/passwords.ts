@@ -1,6 +1,6 @@
 /** Keeps the passwords of URLs out of plans, messages and IDs. */
 
-/** What precedes a password. */
+/** The text before a password. */
 const USERS = [
   /:\/\/[^\s:/"[]{0,256}/,
   // A MySQL DSN.

@@ -27,7 +27,7 @@ import {
 } from './node.ts';
 import { requireWithinLimits, withIndentedFlow } from './yaml-lines.ts';
 
-/** What all aliases of a file may expand to, counting each value as its text plus `VALUE_BYTES`. */
+/** The maximum expanded size of all aliases of a file, counting each value as its text plus `VALUE_BYTES`. */
 const MAX_EXPANDED_BYTES = 4 * MAX_INPUT_BYTES;
 const VALUE_BYTES = 16;
 

@@ -28,7 +28,7 @@ export const MAX_ROWS = MAX_ENTRIES + 10_000;
 
 /** Cells that a spreadsheet would evaluate, or that reading would trim. They are written after an apostrophe. */
 export const NEEDS_ESCAPE = /^'*[=+\-@＝＋－＠\s]|\s$/;
-/** What a spreadsheet shows for a formula that failed. */
+/** The error values of spreadsheet formulas. */
 export const FORMULA_ERROR = /^#(N\/A|(REF|VALUE|DIV\/0|NUM|NULL|SPILL|CALC)!|NAME\?)$/;
 
 export function isComment({ isMarked, cells }: TableRow): boolean {

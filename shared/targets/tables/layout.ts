@@ -4,7 +4,7 @@ import { hostAndPort, isIp } from '../address.ts';
 import { cellText, isComment, type Table, type TableRow } from './cells.ts';
 import { fieldOfTitle, IGNORE, looksLikeAddress, META, metaKeyOfTitle, TITLE_ROWS } from './headers.ts';
 
-/** What the user says about a table: the flags of `apply`, or the fields of the UI's preview. */
+/** Options for reading a table: the flags of `apply`, or the fields of the UI's preview. */
 export interface TableOptions {
   /** For rows without a service name. */
   readonly service?: string;
@@ -12,7 +12,7 @@ export interface TableOptions {
   readonly port?: string;
   /** Fields by column title, or by column number from 1. */
   readonly columns?: Readonly<Record<string, string>>;
-  /** What to do with columns that are neither recognized nor mapped. By default they are refused. */
+  /** The handling of columns that are neither recognized nor mapped. By default they are refused. */
   readonly otherColumns?: 'meta' | 'ignore' | undefined;
   /** Counted from 1; 0 if there is no header. By default it is detected. */
   readonly headerRow?: number | undefined;

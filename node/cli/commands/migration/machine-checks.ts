@@ -1,4 +1,4 @@
-/** What `move` verifies before it stops a machine's agent. */
+/** The preflight checks of `move`, before it stops a machine's agent. */
 
 import { accessSync, constants, existsSync } from 'node:fs';
 import { dirname } from 'node:path';
