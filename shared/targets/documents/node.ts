@@ -13,6 +13,8 @@ export interface Node {
   /** A scalar as written, without quotes and escapes. '' for null. */
   readonly text: string;
   readonly items: readonly Node[];
+  /** The boolean or number in canonical spelling, if the document asks for YAML 1.1, which reads `yes` and `010` so. */
+  readonly canonical?: string;
 }
 
 /** Bounds memory: 20 values for each of `MAX_ENTRIES` services. */

@@ -86,7 +86,8 @@ function structOf({ items }: Node, schema: StructSchema, prefix: string, report:
 }
 
 function scalarOf(node: Node, { is }: Schema, path: string, report: Report): TreeValue {
-  const { kind, text } = node;
+  const { kind } = node;
+  const text = ['bool', 'int', 'duration'].includes(is) ? (node.canonical ?? node.text) : node.text;
   if (isCollection(node) || kind === 'binary')
     return report(node, `${path} must be a single value; quote it if it is text`);
   const expected = (what: string): null => report(node, `${path} is ${quoted(text)}; write ${what}`);
@@ -105,11 +106,11 @@ function scalarOf(node: Node, { is }: Schema, path: string, report: Report): Tre
 }
 
 /** The value of a field without a schema, such as `proxy.config`. */
-function plainValue({ kind, text, items }: Node): TreeValue {
+function plainValue({ kind, text, canonical = text, items }: Node): TreeValue {
   if (kind === 'list') return items.map(plainValue);
   if (kind === 'map') return Object.fromEntries(items.map((item) => [item.name, plainValue(item)]));
-  if (kind === 'boolean') return /^t/i.test(text);
-  if (kind === 'number') return Number(text);
+  if (kind === 'boolean') return /^t/i.test(canonical);
+  if (kind === 'number') return Number(canonical);
   return kind === 'null' ? null : text;
 }
 

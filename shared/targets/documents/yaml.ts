@@ -78,6 +78,20 @@ function eventsOf(text: string): Event[] {
   }
 }
 
+/** The booleans and integers of YAML 1.1 that the 1.2 core schema reads differently. */
+function typedInVersion11(text: string): Pick<Node, 'kind' | 'canonical'> | undefined {
+  if (/^(y|Y|yes|Yes|YES|on|On|ON)$/.test(text)) return { kind: 'boolean', canonical: 'true' };
+  if (/^(n|N|no|No|NO|off|Off|OFF)$/.test(text)) return { kind: 'boolean', canonical: 'false' };
+  const [, sign, digits] = /^([-+]?)(0b[01_]+|0x[\da-fA-F_]+|\d[\d_]*(?::[0-5]?\d)*)$/.exec(text) ?? [];
+  if (digits === undefined) return undefined;
+  const parts = digits.replaceAll('_', '').split(':');
+  const value = parts.reduce(
+    (sum, part) => sum * 60 + Number(parts.length > 1 ? part : part.replace(/^0(?=[0-7]+$)/, '0o')),
+    0,
+  );
+  return { kind: 'number', canonical: String(sign === '-' ? -value : value) };
+}
+
 /** Invariant: `#events` holds the unread events in reverse order, so that read ones can be garbage-collected. */
 class Builder {
   readonly #text: string;
@@ -86,6 +100,7 @@ class Builder {
   readonly #count = valueCounter();
   readonly #anchors = new Map<string, Node>();
   #expandedBytes = 0;
+  #isVersion11 = false;
   /** Where the last scalar or collection began or ended. An empty scalar has no offset of its own. */
   #offset = 0;
 
@@ -104,6 +119,7 @@ class Builder {
         )
       )
         this.#fail('unsupported % directive before this document; remove it');
+      this.#isVersion11 = event.directives.some((each) => each.kind === 'yaml' && each.version === '1.1');
       this.#anchors.clear();
       this.#count(documents.length);
       while (!this.#isAtEnd()) documents.push(this.#node());
@@ -156,6 +172,8 @@ class Builder {
         'only a comment follows the name; quote a value that starts with "#", or write "" for an empty one',
       );
     this.#offset = Math.max(this.#offset, event.valueEnd);
+    const typed = this.#isVersion11 && isPlain && tagged === undefined ? typedInVersion11(text) : undefined;
+    if (typed !== undefined) return { ...scalar('text', name, line, text), ...typed };
     const kind =
       tagged ?? (isPlain ? PLAIN_KINDS.find(([pattern]) => pattern.test(text))?.[1] : undefined) ?? 'text';
     return scalar(kind, name, line, kind === 'null' ? '' : text);

@@ -96,6 +96,15 @@ test.each([
   expect((await read(name, content)).problems).toEqual([expect.stringContaining(problem)]);
 });
 
+test('reads booleans and numbers as YAML 1.1 defines them, if the file asks for it', async () => {
+  const fields =
+    'name: w, enable_tag_override: yes, port: 010, weights: {passing: 1_000}, meta: {a: no, b: 010}';
+  expect((await read('a.yaml', `%YAML 1.1\n---\nservice: {${fields}}`)).services).toMatchObject([
+    { enable_tag_override: true, port: 8, weights: { passing: 1000 }, meta: { a: 'no', b: '010' } },
+  ]);
+  expect((await read('a.yaml', `service: {${fields}}`)).problems[0]).toContain('write true or false');
+});
+
 test('resolves anchors, and turns nested maps into paths', async () => {
   const text =
     'x-base: &base {name: web, port: 1}\nkeys: {app: {db: {port: &p 5432}, on: true}}\nservices: [{<<: *base, port: *p}]';
