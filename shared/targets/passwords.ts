@@ -13,11 +13,16 @@ const IN_AUTHORITY = new RegExp(
   String.raw`(${USERS.map(({ source }) => source).join('|')}):(?!\d+[/?#])[^\s"]{1,512}@`,
   'g',
 );
+/** A space makes a URL invalid, but its password is still a secret. */
+const IN_MALFORMED_URL = /(:\/\/[^:/"[@,\n]{0,256}):(?!\d+(?:[/?#]|,? ))[^/"@\n]{1,512}@/g;
 const IN_QUERY = /([?&](?:password|passwd|pwd)=)[^\s&"]+/gi;
 
 /** Replaces the password of every URL in the text with `***`. */
 export function hidePasswords(text: string): string {
-  return text.replace(IN_AUTHORITY, '$1:***@').replace(IN_QUERY, '$1***');
+  return text
+    .replace(IN_AUTHORITY, '$1:***@')
+    .replace(IN_MALFORMED_URL, '$1:***@')
+    .replace(IN_QUERY, '$1***');
 }
 
 /** Quotes user input for a message, without passwords and at a bounded length. */

@@ -21,7 +21,7 @@ import {
   unmanagedReason,
 } from './registry.ts';
 import { definitionOfRow, MAX_PORT, type Row, rowId, rowProblems } from './row.ts';
-import { shownId, targetLimitProblem, withDistinctTargets, withScrapeTag } from './scrape-target.ts';
+import { shownId, withDistinctTargets, withScrapeTag } from './scrape-target.ts';
 import { publicUrl } from './stored.ts';
 
 /** `adopt` only records the owner of an entry that already matches, so it is not drift. */
@@ -95,10 +95,8 @@ export function planServices(
         );
     }
     const outcome = planService(wanted, present, options);
-    if (typeof outcome === 'string') {
-      const limit = 'isTarget' in input ? targetLimitProblem(wanted, options.owner) : undefined;
-      problems.push(`${location}: ${limit ?? outcome}`);
-    } else if (outcome !== undefined) steps.push(outcome);
+    if (typeof outcome === 'string') problems.push(`${location}: ${outcome}`);
+    else if (outcome !== undefined) steps.push(outcome);
   }
   const unchanged = inputs.length - steps.length;
   for (const instance of options.prune && options.owner !== '' ? instances : []) {
@@ -217,7 +215,7 @@ function outline(definition: ServiceDefinition): string[] {
   const { Name, Address, Port, Tags = [], Meta = {} } = definition;
   const parts = [
     `${Name} at ${Address || "the assigned agent's address"}${Port ? ` port ${Port}` : ''}`,
-    Tags.length > 0 && `tags ${Tags.join(' ')}`,
+    Tags.length > 0 && `tags ${Tags.map(hidePasswords).join(' ')}`,
     ...Object.entries(Meta)
       .map(([key, value]) => `${key}=${hidePasswords(value)}`)
       .sort(),

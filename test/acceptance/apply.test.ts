@@ -10,7 +10,7 @@ import { realEnv } from '../../shared/env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { startPrometheusWith } from '../e2e/prometheus.ts';
-import { findPrometheus } from '../e2e/tools.ts';
+import { findPrometheus, findPrometheusWithHttp } from '../e2e/tools.ts';
 import { releaseBuild } from '../releases.ts';
 import { CURRENT } from './release-cluster.ts';
 import { READ_RULES, startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
@@ -322,10 +322,27 @@ test('files that 0.3.0 applied show no drift', async () => {
   expect(await cli([...args, '-check', '-prune'])).toEqual(success('0 to remove, 10 unchanged'));
 });
 
-const prometheusProgram = findPrometheus();
-test.skipIf(!prometheusProgram)(
-  'Prometheus finds the same targets and labels as in a file_sd file',
-  async () => {
+/** Groups that exceed Meta's limits. Prometheus 3 also allows any text as a label name. */
+function groupsBeyondMeta(program: string) {
+  const isVersion3 = /version 3/.test(spawnSync(program, ['--version']).output.join(''));
+  const characters = isVersion3 ? 'ab_.-,=% é' : 'ab_';
+  const name = fc.oneof(
+    fc.string({ unit: fc.constantFrom(...characters), minLength: 1, maxLength: 4 }).map((text) => `a${text}`),
+    fc.constantFrom('probe_target', 'proconsul_owner', 'k'.repeat(129)),
+  );
+  const long = fc.string({ minLength: 500, maxLength: 600 });
+  const labels = fc.dictionary(name, fc.oneof(fc.string(), long), { maxKeys: 90, size: 'max' });
+  const targets = fc.array(fc.oneof(fc.constant('db:1'), long), { maxLength: 3 });
+  return fc.sample(fc.record({ targets, labels }), { seed: 1, numRuns: 30 });
+}
+
+const DISCOVERIES = [
+  ['consul_sd_configs', findPrometheus()],
+  ['http_sd_configs', findPrometheusWithHttp()],
+];
+test.skipIf(DISCOVERIES.some(([, program]) => !program)).each(DISCOVERIES)(
+  '%s finds the same targets and labels as in a file_sd file',
+  async (discovery, prometheusProgram) => {
     const target = fc.oneof(
       fc.constantFrom(
         '127.0.0.1:9',
@@ -354,19 +371,25 @@ test.skipIf(!prometheusProgram)(
       fc.record({ targets: fc.array(target, { maxLength: 6 }), labels }, { requiredKeys: [] }),
       { seed: 1, numRuns: 80 },
     );
+    if (discovery === 'http_sd_configs') groups.push(...(await groupsBeyondMeta(prometheusProgram)));
     const path = file('random.json', groups);
-    expect(await apply(path, 'sd')).toEqual(success('Applied'));
+    expect(await apply(path, 'sd', '-yes -prune')).toEqual(success('Applied'));
     expect(await apply(path, 'sd', '-check -prune')).toEqual(success('0 to add, 0 to change, 0 to remove'));
     expect(await call('catalog/service/consul')).toHaveLength(3);
     const page = readFileSync(new URL('../../docs/prometheus.md', import.meta.url), 'utf8');
     // As for a blackbox exporter, so that any text is a valid target and nothing is contacted but a closed port.
     const probe = `      - { source_labels: [__address__], target_label: instance }
       - { target_label: __address__, replacement: '127.0.0.1:1' }\n`;
-    const documented = /```yaml\n(.*?)```/s
-      .exec(page)[1]
+    const documented = [...page.matchAll(/```yaml\n(.*?)```/gs)]
+      .find(([, job]) => job.includes(discovery))[1]
+      .replace(/job_name: \w+/, 'job_name: consul')
       .replace(
         "'127.0.0.1:8500'",
         `'${new URL(site.gateway.url).host}'\n        token: ${site.cluster.token}`,
+      )
+      .replace(
+        /http:\/\/gateway.example.com:8500(.*)/,
+        `${site.gateway.url}$1\n        bearer_token: ${site.cluster.token}\n    relabel_configs:`,
       );
     const config = `${documented}${probe}      - { source_labels: [__meta_consul_service_metadata_proconsul_owner], regex: sd, action: keep }
       - { target_label: via, replacement: registry }

@@ -46,6 +46,7 @@ interface Selection {
   readonly tags: readonly string[];
   readonly datacenter: string;
   readonly separator: string;
+  readonly hasMetaLabels: boolean;
   /** Query string of the per-service health read, without the question mark. */
   readonly instanceQuery: string;
   readonly catalogQuery: string;
@@ -76,7 +77,7 @@ export function createServiceDiscovery(
     const { body } = expectOk(response);
     const cached = rendered.get(body) ?? new Map<string, string>();
     rendered.set(body, cached);
-    const key = `${service}\n${selection.datacenter}\n${selection.separator}`;
+    const key = `${service}\n${selection.datacenter}\n${selection.hasMetaLabels}\n${selection.separator}`;
     const found = cached.get(key) ?? renderTargets(service, body, selection);
     if (cached.size < 16) cached.set(key, found);
     return found;
@@ -107,14 +108,18 @@ function parseSelection(query: string): Selection {
   const tags = parameters.getAll('tag').filter((tag) => tag !== '');
   const common = ['stale', ...pairsOf(parameters, ['dc', 'ns', 'token', 'node-meta'])];
   for (const pair of parameters.getAll('node_meta')) common.push(`node-meta=${encodeURIComponent(pair)}`);
-  const passing = parameters.get('passing');
-  const isPassing = passing !== null && !/^(?:0|f|false)$/i.test(passing);
-  const instances = [...common, ...pairsOf(parameters, ['tag', 'filter']), ...(isPassing ? ['passing'] : [])];
+  const isSet = (name: string): boolean => !/^(?:0|f|false)$/i.test(parameters.get(name) ?? 'false');
+  const instances = [
+    ...common,
+    ...pairsOf(parameters, ['tag', 'filter']),
+    ...(isSet('passing') ? ['passing'] : []),
+  ];
   return {
     services: services.length === 0 ? undefined : [...new Set(services)].sort(),
     tags,
     datacenter: parameters.get('dc') ?? '',
     separator: parameters.get('tag_separator') || ',',
+    hasMetaLabels: isSet('meta-labels'),
     instanceQuery: instances.join('&'),
     catalogQuery: common.join('&'),
   };
@@ -150,11 +155,12 @@ function servicesOf({ body }: BufferedResponse, tags: readonly string[]): readon
   return names.sort();
 }
 
-function renderTargets(service: string, body: Uint8Array, { datacenter, separator }: Selection): string {
+function renderTargets(service: string, body: Uint8Array, selection: Selection): string {
+  const { datacenter, separator, hasMetaLabels } = selection;
   const parsed = parseJson(new TextDecoder().decode(body));
   // Agents are trusted to follow the API schema, so only the top-level array is checked.
   const entries = Array.isArray(parsed) ? (parsed as readonly HealthEntry[]) : [];
-  return renderJson(targetsOf(service, entries, datacenter, separator), false).slice(1, -1);
+  return renderJson(targetsOf(service, entries, datacenter, separator, hasMetaLabels), false).slice(1, -1);
 }
 
 /**

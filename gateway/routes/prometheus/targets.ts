@@ -2,6 +2,7 @@
 
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { targetText } from '../../../shared/targets/address.ts';
+import { discoveredName, originalTarget } from '../../../shared/targets/scrape-target.ts';
 
 /** One element of an `http_sd_configs` response. */
 export interface TargetGroup {
@@ -16,12 +17,14 @@ const PREFIX = '__meta_consul_';
  *
  * @param datacenter the requested datacenter; '' uses each node's
  * @param separator joins and encloses the tags, so that relabel rules are independent of a tag's position
+ * @param hasMetaLabels adds Meta as target labels, and restores what `apply` read from a `file_sd` file
  */
 export function targetsOf(
   service: string,
   entries: readonly HealthEntry[],
   datacenter: string,
   separator: string,
+  hasMetaLabels = false,
 ): TargetGroup[] {
   return entries.map((entry) => {
     const { Node: node, Service: instance } = entry;
@@ -40,7 +43,10 @@ export function targetsOf(
     addAll(labels, `${PREFIX}metadata_`, node.Meta);
     addAll(labels, `${PREFIX}service_metadata_`, instance.Meta);
     addAll(labels, `${PREFIX}tagged_address_`, node.TaggedAddresses);
-    return { targets: [targetText(instance.Address || node.Address, port)], labels };
+    const address = targetText(instance.Address || node.Address, port);
+    if (!hasMetaLabels) return { targets: [address], labels };
+    const original = originalTarget(instance.Meta ?? {}, instance.Tags ?? []);
+    return { targets: [original.target ?? address], labels: { ...original.labels, ...labels } };
   });
 }
 
@@ -58,6 +64,5 @@ function addAll(
   prefix: string,
   values: Readonly<Record<string, string>> | null,
 ) {
-  for (const [key, value] of Object.entries(values ?? {}))
-    labels[prefix + key.replace(/[^a-zA-Z0-9_]/g, '_')] = value;
+  for (const [key, value] of Object.entries(values ?? {})) labels[prefix + discoveredName(key)] = value;
 }

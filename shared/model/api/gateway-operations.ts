@@ -45,6 +45,7 @@ export const GATEWAY_OPERATIONS = {
   ),
   prometheusTargets: get('/v1/prometheus/sd', 'storable', 'Targets for `http_sd_configs`.', TARGETS, [
     'sd-service',
+    'meta-labels',
     'passing',
     'tag',
     'node-meta',

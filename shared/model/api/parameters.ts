@@ -40,6 +40,9 @@ export const QUERY_PARAMETERS = {
   }),
   'history-until': text('End of the time range, in the same format as `since`.', { json: 'until' }),
   'history-limit': int('Maximum number of entries, up to 1000. Default: 100.', { json: 'limit' }),
+  'meta-labels': presence(
+    'Adds service metadata as target labels, and restores targets applied from a `file_sd` file.',
+  ),
   'sd-service': several('The services to include. Default: all.', { json: 'service' }),
   accessor: text("Accessor ID of the token to check. Default: the request's token."),
   acquire: text("Acquires the key's lock for this session."),

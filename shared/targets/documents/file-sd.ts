@@ -2,16 +2,16 @@
 
 import type { ServiceDefinition } from '../../model/definitions.ts';
 import { hostAndPort, isHost, isIp, targetText } from '../address.ts';
-import { OWNER_KEY } from '../definition.ts';
 import { nameOfFile } from '../input.ts';
 import { quoted } from '../passwords.ts';
 import { idPart, MAX_PORT } from '../row.ts';
-import { PROBE_TARGET_KEY, targetId } from '../scrape-target.ts';
+import { ADDRESS_LABEL, storedLabels, targetId } from '../scrape-target.ts';
 import { type DocumentFile, type Entry, locationOf, problemAt } from './entry.ts';
-import { fieldOf, isCollection, type Node, repeatedName } from './node.ts';
+import { fieldOf, isCollection, type Node } from './node.ts';
 
 /** Never resolves (RFC 6761). An instance without an address would get its agent's. */
 const NO_HOST = 'target.invalid';
+const NAMES_SHOWN = 3;
 const DEFAULT_PORTS: ReadonlyMap<string, number> = new Map([
   ['http', 80],
   ['https', 443],
@@ -29,26 +29,24 @@ export function* targetEntries(group: Node, label: string, file: DocumentFile): 
   const mistakes = [...groupMistakes(group, targets, labels)];
   for (const [node, message] of mistakes) yield problemAt(file, node, label, message);
   if (mistakes.length > 0) return;
-  const kept = (labels?.items ?? []).filter(isEffective);
-  const meta = Object.fromEntries(kept.map(({ name, text }) => [metaKeyOf(name), text]));
+  const kept = (labels?.items ?? []).filter(isEffective).map(({ name, text }) => [name, text] as const);
+  const job = kept.find(([name]) => name === 'job')?.[1];
+  const reported = new Set<string>();
   for (const [at, target] of (targets?.items ?? []).entries())
-    yield ({ services, problems, warnings }, service) => {
+    yield ({ services, warnings }, service) => {
       const location = locationOf(file, target, `${label}, target ${at + 1}`);
-      for (const each of at === 0 ? kept : []) {
-        const warning = labelWarning(each.name);
-        if (warning !== undefined) warnings.push(`${locationOf(file, each, label)}: ${warning}`);
-      }
       if (target.text === '') return warnings.push(`${location}: skipped, because it is empty`);
-      const definition = instanceOf(target.text, meta.job || service || nameOfFile(file.name), meta);
-      if (PROBE_TARGET_KEY in meta && meta[PROBE_TARGET_KEY] !== definition.Meta?.[PROBE_TARGET_KEY])
-        return problems.push(
-          `${location}: the label ${PROBE_TARGET_KEY} is needed to store this target; rename it`,
-        );
-      if (definition.Address === NO_HOST)
+      const instance = instanceOf(target.text, job || service || nameOfFile(file.name));
+      const isPlain = targetText(instance.Address, instance.Port) === target.text;
+      const { inexact, ...stored } = storedLabels(kept, isPlain ? undefined : target.text);
+      const names = inexact.filter((name) => !reported.has(name));
+      for (const name of names) reported.add(name);
+      if (names.length > 0) warnings.push(`${location}: ${inexactWarning(names)}`);
+      if (instance.Address === NO_HOST)
         warnings.push(
           `${location}: ${quoted(target.text)} has no valid address, so only Prometheus can use it`,
         );
-      return services.push({ location, definition, isTarget: true });
+      return services.push({ location, definition: { ...instance, ...stored }, isTarget: true });
     };
 }
 
@@ -66,39 +64,29 @@ function* groupMistakes(group: Node, targets?: Node, labels?: Node): Generator<[
   else {
     for (const item of [...(targets?.items ?? []), ...(labels?.items ?? [])])
       if (isCollection(item)) yield [item, 'a target or label must be text; quote it'];
-    const lines = new Map<string, number>();
-    for (const item of labels?.items ?? []) {
-      const first = lines.get(discoveredName(item.name));
-      if (first !== undefined) yield [item, repeatedName(discoveredName(item.name), first)];
-      lines.set(discoveredName(item.name), item.line);
-    }
+    for (const item of labels?.items ?? []) if (item.name === '') yield [item, 'a label needs a name'];
   }
 }
 
 /** Prometheus overrides `__address__` with the target, and an empty `job` or `__scheme__` with the job's setting. */
 function isEffective({ name, text }: Node): boolean {
-  return name !== '__address__' && (text !== '' || !/^(job$|__)/.test(name));
+  return name !== ADDRESS_LABEL && (text !== '' || !/^(job$|__)/.test(name));
 }
 
-function labelWarning(name: string): string | undefined {
-  const discovered = discoveredName(name);
-  if ([PROBE_TARGET_KEY, discoveredName(OWNER_KEY)].includes(discovered))
-    return `the label ${quoted(name)} is reserved, and the documented scrape job does not keep it; rename it`;
-  if (discovered === name) return undefined;
-  return `Prometheus discovers the label ${quoted(name)} as ${discovered}; add a relabel rule to restore its name`;
+function inexactWarning(names: readonly string[]): string {
+  const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '';
+  const list =
+    names
+      .slice(0, NAMES_SHOWN)
+      .map((name) => (name === ADDRESS_LABEL ? 'the target' : `the label ${quoted(name)}`))
+      .join(', ') + more;
+  return `Meta cannot hold ${list} exactly, so consul_sd_configs would differ from the file; use http_sd_configs with /v1/prometheus/sd?meta-labels`;
 }
 
-/** Prometheus 3 allows any label name, but Meta keys are restricted. */
-const metaKeyOf = (label: string): string => label.replace(/[^\w-]|(?<=^consul)-/gu, '_');
-/** `consul_sd_configs` also replaces dashes. */
-const discoveredName = (label: string): string => label.replace(/\W/gu, '_');
-
-function instanceOf(target: string, job: string, meta: Readonly<Record<string, string>>): ServiceDefinition {
+function instanceOf(target: string, job: string): ServiceDefinition & { Address: string; Port: number } {
   const { host, port } = endpointOf(target);
   const Address = isHost(host) && !['0.0.0.0', '::'].includes(host) ? host : NO_HOST;
-  const Port = port <= MAX_PORT ? port : 0;
-  const Meta = targetText(Address, Port) === target ? meta : { ...meta, [PROBE_TARGET_KEY]: target };
-  return { ID: targetId(job, target), Name: serviceName(job), Address, Port, Meta };
+  return { ID: targetId(job, target), Name: serviceName(job), Address, Port: port <= MAX_PORT ? port : 0 };
 }
 
 function endpointOf(target: string): { host: string; port: number } {
