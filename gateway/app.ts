@@ -44,6 +44,7 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
   app.all('/resolve', dnsOverHttps(services));
   app.all('/v1/watch', agentCors(services), requireToken(services), route(services.watch));
   app.all('/v1/prometheus/sd', agentCors(services), route(services.prometheusTargets));
+  app.all('/v1/prometheus/health', agentCors(services), route(services.prometheusHealth));
   app.use('/v1/agent/*', validateAgentToken(services));
   app.all('*', proxy(services));
   return app;

@@ -1,6 +1,5 @@
 /** The gateway's composition root: the long-lived objects that middleware and routes use. */
 
-import type { Logger } from '../shared/log.ts';
 import { MAX_BATCH_READS } from '../shared/model/read-batch.ts';
 import type { MetricFamily } from '../shared/telemetry-export.ts';
 import type { UiFiles } from '../shared/ui-bundle.ts';
@@ -13,7 +12,9 @@ import { createGauge, type Gauge } from './gauge.ts';
 import type { HeaderList } from './http/message.ts';
 import type { SharedBuckets } from './rate-limiter.ts';
 import { type CheckLimits, createRateLimits } from './rate-limits.ts';
-import { createServiceDiscovery, type ServiceDiscovery } from './routes/prometheus/service-discovery.ts';
+import { createHealthMetrics } from './routes/prometheus/health-metrics.ts';
+import { CONCURRENCY, type PrometheusRoute, type ReadFromView } from './routes/prometheus/selection.ts';
+import { createServiceDiscovery } from './routes/prometheus/service-discovery.ts';
 import { type SendToAgent, sendingTo } from './routes/virtual-agent/agents.ts';
 import { createOwnerLookup } from './routes/virtual-agent/owner-lookup.ts';
 import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
@@ -49,7 +50,8 @@ export interface Services extends Runtime, Upstream, ReadCaches {
   readonly sendTo: SendToAgent;
   readonly virtualAgent: Dispatch;
   readonly watch: Changes['open'];
-  readonly prometheusTargets: ServiceDiscovery;
+  readonly prometheusTargets: PrometheusRoute;
+  readonly prometheusHealth: PrometheusRoute;
   readonly resolvers: DnsResolvers;
   metrics(): readonly MetricFamily[];
   /** Fails readiness, completes blocking queries, ends watches and closes each connection after its next response. */
@@ -93,7 +95,12 @@ export function createServices(runtime: Runtime): Services {
     virtualAgent: virtualAgentOf(live, upstream, caches),
     watch: (request) =>
       (sharesWork ? changes : changesOf(invocationReads(live, upstream), upstream, caches)).open(request),
-    prometheusTargets: prometheusTargetsOf(live, upstream, caches, runtime.logger.named('prometheus')),
+    prometheusTargets: prometheusRouteOf(live, upstream, caches, (read, concurrency) =>
+      createServiceDiscovery(read, runtime.logger.named('prometheus'), concurrency),
+    ),
+    prometheusHealth: prometheusRouteOf(live, upstream, caches, (read, concurrency) =>
+      createHealthMetrics({ read, concurrency, live, poller: upstream.poller, clock }),
+    ),
     resolvers: createDnsResolvers(caches.discovery, upstream, runtime.logger.named('dns')),
     metrics: () =>
       metricFamilies({ ...upstream, ...caches, changes, inFlight }, runtime.redis, clock.monotonicMs()),
@@ -132,13 +139,13 @@ function invocationReads(live: Dispatch, { transport, poller, clock }: Upstream)
   return poller.isPlainConsul() ? limited : batchReads(limited, clock);
 }
 
-function prometheusTargetsOf(
+function prometheusRouteOf(
   live: Dispatch,
   upstream: Upstream,
   caches: ReadCaches,
-  logger: Logger,
-): ServiceDiscovery {
-  if (upstream.sharesWork) return createServiceDiscovery(caches.readHeld, logger);
+  create: (read: ReadFromView, concurrency: number) => PrometheusRoute,
+): PrometheusRoute {
+  if (upstream.sharesWork) return create(caches.readHeld, CONCURRENCY);
   return async (request) => {
     // Workers cannot share a validation in progress, so each read would otherwise spend a subrequest on its own.
     const validatedMs = upstream.clock.monotonicMs();
@@ -148,7 +155,7 @@ function prometheusTargetsOf(
       const validated: PoolRequest & Caller = { ...internalRead(target, headers), validatedMs };
       return discover(validated);
     };
-    return createServiceDiscovery(read, logger, MAX_BATCH_READS)(request);
+    return create(read, MAX_BATCH_READS)(request);
   };
 }
 

@@ -42,7 +42,12 @@ export interface ViewQuery {
   readonly headers: HeaderList;
   /** True for a `?cached` read from an agent's cache; false for a stale read from any server. */
   readonly isCached: boolean;
+  /** The whole catalog, whose view is paced and therefore serves only readers that hold it. */
+  readonly isCatalogDump: boolean;
 }
+
+/** All nodes with their services and checks. Consul serves it too. */
+export const CATALOG_DUMP_PATH = '/v1/internal/ui/nodes';
 
 /** Endpoints that support blocking queries and depend only on catalog, health or KV data. */
 const BLOCKABLE =
@@ -83,7 +88,9 @@ export function viewQuery(request: PoolRequest): ViewQuery | undefined {
 function viewQueryOf({ kind, target, headers }: PoolRequest): ViewQuery | undefined {
   const { path = '', query } = splitTarget(target);
   const isCached = queryValue(query, 'cached') !== undefined && CACHEABLE.test(path);
-  if (!BLOCKABLE.test(path) || (!isCached && kind.maxStaleMs === undefined)) return undefined;
+  const isCatalogDump = path === CATALOG_DUMP_PATH;
+  if (!(isCatalogDump || BLOCKABLE.test(path)) || (!isCached && kind.maxStaleMs === undefined))
+    return undefined;
   if (UNVIEWABLE.some((name) => queryValue(query, name) !== undefined)) return undefined;
   // Agents use only gzip, and a q-value may disable it.
   if (/gzip\s*;/i.test(headerOf(headers, 'accept-encoding') ?? '')) return undefined;
@@ -100,7 +107,13 @@ function viewQueryOf({ kind, target, headers }: PoolRequest): ViewQuery | undefi
     credentialHash(pairs, sent),
   ].join('\n');
   if (key.length > MAX_KEY) return undefined;
-  return { key, target: [rawPath, pairs.join('&')].filter(Boolean).join('?'), headers: sent, isCached };
+  return {
+    key,
+    target: [rawPath, pairs.join('&')].filter(Boolean).join('?'),
+    headers: sent,
+    isCached,
+    isCatalogDump,
+  };
 }
 
 /** Hashes the caller's credentials to partition caches by token. Returns '' for anonymous requests. */

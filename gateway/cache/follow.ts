@@ -23,6 +23,8 @@ export interface FollowOptions {
   readonly waitMs: () => number;
   /** Maximum response body size. */
   readonly limitBytes: number;
+  /** Pauses after each response in proportion to its size, for at most half the wait. Default: no pause. */
+  readonly maxBytesPerSecond?: number | undefined;
   /** Called for every successful response, including unchanged ones. */
   readonly onResponse: (response: BufferedResponse, index: number) => void;
   /** Called for a transient error, which is retried. */
@@ -55,6 +57,8 @@ export function follow(options: FollowOptions): () => void {
   /** Consecutive failures. A retry does not block, because the last response may have become stale. */
   let failures = 0;
   let earlyReturns = 0;
+  /** The last pause for `maxBytesPerSecond`. It shortens the next wait, so that responses stay as frequent. */
+  let pacedMs = 0;
 
   const stop = () => {
     isStopped = true;
@@ -69,7 +73,7 @@ export function follow(options: FollowOptions): () => void {
   /** @returns milliseconds until the next request */
   const round = async (): Promise<number> => {
     const startMs = clock.monotonicMs();
-    const waitMs = options.waitMs();
+    const waitMs = Math.max(1, options.waitMs() - pacedMs);
     const target = needsLeader ? leaderTarget(options.target) : options.target;
     const isBlockingQuery = index > 0 && failures === 0 && !needsLeader;
     const wait = isBlockingQuery ? `${target.includes('?') ? '&' : '?'}index=${index}&wait=${waitMs}ms` : '';
@@ -91,7 +95,10 @@ export function follow(options: FollowOptions): () => void {
     if (needsLeader) return 0;
     index = found;
     options.onResponse(response, index);
-    return earlyReturns > 0 ? INITIAL_BACKOFF_MS : Math.max(0, MIN_ROUND_MS - tookMs);
+    const transferMs =
+      (1000 * response.body.length) / (options.maxBytesPerSecond ?? Number.POSITIVE_INFINITY);
+    pacedMs = Math.floor(Math.min(transferMs, options.waitMs() / 2));
+    return Math.max(pacedMs, earlyReturns > 0 ? INITIAL_BACKOFF_MS : MIN_ROUND_MS - tookMs);
   };
   const run = async (): Promise<void> => {
     while (!isStopped) {

@@ -55,6 +55,8 @@ const IDLE_MS = 60_000;
 const WAIT_MS = 10_000;
 /** Refresh interval of a held view. */
 const HELD_WAIT_MS = 55_000;
+/** Any change in the catalog resends all of it, which would otherwise keep a server busy. */
+const DUMP_BYTES_PER_SECOND = 1024 * 1024;
 const SWEEP_MS = 5000;
 /** A view read this recently is not evicted for a new one, which prevents thrashing. */
 const HOT_MS = 5000;
@@ -162,6 +164,7 @@ export function createViews(options: ViewsOptions): Views {
       headers: query.headers,
       waitMs: () => view.waitMs,
       limitBytes: maxBytes / 4,
+      maxBytesPerSecond: query.isCatalogDump ? DUMP_BYTES_PER_SECOND : undefined,
       onResponse: (response) => {
         // An agent with caching disabled treats `?cached` as a normal read, which a view must not replace.
         if (isCached && headerOf(response.headers, 'x-cache') === undefined) return refuse();
@@ -208,7 +211,7 @@ export function createViews(options: ViewsOptions): Views {
   return {
     lookup: (request) => {
       const query = viewQuery(request);
-      if (query === undefined) return undefined;
+      if (query === undefined || query.isCatalogDump) return undefined;
       const view = views.get(query.key);
       if (view === undefined) {
         openIfFrequent(query);

@@ -149,6 +149,11 @@ describe.each(RUNTIMES)('$name', ({ name, prefix, dotSegments = [], start }) => 
     expect((await put('/v1/agent/check/pass/service:web')).status).toBe(200);
     expect(JSON.parse(await text('/v1/agent/services'))).toHaveProperty('web');
     expect(await text('/v1/prometheus/sd?service=web')).toContain('10.1.2.3:80');
+    for (const query of ['', '?service=web'])
+      await expect
+        .poll(() => text(`/v1/prometheus/health${query}`))
+        .toMatch(/^consul_up 1$.*^proconsul_service_instances{service_name="web",status="passing"} 1$/ms);
+    expect((await fetch(url('/v1/prometheus/health'))).status).toBe(403);
     const lookup = '/resolve?name=web.service.consul';
     await expect.poll(() => text(lookup)).toContain('10.1.2.3');
     expect((await call(lookup)).headers.get('cache-control')).toMatch(/^private/);

@@ -76,6 +76,7 @@ test('no response under /v1 may be stored by a shared cache', async () => {
     'snapshot',
     'unknown.png',
     'prometheus/sd',
+    'prometheus/health',
     'watch?kv=app/',
   ];
   for (const url of [agent.address, gateway.url])

@@ -182,6 +182,7 @@ describe('the OpenAPI document', () => {
       '/dns-query',
       '/v1/watch',
       '/v1/prometheus/sd',
+      '/v1/prometheus/health',
       '/resolve',
     ]);
     expect(ofGateway).toMatchObject({ paths: ofAgent.paths, components: ofAgent.components });

@@ -3,41 +3,28 @@
  * service.
  */
 
-import { ConsulError } from '../../../shared/errors.ts';
 import { renderJson } from '../../../shared/json.ts';
 import { type Logger, silentLogger } from '../../../shared/log.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { readByName } from '../../cache/read-by-name.ts';
-import {
-  type BufferedResponse,
-  CREDENTIALS,
-  expectBuffered,
-  type HeaderList,
-  isRecord,
-  onlyHeaders,
-  parseJson,
-  textResponse,
-  type UpstreamResponse,
-} from '../../http/message.ts';
-import { splitTarget } from '../../http/target.ts';
+import { type HeaderList, parseJson } from '../../http/message.ts';
 import { inParallel } from '../../in-parallel.ts';
+import {
+  CONCURRENCY,
+  catalogRoute,
+  expectOk,
+  IDLE_MS,
+  type PrometheusRoute,
+  parseSelection,
+  type ReadFromView,
+  type Selection,
+  selectedServices,
+} from './selection.ts';
 import { targetsOf } from './targets.ts';
 
-/** Reads from a view that stays open while scrapes continue, falling back to an agent. */
-export type ReadFromView = (target: string, headers: HeaderList, idleMs: number) => Promise<UpstreamResponse>;
-
-export type ServiceDiscovery = (request: {
-  readonly method: string;
-  readonly target: string;
-  readonly headers: HeaderList;
-}) => Promise<UpstreamResponse>;
-
-/** Covers several of Prometheus's default one-minute refresh intervals. */
-const IDLE_MS = 300_000;
-/** Concurrent reads per scrape. */
-const CONCURRENCY = 32;
 const MAX_LOGGED_NAMES = 1000;
+<<<<<<< HEAD
 const MAX_SERVICES = 20_000;
 
 interface Selection {
@@ -51,12 +38,14 @@ interface Selection {
   readonly instanceQuery: string;
   readonly catalogQuery: string;
 }
+=======
+>>>>>>> a979d0dc (Serve the health of services as Prometheus metrics)
 
 export function createServiceDiscovery(
   read: ReadFromView,
   logger: Logger = silentLogger,
   concurrency = CONCURRENCY,
-): ServiceDiscovery {
+): PrometheusRoute {
   const logged = new LruCache<string, true>(MAX_LOGGED_NAMES);
   /** Rendered targets, cached for as long as a view retains the body. */
   const rendered = new WeakMap<Uint8Array, Map<string, string>>();
@@ -83,6 +72,7 @@ export function createServiceDiscovery(
     return found;
   };
 
+<<<<<<< HEAD
   return async ({ method, target, headers }) => {
     if (method !== 'GET' && method !== 'HEAD') return textResponse(405, `method ${method} not allowed`);
     const selection = parseSelection(splitTarget(target).query);
@@ -145,14 +135,15 @@ function servicesOf({ body }: BufferedResponse, tags: readonly string[]): readon
   const names = Object.keys(parsed).filter((name) => {
     const own = parsed[name];
     return tags.every((tag) => Array.isArray(own) && own.includes(tag));
+=======
+  return catalogRoute(async (parameters, sent) => {
+    const selection = parseSelection(parameters);
+    const services = await selectedServices(selection, (target) => read(target, sent, IDLE_MS));
+    const texts = await inParallel(services, concurrency, (service) => targetsText(service, selection, sent));
+    const body = new TextEncoder().encode(`[${texts.filter((text) => text !== '').join(',')}]`);
+    return { status: 200, headers: ['Content-Type', 'application/json'], body };
+>>>>>>> a979d0dc (Serve the health of services as Prometheus metrics)
   });
-  if (names.length > MAX_SERVICES)
-    throw new ConsulError(
-      'too-large',
-      400,
-      `Too many services (${names.length}). Select some with service=NAME.`,
-    );
-  return names.sort();
 }
 
 function renderTargets(service: string, body: Uint8Array, selection: Selection): string {
@@ -161,23 +152,4 @@ function renderTargets(service: string, body: Uint8Array, selection: Selection):
   // Agents are trusted to follow the API schema, so only the top-level array is checked.
   const entries = Array.isArray(parsed) ? (parsed as readonly HealthEntry[]) : [];
   return renderJson(targetsOf(service, entries, datacenter, separator, hasMetaLabels), false).slice(1, -1);
-}
-
-/**
- * An upstream error response, forwarded instead of a partial list so that Prometheus keeps its current
- * targets.
- */
-class UnexpectedResponse extends Error {
-  readonly response: UpstreamResponse;
-
-  constructor(response: UpstreamResponse) {
-    super(`status ${response.status}`);
-    this.response = response;
-  }
-}
-
-function expectOk(response: UpstreamResponse): BufferedResponse {
-  const buffered = expectBuffered(response);
-  if (buffered.status !== 200) throw new UnexpectedResponse(buffered);
-  return buffered;
 }

@@ -1,6 +1,7 @@
 /** Converts service instances to Prometheus targets with the labels of `consul_sd_configs`. */
 
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
+import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
 import { targetText } from '../../../shared/targets/address.ts';
 import { discoveredName, originalTarget } from '../../../shared/targets/scrape-target.ts';
 
@@ -52,9 +53,7 @@ export function targetsOf(
 
 /** Returns `maintenance` if it applies, otherwise the worst check status. */
 function aggregatedStatus({ Checks: checks }: HealthEntry): string {
-  const isMaintenance = ({ CheckID: id }: { CheckID: string }) =>
-    id === '_node_maintenance' || id.startsWith('_service_maintenance:');
-  if (checks.some(isMaintenance)) return 'maintenance';
+  if (checks.some(isMaintenanceCheck)) return 'maintenance';
   const statuses = checks.map(({ Status }) => Status);
   return ['critical', 'warning'].find((status) => statuses.some((each) => each === status)) ?? 'passing';
 }

@@ -52,5 +52,12 @@ export const GATEWAY_OPERATIONS = {
     'filter',
     'dc',
   ]),
+  prometheusHealth: get(
+    '/v1/prometheus/health',
+    'storable',
+    'The health of services and nodes in the Prometheus text format.',
+    PLAIN_TEXT,
+    ['sd-service', 'passing', 'tag', 'node-meta', 'filter', 'dc', 'health-meta', 'health-summary'],
+  ),
   dnsResolve: get('/resolve', 'no-store', 'DNS over HTTPS in JSON.', mapOf(anything()), ['name', 'type']),
 };

@@ -38,6 +38,8 @@ export const QUERY_PARAMETERS = {
   'history-since': text('Start of the time range: a duration such as `2h`, or an RFC 3339 time.', {
     json: 'since',
   }),
+  'health-meta': several('The keys of service metadata to export.', { json: 'meta' }),
+  'health-summary': presence('Omits the series of single instances and checks.', { json: 'summary' }),
   'history-until': text('End of the time range, in the same format as `since`.', { json: 'until' }),
   'history-limit': int('Maximum number of entries, up to 1000. Default: 100.', { json: 'limit' }),
   'meta-labels': presence(

@@ -1,0 +1,206 @@
+/**
+ * `GET /v1/prometheus/health`: serves the health of services as metrics. The whole catalog comes from one view, and a
+ * selection from the per-service views of service discovery.
+ */
+
+import { collect, concatChunks } from '../../../shared/body.ts';
+import type { Clock } from '../../../shared/env.ts';
+import { ConsulError } from '../../../shared/errors.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
+import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
+import type { NodeInfo } from '../../../shared/model/ui.ts';
+import { CATALOG_DUMP_PATH } from '../../cache/cache-key.ts';
+import { readByName } from '../../cache/read-by-name.ts';
+import { type BufferedResponse, type HeaderList, headerOf, jsonOf } from '../../http/message.ts';
+import { inParallel } from '../../in-parallel.ts';
+import type { PoolPoller } from '../../upstream/pool-poller.ts';
+import { type Dispatch, internalRead } from '../../upstream/request.ts';
+import {
+  type CatalogHealth,
+  catalogSeries,
+  clusterSeries,
+  type Instance,
+  type SeriesOptions,
+} from './health-series.ts';
+import {
+  catalogRoute,
+  expectOk,
+  IDLE_MS,
+  type PrometheusRoute,
+  parseSelection,
+  type ReadFromView,
+  type Selection,
+  selectedServices,
+} from './selection.ts';
+
+export interface HealthMetricsOptions {
+  readonly read: ReadFromView;
+  /** Concurrent reads per scrape. */
+  readonly concurrency: number;
+  /** For the Raft peers, which have no blocking query. */
+  readonly live: Dispatch;
+  readonly poller: Pick<PoolPoller, 'hasLeader' | 'isPlainConsul'>;
+  readonly clock: Clock;
+}
+
+type Read = (target: string) => Promise<BufferedResponse>;
+
+const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
+/** Combinations of `meta` and `summary` whose text is kept for one state of the catalog. */
+const MAX_RENDERINGS = 4;
+/** The Raft peers are read about as often as an idle view is refreshed. */
+const PEERS_TTL_MS = 60_000;
+const PEERS_TIMEOUT_MS = 2000;
+const MAX_DATACENTERS = 100;
+const CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
+
+const encoder = new TextEncoder();
+
+export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRoute {
+  const { concurrency, poller } = options;
+  const countPeers = peerCounter(options);
+  const renderDump = dumpRenderer();
+
+  return catalogRoute(async (parameters, credentials) => {
+    const selection = parseSelection(parameters);
+    let isStale = false;
+    const read: Read = async (target) => {
+      const response = await readWhole(options.read, target, credentials);
+      isStale ||= headerOf(response.headers, 'x-proconsul-stale') !== undefined;
+      return response;
+    };
+    const path = selection.isEverything ? CATALOG_DUMP_PATH : '/v1/catalog/nodes';
+    const nodes = expectOk(await read(`${path}?${selection.datacenterQuery}`));
+    const format: SeriesOptions = {
+      product: poller.isPlainConsul() ? 'consul' : 'proconsul',
+      metaKeys: parameters.getAll('meta'),
+      isSummary: parameters.has('summary'),
+    };
+    const series = selection.isEverything
+      ? renderDump(nodes, format)
+      : encoder.encode(catalogSeries(await readSelection(nodes, selection, read, concurrency), format));
+
+    const peerCount = isStale ? undefined : await countPeers(selection, credentials);
+    // The gateway polls only its own datacenter.
+    const hasLeader =
+      selection.datacenter === ''
+        ? poller.hasLeader()
+        : headerOf(nodes.headers, 'x-consul-knownleader') === 'true';
+    const head = encoder.encode(clusterSeries({ isUp: peerCount !== undefined, hasLeader, peerCount }));
+    const body = concatChunks([head, series], head.length + series.length);
+    return { status: 200, headers: ['Content-Type', CONTENT_TYPE], body };
+  });
+}
+
+/** A large catalog exceeds the size up to which responses are buffered. */
+async function readWhole(
+  read: ReadFromView,
+  target: string,
+  credentials: HeaderList,
+): Promise<BufferedResponse> {
+  const response = await read(target, credentials, IDLE_MS);
+  const body = await collect(response.body, MAX_RESPONSE_BYTES);
+  if (body instanceof Uint8Array) return { ...response, body };
+  await body.cancel();
+  throw new ConsulError(
+    'too-large',
+    400,
+    'The catalog exceeds 64 MiB. Select services with service=NAME or tag=TAG.',
+  );
+}
+
+/** Caches the text for as long as a view retains the body. */
+function dumpRenderer(): (dump: BufferedResponse, format: SeriesOptions) => Uint8Array {
+  const rendered = new WeakMap<Uint8Array, Map<string, Uint8Array>>();
+  return (dump, format) => {
+    const cached = rendered.get(dump.body) ?? new Map<string, Uint8Array>();
+    rendered.set(dump.body, cached);
+    const key = JSON.stringify(format);
+    const text = cached.get(key) ?? encoder.encode(catalogSeries(healthOfDump(dump), format));
+    if (cached.size < MAX_RENDERINGS) cached.set(key, text);
+    return text;
+  };
+}
+
+function healthOfDump(dump: BufferedResponse): CatalogHealth {
+  // Consul appends the nodes that it has imported from peered clusters.
+  const nodes = nodesOf<NodeInfo & { readonly PeerName?: string }>(dump).filter(({ PeerName }) => !PeerName);
+  const instances = nodes.flatMap(({ Node: node, Services, Checks }) => {
+    const checksOf = Map.groupBy(Checks, ({ ServiceID }) => ServiceID.toLowerCase());
+    return Services.map((service): Instance => {
+      const checks = [...(checksOf.get('') ?? []), ...(checksOf.get(service.ID.toLowerCase()) ?? [])];
+      return { node, service, Checks: checks };
+    });
+  });
+  return { instances, checks: nodes.flatMap(({ Checks }) => Checks), nodeCount: nodes.length };
+}
+
+async function readSelection(
+  nodes: BufferedResponse,
+  selection: Selection,
+  read: Read,
+  concurrency: number,
+): Promise<CatalogHealth> {
+  const nodeCount = nodesOf(nodes).length;
+  const lists = await inParallel(await selectedServices(selection, read), concurrency, async (name) => {
+    const response = await readByName(name, (segment) =>
+      read(`/v1/health/service/${segment}?${selection.instanceQuery}`),
+    );
+    if (response !== undefined) return listOf<HealthEntry>(expectOk(response));
+    const quoted = JSON.stringify(name.slice(0, 256));
+    throw new ConsulError(
+      'bad-request',
+      400,
+      `The service ${quoted} cannot be selected: its name is not valid in a URL path.`,
+    );
+  });
+  // Services share nodes, and names that differ only in case select the same instances.
+  const instances = new Map<string, Instance>();
+  const checks = new Map<string, HealthCheck>();
+  for (const { Node, Service: service, Checks } of lists.flat()) {
+    instances.set(JSON.stringify([Node.Node, service.ID]), { node: Node.Node, service, Checks });
+    for (const check of Checks) checks.set(JSON.stringify([Node.Node, check.CheckID]), check);
+  }
+  return { instances: [...instances.values()], checks: [...checks.values()], nodeCount };
+}
+
+/** Every catalog lists its servers, so an empty one was filtered. As metrics, it would look like a cluster without failures. */
+function nodesOf<T>(response: BufferedResponse): readonly T[] {
+  const nodes = listOf<T>(response);
+  if (nodes.length > 0) return nodes;
+  throw new ConsulError(
+    'permission-denied',
+    403,
+    "Permission denied: no node is visible. The token needs 'node:read' and 'service:read'.",
+  );
+}
+
+/** Agents are trusted to follow the API schema, so only the top-level array is checked. */
+function listOf<T>(response: BufferedResponse): readonly T[] {
+  const parsed = jsonOf(response);
+  if (Array.isArray(parsed)) return parsed;
+  throw new ConsulError('internal', 502, "The agent's response is not a JSON array.");
+}
+
+/** The function returns undefined if no server responds. */
+function peerCounter({ live, clock }: HealthMetricsOptions) {
+  const known = new LruCache<string, { readonly count: number; readonly untilMs: number }>(MAX_DATACENTERS);
+  return async (
+    { datacenter, datacenterQuery }: Selection,
+    credentials: HeaderList,
+  ): Promise<number | undefined> => {
+    const last = known.get(datacenter);
+    if (last !== undefined && clock.monotonicMs() < last.untilMs) return last.count;
+    const request = internalRead(`/v1/status/peers?${datacenterQuery}`, credentials);
+    try {
+      const response = await live({ ...request, retryForMs: PEERS_TIMEOUT_MS, limitMs: PEERS_TIMEOUT_MS });
+      const peers = response.status === 200 ? jsonOf(response) : undefined;
+      if (!Array.isArray(peers)) return undefined;
+      known.set(datacenter, { count: peers.length, untilMs: clock.monotonicMs() + PEERS_TTL_MS });
+      return peers.length;
+    } catch (error) {
+      if (error instanceof ConsulError) return undefined;
+      throw error;
+    }
+  };
+}

@@ -1,0 +1,132 @@
+/** What the Prometheus routes share: their parameters, the services that these select, and all-or-nothing responses. */
+
+import { ConsulError } from '../../../shared/errors.ts';
+import {
+  type BufferedResponse,
+  CREDENTIALS,
+  expectBuffered,
+  type HeaderList,
+  isRecord,
+  onlyHeaders,
+  parseJson,
+  textResponse,
+  type UpstreamResponse,
+} from '../../http/message.ts';
+import { splitTarget } from '../../http/target.ts';
+
+/** Reads from a view that stays open while scrapes continue, falling back to an agent. */
+export type ReadFromView = (target: string, headers: HeaderList, idleMs: number) => Promise<UpstreamResponse>;
+
+export type PrometheusRoute = (request: {
+  readonly method: string;
+  readonly target: string;
+  readonly headers: HeaderList;
+}) => Promise<UpstreamResponse>;
+
+/** Covers several of Prometheus's default one-minute refresh intervals. */
+export const IDLE_MS = 300_000;
+/** Concurrent reads per scrape. */
+export const CONCURRENCY = 32;
+const MAX_SERVICES = 20_000;
+
+export interface Selection {
+  /** Undefined selects all services. */
+  readonly services: readonly string[] | undefined;
+  readonly tags: readonly string[];
+  readonly datacenter: string;
+  readonly separator: string;
+  /** Query string of the per-service health read, without the question mark. */
+  readonly instanceQuery: string;
+  readonly catalogQuery: string;
+  /** Query string of a read that the selection does not narrow. */
+  readonly datacenterQuery: string;
+  /** Whether no parameter excludes an instance. */
+  readonly isEverything: boolean;
+}
+
+/** @param serve is given the caller's credentials. It fails as a whole if `expectOk` rejects one of its reads. */
+export function catalogRoute(
+  serve: (parameters: URLSearchParams, credentials: HeaderList) => Promise<UpstreamResponse>,
+): PrometheusRoute {
+  return async ({ method, target, headers }) => {
+    if (method !== 'GET' && method !== 'HEAD') return textResponse(405, `method ${method} not allowed`);
+    try {
+      return await serve(new URLSearchParams(splitTarget(target).query), onlyHeaders(headers, CREDENTIALS));
+    } catch (error) {
+      if (error instanceof UnexpectedResponse) return error.response;
+      throw error;
+    }
+  };
+}
+
+export function parseSelection(parameters: URLSearchParams): Selection {
+  const services = parameters.getAll('service').filter((name) => name !== '');
+  const tags = parameters.getAll('tag').filter((tag) => tag !== '');
+  const scope = ['stale', ...pairsOf(parameters, ['dc', 'ns', 'token'])];
+  const common = [...scope, ...pairsOf(parameters, ['node-meta'])];
+  for (const pair of parameters.getAll('node_meta')) common.push(`node-meta=${encodeURIComponent(pair)}`);
+  const passing = parameters.get('passing');
+  const isPassing = passing !== null && !/^(?:0|f|false)$/i.test(passing);
+  const instances = [...common, ...pairsOf(parameters, ['tag', 'filter']), ...(isPassing ? ['passing'] : [])];
+  return {
+    services: services.length === 0 ? undefined : [...new Set(services)].sort(),
+    tags,
+    datacenter: parameters.get('dc') ?? '',
+    separator: parameters.get('tag_separator') || ',',
+    instanceQuery: instances.join('&'),
+    catalogQuery: common.join('&'),
+    datacenterQuery: scope.join('&'),
+    isEverything: services.length === 0 && instances.length === scope.length,
+  };
+}
+
+function pairsOf(parameters: URLSearchParams, names: readonly string[]): string[] {
+  return names.flatMap((name) =>
+    parameters
+      .getAll(name)
+      .filter((value) => value !== '')
+      .map((value) => `${name}=${encodeURIComponent(value)}`),
+  );
+}
+
+/**
+ * Returns the named services, or those whose combined tags include all selected tags. The per-service read then
+ * filters instances.
+ */
+export async function selectedServices(
+  { services, tags, catalogQuery }: Selection,
+  read: (target: string) => Promise<UpstreamResponse>,
+): Promise<readonly string[]> {
+  if (services !== undefined) return services;
+  const { body } = expectOk(await read(`/v1/catalog/services?${catalogQuery}`));
+  const parsed = parseJson(new TextDecoder().decode(body));
+  if (!isRecord(parsed))
+    throw new UnexpectedResponse(textResponse(502, "The agent's service list is not valid JSON."));
+  const names = Object.keys(parsed).filter((name) => {
+    const own = parsed[name];
+    return tags.every((tag) => Array.isArray(own) && own.includes(tag));
+  });
+  if (names.length > MAX_SERVICES)
+    throw new ConsulError(
+      'too-large',
+      400,
+      `Too many services (${names.length}). Select some with service=NAME.`,
+    );
+  return names.sort();
+}
+
+/** An upstream error response, forwarded instead of a part of the catalog, which Prometheus would take for all of it. */
+class UnexpectedResponse extends Error {
+  readonly response: UpstreamResponse;
+
+  constructor(response: UpstreamResponse) {
+    super(`status ${response.status}`);
+    this.response = response;
+  }
+}
+
+export function expectOk(response: UpstreamResponse): BufferedResponse {
+  const buffered = expectBuffered(response);
+  if (buffered.status !== 200) throw new UnexpectedResponse(buffered);
+  return buffered;
+}
