@@ -3,10 +3,12 @@
  * of a fresh cluster and discovered by a real Prometheus. Linux only.
  *
  * npm run bench:targets -- [--targets 700] [--mode open] [--seconds 120] [--connections 16]
- *   [--consul PROGRAM | --baseline RELEASE]
+ *   [--consul PROGRAM | --baseline RELEASE] [--exporter PROGRAM]
  *
  * By default it runs 700 and 7,000 targets, `open` and `secured`. `--consul` repeats each run with Consul,
  * behind nginx if that is installed, and `--baseline` with an earlier release.
+ * `--exporter` names consul_exporter, and measures scrapes of health metrics instead of discovery: the gateway's
+ * endpoint for Proconsul, the exporter for Consul.
  * PROCONSUL_PROMETHEUS names the Prometheus binary, which opens one
  * connection per target (`ulimit -n`).
  */
@@ -22,6 +24,7 @@ import { freePorts } from '../shared/testing/ports.ts';
 import { type Prometheus, startPrometheusWith } from '../test/e2e/prometheus.ts';
 import { findPrometheus } from '../test/e2e/tools.ts';
 import { baselineBuild } from '../test/releases.ts';
+import { measureScrapes } from './health-scrapes.ts';
 import { httpRequestBytes, runHttpLoad } from './http-load.ts';
 import { isNginxInstalled } from './nginx.ts';
 import { cpuUs, residentKib } from './process-usage.ts';
@@ -43,6 +46,7 @@ const { values: flags } = parseArgs({
     connections: { type: 'string', default: '16' },
     consul: { type: 'string' },
     baseline: { type: 'string' },
+    exporter: { type: 'string' },
   },
 });
 const sizes = flags.targets.map((text) => positiveInteger('targets', text));
@@ -52,6 +56,8 @@ if (flags.mode.some((mode) => mode !== 'open' && mode !== 'secured'))
   throw new Error('--mode must be open or secured');
 if (flags.consul !== undefined && flags.baseline !== undefined)
   throw new Error('give either --consul or --baseline');
+if (flags.exporter !== undefined && flags.baseline !== undefined)
+  throw new Error('give either --exporter or --baseline');
 const release = flags.baseline === undefined ? undefined : baselineBuild(flags.baseline);
 const prometheusProgram = findPrometheus() ?? '';
 if (prometheusProgram === '')
@@ -70,7 +76,7 @@ for (const targets of sizes) {
       printRow(`  ${name}`, [
         value.toFixed(1),
         other?.toFixed(1) ?? '-',
-        other ? (value / other).toFixed(2) : '-',
+        other ? (value / other).toFixed(value < other / 10 ? 3 : 2) : '-',
       ]);
     }
   }
@@ -123,12 +129,18 @@ async function measure(
   report.set('registrations per second', await register(cluster, targets, exporterPort, token));
   report.set('CPU time per registration, ms', (cpuUs(cluster.pids) - idleUs) / 1000 / targets);
 
+  const isAllPassing = async () => (await passingChecks(cluster)).length === targets;
+  if (flags.exporter !== undefined) {
+    await secondsUntil('all checks to pass', isAllPassing);
+    const exporterProgram = consul === undefined ? undefined : flags.exporter;
+    return measureScrapes({ cluster, exporterProgram, targets, token }, cleanup);
+  }
+
   const prometheus = startPrometheusWith(prometheusProgram, prometheusConfig(cluster, token), prometheusPort);
   cleanup.defer(() => prometheus.stop());
   const isDiscovered = async () => (await prometheus.discovered()) === targets;
   report.set('time to discovery, s', await secondsUntil('Prometheus to discover all targets', isDiscovered));
 
-  const isAllPassing = async () => (await passingChecks(cluster)).length === targets;
   await secondsUntil('all checks to pass', isAllPassing);
   await beforeSteady?.();
   // Lets Prometheus fetch the status changes, so that they do not count as steady load.
