@@ -138,6 +138,7 @@ services:
     command: ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/data"]
     volumes:
       - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ./monitoring/service-alerts.yml:/etc/prometheus/service-alerts.yml:ro
       - prometheus-secrets:/consul/cluster:ro
       - prometheus-data:/data
     ports:

@@ -2,6 +2,8 @@
 global:
   scrape_interval: 15s
 
+rule_files: [service-alerts.yml]
+
 scrape_configs:
   - job_name: consul-node-exporter
     consul_sd_configs:
@@ -14,3 +16,9 @@ scrape_configs:
         action: keep
       - regex: __meta_consul_service_metadata_(.+)
         action: labelmap
+
+  - job_name: proconsul-health
+    metrics_path: /v1/prometheus/health
+    authorization: { credentials_file: /consul/cluster/discovery.token }
+    static_configs:
+      - targets: [gateway:8500]

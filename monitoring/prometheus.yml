@@ -2,7 +2,7 @@
 global:
   scrape_interval: 15s
 
-rule_files: [alerts.yml]
+rule_files: [alerts.yml, service-alerts.yml]
 
 scrape_configs:
   - job_name: proconsul-agents
@@ -16,5 +16,11 @@ scrape_configs:
 
   - job_name: proconsul-gateways
     bearer_token_file: /etc/proconsul/monitoring.token
+    static_configs:
+      - targets: ['127.0.0.1:8500']
+
+  - job_name: proconsul-health
+    bearer_token_file: /etc/proconsul/discovery.token
+    metrics_path: /v1/prometheus/health
     static_configs:
       - targets: ['127.0.0.1:8500']

@@ -61,6 +61,7 @@ for name in server2 client1 gateway; do say "$name sees:" $(docker compose exec 
 ${profiles}
 await_profiles() {
   await 'curl "http://127.0.0.1:9090/api/v1/targets?state=active" | grep -q http://gateway:8500/metrics'
+  await 'curl "http://127.0.0.1:9090/api/v1/query?query=service:proconsul_instances:healthy" | grep -q service_name'
   await 'docker compose exec -T redis redis-cli client list | grep -qv addr=127.0.0.1'
 }
 await_profiles

@@ -120,7 +120,8 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
 
   test('Prometheus scrapes every metric used by the alerts and the dashboard', async () => {
     mkdirSync(join(folder.path, 'monitoring'));
-    copyFileSync(join(ROOT, 'monitoring/alerts.yml'), join(folder.path, 'monitoring/alerts.yml'));
+    for (const file of ['monitoring/alerts.yml', 'monitoring/service-alerts.yml'])
+      copyFileSync(join(ROOT, file), join(folder.path, file));
     const config = readFileSync(join(ROOT, 'monitoring/prometheus.yml'), 'utf8');
     writeFileSync(join(folder.path, 'monitoring/prometheus.yml'), localize(config).replace('15s', '1s'));
     processes.push(
@@ -145,6 +146,7 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
     const dashboard = readFileSync(join(ROOT, 'monitoring/dashboard.json'), 'utf8');
     const named = new Set((rules + dashboard).match(/\b(?:consul|proconsul_gateway)_\w+/g));
     expect(named.size).toBeGreaterThan(25);
+    named.add('proconsul_service_instances');
 
     // Some metrics appear only after an agent failure or a rejected RPC.
     await processes[2]?.stop('SIGKILL');

@@ -1,7 +1,7 @@
 /** Locates optional test dependencies. Tests skip when one is missing, except in CI, where they fail. */
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { canMakeNamespaces } from '../chaos/network.ts';
@@ -55,6 +55,12 @@ export function findConsul(release = '1.8'): string | undefined {
   const version = spawnSync(program, ['version'], { encoding: 'utf8' });
   if (version.status === 0 && version.stdout.startsWith(`Consul v${release}`)) return program;
   return missing(`a Consul ${release} (PROCONSUL_CONSUL)`);
+}
+
+/** Returns the consul_exporter that `.ci/run` builds. */
+export function findConsulExporter(): string | undefined {
+  const program = join(import.meta.dirname, '../../.cache/programs/consul_exporter');
+  return existsSync(program) ? program : missing('consul_exporter (.cache/programs)');
 }
 
 /**

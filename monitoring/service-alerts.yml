@@ -1,0 +1,80 @@
+# Prometheus rules for the services in the catalog, from a gateway's /v1/prometheus/health. Critical alerts should page.
+# No alert has a `node` label, which changes when a floating service moves, or one for the gateway that was scraped.
+groups:
+  - name: proconsul-services
+    rules:
+      - record: service:proconsul_instances:by_status
+        expr: max without (instance) (proconsul_service_instances)
+
+      - record: service:proconsul_instances:healthy
+        expr: sum without (status) (service:proconsul_instances:by_status{status=~"passing|warning|unchecked"})
+
+      # Instances in maintenance are neither healthy nor failing. Pending ones fail after ten minutes.
+      - record: service:proconsul_instances:failing
+        expr: |
+          sum without (status) (
+            service:proconsul_instances:by_status{status="critical"}
+            or (
+              min_over_time(service:proconsul_instances:by_status{status="pending"}[10m])
+              and service:proconsul_instances:by_status offset 10m
+            )
+          )
+
+      # Instances outside maintenance. The last value is kept for an hour after a service has left the catalog.
+      - record: service:proconsul_instances:last_active
+        expr: |
+          sum without (status) (service:proconsul_instances:by_status{status!="maintenance"})
+          or (service:proconsul_instances:last_active and count_over_time(service:proconsul_instances:healthy[1h]))
+
+      - alert: ServiceDown
+        expr: service:proconsul_instances:failing > 0 and service:proconsul_instances:healthy == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.service_name }} has no healthy instance.'
+          description: The service's page in the web UI shows the failing checks and the changes that preceded them.
+
+      - alert: ServiceDegraded
+        expr: |
+          service:proconsul_instances:failing > service:proconsul_instances:healthy
+          and service:proconsul_instances:healthy > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Fewer than half of the instances of {{ $labels.service_name }} are healthy.'
+          description: The remaining instances may be overloaded. The service's page in the web UI shows the failing checks.
+
+      # Counts the changes of each check, so that a rolling restart of many instances is not taken for flapping.
+      - alert: ServiceFlapping
+        expr: |
+          max without (instance, node, service_id, check, status) (
+            changes(consul_health_service_status{status="critical"}[15m]) >= 6
+            unless ignoring (instance, check)
+              count_over_time(consul_health_service_status{status="critical", check=~"_service_maintenance:.*"}[15m])
+            unless ignoring (instance, check, service_id, service_name)
+              count_over_time(consul_health_node_status{status="critical", check="_node_maintenance"}[15m])
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: 'A check of {{ $labels.service_name }} changed {{ $value }} times in 15 minutes.'
+          description: Look for restarts and for check timeouts. `FailuresBeforeCritical` makes a check tolerate single failures.
+
+      - alert: ServiceVanished
+        expr: |
+          (service:proconsul_instances:last_active > 0 unless service:proconsul_instances:healthy)
+          and ignoring (service_name) max without (instance) (consul_up) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.service_name }} is no longer in the catalog.'
+          description: The timeline in the web UI shows who deregistered it. To retire a service silently, put it in maintenance first.
+
+      - alert: ServiceHealthUnknown
+        expr: |
+          max without (instance) (up{job="proconsul-health"})
+          unless max without (instance) (consul_up) == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: No gateway reports the current health of services, so their alerts cannot fire.
+          description: Check the scrape error on the targets page of Prometheus, then run `proconsul doctor`.

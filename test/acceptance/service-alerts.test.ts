@@ -1,0 +1,166 @@
+/** Evaluates monitoring/service-alerts.yml with promtool: which alerts fire in a scenario, and which never do. */
+
+import { spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, describe, expect, test } from 'vitest';
+import { INSTANCE_STATES } from '../../shared/model/instance-state.ts';
+import { temporaryFolder } from '../e2e/agent-process.ts';
+import { findPrometheus } from '../e2e/tools.ts';
+
+const prometheus = findPrometheus();
+const RULES = join(import.meta.dirname, '../../monitoring/service-alerts.yml');
+const JOB = 'job="proconsul-health"';
+const WEB = `${JOB},service_name="web"`;
+
+/** Values in promtool's notation, one per minute, by series. */
+type Series = Record<string, string>;
+
+const scraped = (up = '1x120', current = up, gateway = 'g1'): Series => ({
+  [`up{${JOB},instance="${gateway}"}`]: up,
+  [`consul_up{${JOB},instance="${gateway}"}`]: current,
+});
+
+/** @param zero the values of the other states */
+const instances = (counts: Series, zero = '0x120', gateway = 'g1'): Series =>
+  Object.fromEntries(
+    INSTANCE_STATES.map((state) => [
+      `proconsul_service_instances{${WEB},instance="${gateway}",status="${state}"}`,
+      counts[state] ?? zero,
+    ]),
+  );
+
+const critical = (values: string, node = 'n1', check = 'http', id = 'web'): Series => ({
+  [`consul_health_service_status{${WEB},instance="g1",node="${node}",service_id="${id}",check="${check}",status="critical"}`]:
+    values,
+});
+const nodeMaintenance = (values: string, node = 'n1'): Series => ({
+  [`consul_health_node_status{${JOB},instance="g1",node="${node}",check="_node_maintenance",status="critical"}`]:
+    values,
+});
+
+const FLAPS = '0 1 0 1 0 1 0 1 0x120';
+const GONE = '0x9 stale';
+
+/** A scenario, and the only alert that fires in it with its first minute. */
+const SCENARIOS: readonly (readonly [string, Series, alert?: string, minute?: number])[] = [
+  ['a healthy service', instances({ passing: '2x120' })],
+  ['a service without checks', instances({ unchecked: '2x120' })],
+  ['the last instance fails', instances({ passing: '1x4 0x120', critical: '0x4 1x120' }), 'ServiceDown', 6],
+  [
+    'one instance fails while the others are in maintenance',
+    instances({ maintenance: '2x120', critical: '1x120' }),
+    'ServiceDown',
+    1,
+  ],
+  [
+    'two gateways report the same failure',
+    {
+      ...instances({ critical: '1x120' }),
+      ...instances({ critical: '1x120' }, '0x120', 'g2'),
+      ...scraped('1x120', '1x120', 'g2'),
+    },
+    'ServiceDown',
+    1,
+  ],
+  ['a single failed scrape sample', instances({ passing: '1x4 0 1x120', critical: '0x4 1 0x120' })],
+  ['all instances are in maintenance', instances({ passing: '3x4 0x120', maintenance: '0x4 3x120' })],
+  ['most instances are in maintenance', instances({ passing: '1x120', maintenance: '5x120' })],
+  ['a new service awaits its first results', instances({ pending: '2x7 0x120', passing: '0x7 2x120' })],
+  ['results never arrive', instances({ pending: '2x120' }), 'ServiceDown', 11],
+  ['half of the instances fail', instances({ warning: '1x120', passing: '1x120', critical: '2x120' })],
+  ['more than half fail', instances({ passing: '2x120', critical: '3x120' }), 'ServiceDegraded', 5],
+  ['a check flaps', critical(FLAPS), 'ServiceFlapping', 6],
+  [
+    'a check flaps in maintenance',
+    { ...critical(FLAPS), ...critical('1x8 stale', 'n1', '_service_maintenance:web') },
+  ],
+  ['a check flaps in node maintenance', { ...critical(FLAPS), ...nodeMaintenance('1x8 stale') }],
+  [
+    'a check flaps beside the maintenance of others',
+    {
+      ...critical(FLAPS),
+      ...critical('1x120', 'n1', '_service_maintenance:web-2', 'web-2'),
+      ...nodeMaintenance('1x120', 'n2'),
+    },
+    'ServiceFlapping',
+    6,
+  ],
+  [
+    'a rolling restart',
+    Object.assign({}, ...[1, 3, 5, 7, 9].map((minute) => critical(`0x${minute} 1 0x120`, `n${minute}`))),
+  ],
+  [
+    'a floating service moves repeatedly',
+    {
+      ...instances({ passing: '1x120' }),
+      ...critical('0 stale 0 stale 0 stale 0 stale'),
+      ...critical('_ 0 stale 0 stale 0 stale 0x120', 'n2'),
+    },
+  ],
+  ['a service vanishes', instances({ passing: '2x9 stale' }, GONE), 'ServiceVanished', 12],
+  [
+    'a service is retired after maintenance',
+    instances({ passing: '2x8 0 stale', maintenance: '0x8 2 stale' }, GONE),
+  ],
+  ['a service is registered again', instances({ passing: '1x9 stale 1x120' }, '0x9 stale 0x120')],
+  [
+    'the scrape fails',
+    { ...instances({ passing: '2x9 stale' }, GONE), ...scraped('1x9 0x120', '1x9 stale') },
+    'ServiceHealthUnknown',
+    12,
+  ],
+  ['the gateway serves the last known state', scraped('1x120', '0x120'), 'ServiceHealthUnknown', 2],
+  ['one of two gateways is down', { ...instances({ passing: '2x120' }), ...scraped('0x120', '_x120', 'g2') }],
+];
+
+const SEVERITIES: Readonly<Record<string, string>> = {
+  ServiceDown: 'critical',
+  ServiceDegraded: 'warning',
+  ServiceFlapping: 'warning',
+  ServiceVanished: 'warning',
+  ServiceHealthUnknown: 'critical',
+};
+
+describe.runIf(prometheus !== undefined)('service alerts', () => {
+  const folder = temporaryFolder();
+  afterAll(() => folder.remove());
+
+  /** @param expected by minute, the labels of the alerts that `expr` returns */
+  function check(series: Series, expr: string, expected: Readonly<Record<number, readonly string[]>>): void {
+    const file = join(folder.path, 'test.yml');
+    const input = Object.entries({ ...scraped(), ...series }).map(([name, values]) => ({
+      series: name,
+      values,
+    }));
+    const queries = Object.entries(expected).map(([minute, alerts]) => ({
+      expr,
+      eval_time: `${minute}m`,
+      exp_samples: alerts.map((labels) => ({ labels: `{alertstate="firing",${labels}}`, value: 1 })),
+    }));
+    const tests = [{ interval: '1m', input_series: input, promql_expr_test: queries }];
+    writeFileSync(file, JSON.stringify({ rule_files: [RULES], evaluation_interval: '1m', tests }));
+    const tool = (prometheus ?? '').replace(/prometheus$/, 'promtool');
+    const { status, stderr, stdout } = spawnSync(tool, ['test', 'rules', file], { encoding: 'utf8' });
+    expect(status, stdout + stderr).toBe(0);
+  }
+  const labelsOf = (alert: string) =>
+    `alertname="${alert}",severity="${SEVERITIES[alert]}",${alert === 'ServiceHealthUnknown' ? JOB : WEB}`;
+
+  test('every alert has a scenario', () => {
+    const alerts = readFileSync(RULES, 'utf8').match(/(?<=alert: )\w+/g);
+    expect(new Set(SCENARIOS.flatMap(([, , alert]) => alert ?? []))).toEqual(new Set(alerts));
+  });
+
+  for (const [name, series, alert, minute = 0] of SCENARIOS)
+    test(`${name}: ${alert ?? 'no alert'}`, () => {
+      const fired = alert === undefined ? [] : [labelsOf(alert)];
+      const expected = { ...(alert !== undefined && { [minute - 1]: [], [minute]: fired }), 90: fired };
+      check(series, 'max_over_time(ALERTS{alertstate="firing"}[2h])', expected);
+    });
+
+  test('ServiceVanished resolves after an hour', () => {
+    const expected = { 65: [labelsOf('ServiceVanished')], 75: [] };
+    check(instances({ passing: '2x9 stale' }, GONE), '1 * ALERTS{alertstate="firing"}', expected);
+  });
+});
