@@ -26,6 +26,7 @@ import {
   catalogRoute,
   expectOk,
   IDLE_MS,
+  isSet,
   type PrometheusRoute,
   parseSelection,
   type ReadFromView,
@@ -74,7 +75,7 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
     const format: SeriesOptions = {
       product: poller.isPlainConsul() ? 'consul' : 'proconsul',
       metaKeys: parameters.getAll('meta'),
-      isSummary: parameters.has('summary'),
+      isSummary: isSet(parameters, 'summary'),
     };
     const series = selection.isEverything
       ? renderDump(nodes, format)

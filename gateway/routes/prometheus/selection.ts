@@ -35,6 +35,7 @@ export interface Selection {
   readonly tags: readonly string[];
   readonly datacenter: string;
   readonly separator: string;
+  readonly hasMetaLabels: boolean;
   /** Query string of the per-service health read, without the question mark. */
   readonly instanceQuery: string;
   readonly catalogQuery: string;
@@ -65,19 +66,26 @@ export function parseSelection(parameters: URLSearchParams): Selection {
   const scope = ['stale', ...pairsOf(parameters, ['dc', 'ns', 'token'])];
   const common = [...scope, ...pairsOf(parameters, ['node-meta'])];
   for (const pair of parameters.getAll('node_meta')) common.push(`node-meta=${encodeURIComponent(pair)}`);
-  const passing = parameters.get('passing');
-  const isPassing = passing !== null && !/^(?:0|f|false)$/i.test(passing);
-  const instances = [...common, ...pairsOf(parameters, ['tag', 'filter']), ...(isPassing ? ['passing'] : [])];
+  const instances = [
+    ...common,
+    ...pairsOf(parameters, ['tag', 'filter']),
+    ...(isSet(parameters, 'passing') ? ['passing'] : []),
+  ];
   return {
     services: services.length === 0 ? undefined : [...new Set(services)].sort(),
     tags,
     datacenter: parameters.get('dc') ?? '',
     separator: parameters.get('tag_separator') || ',',
+    hasMetaLabels: isSet(parameters, 'meta-labels'),
     instanceQuery: instances.join('&'),
     catalogQuery: common.join('&'),
     datacenterQuery: scope.join('&'),
     isEverything: services.length === 0 && instances.length === scope.length,
   };
+}
+
+export function isSet(parameters: URLSearchParams, name: string): boolean {
+  return !/^(?:0|f|false)$/i.test(parameters.get(name) ?? 'false');
 }
 
 function pairsOf(parameters: URLSearchParams, names: readonly string[]): string[] {
