@@ -8,7 +8,7 @@ import {
 } from '../../shared/model/history.ts';
 import type { Steps } from '../lib/steps.ts';
 import { nameKey } from './byte-text.ts';
-import { entriesOf, RECURSIVE_DELETE, recentEntries } from './history.ts';
+import { entriesOf, firstTimeMs, RECURSIVE_DELETE, recentEntries } from './history.ts';
 import type { QueryResult } from './query-result.ts';
 import type { HistoryRecord, StoredHistoryEntry } from './records.ts';
 import type { Tables } from './tables.ts';
@@ -44,8 +44,8 @@ export function* recentChanges(tables: Tables, query: HistoryQuery): Steps<Query
 
 /** In schema order. */
 const OPTIONAL = Object.keys(HistoryEntry.fields).slice(4) as Exclude<
-  keyof StoredHistoryEntry,
-  'Action' | 'Index' | 'TimeMs'
+  keyof HistoryEntry,
+  'Action' | 'Index' | 'Kind' | 'Time'
 >[];
 
 const ACL_TABLES = [
@@ -143,9 +143,12 @@ class Source {
 
   take(): HistoryEntry {
     const found = this.#found.pop() as StoredHistoryEntry;
-    const { Action, Index, TimeMs } = found;
+    const { Action, FirstTimeMs, Index, TimeMs } = found;
     const entry = { Index, Time: new Date(TimeMs).toISOString(), Kind: this.#kind, Action };
-    for (const name of OPTIONAL) if (found[name]) Object.assign(entry, { [name]: found[name] });
+    for (const name of OPTIONAL) {
+      const value = name === 'FirstTime' ? FirstTimeMs && new Date(FirstTimeMs).toISOString() : found[name];
+      if (value) Object.assign(entry, { [name]: value });
+    }
     return entry;
   }
 
@@ -153,7 +156,7 @@ class Source {
     const { key, node, service, sinceMs, untilMs } = this.#query;
     return (
       entry.TimeMs >= sinceMs &&
-      (untilMs === 0 || entry.TimeMs <= untilMs) &&
+      (untilMs === 0 || firstTimeMs(entry) <= untilMs) &&
       (service === '' || isSameName(entry.Service, service)) &&
       (node === '' || isSameName(entry.Node, node)) &&
       (key === '' || isOfKey(entry, key))

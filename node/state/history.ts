@@ -5,6 +5,7 @@
 
 import { HISTORY_KINDS, type HistoryEntry, type HistoryKind } from '../../shared/model/history.ts';
 import type { Change } from './change.ts';
+import { clusterLevel } from './cluster-level.ts';
 import { intern, internDeep, isSameData } from './interning.ts';
 import type { MapSnapshot } from './ordered-map.ts';
 import type { HistoryChunk, HistoryRecord, StoredHistoryEntry } from './records.ts';
@@ -13,7 +14,7 @@ import { topic } from './topics.ts';
 
 /** The entry fields supplied by the caller of `record`. */
 export type HistoryFields = Partial<
-  Omit<StoredHistoryEntry, 'Accessor' | 'Action' | 'By' | 'Index' | 'TimeMs'>
+  Omit<StoredHistoryEntry, 'Accessor' | 'Action' | 'By' | 'FirstTimeMs' | 'Index' | 'TimeMs'>
 >;
 
 const EMPTY_HISTORY: HistoryRecord = {
@@ -102,7 +103,7 @@ export function record(
     droppedIndex: before.droppedIndex,
   };
   const isFull = after.count >= MAX_RECENT || after.recentBytes >= recentLimit(tables);
-  tables.history.set(kind, isFull ? compacted(after, recentLimit(tables)) : after);
+  tables.history.set(kind, isFull ? compacted(after, tables) : after);
   if (isFull) dropOldest(change);
 }
 
@@ -141,15 +142,16 @@ function bytesOf({ By, CheckID, Detail, Key, Node, Service, ServiceID }: StoredH
 }
 
 /** Makes a chunk of the recent entries, unless merging them is enough. */
-function compacted(full: HistoryRecord, limitBytes: number): HistoryRecord {
-  const entries = recentEntries(full);
+function compacted(full: HistoryRecord, tables: Tables): HistoryRecord {
+  const merged = recentEntries(full);
+  const entries = clusterLevel(tables) >= 4 ? merged : merged.map(({ FirstTimeMs: _, ...entry }) => entry);
   const recentBytes = entries.reduce((sum, entry) => sum + bytesOf(entry), 0);
-  if (entries.length <= MAX_RECENT / 2 && recentBytes <= limitBytes / 2)
+  if (entries.length <= MAX_RECENT / 2 && recentBytes <= recentLimit(tables) / 2)
     return { ...full, recent: entries, count: entries.length, recentBytes, hasRepeats: false };
   const chunk: HistoryChunk = {
     json: jsonOf(entries),
     newestIndex: full.recent[full.count - 1]?.Index ?? 0,
-    sinceMs: Math.min(...entries.map(({ TimeMs }) => TimeMs)),
+    sinceMs: Math.min(...entries.map(firstTimeMs)),
     untilMs: Math.max(...entries.map(({ TimeMs }) => TimeMs)),
   };
   return {
@@ -174,10 +176,18 @@ export function recentEntries({ count, hasRepeats, recent }: HistoryRecord): Sto
     const place = places[entry.Action].get(entry.Key) ?? -1;
     const newer = newestFirst[place];
     if (newer !== undefined && isRepeat(entry, newer))
-      newestFirst[place] = { ...newer, Count: (newer.Count || 1) + (entry.Count || 1) };
+      newestFirst[place] = {
+        ...newer,
+        Count: (newer.Count || 1) + (entry.Count || 1),
+        FirstTimeMs: firstTimeMs(entry),
+      };
     else places[entry.Action].set(entry.Key, newestFirst.push(entry) - 1);
   }
   return newestFirst.reverse();
+}
+
+export function firstTimeMs({ FirstTimeMs, TimeMs }: StoredHistoryEntry): number {
+  return FirstTimeMs || TimeMs;
 }
 
 function isRepeat(entry: StoredHistoryEntry, newer: StoredHistoryEntry): boolean {
@@ -253,6 +263,7 @@ const FIELDS = {
   To: '',
   Detail: '',
   Count: 0,
+  FirstTimeMs: 0,
   Accessor: '',
   By: '',
 } as const satisfies StoredHistoryEntry;
@@ -264,8 +275,9 @@ type Columns = { readonly length: number } & Partial<Record<keyof StoredHistoryE
 function jsonOf(entries: readonly StoredHistoryEntry[]): string {
   const columns: Record<string, unknown> = { length: entries.length };
   for (const name of NAMES) {
-    const first = entries[0]?.[name];
-    if (!entries.every((entry) => entry[name] === first)) columns[name] = entries.map((entry) => entry[name]);
+    const values = entries.map((entry) => entry[name] ?? FIELDS[name]);
+    const [first] = values;
+    if (values.some((value) => value !== first)) columns[name] = values;
     else if (first) columns[name] = first;
   }
   return JSON.stringify(columns);

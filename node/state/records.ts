@@ -125,8 +125,10 @@ export interface StoredWriteResult {
 }
 
 /** A stored history entry. '' and 0 mean that a field is absent. */
-export interface StoredHistoryEntry extends Required<Omit<HistoryEntry, 'Kind' | 'Time'>> {
+export interface StoredHistoryEntry extends Required<Omit<HistoryEntry, 'FirstTime' | 'Kind' | 'Time'>> {
   readonly TimeMs: number;
+  /** The time of the first change in a merged entry. Stored from protocol level 4. */
+  readonly FirstTimeMs?: number;
 }
 
 /** A batch of older, immutable entries, stored as JSON because that takes a quarter of the memory. */

@@ -39,6 +39,11 @@ export const HistoryEntry = struct(
     Count: optional(
       int('The number of changes to the key within one minute that this entry combines, if more than one.'),
     ),
+    FirstTime: optional(
+      text('The time of the first of the combined changes. `Time` is that of the last.', {
+        format: 'date-time',
+      }),
+    ),
     Accessor: optional(text('Accessor ID of the token that was used.', { format: 'uuid' })),
     By: optional(text('Description of that token.')),
   },

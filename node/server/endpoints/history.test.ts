@@ -140,6 +140,25 @@ describe('a history query', () => {
     expect(words({ untilMs: sinceMs - 1, kinds: ['key'] })).toEqual(['key old created']);
   });
 
+  it.each([
+    ['recent', 0],
+    ['packed', 300],
+  ])('finds a %s merged entry by the time of its first change', (_, others) => {
+    const { clock } = harness.raiseLevel().env;
+    clock.advance(60_000 - (clock.nowMs() % 60_000));
+    for (const value of ['good', 'bad']) harness.write(kvApply, kvWrite('set', 'limit', value));
+    const untilMs = clock.nowMs();
+    clock.advance(5000);
+    harness.write(kvApply, kvWrite('set', 'limit', 'good'));
+    for (let i = 0; i < others; i++) harness.write(kvApply, kvWrite('set', `others/${i}`, 'v'));
+    expect(found({ key: 'limit', untilMs })).toMatchObject([
+      { Count: 2, FirstTime: new Date(untilMs).toISOString(), Time: new Date(untilMs + 5000).toISOString() },
+      { Action: 'created' },
+    ]);
+    expect(found({ key: 'limit', untilMs: untilMs - 1 })).toEqual([]);
+    expect(found({ key: 'limit' })[1]).not.toHaveProperty('FirstTime');
+  });
+
   it('has the index of the newest matching entry, which never decreases', () => {
     harness.write(kvApply, kvWrite('set', 'mine', 'v'));
     const { index } = readHistory({ key: 'mine' });
@@ -222,6 +241,13 @@ describe('memory', () => {
     const changes = entries.filter(({ Action, Key }) => Key === 'counter' && Action === 'changed');
     expect(changes.reduce((sum, { Count = 1 }) => sum + Count, 0)).toBe(999);
     expect(changes[0]?.Index).toBe(harness.index);
+  });
+
+  it('stores no first time while a server of an earlier release would omit it', () => {
+    for (let i = 0; i < 1000; i++) harness.write(kvApply, kvWrite('set', `key/${i >> 2}`, String(i)));
+    const { chunks } = harness.store.tables.history.get('key') ?? {};
+    expect(chunks?.[0]?.json).toContain('Count');
+    expect(JSON.stringify(chunks)).not.toContain('FirstTimeMs');
   });
 
   it('is also bounded for a few enormous names', () => {
