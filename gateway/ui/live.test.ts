@@ -47,7 +47,7 @@ function watch(): Live<string> {
         });
       }),
     onChange: () => draws++,
-    mayWait: () => mayWait,
+    pollMs: () => (mayWait ? undefined : 10_000),
     env,
     isVisible: () => isVisible,
     onVisibility: (changed) => {

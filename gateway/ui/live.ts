@@ -2,7 +2,7 @@
 
 import type { Env, Timer } from '../../shared/env.ts';
 import { ApiError, type ApiRequest, type ApiResponse, type CallApi } from './api.ts';
-import { nextStep, type Outcome, POLL_MS, START } from './pace.ts';
+import { nextStep, type Outcome, START } from './pace.ts';
 
 export interface Live<T> {
   /** The latest result, retained while requests fail. Undefined before the first response. */
@@ -24,8 +24,8 @@ export interface LiveOptions<T> {
   readonly read: (response: ApiResponse) => T;
   readonly call: CallApi;
   readonly onChange: () => void;
-  /** Whether the watch may occupy a connection with a blocking query. Otherwise it polls. */
-  readonly mayWait: () => boolean;
+  /** The polling interval, or undefined if the watch may occupy a connection with a blocking query. */
+  readonly pollMs: () => number | undefined;
   readonly env: Env;
   /** A cached value to show until the first response. */
   readonly initial?: T | undefined;
@@ -60,9 +60,10 @@ export function watchLive<T>(options: LiveOptions<T>): Live<T> {
     if (!isClosed && options.isVisible()) void send();
   };
   const send = async () => {
-    if (pace.index > 0 && !options.mayWait()) {
+    const pollMs = pace.index > 0 ? options.pollMs() : undefined;
+    if (pollMs !== undefined) {
       pace = START;
-      timer = env.clock.setTimer(POLL_MS, () => void send());
+      timer = env.clock.setTimer(pollMs, () => void send());
       return;
     }
     const attempt = new AbortController();

@@ -3,25 +3,18 @@
 import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Env } from '../../shared/env.ts';
 import { addressPath, parseAddress } from './address.ts';
-import { type ApiResponse, createApi, queryText } from './api.ts';
+import { createApi } from './api.ts';
 import { ConfirmationDialog, TokenDialog } from './dialogs.tsx';
+import { BackgroundWrites } from './instance-editing/writer.tsx';
 import { isPaletteKey, onKey } from './keyboard.ts';
-import { watchLive } from './live.ts';
 import { Palette } from './palette.tsx';
 import { type Confirmation, type Scope, ScopeContext } from './scope.ts';
 import { Shell } from './shell.tsx';
 import { readStorage, writeStorage } from './storage.ts';
+import { createWatches } from './watches.ts';
 
 const TOKEN_KEY = 'proconsul.token';
 const NOTICE_MS = 5000;
-/** Size of the response cache, which lets a revisited page render immediately. */
-const MAX_CACHED_RESPONSES = 20;
-
-/**
- * Browsers open at most six connections per host across all tabs, and each blocking query occupies one. Only
- * a page's first watches block; the others poll, so that connections remain for other requests.
- */
-const MAX_BLOCKING_QUERIES = 2;
 
 /** The scroll position and focus saved in the browser history when the user follows a link. */
 interface SavedPosition {
@@ -111,48 +104,14 @@ export function Root({ root, apiPrefix, env }: RootProps) {
 
   const api = useMemo(() => {
     const call = createApi(() => token, env.clock, apiPrefix);
-    const cache = new Map<string, ApiResponse>();
-    const remember = (key: string, response: ApiResponse) => {
-      cache.delete(key);
-      cache.set(key, response);
-      const [oldest] = cache.keys();
-      if (oldest !== undefined && cache.size > MAX_CACHED_RESPONSES) cache.delete(oldest);
-    };
-    let count = 0;
-    const waiting = new Set<number>();
-    const watch: Scope['watch'] = <T,>(...[request, read, onChange]: Parameters<typeof watch<T>>) => {
-      const key = request.path + queryText(request.query ?? {});
-      const last = cache.get(key);
-      const order = count++;
-      const live = watchLive<T>({
-        request,
-        read: (response) => {
-          remember(key, response);
-          if (response.index !== undefined) waiting.add(order);
-          return read(response);
-        },
-        initial: last && read(last),
-        call,
-        onChange,
-        mayWait: () => [...waiting].filter((other) => other < order).length < MAX_BLOCKING_QUERIES,
-        env,
-        isVisible,
-        onVisibility,
-      });
-      const { close } = live;
-      return Object.assign(live, {
-        close: () => {
-          close();
-          waiting.delete(order);
-        },
-      });
-    };
-    return { call, watch };
+    return { call, ...createWatches(call, env) };
   }, [token, apiPrefix, env]);
+  useEffect(() => api.close, [api]);
 
   const scope = useMemo(
     (): Scope => ({
-      ...api,
+      call: api.call,
+      watch: api.watch,
       dc: address.dc,
       origin: location.origin + apiPrefix,
       clock: env.clock,
@@ -185,14 +144,16 @@ export function Root({ root, apiPrefix, env }: RootProps) {
   };
   return (
     <ScopeContext.Provider value={scope}>
-      <Shell
-        root={root}
-        path={place.path}
-        section={address.section}
-        parts={address.parts}
-        hasToken={token !== ''}
-        openPalette={() => setPaletteOpen(true)}
-      />
+      <BackgroundWrites>
+        <Shell
+          root={root}
+          path={place.path}
+          section={address.section}
+          parts={address.parts}
+          hasToken={token !== ''}
+          openPalette={() => setPaletteOpen(true)}
+        />
+      </BackgroundWrites>
       <div class="notice" role="status" hidden={notice === ''}>
         {notice}
       </div>
@@ -218,13 +179,4 @@ function linkTarget(event: MouseEvent, root: string): string | undefined {
   const link = event.target.closest('a');
   if (link === null || link.origin !== location.origin || !link.pathname.startsWith(root)) return undefined;
   return link.pathname + link.search;
-}
-
-function isVisible(): boolean {
-  return !document.hidden;
-}
-
-function onVisibility(changed: () => void): () => void {
-  document.addEventListener('visibilitychange', changed);
-  return () => document.removeEventListener('visibilitychange', changed);
 }

@@ -27,8 +27,13 @@ export interface BrowserPage {
 
 export interface Browser {
   readonly page: BrowserPage;
+  /** Opens another visible window, which shares the browser's connections. */
+  openWindow(): Promise<BrowserPage>;
   close(): Promise<void>;
 }
+
+/** Resolves to 127.0.0.1 in the browser. Unlike a loopback address, it is not a secure origin. */
+export const INSECURE_HOST = 'proconsul.test';
 
 const FLAGS = [
   '--headless',
@@ -41,6 +46,7 @@ const FLAGS = [
   '--disable-sync',
   '--disable-dev-shm-usage',
   '--remote-debugging-port=0',
+  `--host-resolver-rules=MAP ${INSECURE_HOST} 127.0.0.1`,
 ];
 
 /** Starts Chromium with a temporary profile and one blank page. */
@@ -58,7 +64,12 @@ export async function startBrowser(): Promise<Browser> {
   try {
     const endpoint = new URL(await devToolsAddress(child));
     const target = await eventually(() => firstPage(endpoint.host), 'a page in the browser');
-    return { page: await connect(target), close };
+    const page = await connect(target);
+    const openWindow = async () => {
+      const { targetId } = await page.send('Target.createTarget', { url: 'about:blank', newWindow: true });
+      return connect(`ws://${endpoint.host}/devtools/page/${targetId}`);
+    };
+    return { page, openWindow, close };
   } catch (error) {
     await close();
     throw error;

@@ -11,7 +11,7 @@ import {
 import { Dialog } from '../dialogs.tsx';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
-import type { Writer } from './plan.tsx';
+import type { Writer } from './writer.tsx';
 
 const MAX_NAMED = 5;
 

@@ -8,8 +8,9 @@ import { PageHead } from '../parts.tsx';
 import { useScope } from '../scope.ts';
 import { SelectField } from './fields.tsx';
 import { ImportPreview, type ParsedSource, parseSource, type Source } from './import-preview.tsx';
-import { Messages, useWriter } from './plan.tsx';
+import { Messages } from './plan.tsx';
 import { useSend } from './registry.ts';
+import { useWriter } from './writer.tsx';
 
 const ENCODINGS = [
   ['utf-8', 'UTF-8'],

@@ -9,8 +9,8 @@ import { useScope } from '../scope.ts';
 import { Scroll } from '../scroll.tsx';
 import { InstanceActions } from './actions.tsx';
 import { InstanceForm } from './form.tsx';
-import { useWriter } from './plan.tsx';
 import { instancePath, useInstances } from './registry.ts';
+import { useWriter } from './writer.tsx';
 
 interface InstancePageProps {
   readonly id: string;

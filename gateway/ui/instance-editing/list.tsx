@@ -14,8 +14,8 @@ import { BulkForm, type BulkMode } from './bulk-form.tsx';
 import { ExportButtons } from './export-buttons.tsx';
 import { FirstService } from './first-service.tsx';
 import { ColumnFilters, matchesColumns, metaKeys, metaValue, shownKeys } from './meta-columns.tsx';
-import { useWriter, type Writer } from './plan.tsx';
 import { instancePath, useInstances } from './registry.ts';
+import { useWriter, type Writer } from './writer.tsx';
 
 export function InstanceList() {
   const { href, query } = useScope();

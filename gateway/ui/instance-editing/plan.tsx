@@ -1,71 +1,11 @@
-/** Previews a plan, runs its writes, and shows their progress and failures. */
+/** Previews a plan and lists problems. */
 
 import type { ComponentChildren } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
-import { writeAll } from '../../../shared/targets/bulk.ts';
-import { type Plan, planSummary, type ServiceStep } from '../../../shared/targets/plan.ts';
+import { type Plan, planSummary } from '../../../shared/targets/plan.ts';
 import { pluralize } from '../format.ts';
 import { Rows } from '../rows.tsx';
-import { useScope } from '../scope.ts';
-import { useSend } from './registry.ts';
 
-/** Browsers open six connections per host, and blocking queries hold up to two. */
-const CONCURRENCY = 4;
 const MAX_LISTED = 100;
-
-export interface Writer {
-  readonly isRunning: boolean;
-  /** The progress, or the failures of the last run. */
-  readonly status: ComponentChildren;
-  /** Resolves to whether every write succeeded. Leaving the page stops the run. */
-  run(steps: readonly Pick<ServiceStep, 'name' | 'write'>[]): Promise<boolean>;
-}
-
-export function useWriter(): Writer {
-  const { announce, clock } = useScope();
-  const send = useSend();
-  const [controller] = useState(() => new AbortController());
-  const [state, setState] = useState({ isRunning: false, written: 0, total: 0, failures: [] as string[] });
-  useEffect(() => () => controller.abort(), [controller]);
-  const summary = (written: number, total: number): string =>
-    `Applied ${written} of ${pluralize(total, 'change')}`;
-  const title = summary(state.written, state.total);
-  return {
-    isRunning: state.isRunning,
-    status: state.isRunning ? (
-      <label class="note">
-        {title}
-        <progress value={state.written} max={state.total} />
-      </label>
-    ) : (
-      <Messages title={title} lines={state.failures} />
-    ),
-    async run(steps) {
-      const total = steps.length;
-      let written = 0;
-      const show = (): void => setState({ isRunning: true, written, total, failures: [] });
-      const onWritten = (): void => {
-        if (++written % Math.ceil(total / 100) === 0) show();
-      };
-      show();
-      const { signal } = controller;
-      const failed = await writeAll(steps, (step) => step.write(send), {
-        concurrency: CONCURRENCY,
-        clock,
-        signal,
-        onWritten,
-      });
-      setState({
-        isRunning: false,
-        written,
-        total,
-        failures: failed.map(({ item, reason }) => `${item.name}: ${reason}`),
-      });
-      announce(summary(written, total));
-      return written === total;
-    },
-  };
-}
 
 interface MessagesProps {
   readonly title: string;
