@@ -17,6 +17,8 @@ export type Grant = Pick<AclPolicy, 'ID' | 'Name' | 'Rules'> & { readonly Datace
 /** A token with its policy, role and identity links resolved. */
 export interface ResolvedToken {
   readonly accessor: string;
+  /** The person who signed in for the token. */
+  readonly user?: string;
   /** Whether the token is valid only in the datacenter that stores it. */
   readonly isLocal: boolean;
   /** Expiration time in Unix milliseconds, or undefined if the token never expires. */
@@ -36,9 +38,10 @@ export function resolvedToken(token: AclToken, links: Links): ResolvedToken {
   const policies = sources
     .flatMap((source) => source.Policies ?? [])
     .flatMap(({ ID }) => links.policy(ID) ?? []);
-  const { AccessorID: accessor, ExpirationTime: end, Local } = token;
+  const { AccessorID: accessor, ExpirationTime: end, Local, User } = token;
   return {
     accessor,
+    ...(User !== undefined && { user: User }),
     isLocal: Local,
     endsMs: end === undefined ? undefined : Date.parse(end),
     grants: [...new Set(policies), ...syntheticPolicies(sources)].map(({ Datacenters, ID, Name, Rules }) => ({
@@ -67,13 +70,14 @@ export class AuthorizerCache {
     this.#defaultPolicy = defaultPolicy;
   }
 
-  callerOf({ accessor, grants }: ResolvedToken): Caller {
+  callerOf({ accessor, grants, user }: ResolvedToken): Caller {
     const here = grants.filter(
       ({ Datacenters: names = [] }) => names.length === 0 || names.includes(this.#datacenter),
     );
     const policies = JSON.stringify(here.map(({ Name, Rules }) => [Name, Rules]).sort());
     const fingerprint = hash('sha256', policies, 'base64');
-    return { accessor, fingerprint, authorizer: this.#authorizerOf(fingerprint, here) };
+    const authorizer = this.#authorizerOf(fingerprint, here);
+    return { accessor, fingerprint, authorizer, ...(user !== undefined && { user }) };
   }
 
   #authorizerOf(key: string, grants: readonly Grant[]): Authorizer {

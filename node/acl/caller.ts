@@ -8,6 +8,8 @@ import type { Access, Resource } from './rules.ts';
 export interface Caller {
   /** The token's accessor ID. */
   readonly accessor: string;
+  /** The person who signed in for the token. */
+  readonly user?: string;
   readonly authorizer: Authorizer;
   /** A digest of the effective policies. Absent for built-in callers, whose permissions are fixed. */
   readonly fingerprint?: string;

@@ -16,7 +16,7 @@ export function beginAudit(
   incoming: Incoming,
 ): (status: number) => void {
   const timestamp = new Date(clock.nowMs()).toISOString();
-  const accessor = accessorOf(request);
+  const auth = authOf(request);
   return async (status) => {
     const created = new Date(clock.nowMs()).toISOString();
     const event = {
@@ -26,7 +26,7 @@ export function beginAudit(
         version: '1',
         type: 'HTTPEvent',
         timestamp,
-        auth: { accessor_id: await accessor },
+        auth: await auth,
         request: {
           operation: request.method,
           endpoint: maskedUrl(incoming.url ?? ''),
@@ -44,12 +44,13 @@ export function beginAudit(
   };
 }
 
-/** Returns '' for an unknown token and when ACLs are disabled. */
-async function accessorOf(request: HttpRequest): Promise<string> {
+/** The accessor ID is '' for an unknown token and when ACLs are disabled. */
+async function authOf(request: HttpRequest): Promise<{ accessor_id: string; user?: string | undefined }> {
   try {
-    return (await request.context.dependencies.callers(request.token())).accessor;
+    const { accessor, user } = await request.context.dependencies.callers(request.token());
+    return { accessor_id: accessor, user };
   } catch {
     // The request handler reports the token error.
-    return '';
+    return { accessor_id: '' };
   }
 }

@@ -13,6 +13,7 @@ import {
   AuthMethodRequest,
   BindingRule,
   BindingRuleRequest,
+  OidcMethod,
   ReplicationStatus,
 } from '../../shared/model/acl.ts';
 import { bool, listOf, mapOf, orNull, struct, text } from '../../shared/model/schema.ts';
@@ -101,6 +102,21 @@ export const aclLogin = writeEndpoint(
   { method: text(), credential: text(), meta: mapOf(text()) },
   AclToken,
 );
+const oidcLogin = { method: text(), clientNonce: text(), meta: mapOf(text()) };
+/** Returns the provider's URL, and stores nothing. */
+export const aclOidcAuthUrl = writeEndpoint(
+  'ACL.OIDCAuthURL',
+  { ...oidcLogin, redirectUri: text() },
+  text(),
+  4,
+);
+export const aclOidcCallback = writeEndpoint(
+  'ACL.OIDCCallback',
+  { ...oidcLogin, state: text(), code: text() },
+  AclToken,
+  4,
+);
+export const aclOidcMethodList = readEndpoint('ACL.OIDCMethodList', {}, listOf(OidcMethod), 4);
 /** Deletes the login token with this secret. */
 export const aclLogout = writeEndpoint('ACL.Logout', { secret: text() }, bool());
 

@@ -39,6 +39,7 @@ import {
   visibleEntries,
   visibleHistory,
   visibleMatches,
+  visibleMethod,
   visibleNodes,
   visibleOutcome,
   visibleQuery,
@@ -138,7 +139,10 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   aclRoleSet: ACL_WRITE,
   aclRoleDelete: ACL_WRITE,
   aclAuthMethodList: ACL_READ,
-  aclAuthMethodRead: ACL_READ,
+  aclAuthMethodRead: {
+    ...ACL_READ,
+    filter: { by: ['secrets'], keep: (method, aclFilter) => method && visibleMethod(method, aclFilter) },
+  },
   aclAuthMethodSet: ACL_WRITE,
   aclAuthMethodDelete: ACL_WRITE,
   aclBindingRuleList: ACL_READ,
@@ -149,6 +153,9 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   // Authorized by the credential and by the secret, respectively.
   aclLogin: { isOpen: true, needs: nothing },
   aclLogout: { needs: nothing },
+  aclOidcMethodList: { isOpen: true },
+  aclOidcAuthUrl: { isOpen: true, needs: nothing },
+  aclOidcCallback: { isOpen: true, needs: nothing },
 
   catalogListNodes: {
     filter: {

@@ -1,7 +1,7 @@
 /** ACL filters for RPC results. */
 
 import { permissionDenied } from '../../shared/errors.ts';
-import type { AclToken } from '../../shared/model/acl.ts';
+import type { AclToken, AuthMethod } from '../../shared/model/acl.ts';
 import type { HealthCheck, HealthEntry } from '../../shared/model/catalog.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
@@ -71,6 +71,16 @@ export function withoutToken(query: PreparedQuery): PreparedQuery {
 
 export function visibleToken(token: AclToken, filter: AclFilter): AclToken {
   return filter.canReadSecrets ? token : { ...token, SecretID: '<hidden>' };
+}
+
+export function visibleMethod(method: AuthMethod, filter: AclFilter): AuthMethod {
+  if (filter.canReadSecrets) return method;
+  // The configuration is stored as it was given, and its decoder accepts several spellings of `OIDCClientSecret`.
+  const fields = Object.entries(method.Config).map(([name, value]) => [
+    name,
+    /secret/i.test(name) ? '<hidden>' : value,
+  ]);
+  return { ...method, Config: Object.fromEntries(fields) };
 }
 
 export function visibleOutcome(outcome: TxnOutcome, filter: AclFilter): TxnOutcome {

@@ -10,7 +10,13 @@ import type { Logger } from '../../shared/log.ts';
 import { type AclToken, MANAGEMENT_POLICY } from '../../shared/model/acl.ts';
 import { decodeText } from '../../shared/node/text-file.ts';
 import { newToken } from '../acl/new-token.ts';
-import { aclAuthMethodSet, aclBootstrap, aclLogin } from '../rpc/endpoints.ts';
+import {
+  aclAuthMethodSet,
+  aclBootstrap,
+  aclLogin,
+  aclOidcAuthUrl,
+  aclOidcCallback,
+} from '../rpc/endpoints.ts';
 import { bootstrapIndex, tokenByAccessor, tokenBySecret } from '../state/acl.ts';
 import type { Tables } from '../state/tables.ts';
 import { operation, type ServerOperation } from './local-endpoints.ts';
@@ -40,6 +46,8 @@ export function aclOperations(options: AclOperationsOptions): readonly ServerOpe
     },
     // A login has no token, so only the digest of its credential identifies the caller.
     { ...operation(aclLogin, true, (args, _, commit) => logins.login(args, commit)), logs: [] },
+    { ...operation(aclOidcCallback, true, (args, _, commit) => logins.callback(args, commit)), logs: [] },
+    operation(aclOidcAuthUrl, true, (args) => logins.authUrl(args)),
   ];
 }
 

@@ -13,6 +13,8 @@ import {
   aclBindingRuleSet,
   aclLogin,
   aclLogout,
+  aclOidcAuthUrl,
+  aclOidcCallback,
   aclPolicyDelete,
   aclPolicySet,
   aclRoleDelete,
@@ -44,6 +46,8 @@ const LOGINS = named(
   aclBindingRuleRead,
   aclBindingRuleSet,
   aclLogin,
+  aclOidcAuthUrl,
+  aclOidcCallback,
 );
 
 /**

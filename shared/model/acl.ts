@@ -89,6 +89,7 @@ const tokenFields = {
   ...grants,
   Local: bool('Whether the token is valid only in its own datacenter.'),
   AuthMethod: optional(text('The auth method that created the token.')),
+  User: optional(text('The person who signed in, for a token of an `oidc` auth method.', { level: 4 })),
   ExpirationTime: optional(text('RFC 3339, UTC.', { format: 'date-time' })),
   CreateTime: text('RFC 3339, UTC.', { format: 'date-time' }),
   Hash: hash,
@@ -120,7 +121,7 @@ export const AclTokenRequest = struct(
     ExpirationTime: text('RFC 3339.', { format: 'date-time' }),
     ExpirationTTL: duration("The token's lifetime, as an alternative to `ExpirationTime`."),
   },
-  { name: 'TokenRequest', drops: ['CreateTime', ...drops] },
+  { name: 'TokenRequest', drops: ['CreateTime', 'User', ...drops] },
 );
 export type AclTokenRequest = Static<typeof AclTokenRequest>;
 
@@ -281,6 +282,37 @@ export const LoginRequest = struct(
   },
   { name: 'LoginRequest' },
 );
+
+const oidcFields = {
+  AuthMethod: required(text()),
+  ClientNonce: text('A secret of the caller. Both calls of a login must have the same.'),
+  Meta: orNull(mapOf(text(), "Metadata stored in the token's description. At most 512 bytes as JSON.")),
+};
+
+export const OidcAuthUrlRequest = struct(
+  'The start of an OIDC login.',
+  { ...oidcFields, RedirectURI: required(text("One of the auth method's `AllowedRedirectURIs`.")) },
+  { name: 'OidcAuthUrlRequest' },
+);
+
+export const OidcAuthUrl = struct(
+  "The identity provider's sign-in page.",
+  { AuthURL: text('Valid for ten minutes.') },
+  { name: 'OidcAuthUrl' },
+);
+
+export const OidcCallbackRequest = struct(
+  'The parameters that the identity provider added to the redirect URI.',
+  { ...oidcFields, State: required(text()), Code: required(text()) },
+  { name: 'OidcCallbackRequest' },
+);
+
+export const OidcMethod = struct(
+  'An auth method that the sign-in page offers.',
+  { Name: methodHead.Name, DisplayName: methodHead.DisplayName },
+  { name: 'OidcMethod' },
+);
+export type OidcMethod = Static<typeof OidcMethod>;
 
 const permissionFields = {
   Resource: required(text('The resource type, such as `key` or `service`.')),

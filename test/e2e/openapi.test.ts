@@ -1,7 +1,9 @@
 /** Validates agent and gateway responses against their OpenAPI documents. */
 
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
 import { type JsonSchema, SchemaCollection } from '../../shared/model/api/json-schema.ts';
 import type { Operation } from '../../shared/model/api/operation.ts';
@@ -143,6 +145,23 @@ afterAll(async () => {
   await agent?.process.stop('SIGKILL');
 });
 
+/** Creates an `oidc` auth method whose provider serves only its discovery document. */
+async function beginOidcLogin(): Promise<unknown> {
+  const provider = createServer().listen(0, '127.0.0.1');
+  onTestFinished(() => void provider.close());
+  await once(provider, 'listening');
+  const issuer = `http://127.0.0.1:${provider.address().port}`;
+  const metadata = { issuer, jwks_uri: issuer, authorization_endpoint: issuer, token_endpoint: issuer };
+  provider.on('request', (_, response) => response.end(JSON.stringify(metadata)));
+  const client = { OIDCClientID: 'a', OIDCClientSecret: 'b', AllowedRedirectURIs: [issuer] };
+  await put('/v1/acl/auth-method', {
+    Name: 'sso',
+    Type: 'oidc',
+    Config: { OIDCDiscoveryURL: issuer, ...client },
+  });
+  return put('/v1/acl/oidc/auth-url', { AuthMethod: 'sso', RedirectURI: issuer }, 'POST');
+}
+
 /** Skipped endpoints: streams and those that need a service mesh or extra settings. */
 const SKIPPED_PATHS = /\/stream$|^\/debug|\/discovery-chain\//;
 
@@ -196,6 +215,7 @@ describe('the OpenAPI document', () => {
   });
 
   test('matches write responses, covering every response schema', async () => {
+    const authUrl = await beginOidcLogin();
     const found: SchemaCheck = { errors: [], covered: new Set() };
     for (const operation of READS) await checkRead(operation, gateway.url, found);
     const check = (value: unknown, name: string) =>
@@ -211,6 +231,7 @@ describe('the OpenAPI document', () => {
     expect(refused.status).toBe(409);
     check(await refused.json(), 'TxnAnswer');
     check(first, 'BootstrapToken');
+    check(authUrl, 'OidcAuthUrl');
     const questions = [{ Resource: 'key', Access: 'write', Segment: 'a' }];
     const [may] = (await put('/v1/internal/acl/authorize', questions, 'POST')) as unknown[];
     const [reason] = (await put('/v1/internal/acl/explain', questions, 'POST')) as unknown[];

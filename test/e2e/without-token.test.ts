@@ -31,6 +31,7 @@ const PUBLIC: Readonly<Record<string, string>> = {
   'statusLeader statusPeers Status.Leader Status.Peers': 'needed for server discovery',
   'meshAgentRoots meshRoots ConnectCA.Roots': 'public CA certificates',
   'aclReplication ACL.ReplicationStatus': 'whether tokens of the primary datacenter are known here',
+  'aclOidcMethods ACL.OIDCMethodList': 'the buttons of the sign-in page',
   'sessionDestroy Session.Destroy': '`true` for unknown sessions, as in Consul',
   'txn Txn.Apply Txn.Read': 'which operations are refused',
   'queryExecute PreparedQuery.Execute PreparedQuery.ExecuteRemote': 'echoes the query, without instances',

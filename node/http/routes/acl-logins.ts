@@ -1,8 +1,16 @@
 /** `/v1/acl/*` routes for external credentials: auth methods, binding rules, login and logout. */
 
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
-import { AuthMethodRequest, BindingRuleRequest, LoginRequest } from '../../../shared/model/acl.ts';
+import {
+  AuthMethodRequest,
+  BindingRuleRequest,
+  LoginRequest,
+  OidcAuthUrlRequest,
+  OidcCallbackRequest,
+} from '../../../shared/model/acl.ts';
 import type { ACL_OPERATIONS } from '../../../shared/model/api/acl-operations.ts';
+import type { Schema } from '../../../shared/model/schema.ts';
+import type { WriteEndpoint } from '../../rpc/endpoint.ts';
 import {
   aclAuthMethodDelete,
   aclAuthMethodList,
@@ -14,9 +22,12 @@ import {
   aclBindingRuleSet,
   aclLogin,
   aclLogout,
+  aclOidcAuthUrl,
+  aclOidcCallback,
+  aclOidcMethodList,
 } from '../../rpc/endpoints.ts';
 import { PLAIN_READ, serveRead } from '../read.ts';
-import { booleanReply, jsonReply, type Reply } from '../reply.ts';
+import { booleanReply, jsonReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { bodyOf, sameId, serveOne } from './acl-parts.ts';
@@ -24,7 +35,7 @@ import { callOptions, decodeBytes, requiredPathParameter, write } from './parts.
 
 export type LoginOperation = Extract<
   keyof typeof ACL_OPERATIONS,
-  `aclAuthMethod${string}` | `aclBinding${string}` | `aclLog${string}`
+  `aclAuthMethod${string}` | `aclBinding${string}` | `aclLog${string}` | `aclOidc${string}`
 >;
 
 const MISSING_METHOD = 'Missing auth method name';
@@ -80,7 +91,22 @@ export const aclLoginHandlers: Handlers<LoginOperation> = {
     return booleanReply(await write(request, aclBindingRuleDelete, { id }), request.isPretty);
   },
 
-  aclLogin: login,
+  aclLogin: async (request) => {
+    const given = await loginBody(request, LoginRequest);
+    const args = { method: given.AuthMethod, credential: given.BearerToken, meta: given.Meta ?? {} };
+    return jsonReply(await writeAnonymously(request, aclLogin, args), request.isPretty);
+  },
+  aclOidcMethods: (request) => serveRead(request, aclOidcMethodList, {}, PLAIN_READ),
+  aclOidcAuthUrl: async (request) => {
+    const { AuthMethod, ClientNonce, Meta, RedirectURI } = await loginBody(request, OidcAuthUrlRequest);
+    const args = { method: AuthMethod, clientNonce: ClientNonce, meta: Meta ?? {}, redirectUri: RedirectURI };
+    return jsonReply({ AuthURL: await writeAnonymously(request, aclOidcAuthUrl, args) }, request.isPretty);
+  },
+  aclOidcCallback: async (request) => {
+    const { AuthMethod, ClientNonce, Code, Meta, State } = await loginBody(request, OidcCallbackRequest);
+    const args = { method: AuthMethod, clientNonce: ClientNonce, meta: Meta ?? {}, state: State, code: Code };
+    return jsonReply(await writeAnonymously(request, aclOidcCallback, args), request.isPretty);
+  },
   aclLogout: async (request) => {
     const secret = request.token();
     if (secret === '') throw new ConsulError('permission-denied', 401, 'Supplied token does not exist');
@@ -88,12 +114,15 @@ export const aclLoginHandlers: Handlers<LoginOperation> = {
   },
 };
 
-/** Ignores the request's token: only the bearer credential authenticates a login. */
-async function login(request: HttpRequest): Promise<Reply> {
-  const body = await request.jsonBody();
-  const given = decodeBytes(body, LoginRequest, 'Failed to decode request body: ');
-  const args = { method: given.AuthMethod, credential: given.BearerToken, meta: given.Meta ?? {} };
-  const { backend } = request.context.dependencies;
-  const token = await backend.write(aclLogin, args, { ...callOptions(request), token: '' });
-  return jsonReply(token, request.isPretty);
+async function loginBody<T>(request: HttpRequest, shape: Schema<T>): Promise<T> {
+  return decodeBytes(await request.jsonBody(), shape, 'Failed to decode request body: ');
+}
+
+/** Ignores the request's token: only the credential authenticates a login. */
+function writeAnonymously<Args, Result>(
+  request: HttpRequest,
+  endpoint: WriteEndpoint<Args, Result>,
+  args: Args,
+): Promise<Result> {
+  return request.context.dependencies.backend.write(endpoint, args, { ...callOptions(request), token: '' });
 }

@@ -229,6 +229,9 @@ test('unauthenticated endpoints expose the leader but no stored data', () => {
     new Set([
       'ACL.BootstrapTokens',
       'ACL.Login',
+      'ACL.OIDCAuthURL',
+      'ACL.OIDCCallback',
+      'ACL.OIDCMethodList',
       'ACL.ReplicationStatus',
       'ACL.TokenResolve',
       'ACL.TokenSelf',

@@ -15,6 +15,7 @@ import {
   aclBindingRuleRead,
   aclBindingRuleSet,
   aclLogout,
+  aclOidcMethodList,
 } from '../../rpc/endpoints.ts';
 import { bindingRule, rulesOfMethod, tokenBySecret } from '../../state/acl.ts';
 import { nameKey } from '../../state/byte-text.ts';
@@ -34,6 +35,13 @@ import { freeId } from './free-id.ts';
 export const aclMethodHandlers = [
   readFromTables(aclAuthMethodList, (tables) => {
     const value = tables.authMethods.values().map(({ Config: _config, ...item }) => item);
+    return resultFrom(['acl-auth-methods'], [topic.acl('acl-auth-methods')], value);
+  }),
+  readFromTables(aclOidcMethodList, (tables) => {
+    const value = tables.authMethods
+      .values()
+      .filter(({ Type }) => Type === 'oidc')
+      .map(({ Name, DisplayName }) => ({ Name, ...(DisplayName && { DisplayName }) }));
     return resultFrom(['acl-auth-methods'], [topic.acl('acl-auth-methods')], value);
   }),
   readFromTables(aclAuthMethodRead, (tables, { name }) =>

@@ -160,7 +160,7 @@ function changed(given: AclTokenRequest, { env }: HandlerContext, tables: Tables
   const before = tokenByAccessor(tables, accessor);
   if (before === undefined || hasExpired(before, env.clock.nowMs()))
     throw refused(`Cannot find token ${JSON.stringify(accessor)}`);
-  const { AccessorID, AuthMethod, CreateTime, ExpirationTime, Local, SecretID } = before;
+  const { AccessorID, AuthMethod, CreateTime, ExpirationTime, Local, SecretID, User } = before;
   if (given.SecretID !== '' && given.SecretID !== SecretID)
     throw refused("Changing a token's SecretID is not permitted");
   if (given.Local !== Local) throw refused(`Cannot toggle local mode of ${accessor}`);
@@ -174,6 +174,7 @@ function changed(given: AclTokenRequest, { env }: HandlerContext, tables: Tables
     AccessorID,
     SecretID,
     ...(AuthMethod !== undefined && { AuthMethod }),
+    ...(User !== undefined && { User }),
     ...(ExpirationTime !== undefined && { ExpirationTime }),
     CreateTime,
   });
@@ -184,12 +185,16 @@ type Grants = Pick<
   'NodeIdentities' | 'Policies' | 'Roles' | 'ServiceIdentities' | 'TemplatedPolicies'
 >;
 type Content = Grants & Pick<AclTokenRequest, 'Description' | 'Local'>;
+type Immutable = Pick<
+  AclToken,
+  'AccessorID' | 'AuthMethod' | 'CreateTime' | 'ExpirationTime' | 'SecretID' | 'User'
+>;
 
 /** @throws ConsulError 500 on a dangling link or an invalid identity */
 function storedToken(
   { Description, Local, ...given }: Content,
   tables: Tables,
-  fixed: Pick<AclToken, 'AccessorID' | 'AuthMethod' | 'CreateTime' | 'ExpirationTime' | 'SecretID'>,
+  fixed: Immutable,
 ): Command<AclToken> {
   const Roles = storedLinks(tables, ROLES, given.Roles);
   const Policies = storedLinks(tables, POLICIES, given.Policies);
@@ -208,13 +213,7 @@ function storedToken(
 /** Builds a token with its hash, with fields in wire order. */
 export function tokenOf(
   content: Content,
-  {
-    AccessorID,
-    AuthMethod,
-    CreateTime,
-    ExpirationTime,
-    SecretID,
-  }: Pick<AclToken, 'AccessorID' | 'AuthMethod' | 'CreateTime' | 'ExpirationTime' | 'SecretID'>,
+  { AccessorID, AuthMethod, CreateTime, ExpirationTime, SecretID, User }: Immutable,
 ): Unindexed<AclToken> {
   const { Description, Local, NodeIdentities, Policies, Roles, ServiceIdentities } = content;
   return withoutEmpty({
@@ -228,6 +227,7 @@ export function tokenOf(
     TemplatedPolicies: content.TemplatedPolicies ?? [],
     Local,
     ...(AuthMethod !== undefined && { AuthMethod }),
+    ...(User !== undefined && { User }),
     ...(ExpirationTime !== undefined && { ExpirationTime }),
     CreateTime,
     Hash: tokenHash(content),

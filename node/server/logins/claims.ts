@@ -1,13 +1,7 @@
 /** Validates JWT claims and maps them to the values visible to binding rules. */
 
 /** As decoded from JSON. */
-export interface JwtClaims {
-  readonly iss?: unknown;
-  readonly aud?: unknown;
-  readonly iat?: unknown;
-  readonly nbf?: unknown;
-  readonly exp?: unknown;
-}
+export type JwtClaims = Readonly<Record<string, unknown>>;
 
 export interface ClaimRules {
   readonly OIDCDiscoveryURL: string;
@@ -20,6 +14,12 @@ export interface ClaimRules {
 
 const DEFAULT_LEEWAY_MS = 150_000;
 const DEFAULT_SKEW_MS = 60_000;
+
+export function claimsIn(payload: Uint8Array): JwtClaims {
+  const claims: unknown = JSON.parse(Buffer.from(payload).toString());
+  if (typeof claims === 'object' && claims !== null && !Array.isArray(claims)) return { ...claims };
+  throw new Error('failed to unmarshal claims: not an object');
+}
 
 /** Returns Consul's error message if the claims are invalid at `nowMs`. */
 export function claimsProblem(claims: JwtClaims, rules: ClaimRules, nowMs: number): string | undefined {
@@ -99,7 +99,7 @@ export function mappedClaims(
 }
 
 /** @param source name of a claim, or a JSON pointer (RFC 6901) */
-function claimAt(claims: JwtClaims, source: string): unknown {
+export function claimAt(claims: JwtClaims, source: string): unknown {
   const path = source.startsWith('/')
     ? source
         .slice(1)

@@ -6,10 +6,10 @@ import { compactVerify } from 'jose/jws/compact/verify';
 import type { Clock } from '../../../shared/env.ts';
 import { messageOf, refused } from '../../../shared/errors.ts';
 import { durationMs, listOf, mapOf, type Static, struct, text } from '../../../shared/model/schema.ts';
-import { fetchJson } from '../../lib/http-client.ts';
-import { claimsProblem, type JwtClaims, mappedClaims } from './claims.ts';
+import { claimsIn, claimsProblem, type JwtClaims, mappedClaims } from './claims.ts';
 import { fetchKeys, RemoteKeySet } from './jwks.ts';
-import { readConfig, type Validator } from './validator.ts';
+import { Provider, signedClaims } from './provider.ts';
+import { type Identity, readConfig, type Validator } from './validator.ts';
 
 export const JwtConfig = struct('Exactly one of the first three fields must be set.', {
   JWTValidationPubKeys: listOf(text('PEM.')),
@@ -43,8 +43,7 @@ export function jwtValidator(given: Readonly<Record<string, unknown>>, clock: Cl
   if (problem !== undefined) throw refused(`Invalid Auth Method: ${problem}`);
   const keys = keySource(config, clock);
   return {
-    selectable: SELECTABLE,
-    variables: Object.values(config.ClaimMappings).map((name) => `value.${name}`),
+    ...claimBindings(config),
     probe: async () => {
       await keys.probe();
     },
@@ -53,18 +52,28 @@ export function jwtValidator(given: Readonly<Record<string, unknown>>, clock: Cl
       const claims = await keys.verified(credential);
       const invalid = claimsProblem(claims, config, clock.nowMs());
       if (invalid !== undefined) throw new Error(invalid);
-      const { lists, values } = mappedClaims(claims, config);
-      const variables = Object.values(config.ClaimMappings).map((name) => [
-        `value.${name}`,
-        Object.hasOwn(values, name) ? values[name] : '',
-      ]);
-      return { selectable: { value: values, list: lists }, variables: Object.fromEntries(variables) };
+      return identityOf(claims, config);
     },
   };
 }
 
+/** What binding rules can refer to. */
+export function claimBindings({ ClaimMappings }: JwtConfig): Pick<Validator, 'selectable' | 'variables'> {
+  return { selectable: SELECTABLE, variables: Object.values(ClaimMappings).map((name) => `value.${name}`) };
+}
+
+/** @throws Error if a mapped claim has no text form */
+export function identityOf(claims: JwtClaims, config: JwtConfig): Identity {
+  const { lists, values } = mappedClaims(claims, config);
+  const variables = Object.values(config.ClaimMappings).map((name) => [
+    `value.${name}`,
+    Object.hasOwn(values, name) ? values[name] : '',
+  ]);
+  return { selectable: { value: values, list: lists }, variables: Object.fromEntries(variables) };
+}
+
 function configProblem(config: JwtConfig): string | undefined {
-  const { JWKSURL, JWTSupportedAlgs, JWTValidationPubKeys, OIDCDiscoveryURL } = config;
+  const { JWKSURL, JWTValidationPubKeys, OIDCDiscoveryURL } = config;
   const sources = [JWTValidationPubKeys.length > 0, JWKSURL !== '', OIDCDiscoveryURL !== ''];
   if (sources.filter(Boolean).length !== 1)
     return `exactly one of 'JWTValidationPubKeys', 'JWKSURL', or 'OIDCDiscoveryURL' must be set for type "jwt"`;
@@ -75,7 +84,12 @@ function configProblem(config: JwtConfig): string | undefined {
   const badKey = JWTValidationPubKeys.findIndex((pem) => publicKey(pem) === undefined);
   if (badKey >= 0)
     return `error parsing public key JWTValidationPubKeys[${badKey}]: data does not contain any valid RSA, ECDSA, or ED25519 public keys`;
-  const unknown = JWTSupportedAlgs.find((name) => !ALGORITHMS.includes(name));
+  return claimSettingsProblem(config);
+}
+
+/** Validates the settings that the `jwt` and `oidc` methods share. */
+export function claimSettingsProblem(config: JwtConfig): string | undefined {
+  const unknown = config.JWTSupportedAlgs.find((name) => !ALGORITHMS.includes(name));
   if (unknown !== undefined) return `Invalid supported algorithm: ${unknown}`;
   for (const field of ['ClaimMappings', 'ListClaimMappings'] as const) {
     const names = Object.values(config[field]);
@@ -92,14 +106,7 @@ interface KeySource {
 }
 
 function keySource(config: JwtConfig, clock: Clock): KeySource {
-  const {
-    JWKSCACert,
-    JWKSURL,
-    JWTSupportedAlgs,
-    JWTValidationPubKeys,
-    OIDCDiscoveryCACert,
-    OIDCDiscoveryURL,
-  } = config;
+  const { JWKSCACert, JWKSURL, JWTSupportedAlgs, JWTValidationPubKeys, OIDCDiscoveryURL } = config;
   const algorithms = JWTSupportedAlgs.length > 0 ? JWTSupportedAlgs : [...ALGORITHMS, 'EdDSA'];
   if (JWKSURL !== '') {
     const ca = JWKSCACert || undefined;
@@ -110,24 +117,10 @@ function keySource(config: JwtConfig, clock: Clock): KeySource {
     };
   }
   if (OIDCDiscoveryURL !== '') {
-    const ca = OIDCDiscoveryCACert || undefined;
-    // Discovery is cached, and retried after a failure.
-    let discovered: Promise<RemoteKeySet> | undefined;
-    const keys = () => {
-      discovered ??= discoveredUrl(OIDCDiscoveryURL, ca).then((url) => new RemoteKeySet(url, ca, clock));
-      discovered.catch(() => {
-        discovered = undefined;
-      });
-      return discovered;
-    };
-    const allowed = JWTSupportedAlgs.length > 0 ? JWTSupportedAlgs : ['RS256'];
+    const provider = new Provider(config, clock);
     return {
-      probe: () => probeSetting('OIDCDiscoveryURL', keys),
-      async verified(token) {
-        const claims = await signedClaims(token, await keys(), allowed);
-        if (claims.iss === OIDCDiscoveryURL) return claims;
-        throw new Error('error validating signature: oidc: id token issued by a different provider');
-      },
+      probe: () => probeSetting('OIDCDiscoveryURL', () => provider.metadata()),
+      verified: (token) => provider.verified(token),
     };
   }
   const keys = JWTValidationPubKeys.flatMap((pem) => publicKey(pem) ?? []);
@@ -150,38 +143,9 @@ async function claimsByAny(
   throw new Error('no known key successfully validated the token signature');
 }
 
-async function signedClaims(
-  token: string,
-  keys: RemoteKeySet,
-  algorithms: readonly string[],
-): Promise<JwtClaims> {
+export async function probeSetting<T>(setting: string, attempt: () => Promise<T>): Promise<T> {
   try {
-    return claimsIn(await keys.verify(token, [...algorithms]));
-  } catch (error) {
-    throw new Error(`error verifying token: ${messageOf(error)}`);
-  }
-}
-
-function claimsIn(payload: Uint8Array): JwtClaims {
-  const claims: unknown = JSON.parse(Buffer.from(payload).toString());
-  if (typeof claims === 'object' && claims !== null && !Array.isArray(claims)) return claims;
-  throw new Error('failed to unmarshal claims: not an object');
-}
-
-async function discoveredUrl(issuer: string, ca: string | undefined): Promise<string> {
-  const url = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
-  const found = (await fetchJson(url, { tls: { ca } })) as { issuer?: unknown; jwks_uri?: unknown } | null;
-  if (found?.issuer !== issuer)
-    throw new Error(
-      `oidc: issuer did not match the issuer returned by provider, expected ${JSON.stringify(issuer)} got ${JSON.stringify(found?.issuer)}`,
-    );
-  if (typeof found.jwks_uri !== 'string') throw new Error('oidc: the provider names no jwks_uri');
-  return found.jwks_uri;
-}
-
-async function probeSetting(setting: string, attempt: () => Promise<unknown>): Promise<void> {
-  try {
-    await attempt();
+    return await attempt();
   } catch (error) {
     throw new Error(`error checking ${setting}: ${messageOf(error)}`);
   }

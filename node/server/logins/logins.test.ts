@@ -4,6 +4,7 @@ import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { exportJWK, exportSPKI, generateKeyPair, type JWTPayload, SignJWT } from 'jose';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { silentLogger } from '../../../shared/log.ts';
 import { AclRoleRequest, AuthMethodRequest, BindingRuleRequest } from '../../../shared/model/acl.ts';
 import { emptyJson } from '../../lib/go-json.ts';
 import { aclAuthMethodDelete, aclBindingRuleSet, aclLogout, aclRoleSet } from '../../rpc/endpoints.ts';
@@ -46,6 +47,7 @@ beforeEach(() => {
   harness = new Harness();
   options = {
     env: harness.env,
+    log: silentLogger,
     datacenter: 'dc1',
     primaryDatacenter: 'dc1',
     tables: () => harness.store.tables,
@@ -240,7 +242,7 @@ describe('a Kubernetes service account', () => {
 it.each<[Partial<AuthMethodRequest>, string]>([
   [{ Name: '' }, 'Invalid Auth Method: no Name is set'],
   [{ Name: 'a b' }, "invalid Name. Only alphanumeric characters, '-' and '_' are allowed"],
-  [{ Type: 'oidc' }, 'Invalid Auth Method: Type should be one of: ['],
+  [{ Type: 'aws-iam' }, 'Invalid Auth Method: Type should be one of: ['],
   [{ MaxTokenTTL: 1e9 }, 'MaxTokenTTL 1s cannot be less than 1m0s'],
   [{ TokenLocality: 'x' }, "TokenLocality should be one of 'local' or 'global'"],
   [{ Config: {} }, "exactly one of 'JWTValidationPubKeys', 'JWKSURL', or 'OIDCDiscoveryURL' must be set"],

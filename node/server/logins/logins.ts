@@ -1,12 +1,17 @@
 /** Stores auth methods and exchanges valid credentials for ACL tokens. Runs on the leader. */
 
+import { hash } from 'node:crypto';
 import { formatDurationNs, parseDurationNs } from '../../../shared/durations.ts';
 import { type Env, randomUuid } from '../../../shared/env.ts';
-import { ConsulError, messageOf, permissionDenied, refused } from '../../../shared/errors.ts';
+import { badRequest, ConsulError, messageOf, permissionDenied, refused } from '../../../shared/errors.ts';
+import type { Logger } from '../../../shared/log.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import { type AclToken, AuthMethod, type AuthMethodRequest } from '../../../shared/model/acl.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
+import { UNKNOWN_WRITE_SESSION } from '../../../shared/request-id.ts';
+import { upgradeRequired } from '../../rpc/call-level.ts';
 import { nameKey } from '../../state/byte-text.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
 import type { Tables } from '../../state/tables.ts';
 import { expirationOf, tokenOf } from '../endpoints/acl-token.ts';
 import { loggedIn, setObjects } from '../writes/acl-commands.ts';
@@ -14,14 +19,18 @@ import { type Command, resultOf } from '../writes/commands.ts';
 import { bindingsOf } from './bindings.ts';
 import { jwtValidator } from './jwt.ts';
 import { kubernetesValidator } from './kubernetes.ts';
-import type { Validator } from './validator.ts';
+import { type AuthUrlArgs, type CallbackArgs, OidcValidator, type Person } from './oidc.ts';
+import type { Identity, Validator } from './validator.ts';
 
-const TYPES = ['jwt', 'kubernetes'];
+const TYPES = ['jwt', 'kubernetes', 'oidc'];
+/** A person's token always expires, since nothing else notices that the provider has disabled the account. */
+const DEFAULT_OIDC_TTL = '8h';
 /** The validator cache is cleared when it reaches this size. */
 const MAX_CACHED = 256;
 
 export interface LoginsOptions {
   readonly env: Env;
+  readonly log: Logger;
   readonly datacenter: string;
   readonly tables: () => Tables;
   readonly propose: (command: Command) => Promise<unknown>;
@@ -34,9 +43,13 @@ export interface LoginArgs {
 }
 
 /** @throws ConsulError 500 for an unknown type or a bad configuration */
-export function validatorOf({ Config, Type }: Pick<AuthMethod, 'Config' | 'Type'>, env: Env): Validator {
+export function validatorOf(
+  { Config, Name, Type }: Pick<AuthMethod, 'Config' | 'Name' | 'Type'>,
+  env: Env,
+): Validator {
   if (Type === 'jwt') return jwtValidator(Config, env.clock);
   if (Type === 'kubernetes') return kubernetesValidator(Config);
+  if (Type === 'oidc') return new OidcValidator({ Config, Name }, env);
   throw unknownType();
 }
 
@@ -68,6 +81,8 @@ export function storedMethod(
   if (existing !== undefined && Type !== existing.Type)
     throw refused('the Type field of an Auth Method is immutable');
   if (!TYPES.includes(Type)) throw unknownType();
+  if (Type === 'oidc' && clusterLevel(tables()) < 4)
+    throw upgradeRequired('the auth method type oidc', 4, []);
   if (ttlNs !== 0 && ttlNs < MIN_TTL_NS)
     throw refused(
       `MaxTokenTTL ${formatDurationNs(ttlNs)} cannot be less than ${formatDurationNs(MIN_TTL_NS)}`,
@@ -95,6 +110,11 @@ export class Logins {
   readonly #validators = new LruCache<string, { readonly index: number; readonly validator: Validator }>(
     MAX_CACHED,
   );
+  /**
+   * Logins whose code is spent but whose idempotency key was refused. The gateway repeats such a request with a new
+   * key, and the provider would refuse the code.
+   */
+  readonly #redeemed = new LruCache<string, Person>(MAX_CACHED);
 
   constructor(options: LoginsOptions) {
     this.#o = options;
@@ -120,37 +140,92 @@ export class Logins {
 
   /** @throws ConsulError 403 if the credential is valid but grants nothing, or 500 if it is invalid */
   async login({ credential, meta, method: name }: LoginArgs, propose = this.#o.propose): Promise<AclToken> {
+    const method = this.#method(name);
+    const identity = await this.#validatorOf(method)
+      .identify(credential)
+      .catch((error: unknown) => {
+        throw refused(messageOf(error));
+      });
+    return this.#issue(method, identity, meta, propose);
+  }
+
+  /** Begins an OIDC login. @returns the provider's URL @throws ConsulError */
+  async authUrl({ method, ...args }: AuthUrlArgs & { readonly method: string }): Promise<string> {
+    return this.#oidcValidatorOf(this.#method(method)).authUrl(args);
+  }
+
+  /** Completes an OIDC login. @throws ConsulError 403 if no binding rule matches */
+  async callback(
+    args: CallbackArgs & { readonly method: string },
+    propose = this.#o.propose,
+  ): Promise<AclToken> {
+    const method = this.#method(args.method);
+    const validator = this.#oidcValidatorOf(method);
+    const login = validator.pendingLogin(args);
+    const key = hash('sha256', JSON.stringify([method.ModifyIndex, args.state, args.code]), 'base64');
+    const redeemed = this.#redeemed.get(key);
+    this.#redeemed.delete(key);
+    const person = redeemed ?? (await validator.redeem(login, args.code));
+    if (person.claims !== undefined)
+      this.#o.log.debug('OIDC provider response', {
+        method: method.Name,
+        claims: JSON.stringify(person.claims),
+      });
+    try {
+      return await this.#issue(method, person, login.meta, propose);
+    } catch (error) {
+      if (messageOf(error) === UNKNOWN_WRITE_SESSION) this.#redeemed.set(key, person);
+      throw error;
+    }
+  }
+
+  #method(name: string): AuthMethod {
+    const method = this.#o.tables().authMethods.get(nameKey(name));
+    if (method !== undefined) return method;
+    throw new ConsulError(
+      'permission-denied',
+      403,
+      `ACL not found: auth method ${JSON.stringify(name)} not found`,
+    );
+  }
+
+  async #issue(
+    method: AuthMethod,
+    identity: Identity | Person,
+    meta: LoginArgs['meta'],
+    propose: LoginsOptions['propose'],
+  ): Promise<AclToken> {
     const { datacenter, env, tables } = this.#o;
-    const method = tables().authMethods.get(nameKey(name));
-    if (method === undefined)
-      throw new ConsulError(
-        'permission-denied',
-        403,
-        `ACL not found: auth method ${JSON.stringify(name)} not found`,
-      );
-    const validator = this.#validatorOf(method);
-    const identity = await validator.identify(credential).catch((error: unknown) => {
-      throw refused(messageOf(error));
-    });
-    const bindings = bindingsOf(tables(), method.Name, validator, identity, datacenter);
-    if (Object.values(bindings).every((list) => list.length === 0)) throw permissionDenied();
+    const User = 'user' in identity ? identity.user : undefined;
+    const bindings = bindingsOf(tables(), method.Name, this.#validatorOf(method), identity, datacenter);
+    if (Object.values(bindings).every((list) => list.length === 0))
+      throw permissionDenied(User && `no binding rule grants a permission to ${User}`);
     const about = Object.keys(meta).length === 0 ? '' : `: ${JSON.stringify(sorted(meta))}`;
     const content = {
-      Description: `token created via login${about}`,
+      Description: `token created via ${User === undefined ? 'login' : 'OIDC login'}${about}`,
       ...bindings,
       Local: method.TokenLocality !== 'global',
     };
     const nowMs = env.clock.nowMs();
-    const ExpirationTTL = method.MaxTokenTTL === undefined ? 0 : parseDurationNs(method.MaxTokenTTL);
+    const ExpirationTTL = parseDurationNs(
+      method.MaxTokenTTL ?? (User === undefined ? '0' : DEFAULT_OIDC_TTL),
+    );
     const ExpirationTime = expirationOf({ ExpirationTime: '', ExpirationTTL }, nowMs);
     const token = tokenOf(content, {
       AccessorID: randomUuid(env.random),
       SecretID: randomUuid(env.random),
       AuthMethod: method.Name,
+      ...(User !== undefined && { User }),
       ...(ExpirationTime !== undefined && { ExpirationTime }),
       CreateTime: new Date(nowMs).toISOString(),
     });
     return resultOf(await propose(loggedIn({ token }))) as AclToken;
+  }
+
+  #oidcValidatorOf(method: AuthMethod): OidcValidator {
+    const validator = this.#validatorOf(method);
+    if (validator instanceof OidcValidator) return validator;
+    throw badRequest(`auth method ${JSON.stringify(method.Name)} has the type "${method.Type}", not "oidc"`);
   }
 
   #validatorOf(method: AuthMethod): Validator {

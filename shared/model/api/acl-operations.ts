@@ -20,6 +20,10 @@ import {
   BootstrapToken,
   ExpandedToken,
   LoginRequest,
+  OidcAuthUrl,
+  OidcAuthUrlRequest,
+  OidcCallbackRequest,
+  OidcMethod,
   PolicyTemplate,
   ReplicationStatus,
   TemplateVariables,
@@ -257,6 +261,22 @@ export const ACL_OPERATIONS = {
     otherwise,
   }),
   aclLogout: post('/v1/acl/logout', 'key', 'Revokes a token created by a login.', DONE, DC, ACL_ERRORS),
+  aclOidcAuthUrl: post('/v1/acl/oidc/auth-url', 'idempotent', 'Begins an OIDC login.', OidcAuthUrl, DC, {
+    body: OidcAuthUrlRequest,
+    otherwise,
+  }),
+  aclOidcCallback: post('/v1/acl/oidc/callback', 'key', 'Completes an OIDC login.', AclToken, DC, {
+    body: OidcCallbackRequest,
+    otherwise,
+  }),
+  aclOidcMethods: get(
+    '/v1/internal/ui/oidc-auth-methods',
+    'no-store',
+    'The names of the `oidc` auth methods. Needs no token.',
+    listOf(OidcMethod),
+    READ,
+    { otherwise: ACLS_DISABLED },
+  ),
   aclAuthorize: post(
     '/v1/internal/acl/authorize',
     'idempotent',

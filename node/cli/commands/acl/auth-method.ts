@@ -64,7 +64,7 @@ const create = clientCommand({
   synopsis: 'Creates an auth method',
   usage: `Usage: proconsul acl auth-method create -name NAME -type TYPE [options]
 
-  Creates an auth method of the type kubernetes or jwt.`,
+  Creates an auth method of the type kubernetes, jwt or oidc.`,
   flags: { ...NAME, type: text('Type of the auth method.'), ...SETTING_FLAGS, ...SHOW_FLAGS },
   async run(call) {
     const { client, flags } = call;

@@ -27,6 +27,7 @@ export interface Token extends Grants, Indexed {
   readonly Description: string;
   readonly Local: boolean;
   readonly AuthMethod?: string;
+  readonly User?: string;
   readonly ExpirationTime?: string;
   readonly CreateTime: string;
 }
@@ -47,6 +48,7 @@ function headOf(token: Token, showsMeta: boolean): string {
     Description: token.Description,
     Local: String(token.Local),
     'Auth Method': AuthMethod ? `${AuthMethod} (Namespace: )` : undefined,
+    User: token.User,
     'Create Time': goTimeText(token.CreateTime),
     'Expiration Time': ExpirationTime && goTimeText(ExpirationTime),
     ...metaRows(token, showsMeta),
