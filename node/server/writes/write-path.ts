@@ -61,6 +61,7 @@ type LeaderWrite = Pick<RpcRequest, 'args' | 'name' | 'requestId'> & { readonly 
 export class WritePath {
   readonly #o: WritePathOptions;
   readonly #ownership = new KeyedQueue();
+  readonly #retries = new KeyedQueue();
 
   constructor(options: WritePathOptions) {
     this.#o = options;
@@ -122,7 +123,10 @@ export class WritePath {
    * @throws ConsulError `not-leader`
    */
   asLeader(write: LeaderWrite): Promise<unknown> {
-    const { guard, handlers } = this.#o;
+    const { guard, handlers, operations } = this.#o;
+    // An operation can have effects before it commits, such as spending an OIDC code, so a retry waits for its result.
+    if (write.requestId !== undefined && operations.get(write.name)?.logs !== undefined)
+      return this.#retries.run([write.requestId], () => this.#commit(write));
     const keys = guard && handlers.get(write.name)?.ownershipKeys?.(write.args as never);
     return keys === undefined ? this.#commit(write) : this.#ownership.run(keys, () => this.#commit(write));
   }
