@@ -12,7 +12,7 @@ import {
 import type { Input } from '../../../../shared/model/schema.ts';
 import { UPGRADE_REQUIRED } from '../../../../shared/wire/protocol-level.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { batches } from './writes.ts';
+import { batches } from '../../transactions.ts';
 
 type Update = Input<typeof MigrationUpdate>;
 

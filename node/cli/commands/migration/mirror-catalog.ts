@@ -3,6 +3,7 @@
 import type { Clock } from '../../../../shared/env.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
 import type { ApiClient } from '../../api-client.ts';
+import { CHANGED } from '../../transactions.ts';
 import { type Catalog, type CatalogPlan, planCopies } from './catalog-plan.ts';
 import type { Change } from './changes.ts';
 import { IMPORTED, importRecords, ledgerName } from './conflicts.ts';
@@ -10,7 +11,7 @@ import { updateMigration } from './ledger.ts';
 import type { Clusters, PassResult } from './mirror-keys.ts';
 import { metaOf, STAND_IN_META } from './placeholder-node.ts';
 import { contentsOf } from './sources.ts';
-import { CHANGED, type Refusal, write } from './writes.ts';
+import { type Refusal, write } from './writes.ts';
 
 export class CatalogMirror {
   readonly #clusters: Clusters;

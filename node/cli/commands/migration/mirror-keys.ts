@@ -4,13 +4,14 @@ import { readEntries, valueBytes } from '../../../../shared/client/kv.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import { homeOf } from '../../../../shared/model/migration.ts';
 import type { ApiClient } from '../../api-client.ts';
+import { batches, CHANGED, transact } from '../../transactions.ts';
 import type { Fields } from './contents.ts';
 import { cancelled, completed, isMoving } from './homes.ts';
 import { type KeyPlan, type KeyWrite, planKeys } from './key-plan.ts';
 import { type Ledger, readMigration, updateMigration } from './ledger.ts';
 import { GUARD_NODE, MIRROR_META } from './placeholder-node.ts';
 import { checkPermissions } from './sources.ts';
-import { batches, CHANGED, isRefusal, transact } from './writes.ts';
+import { isRefusal } from './writes.ts';
 
 export interface Clusters {
   readonly old: ApiClient;

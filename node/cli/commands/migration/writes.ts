@@ -2,18 +2,12 @@
 
 import { valueBytes } from '../../../../shared/client/kv.ts';
 import { RequestError } from '../../../../shared/client/transport.ts';
-import { renderJson } from '../../../../shared/json.ts';
 import { isPlainObject, type Uint64 } from '../../../../shared/model/schema.ts';
-import type { TxnError } from '../../../../shared/model/txn.ts';
 import type { ApiClient } from '../../api-client.ts';
+import { batches, CHANGED, MAX_TXN_OPERATIONS, reasonOf, transact } from '../../transactions.ts';
 import type { Change } from './changes.ts';
 import { type Fields, type Item, type Kind, list } from './contents.ts';
 import { inParallel } from './sources.ts';
-
-/** The servers' limit on operations per transaction. */
-const MAX_TXN_OPERATIONS = 128;
-/** Size budget per transaction, after base64 encoding. The servers' limit is 512 KiB. */
-const MAX_TXN_LENGTH = 400_000;
 
 export interface Refusal {
   readonly change: Change;
@@ -151,27 +145,6 @@ function indexOf(shown: Fields = {}): Uint64 {
   return typeof ModifyIndex === 'number' || typeof ModifyIndex === 'bigint' ? ModifyIndex : 0;
 }
 
-/** Splits items into batches of at most `maxItems` that fit a transaction. A larger item is alone in its batch. */
-export function* batches<T>(
-  items: readonly T[],
-  lengthOf: (item: T) => number,
-  maxItems: number,
-): Generator<T[]> {
-  let batch: T[] = [];
-  let length = 0;
-  for (const item of items) {
-    const own = lengthOf(item);
-    if (batch.length === maxItems || (batch.length > 0 && length + own > MAX_TXN_LENGTH)) {
-      yield batch;
-      batch = [];
-      length = 0;
-    }
-    batch.push(item);
-    length += own;
-  }
-  if (batch.length > 0) yield batch;
-}
-
 /** Keys that were modified since they were read are skipped and added to `refusals`. */
 async function writeKeys(client: ApiClient, changes: readonly Change[], refusals: Refusal[]): Promise<void> {
   const [only] = changes;
@@ -189,42 +162,6 @@ async function writeKeys(client: ApiClient, changes: readonly Change[], refusals
   }
   for (const [change, reason] of await transact(client, changes, (each) => [operationOf(each)]))
     refusals.push({ change, reason });
-}
-
-/** Writes the items in one transaction, which is repeated without those that fail. @returns their reasons */
-export async function transact<T>(
-  client: ApiClient,
-  items: readonly T[],
-  operationsOf: (item: T) => readonly Fields[],
-): Promise<ReadonlyMap<T, string>> {
-  const reasons = new Map<T, string>();
-  for (let left = items; left.length > 0; left = left.filter((item) => !reasons.has(item))) {
-    const operations = left.flatMap((item) => operationsOf(item).map((operation) => ({ item, operation })));
-    const body = renderJson(
-      operations.map(({ operation }) => operation),
-      false,
-    );
-    const response = await client.send({ method: 'PUT', path: '/v1/txn', body, accept: [409] });
-    if (response.status === 200) break;
-    const { Errors } = JSON.parse(Buffer.from(response.bytes).toString()) as {
-      readonly Errors: readonly TxnError[];
-    };
-    const known = reasons.size;
-    for (const { OpIndex, What } of Errors) {
-      const item = operations[OpIndex]?.item;
-      if (item !== undefined && !reasons.has(item)) reasons.set(item, reasonOf(What));
-    }
-    if (reasons.size === known) throw new Error('a transaction was refused without a reason');
-  }
-  return reasons;
-}
-
-export const CHANGED = 'modified concurrently, left unchanged';
-
-function reasonOf(message: string): string {
-  return /index is stale|failed index check|failed to check index|^key ".*" exists$/.test(message)
-    ? CHANGED
-    : message;
 }
 
 function operationOf({ name, present, wanted }: Change): Fields {

@@ -1,0 +1,83 @@
+/** Writes many items in transactions, so that a rejected item does not stop the others. */
+
+import { renderJson } from '../../shared/json.ts';
+import type { TxnError } from '../../shared/model/txn.ts';
+import type { ApiClient } from './api-client.ts';
+
+/** The servers' limit on operations per transaction. */
+export const MAX_TXN_OPERATIONS = 128;
+/** Size budget per transaction, after base64 encoding. The servers' limit is 512 KiB. */
+const MAX_TXN_LENGTH = 400_000;
+
+/** Splits items into batches of at most `maxItems` that fit a transaction. A larger item is alone in its batch. */
+export function* batches<T>(
+  items: readonly T[],
+  lengthOf: (item: T) => number,
+  maxItems: number,
+): Generator<T[]> {
+  let batch: T[] = [];
+  let length = 0;
+  for (const item of items) {
+    const own = lengthOf(item);
+    if (batch.length === maxItems || (batch.length > 0 && length + own > MAX_TXN_LENGTH)) {
+      yield batch;
+      batch = [];
+      length = 0;
+    }
+    batch.push(item);
+    length += own;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+interface TransactOptions {
+  /** Operations that must succeed for anything to be written. */
+  readonly guards?: readonly object[];
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Writes the items in one transaction, which is repeated without those that fail.
+ *
+ * @returns their reasons
+ * @throws Error if a guard fails
+ */
+export async function transact<T>(
+  client: ApiClient,
+  items: readonly T[],
+  operationsOf: (item: T) => readonly object[],
+  { guards = [], signal }: TransactOptions = {},
+): Promise<ReadonlyMap<T, string>> {
+  const reasons = new Map<T, string>();
+  for (let left = items; left.length > 0; left = left.filter((item) => !reasons.has(item))) {
+    const operations = left.flatMap((item) => operationsOf(item).map((operation) => ({ item, operation })));
+    const body = renderJson([...guards, ...operations.map(({ operation }) => operation)], false);
+    const response = await client.send({
+      method: 'PUT',
+      path: '/v1/txn',
+      body,
+      accept: [409],
+      options: { signal },
+    });
+    if (response.status === 200) break;
+    const { Errors } = JSON.parse(Buffer.from(response.bytes).toString()) as {
+      readonly Errors: readonly TxnError[];
+    };
+    const known = reasons.size;
+    for (const { OpIndex, What } of Errors) {
+      if (OpIndex < guards.length) throw new Error(What);
+      const item = operations[OpIndex - guards.length]?.item;
+      if (item !== undefined && !reasons.has(item)) reasons.set(item, reasonOf(What));
+    }
+    if (reasons.size === known) throw new Error('a transaction was refused without a reason');
+  }
+  return reasons;
+}
+
+export const CHANGED = 'modified concurrently, left unchanged';
+
+export function reasonOf(message: string): string {
+  return /index is stale|failed index check|failed to check index|^key ".*" exists$/.test(message)
+    ? CHANGED
+    : message;
+}
