@@ -5,6 +5,7 @@ import { type Clock, realEnv } from '../../shared/env.ts';
 import { STATUS_CODES } from '../../shared/node/builtin-http.ts';
 import { trustSystem } from '../../shared/node/system-trust.ts';
 import { proxyFor } from './proxy.ts';
+import { readText } from './response-body.ts';
 
 export interface OutboundRequest {
   readonly method?: string;
@@ -40,8 +41,8 @@ const MAX_REDIRECTS = 10;
 /** Sends a request and follows safe redirects. @returns the final response, whatever its status */
 export async function sendRequest(url: string, options: OutboundRequest = {}): Promise<OutboundResponse> {
   const { clock = realEnv.clock, method = 'GET', timeoutMs = TIMEOUT_MS } = options;
-  // Loaded on first use, because most agents never call an external service.
-  const undici = await import('undici');
+  // Loading the library does not count towards the timeout.
+  await loadUndici();
   let target = new URL(url);
   let headers = { ...basicAuthorization(target), ...options.headers };
   const deadline = new AbortController();
@@ -50,7 +51,7 @@ export async function sendRequest(url: string, options: OutboundRequest = {}): P
   );
   try {
     for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
-      const response = await exchange(undici, target, { ...options, headers }, deadline.signal);
+      const response = await exchange(target, { ...options, headers }, deadline.signal);
       const next = redirectTarget(target, method, response);
       if (next === undefined) return response;
       // Services put credentials in headers of many names.
@@ -87,14 +88,30 @@ function basicAuthorization({ username, password }: URL): Record<string, string>
   };
 }
 
-/** Requests are rare and differ in their TLS settings, so each has its own connection. */
-async function exchange(
-  undici: typeof Undici,
+function exchange(url: URL, options: OutboundRequest, signal: AbortSignal): Promise<OutboundResponse> {
+  const { maxBytes = MAX_BYTES } = options;
+  return streamRequest(url, options, signal, async ({ body, ...head }) => ({
+    ...head,
+    text: await readText(body, maxBytes, url.host),
+  }));
+}
+
+export interface StreamedResponse extends Omit<OutboundResponse, 'text'> {
+  readonly body: AsyncIterable<Uint8Array>;
+}
+
+/**
+ * Sends a request, follows no redirect, and keeps the connection open while `consume` reads the response. Requests
+ * are rare and differ in their TLS settings, so each has its own connection.
+ */
+export async function streamRequest<T>(
   url: URL,
-  options: OutboundRequest,
+  options: Omit<OutboundRequest, 'timeoutMs' | 'maxBytes' | 'clock'>,
   signal: AbortSignal,
-): Promise<OutboundResponse> {
-  const { method = 'GET', maxBytes = MAX_BYTES } = options;
+  consume: (response: StreamedResponse) => Promise<T>,
+): Promise<T> {
+  const { method = 'GET' } = options;
+  const undici = await loadUndici();
   const dispatcher = dispatcherFor(undici, url, options);
   // Destroying the dispatcher also ends a request that is still connecting; aborting it would not.
   const destroy = () => dispatcher.destroy(null, () => undefined);
@@ -109,19 +126,12 @@ async function exchange(
       signal,
       headersTimeout: 0,
     });
-    const chunks: Buffer[] = [];
-    let length = 0;
-    for await (const chunk of response.body) {
-      length += chunk.length;
-      if (length > maxBytes) throw new Error(`${url.host} returned more than ${maxBytes} bytes`);
-      chunks.push(chunk);
-    }
     const headers = Object.entries(response.headers).map(([name, value]) => [name, String(value)]);
-    return {
+    return await consume({
       status: response.statusCode,
       headers: Object.fromEntries(headers),
-      text: Buffer.concat(chunks).toString(),
-    };
+      body: response.body,
+    });
   } catch (error) {
     signal.throwIfAborted();
     // A host with several addresses fails with an AggregateError that has no message.
@@ -130,6 +140,11 @@ async function exchange(
     signal.removeEventListener('abort', destroy);
     destroy();
   }
+}
+
+/** Loaded on first use, because most agents never call an external service. */
+function loadUndici(): Promise<typeof Undici> {
+  return import('undici');
 }
 
 function dispatcherFor(
