@@ -46,6 +46,7 @@ export const rootCommand: CommandGroup = {
     rtt: () => import('./commands/rtt.ts'),
     services: () => import('./commands/services.ts'),
     snapshot: () => import('./commands/snapshot.ts'),
+    sync: () => import('./commands/sync/sync.ts'),
     tls: () => import('./commands/tls.ts'),
     troubleshoot: () => import('./commands/troubleshoot.ts'),
     upgrade: () => import('./commands/upgrade.ts'),

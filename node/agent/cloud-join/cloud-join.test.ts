@@ -382,7 +382,7 @@ test.each(['consul.hashicorp.com/auto-join-port', 'hashicorp/consul-auto-join-po
       /^Bearer secret \/api\/v1\/namespaces\/infra\/pods\?labelSelector=app%3Dconsul&/,
     );
     await expect(find('provider=k8s', kubernetes)).rejects.toThrow(
-      '/.kube/config not found, and the agent is not running in a pod',
+      '/.kube/config not found, and the program is not running in a pod',
     );
   },
 );

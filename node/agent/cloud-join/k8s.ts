@@ -28,7 +28,7 @@ export const findInKubernetes: FindAgents = async (of, cloud) => {
     .flatMap((pod) => addressOf(pod, /^(?:1|t|true)$/i.test(of('host_network'))));
 };
 
-interface Cluster {
+export interface Cluster {
   readonly url: string;
   readonly token?: string | undefined;
   readonly ca?: string | undefined;
@@ -38,11 +38,11 @@ interface Cluster {
 }
 
 /** Uses the given kubeconfig, the default kubeconfig, or the in-cluster service account. */
-function clusterFrom(file: string, env: NodeJS.ProcessEnv): Cluster {
+export function clusterFrom(file: string, env: NodeJS.ProcessEnv): Cluster {
   const path = file || env.KUBECONFIG?.split(':')[0] || join(env.HOME ?? homedir(), '.kube', 'config');
   if (file !== '' || existsSync(path)) return clusterOfFile(path);
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = env;
-  if (!host || !port) throw new Error(`${path} not found, and the agent is not running in a pod`);
+  if (!host || !port) throw new Error(`${path} not found, and the program is not running in a pod`);
   const [token = '', ca = ''] = ['token', 'ca.crt'].map((name) => readTextFile(join(ACCOUNT, name)));
   return {
     url: `https://${joinHostPort(host, Number(port))}`,

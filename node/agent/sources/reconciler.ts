@@ -1,0 +1,204 @@
+/** Makes a registry match the instances of a source, such as Docker or Kubernetes. */
+
+import { createBackoff } from '../../../shared/client/pacing.ts';
+import { type Env, pause, repeat } from '../../../shared/env.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { Logger } from '../../../shared/log.ts';
+
+/** How often the registry is read again, to repair changes that others made. */
+export const RESYNC_INTERVAL_MS = 60_000;
+export const RETRY_BACKOFF = { maxMs: 5000 };
+
+export interface Instance {
+  readonly id: string;
+  /** The object that declares the instance, such as `container web-1`. */
+  readonly origin: string;
+}
+
+export interface Problem {
+  readonly origin: string;
+  readonly error: string;
+}
+
+export interface DesiredSet<I> {
+  /** Of several instances with one ID, the first is registered. */
+  readonly instances: readonly I[];
+  readonly problems: readonly Problem[];
+}
+
+/** A registered instance. Only the source's own entries are ever changed or removed. */
+export interface Entry {
+  readonly id: string;
+  readonly isOwn: boolean;
+}
+
+export interface Write<I, E> {
+  readonly wanted: I;
+  readonly present: E | undefined;
+}
+
+/** The reason for each rejected item. All others were written. */
+export type Refusals<T> = ReadonlyMap<T, string>;
+
+/** The registry. A method that throws ends the pass, which is retried with backoff. */
+export interface Target<I, E> {
+  /** @param mayBeCached whether the last result, plus the writes since then, will do */
+  read(mayBeCached: boolean): Promise<Iterable<E>>;
+  isSame(wanted: I, present: E): boolean;
+  write(writes: readonly Write<I, E>[]): Promise<Refusals<Write<I, E>>>;
+  remove(entries: readonly E[]): Promise<Refusals<E>>;
+}
+
+export interface PassResult {
+  readonly instances: number;
+  readonly written: number;
+  readonly removed: number;
+  readonly problems: number;
+}
+
+export interface ReconcilerOptions<I, E> {
+  /** Returns undefined until the source has been listed completely, and its last known state during an outage. */
+  readonly desired: () => DesiredSet<I> | undefined;
+  readonly target: Target<I, E>;
+  readonly env: Env;
+  readonly log: Logger;
+  readonly onPass?: (result: PassResult) => void;
+  readonly onFailure?: (reason: string) => void;
+}
+
+/** Invariant: one pass runs at a time, and every `wake` is followed by a pass that starts after it. */
+export class Reconciler<I extends Instance, E extends Entry> {
+  readonly #o: ReconcilerOptions<I, E>;
+  #woken = Promise.withResolvers<void>();
+  #isResyncDue = true;
+  /** The problems of the last pass, which are not logged again. */
+  #reported: ReadonlySet<string> = new Set();
+
+  constructor(options: ReconcilerOptions<I, E>) {
+    this.#o = options;
+  }
+
+  /** Call when the desired set may have changed. */
+  wake(): void {
+    this.#woken.resolve();
+  }
+
+  /** Resolves when the signal aborts. Never rejects. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { env, log, onFailure } = this.#o;
+    const failures = failureLog(log, 'writing to the registry');
+    const backoff = createBackoff(env, RETRY_BACKOFF);
+    const resync = repeat(env.clock, RESYNC_INTERVAL_MS, () => {
+      this.#isResyncDue = true;
+      this.wake();
+    });
+    signal.addEventListener('abort', () => this.wake(), { once: true });
+    while (!signal.aborted) {
+      this.#woken = Promise.withResolvers();
+      try {
+        await this.#pass();
+        failures.succeeded();
+        backoff.reset();
+        await this.#woken.promise;
+      } catch (error) {
+        if (signal.aborted) break;
+        // A failed write may have been applied.
+        this.#isResyncDue = true;
+        failures.failed(error);
+        onFailure?.(messageOf(error));
+        await pause(env.clock, backoff.nextDelayMs(), signal);
+      }
+    }
+    resync.cancel();
+  }
+
+  async #pass(): Promise<void> {
+    const { desired, target, onPass } = this.#o;
+    const wanted = desired();
+    if (wanted === undefined) return;
+    const mayBeCached = !this.#isResyncDue;
+    this.#isResyncDue = false;
+    const { writes, removals, conflicts } = planChanges(
+      wanted.instances,
+      await target.read(mayBeCached),
+      target,
+    );
+    // Additions come first, so that a service whose instances are replaced never has none.
+    const unwritten = await target.write(writes);
+    const unremoved = await target.remove(removals);
+    const problems = [
+      ...wanted.problems,
+      ...conflicts,
+      ...[...unwritten].map(([{ wanted }, error]) => ({ origin: wanted.origin, error })),
+      ...[...unremoved].map(([{ id }, error]) => ({ origin: `instance ${id}`, error })),
+    ];
+    this.#report(problems);
+    onPass?.({
+      instances: wanted.instances.length,
+      written: writes.length - unwritten.size,
+      removed: removals.length - unremoved.size,
+      problems: this.#reported.size,
+    });
+  }
+
+  #report(problems: readonly Problem[]): void {
+    const current = new Map(problems.map((problem) => [`${problem.origin}\n${problem.error}`, problem]));
+    for (const [key, { origin, error }] of current)
+      if (!this.#reported.has(key)) this.#o.log.warn(`cannot sync ${origin} as declared`, { error });
+    this.#reported = new Set(current.keys());
+  }
+}
+
+/** Compares IDs without regard to case, as the catalog does. */
+function planChanges<I extends Instance, E extends Entry>(
+  instances: readonly I[],
+  entries: Iterable<E>,
+  target: Pick<Target<I, E>, 'isSame'>,
+): { writes: Write<I, E>[]; removals: E[]; conflicts: Problem[] } {
+  const registered = Map.groupBy(entries, ({ id }) => id.toLowerCase());
+  const claimed = new Map<string, I>();
+  const writes: Write<I, E>[] = [];
+  const conflicts: Problem[] = [];
+  for (const wanted of instances) {
+    const key = wanted.id.toLowerCase();
+    const namesakes = registered.get(key) ?? [];
+    const holder = namesakes.some(({ isOwn }) => !isOwn) ? 'another source' : claimed.get(key)?.origin;
+    if (holder !== undefined) {
+      conflicts.push({ origin: wanted.origin, error: `the ID ${wanted.id} is in use by ${holder}` });
+      continue;
+    }
+    claimed.set(key, wanted);
+    const [present] = namesakes;
+    if (present === undefined || !target.isSame(wanted, present)) writes.push({ wanted, present });
+  }
+  const removals = [...registered].flatMap(([key, namesakes]) =>
+    claimed.has(key) ? [] : namesakes.filter(({ isOwn }) => isOwn),
+  );
+  return { writes, removals, conflicts };
+}
+
+/** Logs the start of an outage, a change of its cause, and its end. */
+export function failureLog(
+  log: Logger,
+  activity: string,
+): { failed(error: unknown): void; succeeded(): void } {
+  let last: string | undefined;
+  return {
+    failed(error) {
+      if (messageOf(error) !== last) log.warn(`${activity} failed, retrying`, { error: messageOf(error) });
+      last = messageOf(error);
+    },
+    succeeded() {
+      if (last !== undefined) log.info(`${activity} has resumed`);
+      last = undefined;
+    },
+  };
+}
+
+/** Splits at commas, except those escaped as `\,`, and drops empty tags. */
+export function parseTags(text: string): string[] {
+  return text
+    .split(/(?<!\\),/)
+    .map((tag) => tag.replaceAll('\\,', ',').trim())
+    .filter((tag) => tag !== '');
+}

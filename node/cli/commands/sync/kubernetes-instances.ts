@@ -1,0 +1,230 @@
+/** Derives catalog instances from Kubernetes objects, with the annotations, names and IDs of consul-k8s. */
+
+import { hash } from 'node:crypto';
+import { MAX_PAIRS, metadataProblem } from '../../../../shared/metadata.ts';
+import {
+  BLANK_CHECK,
+  BLANK_SERVICE,
+  type HealthCheck,
+  NO_INDEXES,
+  type Service,
+} from '../../../../shared/model/catalog.ts';
+import { OWNER_KEY } from '../../../../shared/targets/definition.ts';
+import {
+  type DesiredSet,
+  type Instance,
+  type Problem,
+  parseTags,
+} from '../../../agent/sources/reconciler.ts';
+import { parseBool } from '../../../lib/parse-bool.ts';
+import {
+  ANNOTATION_PREFIX,
+  type Endpoint,
+  type EndpointSlice,
+  type KubernetesNode,
+  type KubernetesPort,
+  type KubernetesService,
+} from './kubernetes-objects.ts';
+
+export const SOURCE_META = { 'external-source': 'kubernetes' } as const;
+/** The most Meta pairs that the syncer sets itself. */
+const OWN_META_PAIRS = 7;
+const MAX_UINT16 = 65_535;
+
+export interface CatalogInstance extends Instance {
+  readonly service: Service;
+  /** Undefined for an address that is not a pod's. */
+  readonly check: HealthCheck | undefined;
+}
+
+export interface ClusterState {
+  readonly services: Iterable<KubernetesService>;
+  readonly slices: Iterable<EndpointSlice>;
+  readonly nodes: Iterable<KubernetesNode>;
+}
+
+export interface SyncScope {
+  /** The catalog node. */
+  readonly node: string;
+  readonly owner: string;
+  /** Whether Services without the `sync` annotation are included. */
+  readonly all: boolean;
+}
+
+/** What the instances of one Service have in common. */
+interface Template {
+  readonly origin: string;
+  readonly namespace: string;
+  readonly service: Omit<Service, 'CreateIndex' | 'ModifyIndex'>;
+  /** The default port's name, or its number. Undefined if the Service has no ports. */
+  readonly defaultPort: string | number | undefined;
+}
+
+type Ports = Pick<Service, 'Port' | 'Ports'>;
+
+export function desiredInstances(state: ClusterState, scope: SyncScope): DesiredSet<CatalogInstance> {
+  const slices = Map.groupBy(state.slices, ({ service }) => service);
+  const nodes = new Map(Array.from(state.nodes, (node) => [node.name, node]));
+  const problems: Problem[] = [];
+  // The oldest Service keeps a contested ID, in whichever order the Services were seen.
+  const age = ({ createdAt, namespace, name }: KubernetesService) => `${createdAt} ${namespace}/${name}`;
+  const services = [...state.services].sort((a, b) => (age(a) < age(b) ? -1 : 1));
+  const instances = services.flatMap((service) => {
+    const key = `${service.namespace}/${service.name}`;
+    const origin = `Service ${key}`;
+    const report = (error: string) => void problems.push({ origin, error });
+    if (!isSynced(service, scope.all, report)) return [];
+    const template = templateOf(service, origin, scope.owner, report);
+    if (service.externalIps.length > 0 || service.type === 'LoadBalancer') {
+      const addresses = new Set(service.externalIps.length > 0 ? service.externalIps : service.ingress);
+      const ports = portsOf(service.ports, template) ?? {};
+      return [...addresses].map((address) => instanceOf(template, address, { ...ports, Address: address }));
+    }
+    return [...mergedEndpoints(slices.get(key) ?? [], service, template)].flatMap(({ endpoint, ports }) => {
+      const node = nodes.get(endpoint.node);
+      const Address = service.type === 'NodePort' ? node?.address : endpoint.address;
+      if (Address) return podInstance(template, endpoint, node, { ...ports, Address }, scope.node);
+      report(`the node of endpoint ${endpoint.address} has no known address`);
+      return [];
+    });
+  });
+  return { instances, problems };
+}
+
+type Report = (error: string) => void;
+
+const ignored = (name: string, reason: string) =>
+  `ignored the annotation ${ANNOTATION_PREFIX}${name}: ${reason}`;
+
+function isSynced({ annotations: { sync }, type }: KubernetesService, all: boolean, report: Report): boolean {
+  const isRequested = sync === undefined ? undefined : parseBool(sync);
+  if (sync !== undefined && isRequested === undefined) report(ignored('sync', 'it must be true or false'));
+  if (type !== 'ExternalName') return isRequested ?? all;
+  if (isRequested) report('Services of type ExternalName are not supported');
+  return false;
+}
+
+/** An invalid annotation is ignored, so that a typo neither removes the instances nor freezes their health. */
+function templateOf(source: KubernetesService, origin: string, owner: string, report: Report): Template {
+  const { annotations, name, namespace } = source;
+  const { weight = '1', tags = '' } = annotations;
+  if (!isUint16(weight)) report(ignored('weight', `it must be a number from 1 to ${MAX_UINT16}`));
+  const service = {
+    ...BLANK_SERVICE,
+    Service: annotations.name?.trim() || `${name}-${namespace}`,
+    Tags: [...new Set(['k8s', ...parseTags(tags)])],
+    Meta: {
+      ...declaredMeta(source, report),
+      ...SOURCE_META,
+      'external-k8s-ns': namespace,
+      [OWNER_KEY]: owner,
+    },
+    Weights: { Passing: isUint16(weight) ? Number(weight) : 1, Warning: 1 },
+  };
+  return { origin, namespace, service, defaultPort: defaultPortOf(source, report) };
+}
+
+function declaredMeta({ annotations, ports }: KubernetesService, report: Report): Record<string, string> {
+  const pairs: [string, string][] = [];
+  for (const [name, value] of Object.entries(annotations)) {
+    if (!name.startsWith('meta-')) continue;
+    const key = name.slice('meta-'.length);
+    const isOwn = key in SOURCE_META || key === OWNER_KEY || key.startsWith('external-k8s-');
+    const problem = isOwn ? 'the syncer sets this key' : metadataProblem({ [key]: value });
+    if (problem === undefined) pairs.push([key, value]);
+    else report(ignored(name, problem));
+  }
+  for (const { name, port } of ports)
+    if (annotations[`meta-port-${name}`] === undefined) pairs.push([`port-${name}`, String(port)]);
+  const dropped = pairs.splice(MAX_PAIRS - OWN_META_PAIRS).map(([key]) => key);
+  if (dropped.length > 0) report(`Meta is limited to ${MAX_PAIRS} pairs, so it lacks ${dropped.join(', ')}`);
+  return Object.fromEntries(pairs);
+}
+
+function defaultPortOf({ annotations, ports }: KubernetesService, report: Report): Template['defaultPort'] {
+  const { port } = annotations;
+  if (port === undefined) return ports[0]?.name;
+  if (isUint16(port)) return Number(port);
+  if (ports.some(({ name }) => name === port)) return port;
+  report(ignored('port', 'it must be a port number or the name of a port'));
+  return ports[0]?.name;
+}
+
+/** @returns undefined if the default port is not among `ports` */
+function portsOf(ports: readonly KubernetesPort[], { defaultPort }: Template): Ports | undefined {
+  if (defaultPort === undefined) return {};
+  const found = ports.find(({ name, port }) => name === defaultPort || port === defaultPort);
+  const main =
+    found ?? (typeof defaultPort === 'number' ? { name: 'default', port: defaultPort } : undefined);
+  if (main === undefined) return undefined;
+  const others = ports.filter(({ name }) => name !== main.name).sort((a, b) => (a.name < b.name ? -1 : 1));
+  return {
+    Port: main.port,
+    Ports: [main, ...others].map(({ name, port }, at) => ({
+      Name: name || 'port1',
+      Port: port,
+      Default: at === 0,
+    })),
+  };
+}
+
+/** An address can be in two slices while it moves, or when a new pod reuses it. The ready endpoint wins. */
+function mergedEndpoints(
+  slices: readonly EndpointSlice[],
+  service: KubernetesService,
+  template: Template,
+): Iterable<{ endpoint: Endpoint; ports: Ports }> {
+  const merged = new Map<string, { endpoint: Endpoint; ports: Ports }>();
+  for (const slice of slices) {
+    const ports = portsOf(service.type === 'NodePort' ? service.nodePorts : slice.ports, template);
+    if (ports === undefined) continue;
+    for (const endpoint of slice.endpoints)
+      if (merged.get(endpoint.address)?.endpoint.state !== 'ready')
+        merged.set(endpoint.address, { endpoint, ports });
+  }
+  return merged.values();
+}
+
+function podInstance(
+  template: Template,
+  { address, state, refKind, refName, node: nodeName, zone }: Endpoint,
+  node: KubernetesNode | undefined,
+  fields: Partial<Service>,
+  catalogNode: string,
+): CatalogInstance {
+  const Meta = {
+    ...template.service.Meta,
+    ...(refKind && { 'external-k8s-ref-kind': refKind }),
+    ...(refName && { 'external-k8s-ref-name': refName }),
+    ...(nodeName && { 'external-k8s-node-name': nodeName }),
+    ...(zone && { 'external-k8s-topology-zone': zone }),
+  };
+  const Locality = { ...(node?.region && { Region: node.region }), ...(zone && { Zone: zone }) };
+  const instance = instanceOf(template, address, { ...fields, Meta, Locality });
+  const check: HealthCheck = {
+    ...BLANK_CHECK,
+    Node: catalogNode,
+    CheckID: `${template.namespace}/${instance.id}`,
+    Name: 'Kubernetes Readiness Check',
+    Type: 'kubernetes-readiness',
+    Status: state === 'ready' ? 'passing' : 'critical',
+    Output: `The endpoint is ${state}`,
+    ServiceID: instance.id,
+    ServiceName: template.service.Service,
+    ...NO_INDEXES,
+  };
+  return { ...instance, check };
+}
+
+function instanceOf(
+  { origin, service }: Template,
+  address: string,
+  fields: Partial<Service>,
+): CatalogInstance {
+  const id = `${service.Service}-${hash('sha1', `${service.Service}-${address}`).slice(0, 12)}`;
+  return { id, origin, service: { ...service, ...NO_INDEXES, ...fields, ID: id }, check: undefined };
+}
+
+function isUint16(text: string): boolean {
+  return /^[1-9]\d*$/.test(text) && Number(text) <= MAX_UINT16;
+}
