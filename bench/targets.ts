@@ -133,7 +133,7 @@ async function measure(
   if (flags.exporter !== undefined) {
     await secondsUntil('all checks to pass', isAllPassing);
     const exporterProgram = consul === undefined ? undefined : flags.exporter;
-    return measureScrapes({ cluster, exporterProgram, targets, token }, cleanup);
+    return await measureScrapes({ cluster, exporterProgram, targets, token }, cleanup);
   }
 
   const prometheus = startPrometheusWith(prometheusProgram, prometheusConfig(cluster, token), prometheusPort);
