@@ -1,9 +1,7 @@
 /** Health filtering and SRV weights for service instances. */
 
 import type { HealthCheck, HealthEntry } from '../model/catalog.ts';
-
-const NODE_MAINTENANCE = '_node_maintenance';
-const SERVICE_MAINTENANCE_PREFIX = '_service_maintenance:';
+import { isMaintenanceCheck } from '../model/instance-state.ts';
 
 /** Considers only the checks of the node and of this instance. An instance without checks is healthy. */
 export function isHealthy(entry: HealthEntry, onlyPassing: boolean): boolean {
@@ -35,7 +33,7 @@ function worstStatus(
 ): 'passing' | 'warning' | 'critical' | 'maintenance' | 'unknown' {
   const seen = new Set<string>();
   for (const check of checks) {
-    if (check.CheckID === NODE_MAINTENANCE || check.CheckID.startsWith(SERVICE_MAINTENANCE_PREFIX)) {
+    if (isMaintenanceCheck(check)) {
       seen.add('maintenance');
     } else if (check.Status === 'passing' || check.Status === 'warning' || check.Status === 'critical') {
       seen.add(check.Status);

@@ -33,7 +33,7 @@ export const NODE_MAINTENANCE_ID = '_node_maintenance';
 export const SERVICE_MAINTENANCE_PREFIX = '_service_maintenance:';
 const GOSSIP_CHECK_ID = 'serfHealth';
 
-/** Check types whose failures always have output. A script or TTL check can fail without any. */
+/** A script or TTL check can fail without output. */
 const EXPLAINS_FAILURES: ReadonlySet<string> = new Set(['http', 'tcp', 'udp', 'grpc', 'h2ping', 'alias']);
 
 /**
@@ -90,12 +90,17 @@ export function isMaintenanceCheck({ CheckID: id }: Pick<HealthCheck, 'CheckID'>
   return id === NODE_MAINTENANCE_ID || id.startsWith(SERVICE_MAINTENANCE_PREFIX);
 }
 
+/** Whether a failure of this type of check always has output, so that a critical check without any has not run. */
+export function explainsFailures({ Type }: Pick<HealthCheck, 'Type'>): boolean {
+  return EXPLAINS_FAILURES.has(Type);
+}
+
 function checkState(check: StateCheck, canBePending: boolean): InstanceState {
   if (isMaintenanceCheck(check)) return 'maintenance';
   if (check.Status === 'passing') return 'passing';
   // The catalog accepts any status. DNS treats an unknown one like a warning.
   if (check.Status !== 'critical') return 'warning';
-  return canBePending && check.Output === '' && EXPLAINS_FAILURES.has(check.Type) ? 'pending' : 'critical';
+  return canBePending && check.Output === '' && explainsFailures(check) ? 'pending' : 'critical';
 }
 
 function nodeFirst(a: StateCheck, b: StateCheck): number {

@@ -391,6 +391,15 @@ describe('a TTL check', () => {
     expect(agent.checks().get('x')).toMatchObject({ Status: 'passing', Output: '' });
   });
 
+  it('keeps a failure without output apart from a check without a result, if output is discarded', async () => {
+    agent.setDiscardCheckOutput(true);
+    await agent.registerCheck(CALLER, ttl({ Name: 'x' }));
+    await agent.registerCheck(CALLER, check({ Name: 'alias', AliasService: 'missing' }));
+    await agent.updateTtl(CALLER, 'x', 'critical', 'thrown away');
+    await env.clock.advanceAsync(1000);
+    expect(['x', 'alias'].map((id) => agent.checks().get(id)?.Output)).toEqual(['', 'Output discarded']);
+  });
+
   it('is the only kind that accepts updates', async () => {
     await agent.registerCheck(CALLER, check({ Name: 'probe', TCP: '127.0.0.1:1', Interval: 3600e9 }));
     const refusal = (id: string) => failure(agent.updateTtl(CALLER, id, 'passing', ''));

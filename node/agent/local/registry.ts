@@ -4,6 +4,7 @@ import { formatDurationMs, NS_PER_MS } from '../../../shared/durations.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { DefinitionSource } from '../../../shared/model/definitions.ts';
+import { explainsFailures } from '../../../shared/model/instance-state.ts';
 import { outputLimit } from '../checks/kinds.ts';
 import { truncateTtlOutput } from '../checks/output-buffer.ts';
 import { MIN_DEREGISTER_AFTER_MS } from '../checks/reaper.ts';
@@ -59,8 +60,15 @@ export class Registry {
   }
 
   report(checkId: string, result: CheckResult): void {
-    const retained = this.#discardOutput ? { status: result.status, output: '' } : result;
+    const retained = this.#discardOutput ? this.#withoutOutput(checkId, result) : result;
     this.state.report(checkId, retained, this.#options.env.clock.monotonicMs());
+  }
+
+  /** A constant text marks the failures that would otherwise look like a check without a result. */
+  #withoutOutput(checkId: string, { status }: CheckResult): CheckResult {
+    const check = this.state.check(checkId)?.check;
+    const isAmbiguous = status === 'critical' && check !== undefined && explainsFailures(check);
+    return { status, output: isAmbiguous ? 'Output discarded' : '' };
   }
 
   /** Applies a heartbeat to a TTL check. @returns its output, truncated to the check's limit */
