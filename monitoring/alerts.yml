@@ -49,6 +49,21 @@ groups:
           summary: 'The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its quota.'
           description: Delete data, or give the servers more memory and a higher `limits.state_max_bytes`.
 
+      - alert: ProconsulDiskFull
+        expr: consul_raft_disk_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is full, so the server cannot acknowledge writes.'
+          description: Free disk space. The server then catches up without a restart.
+
+      - alert: ProconsulDiskStalled
+        expr: consul_raft_disk_stalled == 1
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: 'Writes to the disk of {{ $labels.instance }} do not complete.'
+          description: Check the device and the kernel log. If the disk has failed, replace the server; see docs/recovery.md.
+
       - alert: ProconsulSlowDisk
         expr: rate(consul_raft_boltdb_storeLogs_sum[5m]) / rate(consul_raft_boltdb_storeLogs_count[5m]) > 50
         for: 10m

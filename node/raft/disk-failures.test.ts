@@ -112,6 +112,7 @@ describe('a follower', () => {
     await three.advance(1000);
     expect(leader.node?.status().progress.get(follower.peer.id)?.matchIndex).toBeLessThan(index);
     expect(commandsOf(follower)).toEqual(['a']);
+    expect([leader, follower].map((each) => each.node?.status().disk)).toEqual(['ok', 'full']);
     // One of the two remaining servers cannot persist a vote.
     three.crash(leader);
     await three.advance(10_000);
@@ -119,6 +120,18 @@ describe('a follower', () => {
     follower.disk.freeSpace();
     await three.propose((await three.elected()).node, 'b');
     await three.until('both have it', () => commandsOf(follower).join() === 'a,b');
+    expect(follower.node?.status().disk).toBe('ok');
+  });
+
+  it('reports a stalled disk until the write completes', async () => {
+    const three = await cluster();
+    const { follower } = await leaderAndFollower(three);
+    follower.disk.stick();
+    await three.propose((await three.elected()).node, 'a');
+    expect(follower.node?.status().disk).toBe('ok');
+    await three.until('it reports the stall', () => follower.node?.status().disk === 'stalled');
+    follower.disk.unstick();
+    await three.until('it has recovered', () => follower.node?.status().disk === 'ok');
   });
 
   it('can be stopped while its disk is full', async () => {

@@ -208,6 +208,16 @@ export interface ServerGaugeSources {
 const gauge = (name: string, unit: string, help: string) => defineMetric('gauge', name, unit, help);
 const APPLIED_INDEX = gauge('raft.applied_index', 'index', 'Index of the last applied log entry.');
 const LAST_INDEX = gauge('raft.last_index', 'index', 'The last entry of the log.');
+const DISK_FULL = gauge(
+  'raft.disk.full',
+  '0 or 1',
+  'Whether the log cannot be written because the disk is full.',
+);
+const DISK_STALLED = gauge(
+  'raft.disk.stalled',
+  '0 or 1',
+  'Whether a write to the log has been pending for two election timeouts, and at least a second.',
+);
 const WAITING = gauge('rpc.queries_blocking', 'reads', 'Blocking queries that wait for a change.');
 const TIMED_SESSIONS = gauge(
   'session_ttl.active',
@@ -238,15 +248,18 @@ const CLIENTS = gauge('members.clients', 'agents', 'Live client agents in the LA
 export function collectServerGauges(registry: Metrics, sources: ServerGaugeSources): void {
   const { readCache, duties, lan, raft, store } = sources;
   const [applied, last] = [registry.gauge(APPLIED_INDEX), registry.gauge(LAST_INDEX)];
+  const [full, stalled] = [registry.gauge(DISK_FULL), registry.gauge(DISK_STALLED)];
   const [waiting, sessions] = [registry.gauge(WAITING), registry.gauge(TIMED_SESSIONS)];
   const [healthy, tolerance] = [registry.gauge(HEALTHY), registry.gauge(TOLERANCE)];
   const [nodes, instances] = [registry.gauge(NODES), registry.gauge(INSTANCES)];
   const [servers, clients] = [registry.gauge(SERVERS), registry.gauge(CLIENTS)];
   let brokenLinks = new Set<Gauge>();
   registry.onCollect(() => {
-    const { appliedIndex, lastLogIndex } = raft.status();
+    const { appliedIndex, disk, lastLogIndex } = raft.status();
     applied.set(appliedIndex);
     last.set(lastLogIndex);
+    full.set(Number(disk === 'full'));
+    stalled.set(Number(disk === 'stalled'));
     waiting.set(readCache.waiting);
     nodes.set(store.tables.nodes.size);
     instances.set(store.tables.instances.size);

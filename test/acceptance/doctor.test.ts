@@ -1,10 +1,14 @@
 /** `doctor` finds catalog problems on a running secured cluster, using only its documented permissions. */
 
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
 import { createToken, putJson, useSecuredCluster } from '../e2e/security.ts';
+import { canUseNamespaces } from '../e2e/tools.ts';
 import { TOKENS } from '../secured-config.ts';
 
 useSecuredCluster();
@@ -114,4 +118,52 @@ test('warns about a service that does not fit in a default DNS answer', async ()
   ]);
   await waitForLeader(client);
   expect(await report(client, token)).toMatchObject({ Warnings: [], Unseen: [] });
+});
+
+// Mounting takes the same privilege as creating namespaces.
+test.runIf(canUseNamespaces())(
+  "names a follower's full disk, which also sets the alert's metric",
+  async ({ onTestFinished }) => {
+    const disk = join(folder.path, 'small');
+    mkdirSync(disk);
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', disk]);
+    onTestFinished(() => void execFileSync('umount', ['--lazy', disk]));
+    const follower = await startAgent(disk, 'follower', [
+      '-server',
+      '-read-replica',
+      `-retry-join=127.0.0.1:${server.ports.serfLan}`,
+      '-hcl=telemetry { prometheus_retention_time = "1h", disable_hostname = true }',
+    ]);
+    onTestFinished(() => follower.process.stop('SIGKILL'));
+    await waitForLeader(follower);
+    const gauge = async () =>
+      /^consul_raft_disk_full (\d)$/m.exec(
+        await (await fetch(`${follower.url}/v1/agent/metrics?format=prometheus`)).text(),
+      )?.[1];
+    const ownFindings = async () =>
+      (await findings('disk-full')).filter((text) => text.startsWith('follower'));
+    await expect.poll(gauge).toBe('0');
+
+    const ballast = join(disk, 'ballast');
+    expect(() => writeFileSync(ballast, Buffer.alloc(2 ** 21))).toThrow('ENOSPC');
+    await putJson(`${server.url}/v1/kv/large`, 'x'.repeat(100_000));
+    await expect.poll(gauge).toBe('1');
+    await expect.poll(ownFindings).toEqual([expect.stringContaining('the Raft log cannot be written')]);
+    rmSync(ballast);
+    await expect.poll(gauge).toBe('0');
+    await expect.poll(ownFindings).toEqual([]);
+  },
+);
+
+test('says that no server responds, even if the token cannot be resolved', async () => {
+  const unused = await createToken(server.url, RULES);
+  await server.process.stop('SIGKILL');
+  for (const secret of [token, unused.secret]) {
+    const { code, stdout } = await cli(client, 'doctor', `-token=${secret}`);
+    expect([code, stdout]).toEqual([
+      1,
+      expect.stringMatching(/^no-servers: no server responds .*docs\/recovery.md/s),
+    ]);
+    expect(stdout).not.toContain('no-leader');
+  }
 });

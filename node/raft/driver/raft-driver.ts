@@ -171,8 +171,9 @@ export class RaftDriver implements RaftNode {
 
   status(): RaftStatus {
     if (this.#running === undefined) return NOT_STARTED;
-    const { core, applier, peers } = this.#running;
-    const status = raftStatus(core, applier.appliedIndex, this.#nowMs(), (id) =>
+    const { core, applier, peers, writer } = this.#running;
+    const disk = writer.isFull ? 'full' : this.#isWriteLate(writer) ? 'stalled' : 'ok';
+    const status = raftStatus(core, applier.appliedIndex, disk, this.#nowMs(), (id) =>
       id === this.#options.id ? this.#options.address : peers.addressOf(id),
     );
     return this.#isEnded ? { ...status, role: 'follower', leader: undefined, progress: new Map() } : status;
@@ -343,10 +344,14 @@ export class RaftDriver implements RaftNode {
    * during which the write completed unnoticed. The delay is harmless while the other servers form a quorum.
    */
   #isWriteStuck(writer: LogWriter): boolean {
-    const isLate = writer.behindMs() >= Math.max(2 * this.#options.timing.electionMs, MIN_STUCK_MS);
+    const isLate = this.#isWriteLate(writer);
     const isLateStill = isLate && this.#lateBatch === writer.batch;
     this.#lateBatch = isLate ? writer.batch : undefined;
     return isLateStill;
+  }
+
+  #isWriteLate(writer: LogWriter): boolean {
+    return writer.behindMs() >= Math.max(2 * this.#options.timing.electionMs, MIN_STUCK_MS);
   }
 
   #dispatchNotice(running: Running, notice: Notice): void {

@@ -16,6 +16,7 @@ export const NOT_STARTED: RaftStatus = {
   lastSnapshotIndex: ZERO_INDEX,
   lastSnapshotTerm: ZERO_TERM,
   fsmPending: 0,
+  disk: 'ok',
   peers: [],
   configurationIndex: ZERO_INDEX,
   lastContactMs: undefined,
@@ -29,6 +30,7 @@ export const NOT_STARTED: RaftStatus = {
 export function raftStatus(
   core: RaftCore,
   appliedIndex: LogIndex,
+  disk: RaftStatus['disk'],
   nowMs: number,
   addressOf: (id: NodeId) => string | undefined,
 ): RaftStatus {
@@ -46,6 +48,7 @@ export function raftStatus(
     lastSnapshotIndex: state.snapshot?.index ?? ZERO_INDEX,
     lastSnapshotTerm: state.snapshot?.term ?? ZERO_TERM,
     fsmPending: Math.max(0, state.commitIndex - appliedIndex),
+    disk,
     peers,
     configurationIndex: index,
     lastContactMs: lastContactMs(core, nowMs),

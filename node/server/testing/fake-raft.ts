@@ -88,6 +88,7 @@ export class FakeRaft implements RaftNode {
       lastSnapshotIndex: 0 as LogIndex,
       lastSnapshotTerm: 0 as Term,
       fsmPending: 0,
+      disk: 'ok',
       peers: this.peers,
       configurationIndex: 1 as LogIndex,
       lastContactMs: this.lastContactMs,

@@ -3,7 +3,8 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { NO_MIGRATION } from '../../../../shared/model/migration.ts';
 import { type FakeAgent, startFakeAgent } from '../../testing/fake-agent.ts';
 import { runCli } from '../../testing/run-cli.ts';
-import { type AgentFacts, type ClusterFacts, FINDINGS } from './findings.ts';
+import type { AgentFacts, ClusterFacts } from './facts.ts';
+import { FINDINGS } from './findings.ts';
 import { LARGE_SERVICES } from './large-services.ts';
 
 const DEBUG_CONFIG = {
@@ -104,6 +105,26 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { 'no-leader': 'the cluster has no leader and cannot accept writes' },
   ],
   [second({ disk: { usedPercent: 97.4 } }), { 'disk-full': 'n2: the disk of /data is 97 % full' }],
+  [
+    second({ gauges: { 'raft.disk.full': 1 } }),
+    { 'disk-full': 'n2: the Raft log cannot be written, because its disk is full or its quota is used up' },
+  ],
+  [
+    { agents: [{ ...server('n2', { gauges: { 'raft.disk.stalled': 1 } }), host: undefined }] },
+    { 'disk-stalled': 'n2: a write to the Raft log does not complete' },
+  ],
+  [
+    {
+      leader: '',
+      serverError: 'No known Consul servers',
+      members: [member('c1'), { ...member('n1', 4), Tags: { role: 'consul' } }],
+      autopilot: undefined,
+    },
+    {
+      'no-servers': 'no server responds (No known Consul servers); gossip reports n1 (10.0.0.1) failed',
+      'agents-failed': 'n1 failed',
+    },
+  ],
   [second({ disk: { inodesUsedPercent: 90 } }), { 'disk-filling': 'n2: the disk of /data is 90 % full' }],
   [
     second({ gauges: { 'agent.tls.cert.expiry': -5 } }),
@@ -250,7 +271,7 @@ describe('doctor', () => {
     await Promise.all(agents.splice(0).map((agent) => agent.close()));
   });
 
-  const start = async (facts: AgentFacts, others: readonly object[] = []) => {
+  const start = async (facts: AgentFacts, others: readonly object[] = [], overrides = {}) => {
     const agent = await startFakeAgent({
       'GET /v1/agent/self': { body: facts.self },
       'GET /v1/agent/metrics': { body: facts.metrics },
@@ -266,6 +287,7 @@ describe('doctor', () => {
       'GET /v1/status/leader': { body: '"10.0.0.1:8300"' },
       'GET /v1/operator/autopilot/state': { body: HEALTHY.autopilot },
       'GET /v1/internal/proconsul/pool': { body: others },
+      ...overrides,
     });
     agents.push(agent);
     return agent;
@@ -306,6 +328,15 @@ describe('doctor', () => {
       ],
       Unseen: [{}, {}].map(() => expect.stringMatching(/^n[34] itself/)),
     });
+  });
+
+  test('reports a stalled disk although the host cannot be described', async () => {
+    const target = await start(server('n1', { gauges: { 'raft.disk.stalled': 1 } }), [], {
+      'GET /v1/agent/host': { status: 500, body: 'EIO' },
+    });
+    expect((await runCli(['doctor'], target)).out).toMatch(
+      /^disk-stalled: n1: .*\nNot checked: the disk space and clock of n1 \(.*EIO/s,
+    );
   });
 
   test('exits with 0 when healthy and with 1 when the agent is unreachable', async () => {

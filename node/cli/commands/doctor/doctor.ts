@@ -1,5 +1,6 @@
 /** `doctor`: diagnoses a running agent and its servers and suggests remedies. */
 
+import { RequestError } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { renderJson } from '../../../../shared/json.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
@@ -8,7 +9,8 @@ import { type CliIo, command as defineCommand, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
 import { readMigration } from '../migration/ledger.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
-import { type AgentFacts, type ClusterFacts, FINDINGS } from './findings.ts';
+import type { AgentFacts, ClusterFacts } from './facts.ts';
+import { FINDINGS } from './findings.ts';
 import { LARGE_SERVICES, readLargeServices } from './large-services.ts';
 
 /** Keeps an unreachable server from blocking the report. */
@@ -19,6 +21,9 @@ interface Finding {
   readonly Text: string;
   readonly Remedy: string;
 }
+
+/** Records the failure of `work` among the checks that were skipped. */
+type OrSkipped = <T>(what: string, work: Promise<T>) => Promise<T | undefined>;
 
 interface PoolAgent {
   readonly id: string;
@@ -97,10 +102,17 @@ async function collectFacts(
   io: CliIo,
 ): Promise<{ facts: ClusterFacts; unseen: string[] }> {
   const unseen: string[] = [];
-  const orSkipped = <T>(what: string, work: Promise<T>): Promise<T | undefined> =>
+  const orSkipped: OrSkipped = (what, work) =>
     work.catch((error: unknown) => void unseen.push(`${what} (${messageOf(error)})`));
-  const [leader, members, pool] = await Promise.all([
-    client.get<string>('/v1/status/leader'),
+  const leader = await client.get<string>('/v1/status/leader').catch((error: unknown) => {
+    if (error instanceof RequestError && error.status >= 500) return error;
+    throw error;
+  });
+  if (leader instanceof RequestError) {
+    const facts = await factsWithoutServers(client, leader.reason, io, orSkipped);
+    return { facts, unseen: unseen.sort() };
+  }
+  const [members, pool] = await Promise.all([
     client.get<Member[] | null>('/v1/agent/members'),
     orSkipped('other servers', client.get<PoolAgent[]>('/v1/internal/proconsul/pool')),
   ]);
@@ -111,12 +123,12 @@ async function collectFacts(
       facts: { agents: [], leader, members: members ?? [], versions: [], autopilot: undefined, firstRelease },
       unseen,
     };
-  const target = await factsOf(client, io);
+  const target = await factsOf(client, io, orSkipped);
   const alive = (pool ?? []).filter(({ status }) => status === 'alive');
   const versions = alive.map(({ version = '' }) => version);
   const others = alive.filter(({ id, role }) => role === 'server' && id !== target.self.Config.NodeID);
   const servers = await Promise.all(
-    others.map((server) => orSkipped(`${server.node} itself`, serverFacts(server, clientAt, io))),
+    others.map((server) => orSkipped(`${server.node} itself`, serverFacts(server, clientAt, io, orSkipped))),
   );
   const [autopilot, catalogDrift, hostBound, brokenLinks, large, migration] =
     leader === ''
@@ -156,6 +168,21 @@ async function collectFacts(
   };
 }
 
+/** Any of these reads can fail, because an agent needs a server to resolve a token that it has not cached. */
+async function factsWithoutServers(
+  client: ApiClient,
+  serverError: string,
+  io: CliIo,
+  orSkipped: OrSkipped,
+): Promise<ClusterFacts> {
+  const [members, agent] = await Promise.all([
+    orSkipped('the members', getInTime<Member[] | null>(client, '/v1/agent/members')),
+    orSkipped('the agent itself', factsOf(client, io, orSkipped)),
+  ]);
+  const agents = agent === undefined ? [] : [agent];
+  return { agents, leader: '', serverError, members: members ?? [], versions: [], autopilot: undefined };
+}
+
 /**
  * Uses the first address that responds with the server's node ID. A loopback address may reach a different,
  * local agent.
@@ -164,11 +191,12 @@ async function serverFacts(
   { httpAddress, httpsAddress, id }: PoolAgent,
   clientAt: (address: string) => Promise<ApiClient>,
   io: CliIo,
+  orSkipped: OrSkipped,
 ): Promise<AgentFacts> {
   const reasons: string[] = [];
   for (const address of [httpsAddress, httpAddress].filter(Boolean)) {
     try {
-      const facts = await factsOf(await clientAt(address), io);
+      const facts = await factsOf(await clientAt(address), io, orSkipped);
       if (facts.self.Config.NodeID === id) return facts;
       reasons.push(`${address} reaches a different agent from this host`);
     } catch (error) {
@@ -178,21 +206,26 @@ async function serverFacts(
   throw new Error(reasons.join('; ') || 'no HTTP address advertised');
 }
 
-async function factsOf(client: ApiClient, io: CliIo): Promise<AgentFacts> {
-  const get = async <T>(path: string): Promise<T> =>
-    (await client.read<T>(path, {}, { signal: AbortSignal.timeout(TIMEOUT_MS) })).value;
-  const self = await get<AgentFacts['self']>('/v1/agent/self');
+async function factsOf(client: ApiClient, io: CliIo, orSkipped: OrSkipped): Promise<AgentFacts> {
+  const self = await getInTime<AgentFacts['self']>(client, '/v1/agent/self');
   if (self.DebugConfig?.TLS === undefined)
     throw new Error(
       `${self.Config.NodeName} does not report its TLS configuration; Consul before 1.12 is not supported`,
     );
-  const metrics = await get<AgentFacts['metrics']>('/v1/agent/metrics');
+  const metrics = await getInTime<AgentFacts['metrics']>(client, '/v1/agent/metrics');
   const sentMs = io.clock.nowMs();
-  const host = await get<AgentFacts['host']>('/v1/agent/host');
+  const host = await orSkipped(
+    `the disk space and clock of ${self.Config.NodeName}`,
+    getInTime<AgentFacts['host']>(client, '/v1/agent/host'),
+  );
   const receivedMs = io.clock.nowMs();
-  const clock = {
+  const clock = host && {
     aheadMs: Number(host.CollectionTime) / 1e6 - (sentMs + receivedMs) / 2,
     errorMs: (receivedMs - sentMs) / 2,
   };
   return { self, metrics, host, clock };
+}
+
+async function getInTime<T>(client: ApiClient, path: string): Promise<T> {
+  return (await client.read<T>(path, {}, { signal: AbortSignal.timeout(TIMEOUT_MS) })).value;
 }

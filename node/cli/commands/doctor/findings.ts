@@ -1,84 +1,19 @@
 /** The findings of `doctor`, most severe first. docs/doctor.md is generated from this list. */
 
-import type { Member } from '../../../../shared/model/agent.ts';
 import {
   type HostBoundService,
   LINK_FINDING_TEXTS,
   type LinkFinding,
 } from '../../../../shared/model/floating.ts';
-import { IMPORTER_SILENCE_MS, type Migration } from '../../../../shared/model/migration.ts';
-import type { MetricsReport } from '../../../lib/metrics.ts';
+import { IMPORTER_SILENCE_MS } from '../../../../shared/model/migration.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
-import type { DnsDebugConfig } from './large-services.ts';
+import type { AgentFacts, ClusterFacts } from './facts.ts';
 
 const DAY_S = 86_400;
 const MAX_LISTED = 10;
 const ALIVE = 1;
 const FAILED = 4;
-
-/** The state that one agent reports about itself. */
-export interface AgentFacts {
-  readonly self: {
-    readonly Config: { readonly NodeName: string; readonly NodeID: string; readonly Server: boolean };
-    readonly DebugConfig: Settings;
-    readonly Stats: Readonly<Record<string, Readonly<Record<string, string>> | undefined>>;
-  };
-  readonly metrics: MetricsReport;
-  readonly host: {
-    readonly CollectionTime: number | bigint;
-    readonly Disk: {
-      readonly path: string;
-      readonly usedPercent: number;
-      readonly inodesUsedPercent: number;
-    };
-  };
-  /** Estimated offset of the agent's clock from the local clock, and its error bound. */
-  readonly clock: { readonly aheadMs: number; readonly errorMs: number };
-}
-
-interface Settings extends DnsDebugConfig {
-  readonly ACLDefaultPolicy: string;
-  readonly ACLsEnabled: boolean;
-  readonly AllowWriteHTTPFrom: readonly string[];
-  readonly Bootstrap: boolean;
-  readonly DevMode: boolean;
-  readonly EnableRemoteScriptChecks: boolean;
-  readonly HTTPAddrs: readonly string[];
-  readonly HTTPSAddrs: readonly string[];
-  readonly LeaveOnTerm: boolean;
-  readonly RPCBindAddr: string;
-  readonly TLS: Readonly<Record<'HTTPS' | 'InternalRPC', { readonly VerifyIncoming: boolean }>>;
-  readonly Telemetry: { readonly DisableHostname: boolean; readonly PrometheusRetentionTime?: string };
-}
-
-export interface ClusterFacts {
-  /** The queried agent and all reachable servers. */
-  readonly agents: readonly AgentFacts[];
-  /** Empty if there is no leader. */
-  readonly leader: string;
-  readonly members: readonly Member[];
-  /** Versions of the alive agents; '' for an agent that reports none. */
-  readonly versions: readonly string[];
-  /** Names the agents that run 0.1.0, if there are any. */
-  readonly firstRelease?: string | undefined;
-  /** Disagreements between the catalog and gossip. */
-  readonly catalogDrift?: readonly string[] | undefined;
-  /** Names of the agents whose catalog updates are refused. */
-  readonly syncRefused?: readonly string[] | undefined;
-  /** Services that do not fit in a default DNS answer. */
-  readonly largeServices?: readonly string[] | undefined;
-  readonly hostBound?: readonly HostBoundService[] | undefined;
-  readonly brokenLinks?: readonly LinkFinding[] | undefined;
-  readonly migration?: Migration | undefined;
-  /** Undefined if the autopilot state could not be read. */
-  readonly autopilot:
-    | {
-        readonly FailureTolerance: number;
-        readonly Voters: readonly string[] | null;
-        readonly Servers: Readonly<Record<string, { readonly Name: string; readonly Healthy: boolean }>>;
-      }
-    | undefined;
-}
+const MEMBER_STATES: Readonly<Record<number, string>> = { [ALIVE]: 'alive', [FAILED]: 'failed' };
 
 export interface FindingKind {
   /** Stable across releases. */
@@ -107,16 +42,46 @@ export const FINDINGS: readonly FindingKind[] = [
     find: ({ firstRelease }) => (firstRelease === undefined ? [] : [firstRelease]),
   },
   {
+    name: 'no-servers',
+    when: 'No server responds to the queried agent or gateway.',
+    remedy:
+      "Run `proconsul doctor` on a server. Start the servers if they are down; otherwise check this agent's `retry_join` and its route to their ports 8300 and 8301. If they are lost, see docs/recovery.md.",
+    find({ members, serverError }) {
+      if (serverError === undefined) return [];
+      const servers = members
+        .filter(({ Tags }) => Tags.role === 'consul')
+        .map(({ Addr, Name, Status }) => `${Name} (${Addr}) ${MEMBER_STATES[Status] ?? 'gone'}`);
+      const gossip = servers.length === 0 ? '' : `; gossip reports ${servers.join(', ')}`;
+      return [`no server responds (${serverError})${gossip}`];
+    },
+  },
+  {
     name: 'no-leader',
     when: 'The cluster has no leader and cannot accept writes.',
     remedy: 'Restart servers until a quorum is available. If they are lost, see docs/recovery.md.',
-    find: ({ leader }) => (leader === '' ? ['the cluster has no leader and cannot accept writes'] : []),
+    find: ({ leader, serverError }) =>
+      leader === '' && serverError === undefined
+        ? ['the cluster has no leader and cannot accept writes']
+        : [],
   },
   {
     name: 'disk-full',
-    when: 'The disk of the data directory is 95 % full, by bytes or inodes.',
+    when: 'The disk of the data directory is 95 % full, by bytes or inodes, or the Raft log has run out of space.',
     remedy: 'Free disk space now: a server with a full disk cannot acknowledge writes.',
-    find: perAgent((agent) => diskUse(agent, 95, 101)),
+    find: perAgent((agent) =>
+      gauge(agent, 'raft.disk.full') === 1
+        ? 'the Raft log cannot be written, because its disk is full or its quota is used up'
+        : diskUse(agent, 95, 101),
+    ),
+  },
+  {
+    name: 'disk-stalled',
+    when: 'A write to the Raft log has been pending for two election timeouts, and at least a second.',
+    remedy:
+      'Check the device and the kernel log: the server cannot acknowledge writes. If the disk has failed, replace the server. See docs/recovery.md.',
+    find: perAgent(
+      (agent) => gauge(agent, 'raft.disk.stalled') === 1 && 'a write to the Raft log does not complete',
+    ),
   },
   {
     name: 'certificate-ended',
@@ -128,9 +93,8 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'storage-quota',
     when: 'The state takes 80 % of `limits.state_max_bytes`. At 100 %, writes that grow it are refused.',
     remedy: 'Delete data, or give the servers more memory and a higher `limits.state_max_bytes`.',
-    find: perAgent(({ metrics }) => {
-      const gauge = (name: string) => metrics.Gauges.find(({ Name }) => Name.endsWith(name))?.Value;
-      const percent = (100 * (gauge('.state.bytes') ?? 0)) / (gauge('.state.max_bytes') ?? 1);
+    find: perAgent((agent) => {
+      const percent = (100 * (gauge(agent, 'state.bytes') ?? 0)) / (gauge(agent, 'state.max_bytes') ?? 1);
       return percent >= 80 && `the state takes ${Math.floor(percent)} % of its quota`;
     }),
   },
@@ -316,7 +280,9 @@ export const FINDINGS: readonly FindingKind[] = [
     when: 'Server clocks differ by more than one second.',
     remedy: 'Synchronize all clocks with NTP: token and certificate expiry depend on them.',
     find({ agents }) {
-      const servers = agents.filter(({ self }) => self.Config.Server);
+      const servers = agents.flatMap(({ clock, self }) =>
+        self.Config.Server && clock ? { clock, self } : [],
+      );
       const [first, ...others] = servers.sort((a, b) => a.clock.aheadMs - b.clock.aheadMs);
       const last = others.at(-1);
       if (first === undefined || last === undefined) return [];
@@ -442,6 +408,7 @@ function movable({ hostBound = [], members }: ClusterFacts): readonly HostBoundS
 }
 
 function diskUse({ host }: AgentFacts, from: number, below: number): string | undefined {
+  if (host === undefined) return undefined;
   const { inodesUsedPercent, path, usedPercent } = host.Disk;
   const percent = Math.max(usedPercent, inodesUsedPercent);
   if (percent < from || percent >= below) return undefined;
@@ -449,9 +416,12 @@ function diskUse({ host }: AgentFacts, from: number, below: number): string | un
 }
 
 /** Returns Infinity if the agent has no certificate. */
-function certificateLeftS({ metrics }: AgentFacts): number {
-  const gauge = metrics.Gauges.find(({ Name }) => Name.endsWith('.agent.tls.cert.expiry'));
-  return gauge?.Value ?? Number.POSITIVE_INFINITY;
+function certificateLeftS(agent: AgentFacts): number {
+  return gauge(agent, 'agent.tls.cert.expiry') ?? Number.POSITIVE_INFINITY;
+}
+
+function gauge({ metrics }: AgentFacts, name: string): number | undefined {
+  return metrics.Gauges.find(({ Name }) => Name.endsWith(`.${name}`))?.Value;
 }
 
 /** Returns the API ports that are exposed to the network without authentication. */

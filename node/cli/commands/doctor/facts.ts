@@ -1,0 +1,76 @@
+/** What `doctor` collects from agents, and derives its findings from. */
+
+import type { Member } from '../../../../shared/model/agent.ts';
+import type { HostBoundService, LinkFinding } from '../../../../shared/model/floating.ts';
+import type { Migration } from '../../../../shared/model/migration.ts';
+import type { MetricsReport } from '../../../lib/metrics.ts';
+import type { DnsDebugConfig } from './large-services.ts';
+
+/** The state that one agent reports about itself. */
+export interface AgentFacts {
+  readonly self: {
+    readonly Config: { readonly NodeName: string; readonly NodeID: string; readonly Server: boolean };
+    readonly DebugConfig: Settings;
+    readonly Stats: Readonly<Record<string, Readonly<Record<string, string>> | undefined>>;
+  };
+  readonly metrics: MetricsReport;
+  /** Undefined if it could not be read, which a stalled disk can cause. */
+  readonly host:
+    | undefined
+    | {
+        readonly CollectionTime: number | bigint;
+        readonly Disk: {
+          readonly path: string;
+          readonly usedPercent: number;
+          readonly inodesUsedPercent: number;
+        };
+      };
+  /** Estimated offset of the agent's clock from the local clock, and its error bound. */
+  readonly clock: { readonly aheadMs: number; readonly errorMs: number } | undefined;
+}
+
+interface Settings extends DnsDebugConfig {
+  readonly ACLDefaultPolicy: string;
+  readonly ACLsEnabled: boolean;
+  readonly AllowWriteHTTPFrom: readonly string[];
+  readonly Bootstrap: boolean;
+  readonly DevMode: boolean;
+  readonly EnableRemoteScriptChecks: boolean;
+  readonly HTTPAddrs: readonly string[];
+  readonly HTTPSAddrs: readonly string[];
+  readonly LeaveOnTerm: boolean;
+  readonly RPCBindAddr: string;
+  readonly TLS: Readonly<Record<'HTTPS' | 'InternalRPC', { readonly VerifyIncoming: boolean }>>;
+  readonly Telemetry: { readonly DisableHostname: boolean; readonly PrometheusRetentionTime?: string };
+}
+
+export interface ClusterFacts {
+  /** The queried agent and all reachable servers. */
+  readonly agents: readonly AgentFacts[];
+  /** Empty if there is no leader. */
+  readonly leader: string;
+  /** Why no server could be asked for the leader. */
+  readonly serverError?: string | undefined;
+  readonly members: readonly Member[];
+  /** Versions of the alive agents; '' for an agent that reports none. */
+  readonly versions: readonly string[];
+  /** Names the agents that run 0.1.0, if there are any. */
+  readonly firstRelease?: string | undefined;
+  /** Disagreements between the catalog and gossip. */
+  readonly catalogDrift?: readonly string[] | undefined;
+  /** Names of the agents whose catalog updates are refused. */
+  readonly syncRefused?: readonly string[] | undefined;
+  /** Services that do not fit in a default DNS answer. */
+  readonly largeServices?: readonly string[] | undefined;
+  readonly hostBound?: readonly HostBoundService[] | undefined;
+  readonly brokenLinks?: readonly LinkFinding[] | undefined;
+  readonly migration?: Migration | undefined;
+  /** Undefined if the autopilot state could not be read. */
+  readonly autopilot:
+    | {
+        readonly FailureTolerance: number;
+        readonly Voters: readonly string[] | null;
+        readonly Servers: Readonly<Record<string, { readonly Name: string; readonly Healthy: boolean }>>;
+      }
+    | undefined;
+}
