@@ -16,6 +16,7 @@ WORKDIR /opt/proconsul
 COPY --from=build /src/node_modules ./node_modules
 COPY --from=build /src/package ./
 COPY docker/entrypoint docker/healthy docker/init-cluster /usr/local/bin/
+COPY docker/kubernetes-secret.ts ./
 RUN chmod 0755 packaging/proconsul.cjs \
   && ln -s /opt/proconsul/packaging/proconsul.cjs /usr/local/bin/proconsul \
   && ln -s proconsul /usr/local/bin/consul \

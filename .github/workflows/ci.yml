@@ -25,9 +25,10 @@ jobs:
           init-shell: none
       # .ci/run needs Debian, and its tests create network namespaces and containers.
       # /tmp is a volume because those containers cannot stack overlayfs on overlayfs.
+      # The Helm test creates its cgroup below the root, the only one that has both processes and controllers to pass on.
       - name: Run all checks
         run: |
-          docker run --rm --init --privileged --env CI --volume /tmp --tmpfs /run:exec \
+          docker run --rm --init --privileged --cgroupns host --env CI --volume /tmp --tmpfs /run:exec \
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" \
             --volume "$PWD:/src" --workdir /src node:26-bookworm \
             sh -c 'git config --global safe.directory "*" && .ci/run'

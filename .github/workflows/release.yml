@@ -3,12 +3,15 @@ name: Release
 on:
   push:
     tags: ['v*']
+  release:
+    types: [published]
 
 permissions:
   contents: read
 
 jobs:
   ci:
+    if: github.event_name == 'push'
     uses: ./.github/workflows/ci.yml
 
   release:
@@ -38,3 +41,31 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: gh release create "$GITHUB_REF_NAME" dist/packages/* --draft --verify-tag --notes-file "$RUNNER_TEMP/notes.md"
+
+  # Runs when the draft is published, because a registry has no drafts.
+  publish:
+    if: github.event_name == 'release'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: docker/setup-qemu-action@v3
+      - uses: docker/setup-buildx-action@v3
+      - uses: azure/setup-helm@v4
+      - name: Publish the image and the chart
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          registry="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" version="${GITHUB_REF_NAME#v}"
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker buildx build --push --platform linux/amd64,linux/arm64 --tag "$registry/proconsul:$version" .
+          sed -i "s|^  repository: \"\"|  repository: $registry/proconsul|" packaging/helm/values.yaml
+          helm package packaging/helm --destination "$RUNNER_TEMP"
+          helm template "$RUNNER_TEMP/proconsul-$version.tgz" | grep -F "$registry/proconsul:$version"
+          helm push "$RUNNER_TEMP/proconsul-$version.tgz" "oci://$registry/charts"

@@ -1,0 +1,53 @@
+image:
+  # Required in a checkout. A released chart names the released image.
+  repository: ""
+  # Default: the chart's version.
+  tag: ""
+  # Names of Secrets with registry credentials.
+  pullSecrets: []
+
+# Becomes part of the certificates, so it cannot change after the first installation.
+datacenter: dc1
+
+# The name of a Secret that you create. By default, the first installation creates one and keeps it.
+existingSecret: ""
+
+# For all pods.
+nodeSelector: {}
+tolerations: []
+
+servers:
+  # "required" needs three nodes. "preferred" lets servers share a node, whose failure then stops the cluster.
+  antiAffinity: required
+  # Kubernetes does not allow changing these after the first installation.
+  storage:
+    size: 10Gi
+    className: ""
+  # The storage quota is a quarter of the memory limit.
+  resources:
+    requests: { cpu: 250m, memory: 768Mi }
+    limits: { memory: 1Gi }
+  # Agent settings, as in a JSON configuration file. They are stored in a ConfigMap.
+  config: {}
+  # Sources of environment variables, such as a Secret with S3 credentials.
+  envFrom: []
+
+gateway:
+  replicas: 2
+  # HTTPS on port 8501. If false, HTTP on port 8500, which sends tokens unencrypted.
+  tls: true
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 512Mi }
+  # Gateway settings, such as GATEWAY_ACCESS_LOG: json.
+  env: {}
+
+sync:
+  enabled: false
+  # Required with the syncer: a name that no other Kubernetes cluster in this registry has.
+  cluster: ""
+  # Also syncs Services without the consul.hashicorp.com/service-sync annotation.
+  all: false
+  resources:
+    requests: { cpu: 50m, memory: 128Mi }
+    limits: { memory: 512Mi }
