@@ -1,6 +1,7 @@
 /** Describes a history entry in human-readable form. */
 
 import type { HistoryEntry } from './model/history.ts';
+import { isMaintenanceCheck } from './model/instance-state.ts';
 
 export interface HistoryDescription {
   /** The name of the changed object. */
@@ -15,7 +16,11 @@ export function describeHistoryEntry(entry: HistoryEntry): HistoryDescription {
   const times = Count > 1 ? ` ×${Count}` : '';
   switch (Kind) {
     case 'health':
-      return { subject: ServiceID || Node, change: arrow(From, To), detail: Detail };
+      return {
+        subject: ServiceID || Node,
+        change: isMaintenanceEntry(entry) ? `maintenance ${To ? 'started' : 'ended'}` : arrow(From, To),
+        detail: Detail,
+      };
     case 'service':
       return { subject: ServiceID, change: REGISTERED[Action], detail: joined(Detail, `on ${Node}`) };
     case 'node':
@@ -31,6 +36,10 @@ export function describeHistoryEntry(entry: HistoryEntry): HistoryDescription {
     default:
       return { subject: Key, change: `${Action}${times}`, detail: Detail };
   }
+}
+
+export function isMaintenanceEntry({ CheckID = '' }: HistoryEntry): boolean {
+  return isMaintenanceCheck({ CheckID });
 }
 
 const REGISTERED = { created: 'registered', changed: 'changed', deleted: 'deregistered' } as const;

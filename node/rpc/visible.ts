@@ -147,8 +147,17 @@ export function visibleDefinitions(
       ({ Definition, Node, Source }) =>
         filter.canRead('service', Definition.Name) && (Source === 'floating' || filter.canRead('node', Node)),
     )
-    .map((instance) => (filter.canRead('node', instance.Node) ? instance : { ...instance, Node: '' }))
+    .map((instance) => (filter.canRead('node', instance.Node) ? instance : withoutNode(instance)))
     .map((instance) => visibleDefinition(instance, filter));
+}
+
+/** Reading a check needs `node:read`. */
+function withoutNode({
+  FailingOutput: _,
+  NodeMaintenance: __,
+  ...instance
+}: InstanceDefinition): InstanceDefinition {
+  return { ...instance, Node: '' };
 }
 
 /** Check secrets need `service:write`, on the sidecar too if there is one. */

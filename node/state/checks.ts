@@ -4,12 +4,14 @@
  */
 
 import type { HealthCheck } from '../../shared/model/catalog.ts';
+import { isMaintenanceCheck } from '../../shared/model/instance-state.ts';
 import type { Steps } from '../lib/steps.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import type { CheckRegistration } from './catalog-records.ts';
 import { checkRecord } from './catalog-records.ts';
 import type { Change } from './change.ts';
 import { MISSING_NODE, MISSING_SERVICE, Refusal } from './change.ts';
+import { clusterLevel } from './cluster-level.ts';
 import { firstLineOf, record } from './history.ts';
 import { replaceInstance, touchHealth } from './instances.ts';
 import { isSameData } from './interning.ts';
@@ -116,6 +118,7 @@ function recordHistory(
 ): void {
   const check = after ?? before;
   if (check === undefined) return;
+  const hasReason = isMaintenanceCheck(check) && clusterLevel(change.tables) >= 4;
   record(change, 'health', before === undefined ? 'created' : after === undefined ? 'deleted' : 'changed', {
     Node: check.Node,
     Service: check.ServiceName,
@@ -123,7 +126,7 @@ function recordHistory(
     CheckID: check.CheckID,
     From: before?.Status ?? '',
     To: after?.Status ?? '',
-    Detail: firstLineOf(after?.Output ?? ''),
+    Detail: firstLineOf((hasReason ? after?.Notes : after?.Output) ?? ''),
   });
 }
 

@@ -1,6 +1,9 @@
 /** Lists catalog instances with their definitions, which servers know in full only for floating services. */
 
+import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
+import { instanceHealth } from '../../shared/model/instance-state.ts';
+import { outputSummary } from '../../shared/output-summary.ts';
 import { healthSummary, storedDefinition } from '../../shared/targets/stored.ts';
 import { mapInChunks, type Steps } from '../lib/steps.ts';
 import { nameKey } from './byte-text.ts';
@@ -48,7 +51,21 @@ function describe(
     Source: placement ? 'floating' : hasAgent ? 'agent' : 'catalog',
     Version: placement?.generation ?? 0,
     ...healthSummary([...checks, ...node.checks]),
+    ...stateOf([...checks, ...node.checks]),
     IsRedacted: false,
     Definition: storedDefinition(main, sidecar),
+  };
+}
+
+function stateOf(
+  Checks: readonly HealthCheck[],
+): Pick<InstanceDefinition, 'State' | 'FailingOutput' | 'NodeMaintenance'> {
+  const { failing, maintenance, state } = instanceHealth({ Checks }, 'proconsul');
+  const [worst] = failing;
+  const ofNode = maintenance.find(({ ServiceID }) => ServiceID === '');
+  return {
+    State: state,
+    ...(worst && { FailingOutput: outputSummary(worst.Output) || worst.Name }),
+    ...(ofNode && { NodeMaintenance: ofNode.Notes }),
   };
 }

@@ -1,7 +1,9 @@
 /** Per-service summaries for the UI's service list. */
 
 import type { HealthCheck, HealthEntry, Service } from '../../shared/model/catalog.ts';
+import { type InstanceState, instanceHealth } from '../../shared/model/instance-state.ts';
 import type { ServiceSummary } from '../../shared/model/ui.ts';
+import { outputSummary } from '../../shared/output-summary.ts';
 import type { Sliceable } from '../lib/lazy-list.ts';
 import { type Steps, sorted } from '../lib/steps.ts';
 
@@ -48,6 +50,8 @@ class ServiceSum {
    * cause.
    */
   readonly #reported: { [status in 'warning' | 'critical']?: HealthCheck } = {};
+  readonly #states: { [state in InstanceState]?: number } = {};
+  #inMaintenance = 0;
   #kind: Service['Kind'];
   #isTransparent = false;
   #isNative = false;
@@ -76,11 +80,17 @@ class ServiceSum {
       if (status !== 'warning' && status !== 'critical') continue;
       this.#checks[status] += count;
       if (worst !== 'critical') worst = status;
-      const reported = this.#reported[status];
-      if (reported === undefined || (reported.ServiceID === '' && serviceId !== ''))
-        this.#reported[status] = check;
     }
     if (worst !== undefined) this.#instances[worst]++;
+    const { failing, maintenance, state } = instanceHealth({ Checks: checks }, 'proconsul');
+    this.#states[state] = (this.#states[state] ?? 0) + 1;
+    if (maintenance.length > 0) this.#inMaintenance++;
+    for (const check of failing) {
+      const status = check.Status === 'critical' ? 'critical' : 'warning';
+      const reported = this.#reported[status];
+      if (reported === undefined || (reported.ServiceID === '' && check.ServiceID !== ''))
+        this.#reported[status] = check;
+    }
   }
 
   summary(isProxied: boolean): ServiceSummary {
@@ -105,20 +115,10 @@ class ServiceSum {
       ConnectedWithGateway: false,
       InstancesWarning: this.#instances.warning,
       InstancesCritical: this.#instances.critical,
-      ...(reported && { FailingCheck: reported.Name, FailingOutput: firstLine(reported.Output) }),
+      InstanceStates: this.#states,
+      ...(this.#inMaintenance > 0 && { InstancesInMaintenance: this.#inMaintenance }),
+      ...(reported && { FailingCheck: reported.Name, FailingOutput: outputSummary(reported.Output) }),
       ...(proxyFor && { ProxyFor: proxyFor }),
     };
   }
-}
-
-const LONGEST_LINE = 200;
-
-function firstLine(output: string): string {
-  return (
-    output
-      .slice(0, 4 * LONGEST_LINE)
-      .trimStart()
-      .split('\n', 1)[0]
-      ?.slice(0, LONGEST_LINE) ?? ''
-  );
 }

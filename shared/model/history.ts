@@ -34,7 +34,9 @@ export const HistoryEntry = struct(
     From: optional(text('The previous status or leader.')),
     To: optional(text()),
     Detail: optional(
-      text('The first line of a check’s output, or a short description. At most 200 characters.'),
+      text(
+        'The first line of a check’s output, the reason for maintenance, or a short description. At most 200 characters.',
+      ),
     ),
     Count: optional(
       int('The number of changes to the key within one minute that this entry combines, if more than one.'),

@@ -2,7 +2,8 @@
 
 import { ConsulError } from '../errors.ts';
 import { ServiceDefinition } from './definitions.ts';
-import { bool, choice, int, type Static, struct, text } from './schema.ts';
+import { INSTANCE_STATES } from './instance-state.ts';
+import { bool, choice, int, optional, type Static, struct, text } from './schema.ts';
 
 export const InstanceDefinition = struct(
   'A service instance with its definition and origin.',
@@ -19,6 +20,11 @@ export const InstanceDefinition = struct(
     Version: int('The `cas` value for replacing or deregistering the instance. 0 if the token cannot do so.'),
     Status: text('The worst check status, or empty without checks.'),
     Maintenance: text('The reason for maintenance mode, or empty.'),
+    State: optional(choice('Reported by the servers only, like the next two fields.', ...INSTANCE_STATES)),
+    FailingOutput: optional(
+      text("The first output line of the worst failing check, or else that check's name."),
+    ),
+    NodeMaintenance: optional(text("The reason for the node's maintenance mode.")),
     IsRedacted: bool('Check secrets were removed, because the token lacks `service:write`.'),
     Definition: ServiceDefinition,
   },

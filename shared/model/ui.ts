@@ -1,7 +1,7 @@
 /** Wire schemas for `/v1/internal/ui`. */
 
 import { HealthCheck, Node, Service } from './catalog.ts';
-import { bool, int, listOf, optional, orNull, type Static, struct, text } from './schema.ts';
+import { bool, int, listOf, mapOf, optional, orNull, type Static, struct, text } from './schema.ts';
 
 const { ID, Node: name, Address, TaggedAddresses, Meta } = Node.fields;
 
@@ -32,8 +32,10 @@ export const ServiceSummary = struct(
     ConnectedWithGateway: bool('Always false, because gateway configuration entries have no effect.'),
     InstancesWarning: int('The number of instances whose worst service or node check is warning.'),
     InstancesCritical: int(),
+    InstanceStates: optional(mapOf(int(), 'The number of instances in each state that occurs.')),
+    InstancesInMaintenance: optional(int('Includes those whose state is critical. Omitted if 0.')),
     ProxyFor: optional(text('For a sidecar, its destination service.')),
-    FailingCheck: optional(text('Name of one of the worst checks.')),
+    FailingCheck: optional(text('Name of one of the worst checks that ran and failed.')),
     FailingOutput: optional(text("The first line of that check's output, at most 200 characters.")),
   },
   { name: 'UiServiceSummary' },

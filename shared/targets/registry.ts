@@ -58,8 +58,10 @@ export function mergeInstances(
 ): RegisteredInstance[] {
   const merged = new Map(catalog.map((instance) => [instanceKey(instance), instance]));
   for (const instance of local) {
-    const { Status, Maintenance } = merged.get(instanceKey(instance)) ?? instance;
-    merged.set(instanceKey(instance), { ...instance, Status, Maintenance });
+    // Only the servers know the node's checks, so their report of the health is kept.
+    const reported = merged.get(instanceKey(instance)) ?? instance;
+    const { Status, Maintenance } = reported;
+    merged.set(instanceKey(instance), { ...reported, ...instance, Status, Maintenance });
   }
   const { compare } = new Intl.Collator('en', { numeric: true });
   return [...Map.groupBy(merged.values(), idKey).values()]

@@ -97,11 +97,12 @@ describe('dumps', () => {
       '[{"Kind":"connect-proxy","Name":"proxy","Datacenter":"dc1","Tags":null,"Nodes":["n1"],"ExternalSources":null,' +
         '"InstanceCount":1,"ChecksPassing":0,"ChecksWarning":0,"ChecksCritical":0,"GatewayConfig":{},' +
         '"TransparentProxy":false,"ConnectNative":false,"ConnectedWithProxy":false,"ConnectedWithGateway":false,' +
-        '"InstancesWarning":0,"InstancesCritical":0,"ProxyFor":"web"},' +
+        '"InstancesWarning":0,"InstancesCritical":0,"InstanceStates":{"unchecked":1},"ProxyFor":"web"},' +
         '{"Name":"web","Datacenter":"dc1","Tags":["a","b"],"Nodes":["n1","n2"],"ExternalSources":["k8s"],' +
         '"InstanceCount":2,"ChecksPassing":1,"ChecksWarning":1,"ChecksCritical":1,"GatewayConfig":{},' +
         '"TransparentProxy":false,"ConnectNative":false,"ConnectedWithProxy":true,"ConnectedWithGateway":false,' +
-        '"InstancesWarning":1,"InstancesCritical":1,"FailingCheck":"up","FailingOutput":""}]',
+        '"InstancesWarning":1,"InstancesCritical":1,"InstanceStates":{"critical":1,"warning":1},' +
+        '"FailingCheck":"up","FailingOutput":""}]',
     );
   });
 });
@@ -135,4 +136,18 @@ describe('a service address', () => {
     harness.write(catalogDeregister, deregistration('n2', { ServiceID: 'db' }));
     expect(at('10.9.0.2')).toBe('');
   });
+});
+
+it('a summary counts maintenance apart, and reports only real failures', () => {
+  const Check = check('_node_maintenance', 'critical');
+  for (const node of ['n1', 'n2']) harness.write(catalogRegister, registration(node, { Check }));
+  expect(harness.value(internalServiceSummary, { filter: '' })).toEqual([
+    expect.not.objectContaining({ FailingCheck: expect.anything() }),
+    expect.objectContaining({
+      InstancesCritical: 2,
+      InstanceStates: { critical: 1, maintenance: 1 },
+      InstancesInMaintenance: 2,
+      FailingCheck: 'up',
+    }),
+  ]);
 });
