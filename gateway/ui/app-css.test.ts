@@ -12,7 +12,7 @@ const PAIRS: readonly (readonly [text: string, ground: string])[] = [
   ['accent', 'panel'],
   ['accent', 'accent-soft'],
   ['on-accent', 'accent'],
-  ...['passing', 'warning', 'critical'].flatMap((status) =>
+  ...['passing', 'warning', 'critical', 'maintenance'].flatMap((status) =>
     [`${status}-soft`, 'page', 'panel', 'hover'].map((ground) => [status, ground] as const),
   ),
 ];

@@ -1,7 +1,9 @@
 /** Groups failing checks by root cause, so that a failed node appears once instead of once per service. */
 
+import { instanceHealth, isMaintenanceCheck } from '../../shared/model/instance-state.ts';
+import { outputSummary } from '../../shared/output-summary.ts';
 import { byName } from './format.ts';
-import type { FailingCheck, ServiceRow } from './model.ts';
+import type { Check, ServiceRow } from './model.ts';
 
 export interface Cause {
   /** `byFailure` groups several services whose checks fail with the same output. */
@@ -13,7 +15,7 @@ export interface Cause {
   /** The most common check name and output among `checks`. */
   readonly check: string;
   readonly output: string;
-  readonly checks: readonly FailingCheck[];
+  readonly checks: readonly Check[];
   /** Whether the node's agent is unreachable. */
   readonly isDown: boolean;
 }
@@ -21,8 +23,35 @@ export interface Cause {
 /** The minimum number of services with the same failure that form one cause. */
 const MIN_GROUP_SIZE = 2;
 
+/** Separates the critical checks of Consul's API into failures and maintenance, and drops the pending ones. */
+export function classify(
+  critical: readonly Check[],
+  services: readonly ServiceRow[],
+): { readonly failures: Check[]; readonly maintenance: Check[] } {
+  const withPending = services.filter(({ states }) => states.pending > 0);
+  const [names, nodes] = [
+    new Set(withPending.map(({ name }) => name)),
+    new Set(withPending.flatMap((row) => row.nodes)),
+  ];
+  // The list lacks the passing check that shows whether a node has an agent, so the servers' count decides.
+  const isPending = (check: Check) =>
+    (check.serviceId === '' ? nodes.has(check.node) : names.has(check.service)) && mayBePending(check);
+  const isMaintenance = ({ id }: Check) => isMaintenanceCheck({ CheckID: id });
+  return {
+    failures: critical.filter((check) => !isMaintenance(check) && !isPending(check)),
+    maintenance: critical.filter(isMaintenance),
+  };
+}
+
+const AGENT_CHECK = { CheckID: 'serfHealth', ServiceID: '', Status: 'passing', Output: '', Type: '' };
+
+function mayBePending({ id, output, serviceId, status, type }: Check): boolean {
+  const check = { CheckID: id, ServiceID: serviceId, Status: status, Output: output, Type: type };
+  return instanceHealth({ Checks: [AGENT_CHECK, check] }, 'proconsul').state === 'pending';
+}
+
 /** Returns the causes, sorted by the number of affected services, descending. */
-export function causesOf(checks: readonly FailingCheck[], services: readonly ServiceRow[]): Cause[] {
+export function causesOf(checks: readonly Check[], services: readonly ServiceRow[]): Cause[] {
   const nodes = Map.groupBy(
     checks.filter(({ serviceId }) => serviceId === ''),
     ({ node }) => node,
@@ -81,13 +110,11 @@ function byHealthyFraction(a: ServiceRow, b: ServiceRow): number {
   return a.healthy / a.instances - b.healthy / b.instances;
 }
 
-function mostCommon(checks: readonly FailingCheck[]): Pick<Cause, 'check' | 'output'> {
-  const groups = [...Map.groupBy(checks, ({ name, output }) => `${name}\n${firstLine(output)}`)];
+function mostCommon(checks: readonly Check[]): Pick<Cause, 'check' | 'output'> {
+  const groups = [
+    ...Map.groupBy(checks, ({ name, output }) => `${name}\n${outputSummary(output).trimEnd()}`),
+  ];
   const [largest] = groups.sort(([, a], [, b]) => b.length - a.length);
   const [check = '', output = ''] = largest?.[0].split('\n') ?? [];
   return { check, output };
-}
-
-function firstLine(text: string): string {
-  return text.trim().split('\n', 1)[0]?.slice(0, 300) ?? '';
 }

@@ -1,18 +1,17 @@
 /** Renders the servers' change history as a table. */
 
-import { describeHistoryEntry } from '../../shared/history-description.ts';
+import {
+  describeHistoryEntry,
+  type HistoryDescription,
+  isMaintenanceEntry,
+} from '../../shared/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
-import { type ApiResponse, parseJson } from './api.ts';
+import { pluralize, type Status } from './format.ts';
+import { authorOf, type ChangeRow, keyOf, readChanges } from './history.ts';
 import { kvParts } from './kv-key.ts';
 import { checkStatus, StatusBadge, StatusIcon } from './parts.tsx';
-import { useLive, useScope } from './scope.ts';
+import { type Scope, useLive, useScope } from './scope.ts';
 import { type Column, Table } from './table.tsx';
-
-/** Parses history entries, newest first. Empty if the servers have no history. */
-export function readChanges(response: ApiResponse): HistoryEntry[] {
-  const json = parseJson(response);
-  return Array.isArray(json) ? json : [];
-}
 
 const RECENT_LIMIT = 8;
 
@@ -37,18 +36,18 @@ export function LastChanges({ of }: { of: Readonly<Record<string, string>> }) {
 
 export interface ChangesProps {
   readonly caption: string;
-  readonly items: readonly HistoryEntry[];
+  readonly items: readonly ChangeRow[];
 }
 
 export function Changes({ caption, items }: ChangesProps) {
-  const columns: readonly Column<HistoryEntry>[] = [
+  const columns: readonly Column<ChangeRow>[] = [
     { title: 'Time', width: '120px', cell: ({ Time }) => <Timestamp time={Time} /> },
     { title: 'Subject', width: '28%', class: 'what', cell: (entry) => <Subject {...entry} /> },
     {
       title: 'Change',
       class: 'change below',
       cell: (entry) => {
-        const { change, detail } = describeHistoryEntry(entry);
+        const { change, detail } = describeRow(entry);
         return (
           <>
             <StatusBadge status={statusOf(entry)}>{change}</StatusBadge>
@@ -61,19 +60,30 @@ export function Changes({ caption, items }: ChangesProps) {
       title: 'By',
       width: '190px',
       class: 'aside',
-      cell: ({ Accessor, By }) => <span title={Accessor}>{By || Accessor}</span>,
+      cell: (entry) => <span title={entry.Accessor}>{authorOf(entry)}</span>,
     },
   ];
   return <Table caption={caption} columns={columns} items={items} keyOf={keyOf} />;
 }
 
-/** The index alone is not unique: all changes of one command share it. */
-function keyOf({ Action, CheckID, Index, Key, Kind, Node, ServiceID, Session }: HistoryEntry): string {
-  return [Index, Kind, Action, Key, Node, ServiceID, CheckID, Session].join('\n');
+function statusOf(entry: HistoryEntry): Status {
+  const { Kind, To = 'passing' } = entry;
+  if (Kind !== 'health') return 'none';
+  return isMaintenanceEntry(entry) && To !== 'passing' ? 'maintenance' : checkStatus(To);
 }
 
-function statusOf({ Kind, To = 'passing' }: HistoryEntry) {
-  return Kind === 'health' ? checkStatus(To) : 'none';
+const BULK_NOUNS: Readonly<Record<string, string>> = { service: 'instance', node: 'node', key: 'key' };
+const MAX_NAMED = 5;
+
+function describeRow(row: ChangeRow): HistoryDescription {
+  const { bulk, isIncomplete, Kind } = row;
+  if (bulk === undefined) return describeHistoryEntry(row);
+  const names = [...new Set(bulk.map(({ Key, Node, Service }) => Service ?? Key ?? Node))];
+  return {
+    subject: (isIncomplete ? 'At least ' : '') + pluralize(bulk.length, BULK_NOUNS[Kind] ?? Kind),
+    change: describeHistoryEntry({ ...row, Count: 1 }).change,
+    detail: names.slice(0, MAX_NAMED).join(', ') + (names.length > MAX_NAMED ? ', …' : ''),
+  };
 }
 
 /** A timestamp. Includes the date unless it is today. */
@@ -89,19 +99,21 @@ function Timestamp({ time }: { time: string }) {
   );
 }
 
-function Subject(entry: HistoryEntry) {
-  const { href } = useScope();
-  const { Key = '', Kind, Node = '', Service = '' } = entry;
-  const { subject } = describeHistoryEntry(entry);
-  const link =
-    Kind === 'key'
-      ? href(
-          'kv',
-          ...kvParts(Key.endsWith('/') ? { kind: 'folder', folder: Key } : { kind: 'key', key: Key }),
-        )
-      : Service !== ''
-        ? href('services', Service)
-        : Node !== '' && href('nodes', Node);
+function linkOf({ bulk, Key = '', Kind, Node = '', Service = '', Time }: ChangeRow, href: Scope['href']) {
+  if (bulk !== undefined)
+    return `${href('timeline')}?${new URLSearchParams({ kind: Kind, since: bulk.at(-1)?.Time ?? Time, until: Time })}`;
+  if (Kind === 'key')
+    return href(
+      'kv',
+      ...kvParts(Key.endsWith('/') ? { kind: 'folder', folder: Key } : { kind: 'key', key: Key }),
+    );
+  return Service !== '' ? href('services', Service) : Node !== '' && href('nodes', Node);
+}
+
+function Subject(entry: ChangeRow) {
+  const { Kind } = entry;
+  const { subject } = describeRow(entry);
+  const link = linkOf(entry, useScope().href);
   return (
     <>
       {Kind === 'health' ? <StatusIcon status={statusOf(entry)} /> : <span class="icon" aria-hidden="true" />}

@@ -1,17 +1,21 @@
 /** A list with filter controls. The filter state is stored in the URL. */
 
 import type { ComponentChildren } from 'preact';
+import { INSTANCE_STATES, type InstanceState } from '../../shared/model/instance-state.ts';
 import { matchesFilter, type Searchable } from './filter.ts';
-import { numbers, pluralize, STATUSES, type Status } from './format.ts';
+import { numbers, pluralize } from './format.ts';
+import type { Health } from './health.ts';
 import { EmptyState } from './parts.tsx';
 import { useScope } from './scope.ts';
+
+type ChipHealth = Pick<Health, 'isInMaintenance' | 'state'>;
 
 export interface FilteredListProps<T> {
   readonly items: readonly T[];
   /** Returns the fields that the filter searches. */
   readonly search: (item: T) => Searchable;
   /** Omit it to hide the status filter. */
-  readonly status?: (item: T) => Status;
+  readonly status?: (item: T) => ChipHealth;
   /** The singular and plural name of an item. */
   readonly noun: readonly [one: string, many: string];
   /** Rendered next to the filter. */
@@ -33,11 +37,11 @@ export function FilteredList<T>({
 }: FilteredListProps<T>) {
   const { query, narrow } = useScope();
   const filter = query.get('filter') ?? '';
-  const wanted = STATUSES.find((each) => each === query.get('status')) ?? '';
+  const wanted = INSTANCE_STATES.find((each) => each === query.get('status')) ?? '';
   const found = items.filter(
     (item) =>
-      (wanted === '' || status === undefined || status(item) === wanted) &&
-      matchesFilter(filter, search(item)),
+      (status === undefined || isInState(status(item), wanted)) &&
+      (filter === '' || matchesFilter(filter, search(item))),
   );
   const first = items[0];
   const fields = first === undefined ? [] : Object.keys(search(first));
@@ -82,18 +86,28 @@ export function FilteredList<T>({
   );
 }
 
+/** A failing item in maintenance matches both filters. */
+function isInState({ isInMaintenance, state }: ChipHealth, wanted: InstanceState | ''): boolean {
+  return wanted === '' || state === wanted || (wanted === 'maintenance' && isInMaintenance);
+}
+
+/** The chips after the first three appear only when they match something. */
 const CHIPS = [
   ['', 'All'],
   ['critical', 'Critical'],
   ['warning', 'Warning'],
+  ['maintenance', 'Maintenance'],
+  ['pending', 'Pending'],
+  ['unchecked', 'No check'],
 ] as const;
 
-function Chips({ statuses, wanted }: { statuses: readonly Status[]; wanted: Status | '' }) {
+function Chips({ statuses, wanted }: { statuses: readonly ChipHealth[]; wanted: InstanceState | '' }) {
   const { narrow } = useScope();
   return (
     <fieldset class="chips" aria-label="Status">
-      {CHIPS.map(([status, label]) => {
-        const count = status === '' ? statuses.length : statuses.filter((each) => each === status).length;
+      {CHIPS.map(([status, label], at) => {
+        const count = statuses.filter((each) => isInState(each, status)).length;
+        if (at >= 3 && count === 0 && wanted !== status) return null;
         return (
           <button
             key={status}

@@ -1,31 +1,6 @@
 import { expect, test } from 'vitest';
 import { bestMatches, matchesFilter } from './filter.ts';
-import {
-  byName,
-  byteSize,
-  countStatuses,
-  hostPort,
-  pluralize,
-  seconds,
-  shellQuote,
-  span,
-  worstStatus,
-} from './format.ts';
-
-test('returns the worst status, or none without checks', () => {
-  expect(worstStatus({ passing: 9, warning: 1, critical: 1 })).toBe('critical');
-  expect(worstStatus({ passing: 9, warning: 1, critical: 0 })).toBe('warning');
-  expect(worstStatus({ passing: 1, warning: 0, critical: 0 })).toBe('passing');
-  expect(worstStatus(countStatuses([]))).toBe('none');
-});
-
-test('an unknown state counts as critical', () => {
-  expect(countStatuses(['passing', 'warning', 'maintenance', 'critical'])).toEqual({
-    passing: 1,
-    warning: 1,
-    critical: 2,
-  });
-});
+import { byName, byteSize, hostPort, pluralize, seconds, shellQuote, span } from './format.ts';
 
 test('formats numbers with their units', () => {
   expect([pluralize(0, 'node'), pluralize(1, 'node'), pluralize(1200, 'node')]).toEqual([

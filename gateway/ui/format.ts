@@ -1,33 +1,9 @@
-/** Formats numbers, durations and health statuses. */
+/** Formats numbers and durations. */
 
-/** Ordered from best to worst. `none` means that there are no checks. */
-export const STATUSES = ['none', 'passing', 'warning', 'critical'] as const;
-export type Status = (typeof STATUSES)[number];
+import type { InstanceState } from '../../shared/model/instance-state.ts';
 
-/** The number of checks per status. */
-export interface HealthCounts {
-  readonly passing: number;
-  readonly warning: number;
-  readonly critical: number;
-}
-
-export function worstStatus({ passing, warning, critical }: HealthCounts): Status {
-  if (critical > 0) return 'critical';
-  if (warning > 0) return 'warning';
-  return passing > 0 ? 'passing' : 'none';
-}
-
-/** A sort key that grows with urgency. `none` ranks the same as `passing`. */
-export function severity(status: Status): number {
-  return Math.max(1, STATUSES.indexOf(status));
-}
-
-/** As in Consul, any status other than passing or warning counts as critical. */
-export function countStatuses(statuses: readonly string[]): HealthCounts {
-  const passing = statuses.filter((status) => status === 'passing').length;
-  const warning = statuses.filter((status) => status === 'warning').length;
-  return { passing, warning, critical: statuses.length - passing - warning };
-}
+/** What a colour or icon conveys. `none` is neutral. */
+export type Status = InstanceState | 'none';
 
 export const numbers = new Intl.NumberFormat('en');
 

@@ -1,8 +1,10 @@
 /** Finds the last health change of services, nodes and checks in the servers' change history. */
 
-import { useEffect, useRef } from 'preact/hooks';
-import { parseJson } from './api.ts';
-import { type CatalogChange, type FailingCheck, readChanges, type ServiceRow } from './model.ts';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { isMaintenanceEntry } from '../../shared/history-description.ts';
+import type { HistoryEntry } from '../../shared/model/history.ts';
+import { authorOf, HISTORY_LIMIT, readChanges } from './history.ts';
+import type { Check, ServiceRow } from './model.ts';
 import { useLive, useScope } from './scope.ts';
 
 /** The time at which the current status began. */
@@ -11,60 +13,109 @@ export interface Onset {
   readonly timeMs: number;
   /** The status predates the retained history, so it began at an unknown time before `timeMs`. */
   readonly isBefore: boolean;
+  /** Who started a maintenance, if the history says so and the token may see it. */
+  readonly by?: string | undefined;
 }
+
+export type CheckName = Pick<Check, 'node' | 'id' | 'service' | 'serviceId'>;
 
 export interface HealthChanges {
   /** The last change in Unix milliseconds, or undefined if it predates the retained history. */
   ofService(service: ServiceRow): number | undefined;
-  ofCheck(check: Pick<FailingCheck, 'node' | 'id' | 'serviceId'>): Onset;
+  ofCheck(check: CheckName): Onset;
 }
 
-/** The largest limit that `/v1/history` accepts. */
-const LIMIT = 1000;
+/** Bounds the additional requests of one page. */
+const MAX_LOOKUPS = 12;
 
 /**
  * Returns undefined while loading and if the servers have no history.
  *
  * @param state the displayed health state; the history is fetched again when it changes
+ * @param wanted checks to look up by their service or node if newer changes, such as an import, hide theirs
  */
-export function useHealthChanges(state: unknown): HealthChanges | undefined {
-  const { dc } = useScope();
-  const query = { dc, kind: ['health', 'service'], limit: LIMIT };
-  const live = useLive({ path: '/v1/history', query }, (response) =>
-    response.isFound ? healthChanges(readChanges(parseJson(response))) : undefined,
-  );
+export function useHealthChanges(
+  state: unknown,
+  wanted: readonly CheckName[] = [],
+): HealthChanges | undefined {
+  const { call, dc } = useScope();
+  const query = { dc, kind: ['health', 'service'], limit: HISTORY_LIMIT };
+  const live = useLive({ path: '/v1/history', query }, readChanges);
   const shown = useRef(state);
   useEffect(() => {
     if (shown.current !== state) live.refresh();
     shown.current = state;
   }, [live, state]);
-  return live.value;
+  const latest = useMemo(() => healthChanges(live.value ?? [], []), [live.value]);
+  const hidden =
+    live.value?.length === HISTORY_LIMIT ? wanted.filter((check) => latest?.ofCheck(check).isBefore) : [];
+  const [older, setOlder] = useState<readonly HistoryEntry[]>([]);
+  useEffect(() => {
+    const controller = new AbortController();
+    const subjects = Map.groupBy(hidden, ({ node, service }) => (service === '' ? `\n${node}` : service));
+    const lookups = [...subjects.keys()].slice(0, MAX_LOOKUPS).map((subject) => {
+      const [service, node] = subject.split('\n');
+      const narrowed = { ...query, kind: 'health', service, node };
+      return call({ path: '/v1/history', query: narrowed, signal: controller.signal }).then(readChanges);
+    });
+    Promise.all(lookups).then(
+      (found) => setOlder(found.flat().sort((a, b) => b.Index - a.Index)),
+      // Without the older entries, the page says "since before", which remains true.
+      () => controller.signal.aborted || setOlder([]),
+    );
+    return () => controller.abort();
+  }, [call, dc, hidden.map(({ id, node }) => `${node}\n${id}`).join()]);
+  return useMemo(
+    () => (older.length === 0 ? latest : healthChanges(live.value ?? [], older)),
+    [latest, older],
+  );
 }
 
-/** @param changes sorted newest first */
-function healthChanges(changes: readonly CatalogChange[]): HealthChanges | undefined {
-  const oldestMs = changes.at(-1)?.timeMs;
-  if (oldestMs === undefined) return undefined;
-  const latest = new Map<string, number>();
-  const note = (key: string, timeMs: number) => latest.has(key) || latest.set(key, timeMs);
-  for (const { node, service, serviceId, checkId, isNew, timeMs } of changes) {
-    if (checkId !== '') note(`check ${node}\n${checkId}`, timeMs);
-    if (isNew) note(`instance ${node}\n${serviceId}`, timeMs);
+/** The start of the most recent of these failures, if any start is known. */
+export function latestOnsetMs(
+  checks: readonly CheckName[],
+  changes: HealthChanges | undefined,
+): number | undefined {
+  const known = checks.flatMap((check) => changes?.ofCheck(check) ?? []).filter(({ isBefore }) => !isBefore);
+  return known.reduce((latest, { timeMs }) => Math.max(latest, timeMs), 0) || undefined;
+}
+
+/**
+ * @param changes the latest changes, newest first
+ * @param older changes of selected services and nodes, newest first
+ */
+function healthChanges(
+  changes: readonly HistoryEntry[],
+  older: readonly HistoryEntry[],
+): HealthChanges | undefined {
+  const oldest = changes.at(-1);
+  if (oldest === undefined) return undefined;
+  const latest = new Map<string, HistoryEntry>();
+  for (const entry of [...changes, ...older]) {
+    const { Action, CheckID, Kind, Node, Service, ServiceID } = entry;
+    const note = (key: string) => latest.has(key) || latest.set(key, entry);
+    if (CheckID) note(`check ${Node}\n${CheckID}`);
+    if (Service && isMaintenanceEntry(entry) && authorOf(entry)) note(`maintenance ${CheckID}`);
+    if (Kind === 'service' && Action === 'created') note(`instance ${Node}\n${ServiceID}`);
     // A node change affects all services on the node.
-    note(service === '' ? `node ${node}` : `service ${service}`, timeMs);
+    note(Service ? `service ${Service}` : `node ${Node}`);
   }
   return {
     ofCheck: ({ node, id, serviceId }) => {
       // A check that never changed has had its status since the instance was registered.
-      const timeMs = latest.get(`check ${node}\n${id}`) ?? latest.get(`instance ${node}\n${serviceId}`);
-      return { timeMs: timeMs ?? oldestMs, isBefore: timeMs === undefined };
+      const entry = latest.get(`check ${node}\n${id}`) ?? latest.get(`instance ${node}\n${serviceId}`);
+      if (entry === undefined) return { timeMs: Date.parse(oldest.Time), isBefore: true };
+      if (!isMaintenanceEntry(entry)) return { timeMs: Date.parse(entry.Time), isBefore: false };
+      // The servers create the check again, without an author, when they move a floating service.
+      const start = authorOf(entry) ? entry : (latest.get(`maintenance ${id}`) ?? entry);
+      return { timeMs: Date.parse(start.Time), isBefore: false, by: start.To && authorOf(start) };
     },
     ofService: ({ name, sidecars, nodes }) => {
       const keys = [
         ...[name, ...sidecars].map((each) => `service ${each}`),
         ...nodes.map((node) => `node ${node}`),
       ];
-      return Math.max(...keys.map((key) => latest.get(key) ?? 0)) || undefined;
+      return Math.max(...keys.map((key) => Date.parse(latest.get(key)?.Time ?? '') || 0)) || undefined;
     },
   };
 }

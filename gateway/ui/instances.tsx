@@ -4,36 +4,44 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { Copy } from './copy.tsx';
 import { FilteredList } from './filtered-list.tsx';
-import { hostPort, pluralize, severity, worstStatus } from './format.ts';
+import { hostPort, pluralize } from './format.ts';
+import { type AssessedCheck, type Health, isOwnCheck, worstFirst } from './health.ts';
 import { type HealthChanges, type Onset, useHealthChanges } from './health-changes.ts';
-import { type Check, healthOf, type Instance } from './model.ts';
-import { checkStatus, Facts, Since, StatusIcon, Tags } from './parts.tsx';
+import type { Instance } from './model.ts';
+import { Facts, Since, StatusIcon, Tags } from './parts.tsx';
 import { Rows } from './rows.tsx';
 import { Scroll } from './scroll.tsx';
 
+export type AssessedInstance = Omit<Instance, 'checks'> & Health;
+
 export interface InstancesProps {
-  readonly instances: readonly Instance[];
+  readonly instances: readonly AssessedInstance[];
+  readonly changes: HealthChanges | undefined;
   /** Renders an instance's title: its node on the service page, its service on the node page. */
-  readonly title: (instance: Instance) => ComponentChildren;
+  readonly title: (instance: AssessedInstance) => ComponentChildren;
 }
 
-export function Instances({ instances, title }: InstancesProps) {
-  const changes = useHealthChanges(
-    instances.flatMap(({ checks }) => checks.map(({ status }) => status)).join(),
+/** The history that tells since when these checks have not been passing. */
+export function useCheckChanges(checks: readonly AssessedCheck[]): HealthChanges | undefined {
+  return useHealthChanges(
+    checks.map(({ state }) => state).join(),
+    checks.filter(({ state }) => state !== 'passing').sort(worstFirst),
   );
-  const statusOf = ({ checks }: Instance) => worstStatus(healthOf(checks));
+}
+
+export function Instances({ instances, changes, title }: InstancesProps) {
   return (
     <FilteredList
-      items={instances.toSorted((a, b) => severity(statusOf(b)) - severity(statusOf(a)))}
-      search={({ id, service, node, address, tags, meta }) => ({
+      items={instances.toSorted(worstFirst)}
+      search={({ id, service, node, address, port, tags, meta }) => ({
         id: [id],
         service: [service],
         node: [node],
-        address: [address],
+        address: [hostPort(address, port)],
         tag: tags,
         meta: meta.flat(),
       })}
-      status={statusOf}
+      status={(instance) => instance}
       noun={['instance', 'instances']}
     >
       {(found) => (
@@ -51,28 +59,34 @@ export function Instances({ instances, title }: InstancesProps) {
 }
 
 interface InstanceRowProps {
-  readonly instance: Instance;
+  readonly instance: AssessedInstance;
   readonly changes: HealthChanges | undefined;
   readonly children: ComponentChildren;
 }
 
 function InstanceRow({ instance, changes, children }: InstanceRowProps) {
   const [isOpen, setOpen] = useState(false);
-  const { address, port, tags, meta, checks } = instance;
-  const failing = checks.filter(({ status }) => status !== 'passing');
-  const passing = checks.filter(({ status }) => status === 'passing');
+  const { address, port, tags, meta, checks, state } = instance;
+  const failing = checks.filter((check) => check.state !== 'passing');
+  const passing = checks.filter((check) => check.state === 'passing');
+  const own = checks.filter(isOwnCheck);
+  const ownPassing = own.filter((check) => check.state === 'passing').length;
+  const summary =
+    own.length === 0 ? 'no check' : ownPassing === 0 ? 'details' : pluralize(ownPassing, 'passing check');
   return (
     <li class="row">
-      <StatusIcon status={worstStatus(healthOf(checks))} />
+      <StatusIcon status={state} />
       <div class="main">
         <div class="line">
           <span class="name">{children}</span>
           <Copy text={hostPort(address, port)} />
           {tags.length > 0 ? <Tags tags={tags} /> : <span />}
-          {passing.length + meta.length > 0 && (
+          {passing.length + meta.length > 0 ? (
             <button class="plain" type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-              {passing.length === 0 ? 'metadata' : pluralize(passing.length, 'passing check')}
+              {summary}
             </button>
+          ) : (
+            own.length === 0 && <span class="quiet">{summary}</span>
           )}
         </div>
         <Checks checks={isOpen ? [...failing, ...passing] : failing} of={instance.id} changes={changes} />
@@ -83,7 +97,7 @@ function InstanceRow({ instance, changes, children }: InstanceRowProps) {
 }
 
 export interface ChecksProps {
-  readonly checks: readonly Check[];
+  readonly checks: readonly AssessedCheck[];
   /** ID of the enclosing instance, or '' for a node. Checks with a different owner are labelled with it. */
   readonly of: string;
   readonly changes: HealthChanges | undefined;
@@ -105,28 +119,30 @@ export function Checks({ checks, of, changes }: ChecksProps) {
 }
 
 interface CheckLineProps {
-  readonly check: Check;
+  readonly check: AssessedCheck;
   readonly of: string;
   readonly onset: Onset | undefined;
 }
 
 /** Renders a check. A passing check takes a single line. */
 function CheckLine({ check, of, onset }: CheckLineProps) {
-  const { id, name, node, status, type, interval, notes, output, serviceId } = check;
+  const { id, name, node, state, type, interval, notes, output, serviceId } = check;
   const owner = serviceId === '' ? 'node check' : 'sidecar check';
-  const isFailing = status !== 'passing';
+  const isFailing = state !== 'passing';
   const facts = [
     serviceId !== of && owner,
-    type,
+    state !== 'maintenance' && type,
     interval && `every ${interval}`,
     notes,
-    isFailing && status,
+    isFailing && state !== 'maintenance' && state,
   ];
   return (
-    <li class={checkStatus(status)}>
+    <li class={state}>
       <strong>{name}</strong>{' '}
       <span class="quiet">
-        {facts.filter(Boolean).join(' · ')} {isFailing && <Since onset={onset} />}
+        {facts.filter(Boolean).join(' · ')}
+        {state === 'maintenance' && onset ? ' · ' : ' '}
+        {isFailing && <Since onset={onset} />}
       </span>{' '}
       {!isFailing && <code class="quiet">{output}</code>}
       {isFailing && output !== '' && (

@@ -1,25 +1,27 @@
-/** The previous values of a key with a diff and Restore, and the deleted keys of a folder. */
+/** The previous values of a key with a diff and Restore, turning versioning on, and a folder's deleted keys. */
 
 import { useMemo, useState } from 'preact/hooks';
 import type { KvVersion, KvVersions } from '../../shared/model/kv-versions.ts';
 import { parseUint64Json } from '../../shared/uint64-json.ts';
 import { type ApiResponse, parseJson } from './api.ts';
+import { Dialog } from './dialogs.tsx';
 import { Difference } from './difference.tsx';
 import { pluralize } from './format.ts';
 import { MISSING_KEY, type Stored, storedOf } from './kv-editing.ts';
 import { keyPath, keyProblem, kvParts } from './kv-key.ts';
 import { WriteFailure } from './kv-parts.tsx';
 import { base64FromBytes, bytesFromBase64 } from './kv-value.ts';
+import type { Live } from './live.ts';
 import { stringList } from './model.ts';
 import { useLive, useScope } from './scope.ts';
 
 const MAX_DELETED_KEYS = 100;
 
-/** Undefined while loading, and if the cluster does not support versioning. */
-export function useVersions(name: string): KvVersions | undefined {
+/** The value is undefined while loading, and if the cluster does not support versioning. */
+export function useVersions(name: string): Live<KvVersions | undefined> {
   const { dc } = useScope();
   const request = { path: `/v1/kv-versions/${keyPath(name)}`, query: { dc } };
-  return useLive(request, readVersions).value;
+  return useLive(request, readVersions);
 }
 
 function readVersions({ isFound, text }: ApiResponse): KvVersions | undefined {
@@ -37,7 +39,10 @@ export function Versions({ name, current, versions }: VersionsProps) {
   const [selected, select] = useState<number>();
   const [failure, setFailure] = useState<unknown>();
   const shown = versions.find(({ Version }) => Version === selected) ?? versions[0];
-  if (shown === undefined) return null;
+  if (shown === undefined)
+    return current === MISSING_KEY ? null : (
+      <p class="versions quiet">Versioning is on. This key has no previous values.</p>
+    );
   const restore = async () => {
     setFailure(undefined);
     // The index belongs to the value in the diff, so a change that the user has not seen is never overwritten.
@@ -78,6 +83,63 @@ export function Versions({ name, current, versions }: VersionsProps) {
       <WriteFailure error={failure} />
       <Comparison current={current} version={shown} />
     </section>
+  );
+}
+
+/** Offers to turn on versioning for one of the key's folders, or for its own name as a prefix. */
+export function EnableVersioning({ name, onEnabled }: { name: string; onEnabled: () => void }) {
+  const { announce, call, dc } = useScope();
+  const [isAsking, setAsking] = useState(false);
+  const [failure, setFailure] = useState<unknown>();
+  const folders = [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index + 1)).reverse();
+  const enable = async (prefix: string) => {
+    setFailure(undefined);
+    await call({ method: 'PUT', path: `/v1/kv-versioning/${keyPath(prefix)}`, query: { dc } });
+    announce(`Versioning is on for ${prefix}`);
+    onEnabled();
+  };
+  return (
+    <div class="versions">
+      <div class="actions">
+        <p class="quiet">Previous values of this key are not kept.</p>
+        <button type="button" onClick={() => setAsking(true)}>
+          Turn on versioning
+        </button>
+      </div>
+      <WriteFailure error={failure} />
+      {isAsking && (
+        <Dialog
+          title="Turn on versioning?"
+          onClose={(choice, form) => {
+            setAsking(false);
+            if (choice === 'yes') enable(String(form.get('prefix'))).catch(setFailure);
+          }}
+        >
+          <p>
+            Replaced and deleted values, including secrets, remain readable by every token that can read their
+            key.
+          </p>
+          <div class="field">
+            <label for="prefix">For all keys that start with</label>
+            <select id="prefix" name="prefix">
+              {[...new Set([...folders, name])].map((prefix) => (
+                <option key={prefix} value={prefix}>
+                  {prefix}
+                </option>
+              ))}
+            </select>
+          </div>
+          <div class="actions">
+            <button class="primary" type="submit" value="yes">
+              Turn on
+            </button>
+            <button type="submit" value="cancel">
+              Cancel
+            </button>
+          </div>
+        </Dialog>
+      )}
+    </div>
   );
 }
 

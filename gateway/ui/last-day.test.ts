@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { HistoryEntry } from '../../shared/model/history.ts';
-import { failuresOf } from './last-day.tsx';
+import { knownSinceMs, periodsOf } from './last-day.tsx';
 
 const NOW = 1000;
 const at = (ms: number, rest: Partial<HistoryEntry>) =>
@@ -12,9 +12,9 @@ const at = (ms: number, rest: Partial<HistoryEntry>) =>
     ...{ Node: 'n1', ServiceID: 'web-1', CheckID: 'up' },
     ...rest,
   }) as HistoryEntry;
-const check = (status: string) => ({ id: 'up', node: 'n1', status });
+const check = (state: string, id = 'up') => ({ id, node: 'n1', state });
 const between = (changes: readonly HistoryEntry[], ...checks: ReturnType<typeof check>[]) =>
-  failuresOf(changes, checks, 0, NOW).map(({ fromMs, status, toMs }) => [status, fromMs, toMs]);
+  periodsOf(changes, checks, 0, NOW).map(({ fromMs, state, toMs }) => [state, fromMs, toMs]);
 
 test('a failure lasts from one status change to the next', () => {
   const changes = [
@@ -37,4 +37,36 @@ test('a check without changes has its current status for the whole period', () =
 test('deregistering an instance ends its failure', () => {
   const gone = at(700, { Kind: 'service', Action: 'deleted' });
   expect(between([gone, at(400, { From: 'passing', To: 'critical' })])).toEqual([['critical', 400, 700]]);
+});
+
+test('maintenance is drawn below failures', () => {
+  const CheckID = '_service_maintenance:web-1';
+  const changes = [
+    at(600, { CheckID, Action: 'deleted', From: 'critical' }),
+    at(200, { CheckID, Action: 'created', To: 'critical' }),
+  ];
+  expect(between(changes, check('warning'))).toEqual([
+    ['maintenance', 200, 600],
+    ['warning', 0, NOW],
+  ]);
+});
+
+test('the wait for a first result is no failure, but a first result that fails is', () => {
+  const created = at(100, { Action: 'created', To: 'critical' });
+  expect(between([created], check('pending'))).toEqual([]);
+  expect(between([at(200, { From: 'critical', To: 'passing' }), created], check('passing'))).toEqual([]);
+  expect(between([created], check('critical'))).toEqual([['critical', 100, NOW]]);
+});
+
+test('the whole day is known only if the history covers it and the service existed', () => {
+  const instances = [{ id: 'web-1', node: 'n1' }];
+  const failed = at(500, { From: 'passing', To: 'critical' });
+  expect(knownSinceMs([failed], instances, true, 0)).toBe(0);
+  expect(knownSinceMs([], instances, true, 0)).toBe(0);
+  expect(knownSinceMs([failed], instances, false, 0)).toBe(500);
+  expect(knownSinceMs([], instances, false, 0)).toBeUndefined();
+  expect(knownSinceMs(Array(1000).fill(failed), instances, true, 0)).toBe(500);
+  expect(knownSinceMs([failed, at(300, { Kind: 'service', Action: 'created' })], instances, true, 0)).toBe(
+    300,
+  );
 });

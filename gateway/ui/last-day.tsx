@@ -1,8 +1,13 @@
-/** A bar that shows a service's check failures and configuration changes over the last 24 hours. */
+/** A bar that shows a service's failures, maintenance and configuration changes over the last 24 hours. */
 
+import { useState } from 'preact/hooks';
+import { isMaintenanceEntry } from '../../shared/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
-import { readChanges } from './changes.tsx';
-import type { Check, Instance } from './model.ts';
+import { compareStates, type InstanceState } from '../../shared/model/instance-state.ts';
+import { span } from './format.ts';
+import type { AssessedCheck } from './health.ts';
+import { HISTORY_LIMIT, readChanges } from './history.ts';
+import type { AssessedInstance } from './instances.tsx';
 import { checkStatus } from './parts.tsx';
 import { useLive, useNow, useScope } from './scope.ts';
 
@@ -10,77 +15,130 @@ const DAY_MS = 24 * 3600_000;
 
 export interface LastDayProps {
   readonly service: string;
-  readonly instances: readonly Instance[];
+  readonly instances: readonly AssessedInstance[];
 }
 
 export function LastDay({ service, instances }: LastDayProps) {
-  const { dc } = useScope();
-  const nowMs = useNow(60_000);
-  const query = { dc, service, kind: ['health', 'service', 'config'], since: '24h', limit: 1000 };
+  const { clock, dc } = useScope();
+  // Changes may be newer than the last tick.
+  const nowMs = Math.max(useNow(60_000), clock.nowMs());
+  const query = { dc, service, kind: ['health', 'service', 'config'], since: '24h', limit: HISTORY_LIMIT };
   const changes = useLive({ path: '/v1/history', query }, readChanges).value;
+  const dayStartMs = nowMs - DAY_MS;
+  const [until] = useState(new Date(dayStartMs).toISOString());
+  const earlier = useLive(
+    { path: '/v1/history', query: { dc, kind: 'health', until, limit: 1 } },
+    readChanges,
+  ).value;
   if (changes === undefined) return null;
-  const sinceMs = nowMs - DAY_MS;
-  const place = (timeMs: number) => `${Math.max(0, (100 * (timeMs - sinceMs)) / DAY_MS)}%`;
+  const sinceMs = knownSinceMs(changes, instances, Boolean(earlier?.length), dayStartMs) ?? nowMs;
+  const percent = (ms: number) => `${Math.max(0, (100 * ms) / DAY_MS).toFixed(2)}%`;
   // Skip node checks: the service's history does not include their changes.
   const checks = instances.flatMap((instance) => instance.checks.filter(({ serviceId }) => serviceId !== ''));
-  const failures = failuresOf(changes, checks, sinceMs, nowMs);
-  const marks = changes.filter(({ Kind }) => Kind !== 'health');
-  const words = failures.length === 0 ? 'No check failed' : 'Some checks failed';
+  const periods = periodsOf(changes, checks, sinceMs, nowMs);
+  const marks = changes.flatMap(({ Kind, Time }) =>
+    Kind === 'health' ? [] : percent(Date.parse(Time) - dayStartMs),
+  );
+  const isComplete = sinceMs <= dayStartMs;
+  const known = isComplete ? '24 h' : span(nowMs - sinceMs);
+  const words = periods.some(({ state }) => state !== 'maintenance')
+    ? 'Some checks failed'
+    : 'No check failed';
   return (
     <div class="last-day">
-      <div role="img" aria-label={`${words} in the last 24 hours`}>
-        {marks.map(({ Index, Time }) => (
-          <b key={Index} style={{ left: place(Date.parse(Time)) }} />
+      <div role="img" aria-label={`${words} in the last ${known}${isComplete ? '' : '; no data before'}`}>
+        <span style={{ width: percent(nowMs - sinceMs) }} />
+        {[...new Set(marks)].map((left) => (
+          <b key={left} style={{ left }} />
         ))}
-        {failures.map(({ fromMs, toMs, status }, i) => (
+        {periods.map(({ fromMs, toMs, state }, i) => (
           <i
             key={i}
-            class={status}
-            style={{ left: place(fromMs), width: `${(100 * (toMs - fromMs)) / DAY_MS}%` }}
+            class={state}
+            style={{ left: percent(fromMs - dayStartMs), width: percent(toMs - fromMs) }}
           />
         ))}
       </div>
-      <span class="quiet">last 24 h</span>
+      <span class="quiet">last 24 h{!isComplete && `, data for ${known}`}</span>
     </div>
   );
 }
 
-export interface Failure {
-  readonly fromMs: number;
-  readonly toMs: number;
-  readonly status: 'critical' | 'warning';
+/**
+ * Returns the time from which `changes` is complete and the service existed, or undefined if nothing is known.
+ *
+ * @param changes sorted newest first
+ * @param hasEarlierHistory whether the servers retain health changes from before `dayStartMs`
+ */
+export function knownSinceMs(
+  changes: readonly HistoryEntry[],
+  instances: readonly Pick<AssessedInstance, 'id' | 'node'>[],
+  hasEarlierHistory: boolean,
+  dayStartMs: number,
+): number | undefined {
+  const oldest = changes.at(-1);
+  const created = new Set(
+    changes.flatMap(({ Action, Kind, Node, ServiceID }) =>
+      Kind === 'service' && Action === 'created' ? `${Node}\n${ServiceID}` : [],
+    ),
+  );
+  const isNew =
+    instances.every(({ id, node }) => created.has(`${node}\n${id}`)) &&
+    changes.every(({ Kind, Node, ServiceID }) => Kind !== 'service' || created.has(`${Node}\n${ServiceID}`));
+  if (hasEarlierHistory && changes.length < HISTORY_LIMIT && !isNew) return dayStartMs;
+  return oldest && Date.parse(oldest.Time);
 }
 
+export interface Period {
+  readonly fromMs: number;
+  readonly toMs: number;
+  readonly state: InstanceState;
+}
+
+/** A new check is critical without output until its first result, which the history does not record if it fails. */
+const FIRST_RESULT_MS = 60_000;
+
 /**
- * Returns the failure intervals. Critical ones come last, so that they are drawn on top.
+ * Returns the periods of failure and maintenance. The worst come last, so that they are drawn on top.
  *
  * @param changes sorted newest first
  */
-export function failuresOf(
+export function periodsOf(
   changes: readonly HistoryEntry[],
-  checks: readonly Pick<Check, 'id' | 'node' | 'status'>[],
+  checks: readonly Pick<AssessedCheck, 'id' | 'node' | 'state'>[],
   sinceMs: number,
   nowMs: number,
-): Failure[] {
-  const failures: Failure[] = [];
-  const note = (status: string, fromMs: number, toMs: number) => {
-    const worst = checkStatus(status);
-    if (worst === 'critical' || worst === 'warning') failures.push({ fromMs, toMs, status: worst });
+): Period[] {
+  const periods: Period[] = [];
+  const note = (state: InstanceState | undefined, fromMs: number, toMs: number) => {
+    if (state === 'critical' || state === 'warning' || state === 'maintenance')
+      periods.push({ fromMs, toMs, state });
   };
   /**
-   * Per check: the time of the oldest change visited so far and the status before it. `ends` has the
+   * Per check: the time of the oldest change visited so far and the state before it. `ends` has the
    * deregistration time per instance.
    */
-  const before = new Map(checks.map(({ id, node, status }) => [`${node}\n${id}`, { status, toMs: nowMs }]));
+  const before = new Map<string, { state: InstanceState | undefined; toMs: number }>(
+    checks.map(({ id, node, state }) => [`${node}\n${id}`, { state, toMs: nowMs }]),
+  );
   const ends = new Map<string, number>();
-  for (const { Action, CheckID, From = '', Kind, Node, ServiceID, Time, To = '' } of changes) {
+  for (const entry of changes) {
+    const { Action, CheckID, Detail, From, Kind, Node, ServiceID, Time, To } = entry;
     const [instance, check, timeMs] = [`${Node}\n${ServiceID}`, `${Node}\n${CheckID}`, Date.parse(Time)];
     if (Kind === 'service' && Action === 'deleted') ends.set(instance, timeMs);
     if (Kind !== 'health') continue;
-    const toMs = Math.min(before.get(check)?.toMs ?? nowMs, ends.get(instance) ?? nowMs);
-    if (To !== '') note(To, timeMs, toMs);
-    before.set(check, { status: From, toMs: timeMs });
+    const stateOf = (status?: string) =>
+      status === undefined ? undefined : isMaintenanceEntry(entry) ? 'maintenance' : checkStatus(status);
+    const next = before.get(check);
+    const toMs = Math.min(next?.toMs ?? nowMs, ends.get(instance) ?? nowMs);
+    const wasPending =
+      Action === 'created' &&
+      stateOf(To) === 'critical' &&
+      !Detail &&
+      (next?.state === 'pending' || (toMs < nowMs && toMs - timeMs < FIRST_RESULT_MS));
+    if (!wasPending) note(stateOf(To), timeMs, toMs);
+    before.set(check, { state: stateOf(From), toMs: timeMs });
   }
-  for (const { status, toMs } of before.values()) if (status !== '') note(status, sinceMs, toMs);
-  return failures.sort((a, b) => Number(a.status === 'critical') - Number(b.status === 'critical'));
+  for (const { state, toMs } of before.values()) note(state, sinceMs, toMs);
+  return periods.sort((a, b) => compareStates(b.state, a.state));
 }

@@ -19,7 +19,9 @@ test('services are counted by node, not by instance', () => {
       instances: 3,
       nodes: ['a', 'b'],
       healthy: 3,
-      status: 'passing',
+      state: 'passing',
+      states: { critical: 0, warning: 0, maintenance: 0, pending: 0, unchecked: 0, passing: 3 },
+      inMaintenance: 0,
       check: '',
       output: '',
       proxyFor: '',
@@ -53,9 +55,9 @@ test("assigns a node's checks to their service instances", () => {
       { CheckID: 'w', Name: 'w', Status: 'critical', ServiceID: 'web' },
     ],
   });
-  expect(node.instances.map(({ id, checks }) => [id, checks.length])).toEqual([
-    ['consul', 0],
-    ['web', 1],
+  expect(node.instances.map(({ id, checks }) => [id, checks.map((check) => check.id)])).toEqual([
+    ['consul', ['serfHealth']],
+    ['web', ['serfHealth', 'w']],
   ]);
   expect(isLeaderNode(node, '10.0.0.1:8300')).toBe(true);
   expect(isLeaderNode(node, '10.0.0.1:8301')).toBe(false);

@@ -4,17 +4,23 @@
  */
 
 import type { Coordinate } from '../../shared/model/coordinate.ts';
-import { byName, countStatuses, type HealthCounts, type Status, severity, worstStatus } from './format.ts';
+import { compareStates, INSTANCE_STATES, type InstanceState } from '../../shared/model/instance-state.ts';
+import { byName } from './format.ts';
+
+export type StateCounts = Readonly<Record<InstanceState, number>>;
 
 export interface ServiceRow {
   readonly name: string;
   readonly kind: string;
   readonly tags: readonly string[];
   readonly instances: number;
-  /** The number of instances with no failing check, including their sidecar's checks. */
+  /** The number of instances that are passing or unchecked, including their sidecar's checks. */
   readonly healthy: number;
-  /** The worst status of all checks. */
-  readonly status: Status;
+  /** The worst state of an instance. `unchecked` only if no instance has a check. */
+  readonly state: InstanceState;
+  readonly states: StateCounts;
+  /** The number of instances in maintenance, including those whose state is critical. */
+  readonly inMaintenance: number;
   /** The name and first output line of one failing check. Empty if all checks pass. */
   readonly check: string;
   readonly output: string;
@@ -38,6 +44,7 @@ export interface Check {
   readonly node: string;
   /** Empty for a node check. */
   readonly serviceId: string;
+  readonly service: string;
 }
 
 export interface Instance {
@@ -51,19 +58,10 @@ export interface Instance {
   readonly port: number;
   readonly tags: readonly string[];
   readonly meta: readonly (readonly [name: string, value: string])[];
+  /** The checks of the instance and of its node. */
   readonly checks: readonly Check[];
   /** For a sidecar proxy, the ID of its destination instance on the same node. */
   readonly proxyFor: string;
-}
-
-export interface FailingCheck {
-  readonly node: string;
-  /** Empty for a node check. */
-  readonly serviceId: string;
-  readonly service: string;
-  readonly id: string;
-  readonly name: string;
-  readonly output: string;
 }
 
 export interface NodeEntry {
@@ -73,8 +71,6 @@ export interface NodeEntry {
   readonly taggedAddresses: readonly (readonly [name: string, value: string])[];
   readonly meta: readonly (readonly [name: string, value: string])[];
   readonly instances: readonly Instance[];
-  /** Node checks and the checks of all services on the node. */
-  readonly checks: readonly Check[];
   readonly ownChecks: readonly Check[];
 }
 
@@ -109,20 +105,16 @@ export function readServices(json: unknown): ServiceRow[] {
 }
 
 function readService(row: Fields): ServiceRow {
-  const instances = number(row.InstanceCount);
-  const failing = number(row.InstancesCritical) + number(row.InstancesWarning);
-  const health = {
-    passing: number(row.ChecksPassing),
-    warning: number(row.ChecksWarning),
-    critical: number(row.ChecksCritical),
-  };
+  const states = readStates(row);
   return {
     name: text(row.Name),
     kind: text(row.Kind),
     tags: stringList(row.Tags),
-    instances,
-    healthy: instances - failing,
-    status: worstStatus(health),
+    instances: number(row.InstanceCount),
+    healthy: states.passing + states.unchecked,
+    state: worstState(states),
+    states,
+    inMaintenance: number(row.InstancesInMaintenance),
     check: text(row.FailingCheck),
     output: text(row.FailingOutput),
     nodes: [...new Set(stringList(row.Nodes))],
@@ -131,50 +123,33 @@ function readService(row: Fields): ServiceRow {
   };
 }
 
+/** Consul and earlier releases report only the three statuses. */
+function readStates(row: Fields): StateCounts {
+  const [critical, warning] = [number(row.InstancesCritical), number(row.InstancesWarning)];
+  const rest = number(row.InstanceCount) - critical - warning;
+  const counts = record(
+    row.InstanceStates ?? {
+      critical,
+      warning,
+      [number(row.ChecksPassing) > 0 ? 'passing' : 'unchecked']: rest,
+    },
+  );
+  return Object.fromEntries(INSTANCE_STATES.map((state) => [state, number(counts[state])])) as StateCounts;
+}
+
+/** The state of a service. It is `unchecked` only if all its instances are. */
+export function worstState(states: StateCounts): InstanceState {
+  return INSTANCE_STATES.find((state) => state !== 'unchecked' && states[state] > 0) ?? 'unchecked';
+}
+
 function withSidecar(service: ServiceRow, sidecar: ServiceRow): ServiceRow {
-  const isWorse = severity(sidecar.status) > severity(service.status);
+  const isWorse = sidecar.state !== 'unchecked' && compareStates(sidecar.state, service.state) < 0;
   return {
     ...service,
     sidecars: [...service.sidecars, sidecar.name],
     healthy: Math.min(service.healthy, sidecar.healthy),
-    ...(isWorse && { status: sidecar.status, check: sidecar.check, output: sidecar.output }),
+    ...(isWorse && { state: sidecar.state, check: sidecar.check, output: sidecar.output }),
   };
-}
-
-/** Parses a `/v1/health/state/critical` response. */
-export function readFailingChecks(json: unknown): FailingCheck[] {
-  return records(json).map((row) => ({
-    node: text(row.Node),
-    serviceId: text(row.ServiceID),
-    service: text(row.ServiceName),
-    id: text(row.CheckID),
-    name: text(row.Name) || text(row.CheckID),
-    output: text(row.Output),
-  }));
-}
-
-export interface CatalogChange {
-  readonly timeMs: number;
-  readonly node: string;
-  /** Empty for a node change. */
-  readonly service: string;
-  readonly serviceId: string;
-  /** Empty unless a check changed. */
-  readonly checkId: string;
-  /** Whether the change is a service registration. */
-  readonly isNew: boolean;
-}
-
-/** Parses a `/v1/history` response. */
-export function readChanges(json: unknown): CatalogChange[] {
-  return records(json).map((row) => ({
-    timeMs: Date.parse(text(row.Time)) || 0,
-    node: text(row.Node),
-    service: text(row.Service),
-    serviceId: text(row.ServiceID),
-    checkId: text(row.CheckID),
-    isNew: row.Kind === 'service' && row.Action === 'created',
-  }));
 }
 
 /** Reads the failure tolerance from a `/v1/operator/autopilot/health` response. */
@@ -190,11 +165,6 @@ export function readInstances(json: unknown): Instance[] {
       return readInstance(record(row.Service), text(node.Node), text(node.Address), readChecks(row.Checks));
     })
     .sort((a, b) => byName(a.node, b.node) || byName(a.id, b.id));
-}
-
-/** Reads the node names from a `/v1/catalog/nodes` response. */
-export function readNodeNames(json: unknown): string[] {
-  return records(json).map((row) => text(row.Node));
 }
 
 /** Merges each sidecar and its checks into its destination instance. */
@@ -224,13 +194,10 @@ export function readNode(json: unknown): NodeEntry {
   const name = text(row.Node);
   const address = text(row.Address);
   const checks = readChecks(row.Checks);
+  const byService = Map.groupBy(checks, ({ serviceId }) => serviceId);
+  const ownChecks = byService.get('') ?? [];
   const instances = records(row.Services).map((service) =>
-    readInstance(
-      service,
-      name,
-      address,
-      checks.filter((check) => check.serviceId === text(service.ID)),
-    ),
+    readInstance(service, name, address, [...ownChecks, ...(byService.get(text(service.ID)) ?? [])]),
   );
   return {
     name,
@@ -239,8 +206,7 @@ export function readNode(json: unknown): NodeEntry {
     taggedAddresses: pairs(row.TaggedAddresses),
     meta: pairs(row.Meta),
     instances: instances.sort((a, b) => byName(a.service, b.service) || byName(a.id, b.id)),
-    checks,
-    ownChecks: checks.filter(({ serviceId }) => serviceId === ''),
+    ownChecks,
   };
 }
 
@@ -265,10 +231,6 @@ export function readDns(json: unknown): { readonly port: number; readonly domain
     port: Math.max(0, number(DNSPort)) || 8600,
     domain: text(DNSDomain).replace(/\.$/, '') || 'consul',
   };
-}
-
-export function healthOf(checks: readonly Check[]): HealthCounts {
-  return countStatuses(checks.map(({ status }) => status));
 }
 
 /** Whether the Raft leader at this RPC address (`10.0.0.1:8300`) is a server on this node. */
@@ -337,7 +299,8 @@ function readInstance(
   };
 }
 
-function readChecks(json: unknown): Check[] {
+/** Parses a list of checks, such as a `/v1/health/state/critical` response. */
+export function readChecks(json: unknown): Check[] {
   return records(json)
     .map((row) => ({
       id: text(row.CheckID),
@@ -349,6 +312,7 @@ function readChecks(json: unknown): Check[] {
       output: text(row.Output),
       node: text(row.Node),
       serviceId: text(row.ServiceID),
+      service: text(row.ServiceName),
     }))
     .sort((a, b) => byName(a.name, b.name));
 }

@@ -1,10 +1,14 @@
-/** A command palette that searches pages, services, nodes and keys by name. */
+/** A command palette that searches pages, services, nodes and keys by name, and instances and nodes by address. */
 
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { ApiError, parseJson } from './api.ts';
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { defaultPort } from '../../shared/service-ports.ts';
+import { idOf } from '../../shared/targets/definition.ts';
+import { ApiError, parseJson, queryText } from './api.ts';
 import { bestMatches } from './filter.ts';
+import { hostPort } from './format.ts';
+import { useCatalogInstances } from './instance-editing/registry.ts';
 import { keyPath, keyProblem, kvParts } from './kv-key.ts';
-import { readNodeNames, stringList } from './model.ts';
+import { records, stringList, text } from './model.ts';
 import { useRoutes } from './routes.ts';
 import { useLive, useScope } from './scope.ts';
 
@@ -14,6 +18,8 @@ interface Target {
   /** The section of the target's URL. */
   readonly section: string;
   readonly parts: readonly string[];
+  /** A filter for the target's page. */
+  readonly filter?: string;
 }
 
 const SHOWN = 12;
@@ -37,8 +43,8 @@ export function Palette({ close }: { close: () => void }) {
       >
         <input
           type="search"
-          aria-label="Name of a page, service, node or key"
-          placeholder="Find a service, node or key"
+          aria-label="Name of a page, service, node or key, or an address"
+          placeholder="Find a service, node, key or address"
           autocomplete="off"
           spellcheck={false}
           value={typed}
@@ -69,10 +75,28 @@ function Found({ typed, pages, leave }: FoundProps) {
     ),
   );
   const nodes = useLive({ path: '/v1/catalog/nodes', query }, (response) =>
-    readNodeNames(parseJson(response)).map(
-      (name): Target => ({ name, kind: 'node', section: 'nodes', parts: [name] }),
-    ),
+    records(parseJson(response)).map(({ Node, Address }) => [text(Node), text(Address)] as const),
   );
+  const instances = useCatalogInstances();
+  const hosts = useMemo(() => {
+    const addresses = new Map(nodes.value);
+    const ofNodes = [...addresses].flatMap(([name, address]): Target[] => [
+      { name, kind: 'node', section: 'nodes', parts: [name] },
+      { name: address, kind: `node ${name}`, section: 'nodes', parts: [name] },
+    ]);
+    const ofInstances = (instances.value ?? []).map(({ Definition, Node }): Target => {
+      const name = hostPort(Definition.Address || (addresses.get(Node) ?? ''), defaultPort(Definition));
+      const id = idOf(Definition);
+      return {
+        name,
+        kind: `instance ${id}`,
+        section: 'services',
+        parts: [Definition.Name],
+        filter: `id:${id}`,
+      };
+    });
+    return [...ofNodes, ...ofInstances];
+  }, [nodes.value, instances.value]);
   const typedFolder = typed.slice(0, typed.lastIndexOf('/') + 1);
   const folder = keyProblem(`${typedFolder}x`) === undefined ? typedFolder : '';
   const keys = useLive(
@@ -82,9 +106,14 @@ function Found({ typed, pages, leave }: FoundProps) {
         (key): Target => ({ name: key, kind: 'key', section: 'kv', parts: kvParts({ kind: 'key', key }) }),
       ),
   );
-  const sources = [services, nodes, keys];
-  const found = bestMatches(typed, [...pages, ...sources.flatMap(({ value }) => value ?? [])], SHOWN);
-  const isWaiting = sources.some(({ value, error }) => value === undefined && error === undefined);
+  const found = bestMatches(
+    typed,
+    [...pages, ...(services.value ?? []), ...hosts, ...(keys.value ?? [])],
+    SHOWN,
+  );
+  const isWaiting = [services, nodes, instances, keys].some(
+    ({ value, error }) => value === undefined && error === undefined,
+  );
   return (
     <>
       <Targets found={found} leave={leave} />
@@ -102,10 +131,10 @@ function Targets({ found, leave }: { found: readonly Target[]; leave: () => void
   const { href } = useScope();
   return (
     <ul>
-      {found.map(({ name, kind, section, parts }) => (
+      {found.map(({ name, kind, section, parts, filter }) => (
         <li key={`${kind} ${name}`}>
           {/* Close the dialog before navigating, or the new page cannot take focus. */}
-          <a href={href(section, ...parts)} onClick={leave}>
+          <a href={href(section, ...parts) + queryText({ filter })} onClick={leave}>
             {name}
             <span class="quiet">{kind}</span>
           </a>

@@ -2,28 +2,36 @@
 
 import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
+import type { InstanceState } from '../../shared/model/instance-state.ts';
 import { explain } from './api.ts';
-import { type Status, seconds, span } from './format.ts';
+import { numbers, type Status, seconds, span } from './format.ts';
 import type { Onset } from './health-changes.ts';
 import type { Live } from './live.ts';
+import type { ServiceRow } from './model.ts';
 import { useNow, useScope } from './scope.ts';
 import { Scroll } from './scroll.tsx';
 import { DenialReason } from './why.tsx';
 
-const GLYPHS: Readonly<Record<Status, string>> = { none: '', passing: '', warning: '!', critical: '✕' };
+const GLYPHS: Readonly<Partial<Record<Status, string>>> = {
+  critical: '✕',
+  warning: '!',
+  maintenance: 'M',
+  pending: '…',
+};
 
-/**
- * Each failing status has its own glyph, so that it does not rely on colour alone. Healthy statuses have
- * none.
- */
+/** The word for a state in running text. */
+export function stateName(status: Status): string {
+  return status === 'unchecked' ? 'no check' : status;
+}
+
+/** Each state that needs attention has its own glyph, so that it does not rely on colour alone. */
 export function StatusIcon({ status }: { status: Status }) {
-  const words = status === 'none' ? 'no checks' : status;
   return (
     <>
       <span class={`icon ${status}`} aria-hidden="true">
         {GLYPHS[status]}
       </span>
-      <span class="unseen">{words}</span>
+      <span class="unseen">{stateName(status)}</span>
     </>
   );
 }
@@ -33,7 +41,7 @@ export function StatusBadge({ status, children }: { status: Status; children: Co
 }
 
 /** Parses a check status from the API. An unknown status counts as critical. */
-export function checkStatus(status: string): Status {
+export function checkStatus(status: string): InstanceState {
   return status === 'passing' || status === 'warning' ? status : 'critical';
 }
 
@@ -54,8 +62,9 @@ export function Tags({ tags }: { tags: readonly string[] }) {
   );
 }
 
-/** The number of healthy instances as a fraction (`1/4`) and a bar. */
+/** The number of healthy instances as a fraction (`1/4`) and a bar. Without any check, health is unknown. */
 export function HealthBar({ part, all, status }: { part: number; all: number; status: Status }) {
+  if (status === 'unchecked') return <span class="quiet">{numbers.format(all)}, no check</span>;
   return (
     <span class={`share ${status}`}>
       <span class="bar" aria-hidden="true">
@@ -63,6 +72,27 @@ export function HealthBar({ part, all, status }: { part: number; all: number; st
       </span>
       {part}/{all}
     </span>
+  );
+}
+
+/** Counts the instances that are neither healthy nor failing, and the unchecked ones among checked ones. */
+export function OtherStates({
+  inMaintenance,
+  state,
+  states,
+}: Pick<ServiceRow, 'inMaintenance' | 'state' | 'states'>) {
+  const counts = [
+    ['maintenance', inMaintenance, 'in maintenance'],
+    ['pending', states.pending, 'pending'],
+    ['unchecked', state === 'unchecked' ? 0 : states.unchecked, 'without a check'],
+  ] as const;
+  return counts.map(
+    ([status, count, words]) =>
+      count > 0 && (
+        <span key={status} class={`tally ${status}`}>
+          {numbers.format(count)} {words}
+        </span>
+      ),
   );
 }
 
@@ -78,12 +108,13 @@ export function Ago({ timeMs }: { timeMs: number | undefined }) {
   );
 }
 
-/** `since 02:14 (18 min)`, or `since before 02:14`. */
+/** `since 02:14 (18 min)`, or `since before 02:14`. For maintenance, it also names who started it. */
 export function Since({ onset }: { onset: Onset | undefined }) {
   if (onset === undefined) return null;
-  const { timeMs, isBefore } = onset;
+  const { timeMs, isBefore, by } = onset;
   return (
     <>
+      {by !== undefined && `started by ${by}, `}
       since {isBefore && 'before '}
       {new Date(timeMs).toLocaleTimeString('en-GB', { timeStyle: 'short' })}
       {!isBefore && (

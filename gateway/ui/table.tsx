@@ -17,6 +17,15 @@ export interface Column<T> {
    * a second line.
    */
   readonly class?: string;
+  /** The column's name in `Sorting`. Without it, the column cannot be sorted. */
+  readonly sortName?: string;
+}
+
+/** The order of the items, which the caller applies. */
+export interface Sorting {
+  readonly name: string;
+  readonly isDescending: boolean;
+  change(name: string, isDescending: boolean): void;
 }
 
 export interface TableProps<T> {
@@ -26,9 +35,10 @@ export interface TableProps<T> {
   readonly columns: readonly Column<T>[];
   readonly items: readonly T[];
   readonly keyOf: (item: T) => string;
+  readonly sorting?: Sorting;
 }
 
-export function Table<T>({ caption, columns, items, keyOf }: TableProps<T>) {
+export function Table<T>({ caption, columns, items, keyOf, sorting }: TableProps<T>) {
   const place = useRef<HTMLDivElement>(null);
   const [from, to, rowPx] = useWindow(place, items.length);
   const isFixed = columns.some(({ width }) => width !== undefined);
@@ -42,10 +52,8 @@ export function Table<T>({ caption, columns, items, keyOf }: TableProps<T>) {
           <caption class="unseen">{caption}</caption>
           <thead>
             <tr>
-              {columns.map(({ title, width, class: kind }) => (
-                <th key={title} scope="col" class={kind} style={{ width }}>
-                  {title}
-                </th>
+              {columns.map((column) => (
+                <Heading key={column.title} column={column} sorting={sorting} />
               ))}
             </tr>
           </thead>
@@ -69,6 +77,27 @@ export function Table<T>({ caption, columns, items, keyOf }: TableProps<T>) {
         </table>
       </div>
     </Scroll>
+  );
+}
+
+function Heading<T>({ column, sorting }: { column: Column<T>; sorting: Sorting | undefined }) {
+  const { title, width, class: kind, sortName } = column;
+  const isSorted = sorting !== undefined && sorting.name === sortName;
+  const direction = sorting?.isDescending ? 'descending' : 'ascending';
+  return (
+    <th scope="col" class={kind} style={{ width }} aria-sort={isSorted ? direction : undefined}>
+      {sorting === undefined || sortName === undefined ? (
+        title
+      ) : (
+        <button
+          class="sort"
+          type="button"
+          onClick={() => sorting.change(sortName, isSorted && !sorting.isDescending)}
+        >
+          {title}
+        </button>
+      )}
+    </th>
   );
 }
 

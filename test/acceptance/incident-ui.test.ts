@@ -1,12 +1,18 @@
 /** What the web UI shows during incidents and bulk changes, in Chromium on one secured cluster. */
 
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { eventually } from '../../shared/testing/eventually.ts';
-import { type Browser, type BrowserPage, INSECURE_HOST, startBrowser } from '../e2e/browser.ts';
-import { hasTool } from '../e2e/tools.ts';
-import { startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
+import { freePorts } from '../../shared/testing/ports.ts';
+import { type Browser, type BrowserPage, INSECURE_HOST, startBrowser, violations } from '../e2e/browser.ts';
+import { startPrometheusWith } from '../e2e/prometheus.ts';
+import { findPrometheus, hasTool } from '../e2e/tools.ts';
+import { READ_RULES, startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
 
-describe.skipIf(!hasTool('chromium'))('the web UI during an incident', () => {
+const program = findPrometheus();
+
+describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI during an incident', () => {
   let site: TargetsCluster;
   let browser: Browser;
   let page: BrowserPage;
@@ -32,24 +38,286 @@ describe.skipIf(!hasTool('chromium'))('the web UI during an incident', () => {
     await page.open(`${site.gateway.url}/ui/dc1/${path}`);
     await shows(text);
   }
-  const press = (label: string) =>
-    page.until(
-      `the button ${label}`,
-      `[...(document.querySelector('dialog[open]') ?? document).querySelectorAll('button:enabled, a')]
-        .filter((each) => each.innerText === ${JSON.stringify(label)}).slice(0, 1).map((each) => each.click()).length`,
+  const text = (selector: string) =>
+    page.evaluate<string[]>(
+      `[...document.querySelectorAll('${selector}')].map((each) => each.innerText.replace(/\\s+/g, ' ').trim())`,
     );
+  const expectAccessible = async () => expect(await violations(page)).toEqual([]);
+  const put = (path: string, body = '', token = site.cluster.token) =>
+    site.cluster.fetch(site.gateway, path, { method: 'PUT', body, headers: { 'X-Consul-Token': token } });
+  const register = (ID: string, Name: string, Address: string, more = {}) =>
+    call('agent/service/register', { ID, Name, Address, Port: 5432, ...more });
+  const ttlCheck = (id: string) => ({ Check: { CheckID: `${id}-up`, TTL: '1h', Status: 'passing' } });
+  const fail = (id: string, Output: string) =>
+    eventually(async () => {
+      await call(`agent/check/update/${id}-up`, { Status: 'critical', Output });
+      return JSON.stringify(await call('health/state/critical')).includes(Output);
+    }, `${id} to fail`);
+  /** Registers instances with a check each on a node without an agent, which is much faster than through one. */
+  async function importInstances(Service: string, count: number, Status: string) {
+    await call('catalog/register', { Node: 'rack', Address: '10.8.0.1' });
+    const operations = Array.from({ length: count }, (_, i) => `${Service}-${i}`).flatMap((ID) => [
+      { Service: { Verb: 'set', Node: 'rack', Service: { ID, Service } } },
+      { Check: { Verb: 'set', Check: { Node: 'rack', CheckID: ID, Name: 'up', ServiceID: ID, Status } } },
+    ]);
+    for (let at = 0; at < operations.length; at += 128) await call('txn', operations.slice(at, at + 128));
+  }
+
+  test('a real failure comes before maintenance, which shows who started it and why', async () => {
+    for (const n of [1, 2, 3, 4]) await register(`db-${n}`, 'db', `10.2.0.${10 - n}`, ttlCheck(`db-${n}`));
+    const { SecretID } = await call('acl/token', {
+      Description: 'Night shift',
+      Policies: [{ Name: 'global-management' }],
+    });
+    for (const n of [1, 2])
+      await eventually(
+        async () =>
+          (await put(`agent/service/maintenance/db-${n}?enable=true&reason=new+disks`, '', SecretID)).ok,
+      );
+    await fail('db-3', 'disk full');
+
+    await open('', 'disk full');
+    await shows('started by Night shift');
+    expect(await text('.rows .row')).toEqual([
+      expect.stringMatching(/critical db 1 of 4 healthy, 2 in maintenance disk full since/),
+      expect.stringMatching(/maintenance db 2 instances: new disks started by Night shift, since/),
+    ]);
+    await expectAccessible();
+    await open('services', '2 in maintenance');
+    expect((await text('tbody tr'))[0]).toMatch(/critical db 1\/4 2 in maintenance ?disk full/);
+    await expectAccessible();
+    await open('services/db', 'started by Night shift');
+    expect(await text('.chips button')).toEqual(['All 4', 'Critical 1', 'Warning 0', 'Maintenance 2']);
+    const colour = (state: string) =>
+      `getComputedStyle(document.querySelector('.icon.${state}')).backgroundColor`;
+    expect(await page.evaluate(colour('maintenance'))).not.toBe(await page.evaluate(colour('critical')));
+    await expectAccessible();
+    await page.press('Maintenance 2');
+    await shows('2 of 4 instances');
+    await eventuallyHolds(async () => expect(await text('.rows .title')).toEqual(['db-1', 'db-2']));
+    await open('instances/edit/db-1', 'started by Night shift');
+    await expectAccessible();
+    await open('timeline?service=db', 'maintenance started');
+    await shows('new disks');
+  });
+
+  test('instances are listed worst first with their failing output, and sort by any column', async () => {
+    const expectOrder = (...numbers: number[]) =>
+      eventuallyHolds(async () => expect(await text('tbody th a')).toEqual(numbers.map((n) => `db-${n}`)));
+    await open('instances?service=db', 'disk full');
+    await shows('Maintenance: new disks (Night shift)');
+    await expectOrder(3, 1, 2, 4);
+    await page.press('Address');
+    await expectOrder(4, 3, 2, 1);
+    await page.press('Address');
+    await expectOrder(1, 2, 3, 4);
+    expect(await text('[aria-sort=descending]')).toEqual(['Address']);
+    expect(await page.evaluate('location.search')).toContain('sort=-address');
+    expect(await text('thead button')).toEqual(await text('thead th'));
+    await expectAccessible();
+  });
+
+  test('a token that cannot read the node of a floating service gets no check output', async () => {
+    const headers = { 'X-Consul-Token': await site.token('service "db" { policy = "read" }') };
+    const response = await site.cluster.fetch(
+      site.gateway,
+      'internal/proconsul/definitions?service-id=db-3',
+      { headers },
+    );
+    const [instance] = await response.json();
+    expect(instance).toMatchObject({ Node: '', State: 'critical' });
+    expect(JSON.stringify(instance)).not.toContain('disk full');
+  });
+
+  test('search finds an address', async () => {
+    await open('nodes', 'server1');
+    await page.click('button.find');
+    await page.type('.palette input', '10.2.0.7');
+    await shows('instance db-3');
+    await expectAccessible();
+    await page.evaluate(`document.querySelector('.palette form').requestSubmit()`);
+    await shows('1 of 4 instances');
+    await eventuallyHolds(async () => expect(await text('.rows .title')).toEqual(['db-3']));
+  });
+
+  test('unchecked and pending instances are neither healthy nor failing', async () => {
+    // A server that never responds keeps the check from having a result.
+    const silent = createServer((socket) => socket.on('error', () => undefined).unref());
+    onTestFinished(() => void silent.close());
+    await once(silent.listen(0, '127.0.0.1'), 'listening');
+    const HTTP = `http://127.0.0.1:${silent.address().port}/`;
+    await register('slow-1', 'slow', '10.3.0.1', { Check: { HTTP, Interval: '1h', Timeout: '1h' } });
+    await register('bare-1', 'bare', '10.3.0.2');
+    await open('services/bare', 'bare-1');
+    await shows('no check');
+    expect((await text('.summary, .rows')).join()).not.toMatch(/healthy|checked by|passing check/);
+    await open('services', '1 pending');
+    expect(await text('tbody tr')).toEqual(
+      expect.arrayContaining([
+        expect.stringMatching(/bare 1, no check/),
+        expect.stringMatching(/pending slow 0\/1/),
+      ]),
+    );
+    expect(await text('.chips button')).toEqual(expect.arrayContaining(['Critical 1', 'Pending 1']));
+    await expectAccessible();
+    await open('', 'disk full');
+    await shows('1 failing · 1 pending');
+    expect((await text('.rows')).join()).not.toContain('slow');
+    await call('agent/service/deregister/slow-1', {});
+  });
+
+  test('generated jobs can leave out maintenance, and keep their own job label', async () => {
+    await register('db-4', 'db', '127.0.0.1', { ...ttlCheck('db-4'), Tags: ['a'], Meta: { job: 'mine' } });
+    await register('db-5', 'db', '127.0.0.1', { Tags: ['a'], Port: 5433 });
+    await eventually(async () => (await put('agent/service/maintenance/db-5?enable=true')).ok);
+    const [exporterPort, port] = await freePorts(2);
+    const jobs: string[] = [];
+    for (const options of ['', '&mode=blackbox&maintenance=drop']) {
+      await open(
+        `instances/prometheus?service=db&tag=a&exporter=127.0.0.1:${exporterPort}${options}`,
+        'discovery.token',
+      );
+      jobs.push(
+        await page.evaluate(`document.querySelector('pre').textContent.replace('scrape_configs:', '')`),
+      );
+    }
+    await expectAccessible();
+    const config = `scrape_configs:${jobs.join('')}`.replaceAll('REPLACE_ME', await site.token(READ_RULES));
+    // Nothing needs to be scraped.
+    const prometheus = startPrometheusWith(program, `global: { scrape_interval: 1y }\n${config}`, port);
+    onTestFinished(() => prometheus.stop());
+    await eventuallyHolds(async () =>
+      expect(
+        (await prometheus.targets())
+          .map(({ labels }) => [labels.job, labels.instance, labels.exported_job])
+          .sort(),
+      ).toEqual([
+        ['db-a', '127.0.0.1:5432', 'mine'],
+        ['db-a', '127.0.0.1:5433', undefined],
+        ['db-a-probe', '127.0.0.1:5432', 'mine'],
+      ]),
+    );
+  });
+
+  test('a key’s page turns on versioning', async () => {
+    await put('kv/app/web/limit', '100');
+    await open('kv/app/web/limit/edit', 'Previous values of this key are not kept');
+    await page.press('Turn on versioning');
+    await shows('For all keys that start with');
+    expect(await text('#prefix option')).toEqual(['app/web/', 'app/', 'app/web/limit']);
+    await expectAccessible();
+    await page.press('Turn on');
+    await shows('This key has no previous values');
+    expect(await call('kv-versioning')).toMatchObject([{ Prefix: 'app/web/' }]);
+    await put('kv/app/web/limit', '0');
+    await shows('Previous versions');
+  });
+
+  test('a change that was undone stays among the changes before the failure', async () => {
+    await register('cart-1', 'cart', '10.4.0.1', ttlCheck('cart-1'));
+    // The servers merge only changes within one clock minute.
+    const key = await eventually(async () => {
+      const key = `cart/limit-${crypto.randomUUID()}`;
+      await call('agent/check/update/cart-1-up', { Status: 'passing' });
+      await eventually(async () => (await call('health/service/cart?passing')).length === 1);
+      for (const value of ['100', '1', '0']) await put(`kv/${key}`, value);
+      await fail('cart-1', `bad ${key}`);
+      await put(`kv/${key}`, '100');
+      return (await call(`history?key=${key}`))[0].Count === 3 && key;
+    }, 'three changes in one minute');
+    for (const [path, heading] of [
+      ['services/cart', 'Changes before the failure'],
+      ['', 'Preceding changes'],
+    ]) {
+      await open(path, heading);
+      const rows = `[...document.querySelectorAll('table')].find((table) => table.caption.textContent === '${heading}').innerText`;
+      await page.until('the change', `${rows}.replace(/\\s+/g, ' ').includes('${key} changed')`);
+    }
+  });
+
+  test('the 24-hour bar draws nothing before the oldest known change', async () => {
+    await importInstances('fresh', 640, 'critical');
+    await open('services/fresh', 'last 24 h');
+    await page.until('the failures', `document.querySelector('.last-day .critical')`);
+    const lefts = `[...document.querySelectorAll('.last-day i')].map((each) => parseFloat(each.style.left))`;
+    // The last tenth of the bar is 2.4 hours long.
+    expect(Math.min(...(await page.evaluate<number[]>(lefts)))).toBeGreaterThan(90);
+    expect(await page.evaluate(`document.querySelector('.last-day [role=img]').ariaLabel`)).toContain(
+      'no data before',
+    );
+    await call('catalog/deregister', { Node: 'rack' });
+  });
+
+  test('an import is one row among the preceding changes, and hides no earlier failure’s start', async () => {
+    await put('kv/before-import', '1');
+    await importInstances('imported', 1280, 'passing');
+    await fail('db-4', 'out of memory');
+    await open('', 'Preceding changes');
+    await shows('before-import');
+    await shows('started by Night shift');
+    await eventuallyHolds(async () =>
+      expect((await text('tbody tr')).filter((row) => row.includes('imported'))).toEqual([
+        expect.stringMatching(/\d 1,\d{3} instances registered ?imported/),
+      ]),
+    );
+    await page.until('all start times', `!document.querySelector('main').innerText.includes('since before')`);
+    await expectAccessible();
+    await call('catalog/deregister', { Node: 'rack' });
+  });
+
+  test('typing in the form for 7,000 selected instances does no work per instance', async () => {
+    await open('nodes', 'server1');
+    await page.evaluate(`{
+      const send = fetch;
+      fetch = async (url, init) => {
+        const response = await send(url, init);
+        if (!url.includes('internal/proconsul/definitions')) return response;
+        const one = (await response.json()).find(({ Definition }) => Definition.ID === 'db-3');
+        const many = Array.from({ length: 7000 }, (_, i) => ({ ...one, Definition: { ...one.Definition, ID: 'copy-' + i } }));
+        return new Response(JSON.stringify(many), response);
+      };
+    }`);
+    await page.press('Instances');
+    await shows('copy-0');
+    await page.click('[name=all]');
+    await page.press('Edit');
+    await shows('Edit 7,000 instances');
+    // Planning an instance serializes it, so consecutive calls measure the longest task without a clock.
+    await page.evaluate(`{
+      const stringify = JSON.stringify;
+      let calls = 0;
+      window.mostCalls = 0;
+      window.allCalls = 0;
+      JSON.stringify = (...args) => {
+        if (calls++ === 0) queueMicrotask(() => { calls = 0; });
+        allCalls++;
+        mostCalls = Math.max(mostCalls, calls);
+        return stringify(...args);
+      };
+    }`);
+    for (const tags of ['b', 'bu', 'bulk']) await page.type('[name=addTags]', tags);
+    await shows('Apply 7,000 changes');
+    expect((await text('.plan .row'))[0]).toContain('bulk');
+    const [most, all] = await page.evaluate<number[]>('[mostCalls, allCalls]');
+    expect(all).toBeGreaterThan(7000);
+    expect(most).toBeLessThan(all / 10);
+  });
 
   test('six windows on an insecure origin stay live, each with its own token', async () => {
     const origin = site.gateway.url.replace('127.0.0.1', INSECURE_HOST);
-    const register = (Port: number) =>
+    const move = (Port: number) =>
       call('catalog/register', { Node: 'wall', Address: '10.9.9.9', Service: { Service: 'wall', Port } });
-    await register(1001);
+    await move(1001);
     const narrow = await site.token(
       'service "from-file" { policy = "read" }\nnode_prefix "" { policy = "read" }',
     );
     const windows: BrowserPage[] = [];
+    onTestFinished(async () => {
+      for (const window of windows) await page.send('Target.closeTarget', { targetId: window.id });
+    });
     for (let i = 0; i < 7; i++) {
       const window = await browser.openWindow();
+      windows.push(window);
       // Holds every blocking query until its result changes, so that a timeout cannot free a connection.
       await window.send('Page.addScriptToEvaluateOnNewDocument', {
         source: `{
@@ -58,29 +326,28 @@ describe.skipIf(!hasTool('chromium'))('the web UI during an incident', () => {
           setTimeout = (run, ms) => later(run, ms > 60_000 ? 600_000 : ms);
         }`,
       });
-      await signIn(window, origin, i < 6 ? site.cluster.token : narrow);
       let isOpen = false;
-      void window.open(`${origin}/ui/dc1/services/wall`).then(() => (isOpen = true));
+      void signIn(window, origin, i < 6 ? site.cluster.token : narrow)
+        .then(() => window.open(`${origin}/ui/dc1/services/wall`))
+        .then(() => (isOpen = true));
       await eventually(() => isOpen, `a connection for window ${i + 1}`);
       await shows(i < 6 ? '10.9.9.9:1001' : 'No instances', window);
-      windows.push(window);
     }
     const restricted = windows.at(-1) as BrowserPage;
     for (const port of [1002, 1003]) {
-      await register(port);
+      await move(port);
       for (const window of windows.slice(0, 6)) await shows(`10.9.9.9:${port}`, window);
     }
     for (const window of windows)
       expect(await window.evaluate('[document.hidden, isSecureContext]')).toEqual([false, false]);
     expect(await restricted.evaluate('document.body.innerText')).not.toContain('10.9.9.9');
-    for (const window of windows) await window.send('Page.close');
   });
 
   test('a bulk write continues on other pages, and the browser asks before closing', async () => {
     await open('instances/import', 'File encoding');
     const rows = Array.from({ length: 40 }, (_, i) => `pasted\t10.1.0.${i}\t80`);
     await page.type('#cells', ['Name\tAddress\tPort', ...rows].join('\n'));
-    await press('Preview');
+    await page.press('Preview');
     await shows('40 to add');
     // Writes wait until the test releases them, and one of them fails.
     await page.evaluate(`{
@@ -92,8 +359,8 @@ describe.skipIf(!hasTool('chromium'))('the web UI during an incident', () => {
         return isRefused ? new Response('refused', { status: 400 }) : send(url, init);
       };
     }`);
-    await press('Apply 40 changes');
-    await press('Nodes');
+    await page.press('Apply 40 changes');
+    await page.press('Nodes');
     await shows('server1');
     await shows('Applied 0 of 40 changes');
     const asksBeforeClosing = () =>
@@ -108,7 +375,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI during an incident', () => {
     );
     expect(await page.evaluate('location.pathname')).toBe('/ui/dc1/nodes');
     expect(await asksBeforeClosing()).toBe(false);
-    await press('Dismiss');
+    await page.press('Dismiss');
     await page.until('the report to close', `!document.body.innerText.includes('refused')`);
   });
 });

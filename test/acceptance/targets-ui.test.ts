@@ -140,7 +140,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
   });
 
   test('an edit and a bulk removal reach Prometheus', async () => {
-    await open('dc1/services/node', 'checked by server');
+    await open('dc1/services/node', 'no check');
     await press('node-100');
     await page.type('[aria-label="Value of team"]', 'network');
     await press('Save');
@@ -152,11 +152,11 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await page.type('#reason', 'rack move');
     await expectAccessible();
     await press('Start');
-    await shows('Critical 50');
+    await shows('Maintenance 50');
     await shows('Maintenance: rack move');
     await expectAccessible();
     await press('End maintenance');
-    await shows('Critical 0');
+    await shows('No check 50');
     await press('Deregister');
     await shows('Deregister 50 instances?');
     await press('Deregister');

@@ -4,9 +4,12 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import axe from 'axe-core';
 import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 
 export interface BrowserPage {
+  /** The DevTools target ID. */
+  readonly id: string;
   open(url: string): Promise<void>;
   /**
    * Evaluates an expression in the page and awaits the result.
@@ -19,6 +22,8 @@ export interface BrowserPage {
   type(selector: string, text: string): Promise<void>;
   /** Waits for the element and clicks it. */
   click(selector: string): Promise<void>;
+  /** Waits for an enabled button or a link with this text, in the open dialog if there is one, and clicks it. */
+  press(label: string): Promise<void>;
   /** Sends a raw DevTools command. */
   send(method: string, parameters?: Readonly<Record<string, unknown>>): Promise<Record<string, unknown>>;
   /** Errors, warnings and Content Security Policy violations reported so far. */
@@ -135,7 +140,7 @@ async function connect(address: string): Promise<BrowserPage> {
       socket.send(JSON.stringify({ id: lastId, method, params }));
     });
   await Promise.all(['Page.enable', 'Runtime.enable', 'Log.enable'].map((method) => send(method)));
-  return createPage(send, consoleErrors);
+  return createPage(address.slice(address.lastIndexOf('/') + 1), send, consoleErrors);
 }
 
 function settle(pending: Map<number, Pending>, id: number, { result, error }: Message): void {
@@ -152,7 +157,7 @@ function recordConsoleError({ method, params }: Message, consoleErrors: string[]
   if (level === 'error' || level === 'warning') consoleErrors.push(`${level}: ${text} ${url ?? ''}`);
 }
 
-function createPage(send: BrowserPage['send'], consoleErrors: readonly string[]): BrowserPage {
+function createPage(id: string, send: BrowserPage['send'], consoleErrors: readonly string[]): BrowserPage {
   const evaluate = async <T>(expression: string): Promise<T> => {
     const options = { expression, awaitPromise: true, returnByValue: true };
     const { result, exceptionDetails } = (await send('Runtime.evaluate', options)) as {
@@ -176,12 +181,19 @@ function createPage(send: BrowserPage['send'], consoleErrors: readonly string[])
       })()`,
     );
   return {
+    id,
     open: async (url) => {
       await send('Page.navigate', { url });
     },
     evaluate,
     until,
     click,
+    press: (label) =>
+      until(
+        `the button ${label}`,
+        `[...(document.querySelector('dialog[open]') ?? document).querySelectorAll('button:enabled, a')]
+          .filter((each) => each.innerText === ${JSON.stringify(label)}).slice(0, 1).map((each) => each.click()).length`,
+      ),
     type: async (selector, text) => {
       const quoted = JSON.stringify(selector);
       await until(`${selector} to be there`, `document.querySelector(${quoted})`);
@@ -193,4 +205,12 @@ function createPage(send: BrowserPage['send'], consoleErrors: readonly string[])
     send,
     consoleErrors,
   };
+}
+
+/** Returns axe's accessibility violations, each with its first element. */
+export async function violations(page: BrowserPage): Promise<string[]> {
+  // Injection through DevTools is not subject to the Content Security Policy.
+  await page.evaluate(axe.source);
+  return page.evaluate(`axe.run().then(({ violations }) =>
+    violations.map(({ help, nodes }) => help + ': ' + nodes[0].html))`);
 }

@@ -330,12 +330,12 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       await Promise.all(['web', 'db'].map(register));
       await fetch(`${server?.url}/v1/kv/config/limits`, { method: 'PUT', body: '1' });
       await page.open(`${server?.url}/ui/dc1/`);
-      await shows('3 healthy');
+      await shows('3 without a check');
       await client?.process.stop('SIGKILL');
       await shows('client1 is down: 2 services');
       await shows('Agent not live or unreachable');
       await shows('config/limits');
-      await shows('1 healthy · 2 failing');
+      await shows('2 failing · 1 without a check');
     } finally {
       await pool.stop();
       dataRoot.remove();

@@ -65,7 +65,7 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
             if (choice === 'start') void maintain(true, String(form.get('reason')));
           }}
         >
-          <p>An instance in maintenance is critical and is omitted from DNS responses.</p>
+          <p>An instance in maintenance is omitted from DNS responses, and the API reports it as critical.</p>
           <div class="field">
             <label for="reason">Reason</label>
             <input id="reason" name="reason" required maxLength={500} autocomplete="off" />

@@ -1,9 +1,10 @@
 /** Edits or clones several instances at once. */
 
-import { useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { sleep } from '../../../shared/env.ts';
 import { idOf, ownerOf, withOwner } from '../../../shared/targets/definition.ts';
 import { definitionProblem, differences, type Plan, type ServiceStep } from '../../../shared/targets/plan.ts';
-import { idKey, type RegisteredInstance, register } from '../../../shared/targets/registry.ts';
+import { idKey, instanceKey, type RegisteredInstance, register } from '../../../shared/targets/registry.ts';
 import {
   definitionOfRow,
   formatTags,
@@ -14,6 +15,7 @@ import {
   rowProblems,
 } from '../../../shared/targets/row.ts';
 import { pluralize } from '../format.ts';
+import { useScope } from '../scope.ts';
 import { cloneOf, retargetedChecks } from './edits.ts';
 import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';
 import { PlanPreview } from './plan.tsx';
@@ -40,7 +42,7 @@ interface BulkFormProps {
 
 export function BulkForm({ mode, selected, all, apply, close }: BulkFormProps) {
   const [edit, setEdit] = useState(NO_CHANGE);
-  const plan = edit === NO_CHANGE ? undefined : planBulk(mode, edit, selected, all);
+  const plan = usePlan(mode, edit, selected, all);
   const field = (name: Exclude<keyof BulkEdit, 'meta'>, label: string, placeholder = 'Unchanged') => (
     <TextField
       label={label}
@@ -74,21 +76,68 @@ export function BulkForm({ mode, selected, all, apply, close }: BulkFormProps) {
         pairs={edit.meta}
         change={(meta) => setEdit({ ...edit, meta })}
       />
-      {plan && <PlanPreview plan={plan} apply={() => apply(plan.steps)} />}
+      {plan !== undefined && <PlanPreview plan={plan} apply={() => apply(plan.steps)} />}
+      {plan === undefined && edit !== NO_CHANGE && (
+        <p class="quiet" role="status">
+          Preparing the preview…
+        </p>
+      )}
     </form>
   );
 }
 
-function planBulk(
+/** Planning starts after a pause in typing, and yields to input between slices. */
+const TYPING_PAUSE_MS = 200;
+const SLICE_SIZE = 100;
+
+/** Returns undefined until the plan for exactly this edit and selection is ready. */
+function usePlan(
   mode: BulkMode,
   edit: BulkEdit,
   selected: readonly RegisteredInstance[],
   all: readonly RegisteredInstance[],
-): Plan<ServiceStep> {
+): Plan<ServiceStep> | undefined {
+  const { clock } = useScope();
+  // Health changes replace and reorder the instances, and must not restart the planning.
+  const versions = useMemo(
+    () =>
+      selected
+        .map((instance) => `${instanceKey(instance)} ${instance.Version}`)
+        .sort()
+        .join(),
+    [selected],
+  );
+  const input = useMemo(() => ({ mode, edit }), [mode, edit, versions, mode === 'Clone' && all.length]);
+  const [result, setResult] = useState<{ input: unknown; plan: Plan<ServiceStep> }>();
+  useEffect(() => {
+    let isCurrent = edit !== NO_CHANGE;
+    const run = async () => {
+      await sleep(clock, selected.length > SLICE_SIZE ? TYPING_PAUSE_MS : 0);
+      const slices = planBulk(mode, edit, selected, all);
+      while (isCurrent) {
+        const { done, value } = slices.next();
+        if (done) return setResult({ input, plan: value });
+        await sleep(clock, 0);
+      }
+    };
+    void run();
+    return () => {
+      isCurrent = false;
+    };
+  }, [input]);
+  return result?.input === input ? result.plan : undefined;
+}
+
+function* planBulk(
+  mode: BulkMode,
+  edit: BulkEdit,
+  selected: readonly RegisteredInstance[],
+  all: readonly RegisteredInstance[],
+): Generator<void, Plan<ServiceStep>> {
   const isClone = mode === 'Clone';
   const taken = new Set(all.map(idKey));
   const problems = new Set<string>();
-  const steps = selected.flatMap((instance): ServiceStep[] => {
+  const stepsOf = (instance: RegisteredInstance): ServiceStep[] => {
     const { Definition: base } = instance;
     const row = { ...editedRow(rowOf(base), edit), ...(isClone && { id: '' }) };
     const name = rowId(row);
@@ -113,7 +162,12 @@ function planBulk(
         write: (send) => register(send, definition, isClone ? undefined : instance),
       },
     ];
-  });
+  };
+  const steps: ServiceStep[] = [];
+  for (let at = 0; at < selected.length; at += SLICE_SIZE) {
+    if (at > 0) yield;
+    steps.push(...selected.slice(at, at + SLICE_SIZE).flatMap(stepsOf));
+  }
   return { steps, unchanged: selected.length - steps.length, problems: [...problems] };
 }
 

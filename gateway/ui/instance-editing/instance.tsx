@@ -8,7 +8,9 @@ import { EmptyState, Loaded, Note, PageHead } from '../parts.tsx';
 import { useScope } from '../scope.ts';
 import { Scroll } from '../scroll.tsx';
 import { InstanceActions } from './actions.tsx';
+import { maintenanceOf } from './cells.ts';
 import { InstanceForm } from './form.tsx';
+import { MaintenanceNote } from './maintenance.tsx';
 import { instancePath, useInstances } from './registry.ts';
 import { useWriter } from './writer.tsx';
 
@@ -66,17 +68,13 @@ export function InstancePage({ id, node, isClone }: InstancePageProps) {
 }
 
 function Details({ instance, isClone }: { instance: RegisteredInstance; isClone: boolean }) {
-  const { Definition, IsRedacted, Maintenance } = instance;
+  const { Definition, IsRedacted } = instance;
   const reason = readOnlyReason(instance);
   const owner = ownerOf(Definition);
   if (isClone && reason === undefined) return <InstanceForm template={Definition} />;
   return (
     <>
-      {Maintenance !== '' && (
-        <Note status="warning" title="In maintenance">
-          {Maintenance}
-        </Note>
-      )}
+      {maintenanceOf(instance) !== '' && <MaintenanceNote instance={instance} />}
       {owner !== '' && (
         <Note status="none" title={`Owner: ${owner}`}>
           The next <code>proconsul apply</code> of this owner reverts changes made here.

@@ -1,18 +1,20 @@
 /** The instances of all services, with Meta columns and actions for a selection. */
 
 import { useMemo, useState } from 'preact/hooks';
-import { defaultPort } from '../../../shared/service-ports.ts';
 import { idOf, ownerOf } from '../../../shared/targets/definition.ts';
 import { instanceKey, type RegisteredInstance, readOnlyReason } from '../../../shared/targets/registry.ts';
+import type { Searchable } from '../filter.ts';
 import { FilteredList } from '../filtered-list.tsx';
-import { hostPort, pluralize, type Status } from '../format.ts';
-import { checkStatus, Loaded, PageHead, StatusIcon, Tags } from '../parts.tsx';
+import { pluralize } from '../format.ts';
+import { Loaded, PageHead, StatusBadge, StatusIcon, stateName, Tags } from '../parts.tsx';
 import { useScope } from '../scope.ts';
 import { type Column, Table } from '../table.tsx';
 import { InstanceActions } from './actions.tsx';
 import { BulkForm, type BulkMode } from './bulk-form.tsx';
+import { addressOf, maintenanceOf, originOf, sortInstances, stateOf, useSorting } from './cells.ts';
 import { ExportButtons } from './export-buttons.tsx';
 import { FirstService } from './first-service.tsx';
+import { useMaintenanceOnsets } from './maintenance.tsx';
 import { ColumnFilters, matchesColumns, metaKeys, metaValue, shownKeys } from './meta-columns.tsx';
 import { instancePath, useInstances } from './registry.ts';
 import { useWriter, type Writer } from './writer.tsx';
@@ -23,6 +25,11 @@ export function InstanceList() {
   const writer = useWriter();
   const keys = useMemo(() => metaKeys(instances.value ?? []), [instances.value]);
   const shown = shownKeys(keys, query);
+  const sorting = useSorting();
+  const sorted = useMemo(
+    () => sortInstances(instances.value ?? [], sorting),
+    [instances.value, sorting.name, sorting.isDescending],
+  );
   const service = query.get('service');
   const forService = service ? `?service=${encodeURIComponent(service)}` : '';
   return (
@@ -49,16 +56,12 @@ export function InstanceList() {
             <>
               <ColumnFilters instances={all} keys={keys} />
               <FilteredList
-                items={all.filter((instance) => matchesColumns(instance, shown, query))}
-                search={({ Definition }) => ({
-                  id: [idOf(Definition)],
-                  service: [Definition.Name],
-                  address: [Definition.Address ?? ''],
-                  tag: Definition.Tags ?? [],
-                  meta: Object.entries(Definition.Meta ?? {}).map((pair) => pair.join('=')),
-                  owner: [ownerOf(Definition)],
+                items={sorted.filter((instance) => matchesColumns(instance, shown, query))}
+                search={searchable}
+                status={(instance) => ({
+                  state: stateOf(instance),
+                  isInMaintenance: maintenanceOf(instance) !== '',
                 })}
-                status={statusOf}
                 noun={['instance', 'instances']}
                 otherFilters={['service', ...shown.map((key) => `meta.${key}`)]}
               >
@@ -80,6 +83,18 @@ export function InstanceList() {
   );
 }
 
+function searchable(instance: RegisteredInstance): Searchable {
+  const { Definition } = instance;
+  return {
+    id: [idOf(Definition)],
+    service: [Definition.Name],
+    address: [addressOf(instance)],
+    tag: Definition.Tags ?? [],
+    meta: Object.entries(Definition.Meta ?? {}).map((pair) => pair.join('=')),
+    owner: [ownerOf(Definition)],
+  };
+}
+
 interface SelectableTableProps {
   readonly all: readonly RegisteredInstance[];
   readonly found: readonly RegisteredInstance[];
@@ -93,6 +108,8 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
   const { href } = useScope();
   const [checked, setChecked] = useState<ReadonlySet<string>>(new Set());
   const [mode, setMode] = useState<BulkMode>();
+  const sorting = useSorting();
+  const onsetOf = useMaintenanceOnsets(found);
   const writable = found.filter((instance) => readOnlyReason(instance) === undefined);
   // Actions never affect rows that the filter hides.
   const selected = writable.filter((instance) => checked.has(instanceKey(instance)));
@@ -104,7 +121,8 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
   const columns: readonly Column<RegisteredInstance>[] = [
     {
       title: 'Instance',
-      width: '27%',
+      sortName: 'instance',
+      width: '23%',
       cell: (instance) => {
         const [id, key, reason] = [
           idOf(instance.Definition),
@@ -121,7 +139,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
               checked={checked.has(key)}
               onChange={() => toggle(key)}
             />
-            <StatusIcon status={statusOf(instance)} />
+            <StatusIcon status={stateOf(instance)} />
             <a href={href('instances', 'edit', ...instancePath(instance))} title={id}>
               {id}
             </a>
@@ -130,28 +148,49 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
       },
     },
     {
+      title: 'State',
+      sortName: 'state',
+      width: '22%',
+      class: 'below',
+      cell: (instance) => <State instance={instance} by={onsetOf(instance)?.by} />,
+    },
+    {
       title: 'Service',
-      width: '11%',
+      sortName: 'service',
+      width: '10%',
       class: 'aside',
       cell: ({ Definition: { Name } }) => <a href={href('services', Name)}>{Name}</a>,
     },
     {
       title: 'Address',
-      width: '15%',
-      class: 'below',
-      cell: ({ Definition, Node }) => (
-        <span class="mono">{hostPort(Definition.Address ?? Node, defaultPort(Definition))}</span>
-      ),
+      sortName: 'address',
+      width: '13%',
+      cell: (instance) => <span class="mono">{addressOf(instance)}</span>,
     },
-    { title: 'Tags', class: 'aside', cell: ({ Definition }) => <Tags tags={Definition.Tags ?? []} /> },
+    {
+      title: 'Tags',
+      sortName: 'tags',
+      class: 'aside',
+      cell: ({ Definition }) => <Tags tags={Definition.Tags ?? []} />,
+    },
     ...keys.map(
       (key): Column<RegisteredInstance> => ({
         title: `meta.${key}`,
+        sortName: `meta.${key}`,
         class: 'aside',
         cell: (instance) => <span title={metaValue(instance, key)}>{metaValue(instance, key)}</span>,
       }),
     ),
-    { title: 'Notes', width: '15%', class: 'aside', cell: (instance) => <Notes instance={instance} /> },
+    {
+      title: 'Notes',
+      sortName: 'notes',
+      class: 'aside',
+      cell: (instance) => (
+        <span class="quiet" title={readOnlyReason(instance) ?? originOf(instance)}>
+          {originOf(instance)}
+        </span>
+      ),
+    },
   ];
   return (
     <div class="selectable">
@@ -197,34 +236,22 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
           }}
         />
       )}
-      <Table caption="Instances" columns={columns} items={found} keyOf={instanceKey} />
+      <Table caption="Instances" columns={columns} items={found} keyOf={instanceKey} sorting={sorting} />
     </div>
   );
 }
 
-function Notes({ instance }: { instance: RegisteredInstance }) {
-  const { Definition, Maintenance, Node, Source } = instance;
-  if (Maintenance !== '')
-    return (
-      <span class="badge warning" title={Maintenance}>
-        Maintenance: {Maintenance}
-      </span>
-    );
-  const owner = ownerOf(Definition);
-  const origin = {
-    floating: '',
-    api: `Agent ${Node}`,
-    file: `Read-only: file on ${Node}`,
-    agent: `Read-only: agent ${Node}`,
-    catalog: `Read-only: external node ${Node}`,
-  }[Source];
+/** The failing output comes before the maintenance. @param by who started the maintenance */
+function State({ instance, by }: { instance: RegisteredInstance; by: string | undefined }) {
+  const { FailingOutput } = instance;
+  const reason = maintenanceOf(instance);
+  const maintenance = reason && `Maintenance: ${reason}${by === undefined ? '' : ` (${by})`}`;
+  if (FailingOutput === undefined && maintenance === '')
+    return <span class="quiet">{stateName(stateOf(instance))}</span>;
   return (
-    <span class="quiet" title={readOnlyReason(instance)}>
-      {[origin, owner && `Owner ${owner}`].filter(Boolean).join(' · ')}
+    <span title={[FailingOutput, maintenance].filter(Boolean).join('\n')}>
+      {FailingOutput !== undefined && <span class="mono">{FailingOutput} </span>}
+      {maintenance !== '' && <StatusBadge status="maintenance">{maintenance}</StatusBadge>}
     </span>
   );
-}
-
-function statusOf(instance: RegisteredInstance): Status {
-  return instance.Status === '' ? 'none' : checkStatus(instance.Status);
 }

@@ -9,7 +9,14 @@ import { PageHead } from '../parts.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { SelectField, TextField } from './fields.tsx';
 
-const DEFAULTS = { service: '', tag: '', mode: '', exporter: '127.0.0.1:9115', module: 'http_2xx' };
+const DEFAULTS = {
+  service: '',
+  tag: '',
+  mode: '',
+  maintenance: '',
+  exporter: '127.0.0.1:9115',
+  module: 'http_2xx',
+};
 type Setting = keyof typeof DEFAULTS;
 
 export function ScrapeConfigPage() {
@@ -50,6 +57,14 @@ export function ScrapeConfigPage() {
             ]}
             {...bind('mode')}
           />
+          <SelectField
+            label="Instances in maintenance"
+            options={[
+              ['', 'Include'],
+              ['drop', 'Leave out'],
+            ]}
+            {...bind('maintenance')}
+          />
         </div>
         {setting('mode') === 'blackbox' && (
           <div class="field-row">
@@ -59,7 +74,8 @@ export function ScrapeConfigPage() {
         )}
         <div class="label-row">
           <p>
-            Add this job to <code>prometheus.yml</code>. Meta keys become labels.
+            Add this job to <code>prometheus.yml</code>. Meta keys become labels, and the key <code>job</code>{' '}
+            becomes <code>exported_job</code>.
           </p>
           <Copy text={config} documentName="the configuration">
             Copy configuration
@@ -79,9 +95,16 @@ function scrapeConfig(api: URL, dc: string, hasAcls: boolean, setting: (name: Se
     `      - source_labels: [${source}]`,
     ...lines.map((line) => `        ${line}`),
   ];
+  // Prometheus rejects two jobs with one name, and jobs that differ in these settings can be used together.
+  const jobName = [
+    setting('service') || 'services',
+    setting('tag'),
+    isProbe && 'probe',
+    isProbe && setting('module') !== DEFAULTS.module && setting('module'),
+  ];
   const lines = [
     'scrape_configs:',
-    `  - job_name: ${quote((setting('service') || 'services') + (isProbe ? '-probe' : ''))}`,
+    `  - job_name: ${quote(jobName.filter(Boolean).join('-'))}`,
     isProbe && ['    metrics_path: /probe', '    params:', `      module: [${quote(setting('module'))}]`],
     '    consul_sd_configs:',
     `      - server: ${quote(api.host)}`,
@@ -94,9 +117,11 @@ function scrapeConfig(api: URL, dc: string, hasAcls: boolean, setting: (name: Se
     setting('service') && `        services: [${quote(setting('service'))}]`,
     setting('tag') && `        tags: [${quote(setting('tag'))}]`,
     '        refresh_interval: 5s',
-    hasAcls && '        token: REPLACE_ME  # needs service:read and node:read',
+    hasAcls &&
+      '        token: REPLACE_ME  # the secret in discovery.token, or any with service:read and node:read',
     '    relabel_configs:',
     !setting('service') && rule('__meta_consul_service', 'regex: consul', 'action: drop'),
+    setting('maintenance') === 'drop' && rule('__meta_consul_health', 'regex: maintenance', 'action: drop'),
     rule('__meta_consul_service', 'target_label: service'),
     rule('__address__', 'regex: (.+):0  # an instance without a port', 'target_label: __address__'),
     isProbe && [
@@ -110,6 +135,9 @@ function scrapeConfig(api: URL, dc: string, hasAcls: boolean, setting: (name: Se
       '      - target_label: __address__',
       `        replacement: ${quote(setting('exporter'))}`,
     ],
+    rule('__meta_consul_service_metadata_job', 'target_label: exported_job'),
+    '      - regex: __meta_consul_service_metadata_job',
+    '        action: labeldrop',
     '      - regex: __meta_consul_service_metadata_(.+)',
     '        action: labelmap',
     `      - regex: proconsul_owner|${PROBE_TARGET_KEY}`,

@@ -5,10 +5,10 @@
 
 import { useRef, useState } from 'preact/hooks';
 import { ApiError, type ApiResponse, parseJson } from '../api.ts';
-import { readChanges } from '../changes.tsx';
 import { Copy } from '../copy.tsx';
 import { Difference } from '../difference.tsx';
 import { byteSize, shellQuote } from '../format.ts';
+import { readChanges } from '../history.ts';
 import {
   checkDraft,
   type Draft,
@@ -24,7 +24,7 @@ import { KvForm } from '../kv-form.tsx';
 import { keyPath, kvParts, lastPart, parentFolder } from '../kv-key.ts';
 import { WriteFailure } from '../kv-parts.tsx';
 import { bytesFromBase64, exactFlags, jsonProblem } from '../kv-value.ts';
-import { useVersions, Versions } from '../kv-versions.tsx';
+import { EnableVersioning, useVersions, Versions } from '../kv-versions.tsx';
 import { readKvEntry } from '../model.ts';
 import { Ago, EmptyState, type Fact, Facts, Loaded, PageHead } from '../parts.tsx';
 import { useLive, useScope } from '../scope.ts';
@@ -44,7 +44,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
   const [failure, setFailure] = useState<unknown>();
   const path = `/v1/kv/${keyPath(name)}`;
   const live = useLive({ path, query: { dc } }, readStored);
-  const versions = useVersions(name);
+  const { value: versions, refresh: refreshVersions } = useVersions(name);
   const url = shellQuote(`${origin}${path}`);
   const id = `${dc} ${name}`;
   const remove = async ({ entry }: Stored) => {
@@ -99,7 +99,10 @@ export function Key({ name, onUnsaved }: KeyProps) {
           )
         }
       </Loaded>
-      {live.value !== undefined && versions !== undefined && (
+      {live.value !== undefined && live.value !== MISSING_KEY && versions?.Enabled === false && (
+        <EnableVersioning name={name} onEnabled={refreshVersions} />
+      )}
+      {live.value !== undefined && versions?.Enabled && (
         <Versions name={name} current={live.value} versions={versions.Versions} />
       )}
     </>

@@ -2,8 +2,8 @@
 
 import { parseJson } from '../api.ts';
 import { Copy } from '../copy.tsx';
-import { useHealthChanges } from '../health-changes.ts';
-import { Checks, Instances } from '../instances.tsx';
+import { healthOf, nodeHealthOf, useProduct } from '../health.ts';
+import { Checks, Instances, useCheckChanges } from '../instances.tsx';
 import { useLeader, usePeers } from '../leader.ts';
 import { isLeaderNode, type NodeEntry, readNode, withSidecars } from '../model.ts';
 import { EmptyState, type Fact, Facts, Loaded, PageHead } from '../parts.tsx';
@@ -42,7 +42,14 @@ function NodeBody({ node }: { node: NodeEntry }) {
   const { href } = useScope();
   const isLeader = isLeaderNode(node, useLeader());
   const roundTrips = useServerDistances(node.name);
-  const changes = useHealthChanges(node);
+  const product = useProduct();
+  const { checks: ownChecks } = nodeHealthOf(node.ownChecks, product);
+  const instances = withSidecars(node.instances).map((instance) => {
+    const health = healthOf(instance.checks, product);
+    // The node's checks affect each instance's state, but are listed only once.
+    return { ...instance, ...health, checks: health.checks.filter(({ serviceId }) => serviceId !== '') };
+  });
+  const changes = useCheckChanges([...ownChecks, ...instances.flatMap(({ checks }) => checks)]);
   const sessions = useSessionCount(node.name);
   const addresses = node.taggedAddresses.filter(([, address]) => address !== node.address);
   return (
@@ -51,14 +58,15 @@ function NodeBody({ node }: { node: NodeEntry }) {
         {isLeader && <span class="kind">leader</span>}
         <Copy text={node.address} />
       </div>
-      <Checks checks={node.ownChecks} of="" changes={changes} />
+      <Checks checks={ownChecks} of="" changes={changes} />
       <Facts facts={[...roundTrips, ...sessions, ...node.meta, ...addresses, ['Node ID', node.id]]} />
       <h2>Services</h2>
       {node.instances.length === 0 ? (
         <p class="quiet">No services are registered on this node.</p>
       ) : (
         <Instances
-          instances={withSidecars(node.instances)}
+          instances={instances}
+          changes={changes}
           title={({ service, id }) => (
             <>
               <a class="title" href={href('services', service)}>

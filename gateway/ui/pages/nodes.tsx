@@ -1,31 +1,42 @@
 /** The node list, sorted by health, with round-trip times to the leader. */
 
+import { useMemo } from 'preact/hooks';
+import type { AgentProduct } from '../../../shared/model/instance-state.ts';
+import { outputSummary } from '../../../shared/output-summary.ts';
 import { parseJson } from '../api.ts';
 import { Copy } from '../copy.tsx';
 import { FilteredList } from '../filtered-list.tsx';
-import { pluralize, severity, worstStatus } from '../format.ts';
+import { pluralize } from '../format.ts';
+import { byUrgency, type Health, healthOf, nodeHealthOf, useProduct } from '../health.ts';
 import { useLeader } from '../leader.ts';
-import { healthOf, isLeaderNode, type NodeEntry, readNodes } from '../model.ts';
+import { isLeaderNode, type NodeEntry, readNodes } from '../model.ts';
 import { EmptyState, Loaded, PageHead, StatusIcon } from '../parts.tsx';
 import { useRoundTrips } from '../round-trips.ts';
 import { useLive, useScope } from '../scope.ts';
 import { type Column, Table } from '../table.tsx';
 
+interface NodeRow extends NodeEntry, Health {
+  /** The number of critical instances. */
+  readonly failing: number;
+}
+
 export function Nodes() {
   const { dc, href } = useScope();
   const leader = useLeader();
   const nodes = useLive({ path: '/v1/internal/ui/nodes', query: { dc } }, (response) =>
-    readNodes(parseJson(response)).sort((a, b) => nodeSeverity(b) - nodeSeverity(a)),
+    readNodes(parseJson(response)),
   );
   const roundTrip = useRoundTrips();
+  const product = useProduct();
+  const rows = useMemo(() => assessed(nodes.value ?? [], product), [nodes.value, product]);
   const leading = nodes.value?.find((node) => isLeaderNode(node, leader))?.name ?? '';
-  const columns: readonly Column<NodeEntry>[] = [
+  const columns: readonly Column<NodeRow>[] = [
     {
       title: 'Node',
       width: '26%',
-      cell: ({ name, ownChecks }) => (
+      cell: ({ name, state }) => (
         <>
-          <StatusIcon status={worstStatus(healthOf(ownChecks))} />
+          <StatusIcon status={state} />
           <a href={href('nodes', name)} title={name}>
             {name}
           </a>
@@ -57,14 +68,14 @@ export function Nodes() {
             </EmptyState>
           ) : (
             <FilteredList
-              items={entries}
+              items={rows}
               search={({ name, address, instances, meta }) => ({
                 name: [name],
                 address: [address],
                 service: instances.map(({ service }) => service),
                 meta: meta.flat(),
               })}
-              status={({ ownChecks }) => worstStatus(healthOf(ownChecks))}
+              status={(row) => row}
               noun={['node', 'nodes']}
             >
               {(found) => (
@@ -78,15 +89,21 @@ export function Nodes() {
   );
 }
 
-/** The sort key of a node. Node checks take precedence, and service checks break ties. */
-function nodeSeverity({ ownChecks, checks }: NodeEntry): number {
-  return severity(worstStatus(healthOf(ownChecks))) + severity(worstStatus(healthOf(checks))) / 10;
+/** Sorts by the state of the node's own checks, then by its failing instances. */
+function assessed(nodes: readonly NodeEntry[], product: AgentProduct): NodeRow[] {
+  return nodes
+    .map((node) => ({
+      ...node,
+      ...nodeHealthOf(node.ownChecks, product),
+      failing: node.instances.filter(({ checks }) => healthOf(checks, product).state === 'critical').length,
+    }))
+    .sort((a, b) => byUrgency(a, b) || b.failing - a.failing);
 }
 
-function Failing({ ownChecks, instances }: NodeEntry) {
-  const own = ownChecks.find(({ status }) => status !== 'passing');
-  if (own !== undefined)
-    return <span class="mono">{own.output.trimStart().split('\n', 1)[0] || own.name}</span>;
-  const failing = instances.filter(({ checks }) => worstStatus(healthOf(checks)) === 'critical').length;
+function Failing({ checks: [worst], failing }: NodeRow) {
+  if (worst?.state === 'maintenance')
+    return <span class="tally maintenance">Maintenance: {worst.notes}</span>;
+  if (worst !== undefined && worst.state !== 'passing')
+    return <span class="mono">{outputSummary(worst.output) || worst.name}</span>;
   return failing === 0 ? null : <span class="quiet">{pluralize(failing, 'service')}</span>;
 }

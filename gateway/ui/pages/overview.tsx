@@ -1,16 +1,16 @@
 /** The home page: current failures, grouped by cause. */
 
-import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { parseJson } from '../api.ts';
-import { type Cause, causesOf, servicesOn } from '../causes.ts';
-import { Changes, readChanges } from '../changes.tsx';
-import { pluralize } from '../format.ts';
-import { type HealthChanges, type Onset, useHealthChanges } from '../health-changes.ts';
+import { type Cause, causesOf, classify, servicesOn } from '../causes.ts';
+import { Changes } from '../changes.tsx';
+import { numbers, pluralize } from '../format.ts';
+import { type HealthChanges, latestOnsetMs, type Onset, useHealthChanges } from '../health-changes.ts';
+import { usePrecedingChanges, withoutFrequentWrites } from '../history.ts';
 import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
 import { SERVER_POLL_MS, usePeers } from '../leader.ts';
 import {
-  type FailingCheck,
-  readFailingChecks,
+  type Check,
+  readChecks,
   readServices,
   readSuspectNodes,
   readToleratedFailures,
@@ -19,13 +19,12 @@ import {
 import { Loaded, PageHead, Since, StatusBadge, StatusIcon } from '../parts.tsx';
 import { Rows } from '../rows.tsx';
 import { useLive, useScope } from '../scope.ts';
-import { DELIBERATE_KINDS } from '../service-changes.tsx';
 
 export function Overview() {
   const { dc } = useScope();
   const query = { dc };
   const failing = useLive({ path: '/v1/health/state/critical', query }, (response) => ({
-    checks: readFailingChecks(parseJson(response)),
+    checks: readChecks(parseJson(response)),
     isPartial: response.isPartial,
   }));
   const services = useLive({ path: '/v1/internal/ui/services', query }, (response) =>
@@ -38,7 +37,7 @@ export function Overview() {
         {(rows) => (
           <>
             <Cluster services={rows} />
-            <Loaded live={failing}>{(found) => <Causes {...found} services={rows} />}</Loaded>
+            <Loaded live={failing}>{(found) => <Problems {...found} services={rows} />}</Loaded>
             <FirstServiceIfEmpty services={rows} />
           </>
         )}
@@ -58,15 +57,20 @@ function Cluster({ services }: { services: readonly ServiceRow[] }) {
     everyMs: SERVER_POLL_MS,
   };
   const tolerated = useLive(request, (response) => readToleratedFailures(parseJson(response)));
-  const count = (status: string) => services.filter((service) => service.status === status).length;
-  const [critical, warning] = [count('critical'), count('warning')];
+  const count = (state: string) => services.filter((service) => service.state === state).length;
+  const warning = count('warning');
+  const some = (state: string, words: string) =>
+    count(state) > 0 && `${numbers.format(count(state))} ${words}`;
   const leader = peers?.find(({ isLeader }) => isLeader);
   const facts = [
     peers && pluralize(peers.length, 'server'),
     leader && `leader ${leader.node}`,
     tolerated.value !== undefined && `failure tolerance ${tolerated.value}`,
-    pluralize(services.length - critical, 'healthy', 'healthy'),
-    critical > 0 && `${critical} failing`,
+    `${numbers.format(count('passing'))} healthy`,
+    some('critical', 'failing'),
+    some('maintenance', 'in maintenance'),
+    some('pending', 'pending'),
+    some('unchecked', 'without a check'),
   ];
   return (
     <p class="summary quiet">
@@ -81,16 +85,33 @@ function Cluster({ services }: { services: readonly ServiceRow[] }) {
   );
 }
 
-interface CausesProps {
-  readonly checks: readonly FailingCheck[];
+interface ProblemsProps {
+  readonly checks: readonly Check[];
   /** Whether ACLs may have filtered the checks. */
   readonly isPartial: boolean;
   readonly services: readonly ServiceRow[];
 }
 
-function Causes({ checks, isPartial, services }: CausesProps) {
-  const causes = causesOf(checks, services);
-  const changes = useHealthChanges(checks);
+function Problems({ checks, isPartial, services }: ProblemsProps) {
+  const { failures, maintenance } = classify(checks, services);
+  const causes = causesOf(failures, services);
+  const changes = useHealthChanges(checks, [...causes.flatMap((cause) => cause.checks), ...maintenance]);
+  const failedAtMs = latestOnsetMs(failures, changes);
+  return (
+    <>
+      <Causes causes={causes} changes={changes} isPartial={isPartial} services={services} />
+      {failedAtMs !== undefined && <PrecedingChanges untilMs={failedAtMs} />}
+      {maintenance.length > 0 && <Maintenance checks={maintenance} changes={changes} />}
+    </>
+  );
+}
+
+interface CausesProps extends Omit<ProblemsProps, 'checks'> {
+  readonly causes: readonly Cause[];
+  readonly changes: HealthChanges | undefined;
+}
+
+function Causes({ causes, changes, isPartial, services }: CausesProps) {
   const suspects = useSuspectNodes().filter(
     (node) => !causes.some(({ kind, name }) => kind === 'node' && name === node),
   );
@@ -102,8 +123,6 @@ function Causes({ checks, isPartial, services }: CausesProps) {
         No check is critical.
       </p>
     );
-  const onsets = changes ? checks.map(changes.ofCheck) : [];
-  const known = onsets.filter(({ isBefore }) => !isBefore).map(({ timeMs }) => timeMs);
   return (
     <>
       {suspects.length > 0 && (
@@ -128,12 +147,11 @@ function Causes({ checks, isPartial, services }: CausesProps) {
               <code class="quiet">{cause.output || cause.check}</code>
             </div>
             <span class="quiet">
-              <Since onset={changes && onsetOf(cause, changes)} />
+              <Since onset={changes && onsetOf(cause.checks, changes)} />
             </span>
           </li>
         )}
       </Rows>
-      {known.length > 0 && <PrecedingChanges timeMs={known.reduce((a, b) => Math.max(a, b))} />}
     </>
   );
 }
@@ -164,22 +182,17 @@ function NoVisibleFailures() {
 /** Limits the causes shown at first, to leave room for the changes below them. */
 const SHOWN_CAUSES = 12;
 const SHOWN_CHANGES = 8;
-/** The number of changes to fetch before filtering. */
-const FETCHED_CHANGES = 200;
-/** A key written this many times in a minute is assumed to be written by a program. */
-const FREQUENT_WRITE_COUNT = 3;
 
 /** Lists the changes that preceded the most recent check failure. */
-function PrecedingChanges({ timeMs }: { timeMs: number }) {
-  const { dc, href } = useScope();
-  const until = new Date(timeMs).toISOString();
-  const query = { dc, until, kind: DELIBERATE_KINDS, limit: FETCHED_CHANGES };
-  const changes = withoutFrequentWrites(useLive({ path: '/v1/history', query }, readChanges).value ?? []);
+function PrecedingChanges({ untilMs }: { untilMs: number }) {
+  const { href } = useScope();
+  const until = new Date(untilMs).toISOString();
+  const changes = usePrecedingChanges({ untilMs, count: SHOWN_CHANGES, select: withoutFrequentWrites });
   if (changes.length === 0) return null;
   return (
     <>
       <h2>Preceding changes</h2>
-      <Changes caption="Preceding changes" items={changes.slice(0, SHOWN_CHANGES)} />
+      <Changes caption="Preceding changes" items={changes} />
       <p class="more">
         <a href={`${href('timeline')}?${new URLSearchParams({ until })}`}>All earlier changes</a>
       </p>
@@ -187,21 +200,44 @@ function PrecedingChanges({ timeMs }: { timeMs: number }) {
   );
 }
 
-/**
- * Keeps the last change per object. Drops frequently written keys such as locks and counters, which would
- * crowd out the rest.
- */
-function withoutFrequentWrites(changes: readonly HistoryEntry[]): HistoryEntry[] {
-  const byObject = Map.groupBy(changes, ({ Key, Kind, Node, ServiceID }) =>
-    [Kind, Key, Node, ServiceID].join('\n'),
+/** One row per node, and per service, reason and author. */
+function Maintenance({ checks, changes }: { checks: readonly Check[]; changes: HealthChanges | undefined }) {
+  const { href } = useScope();
+  const groups = Map.groupBy(checks, (check) =>
+    [check.service || `\n${check.node}`, check.notes, changes?.ofCheck(check).by].join('\n'),
   );
-  return [...byObject.values()].flatMap((all) =>
-    all.some(({ Count = 1 }) => Count >= FREQUENT_WRITE_COUNT) ? [] : all.slice(0, 1),
+  return (
+    <section>
+      <h2>Maintenance</h2>
+      <Rows items={[...groups]} step={SHOWN_CAUSES}>
+        {([key, group]) => {
+          const { node = '', notes, service = '' } = group[0] ?? {};
+          const link =
+            service === '' ? href('nodes', node) : `${href('services', service)}?status=maintenance`;
+          return (
+            <li class="row" key={key}>
+              <StatusIcon status="maintenance" />
+              <div class="main">
+                <p>
+                  <a class="title" href={link}>
+                    {service || node}
+                  </a>{' '}
+                  {service === '' ? 'node' : pluralize(group.length, 'instance')}: {notes}
+                </p>
+              </div>
+              <span class="quiet">
+                <Since onset={changes && onsetOf(group, changes)} />
+              </span>
+            </li>
+          );
+        }}
+      </Rows>
+    </section>
   );
 }
 
-/** The earliest onset among the cause's checks. An onset that predates the history counts as earliest. */
-function onsetOf({ checks }: Cause, changes: HealthChanges): Onset {
+/** The earliest onset among the checks. An onset that predates the history counts as earliest. */
+function onsetOf(checks: readonly Check[], changes: HealthChanges): Onset {
   return checks
     .map((check) => changes.ofCheck(check))
     .reduce((first, next) => (next.timeMs < first.timeMs || next.isBefore ? next : first));
@@ -239,6 +275,7 @@ function Headline({ cause: { kind, name, services, isDown } }: { cause: Cause })
         {name}
       </a>{' '}
       {service !== undefined && `${service.healthy} of ${service.instances} healthy`}
+      {service !== undefined && service.inMaintenance > 0 && `, ${service.inMaintenance} in maintenance`}
     </p>
   );
 }

@@ -103,6 +103,7 @@ test('overview: groups failures by cause, largest impact first, with check outpu
     Name,
     Nodes,
     InstanceCount: Nodes.length,
+    ChecksPassing: Nodes.length - InstancesCritical,
     ChecksCritical: InstancesCritical,
     InstancesCritical,
   });
@@ -224,7 +225,7 @@ test('service: lists failing instances first and collapses passing checks', asyn
     },
   ]);
   expect(page.text()).toMatch(
-    /1\/2 healthy, on 2 nodes .*critical n1 web-1 10\.0\.0\.1:80 v1 1 passing check HTTP critical <script>boom<\/script> no checks n0/,
+    /1\/2 healthy, on 2 nodes 1 without a check .*critical n1 web-1 10\.0\.0\.1:80 v1 1 passing check HTTP critical <script>boom<\/script> no check n0/,
   );
   expect(page.links()).toContain('/ui/dc1/nodes/n1');
   await page.press('1 passing check');
@@ -285,4 +286,22 @@ test('nodes: marks the leader in the list and on its page', async () => {
   expect(page.text()).toContain('leader');
   await page.respond('/v1/internal/ui/node/n1', undefined);
   expect(page.text()).toContain('No such node');
+});
+
+test('overview: maintenance keeps its author after a move, and hides no failure on its node', async () => {
+  const page = await showPage(<Overview />);
+  await page.respond('/v1/internal/ui/services', [{ Name: 'db', InstanceCount: 2, InstancesCritical: 2 }]);
+  const moved = { Node: 'n2', CheckID: '_service_maintenance:db-1', ServiceID: 'db-1' };
+  await page.respond('/v1/health/state/critical', [
+    { ...moved, ServiceName: 'db', Notes: 'new disks' },
+    { Node: 'n3', CheckID: '_node_maintenance', Notes: 'kernel' },
+    { Node: 'n3', CheckID: 'up', ServiceID: 'db-2', ServiceName: 'db', Output: 'disk full' },
+  ]);
+  const started = { ...moved, Kind: 'health', Service: 'db', To: 'critical' };
+  await page.respond('/v1/history', [
+    { ...started, Time: minutesAgo(1) },
+    { ...started, Time: minutesAgo(7), Node: 'n1', By: 'Night shift' },
+  ]);
+  expect(page.text()).toMatch(/critical db 0 of 2 healthy disk full .*Maintenance .*n3 node: kernel/);
+  expect(page.text()).toMatch(/db 1 instance: new disks started by Night shift, since [\d:]+ \( 7 min \)/);
 });

@@ -1,14 +1,17 @@
 /** One service: its instances, failing ones first, with addresses, tags, metadata and checks. */
 
+import { countStates } from '../../../shared/model/instance-state.ts';
 import { parseJson } from '../api.ts';
 import { LastChanges } from '../changes.tsx';
 import { Copy } from '../copy.tsx';
-import { byName, pluralize, STATUSES, shellQuote, worstStatus } from '../format.ts';
+import { byName, pluralize, shellQuote } from '../format.ts';
+import { healthOf, isOwnCheck, useProduct } from '../health.ts';
+import { latestOnsetMs } from '../health-changes.ts';
 import { useCatalogInstances } from '../instance-editing/registry.ts';
-import { Instances } from '../instances.tsx';
+import { Instances, useCheckChanges } from '../instances.tsx';
 import { LastDay, type LastDayProps } from '../last-day.tsx';
-import { healthOf, readDns, readInstances, withSidecars } from '../model.ts';
-import { EmptyState, HealthBar, Loaded, PageHead } from '../parts.tsx';
+import { type Instance, readDns, readInstances, withSidecars, worstState } from '../model.ts';
+import { EmptyState, HealthBar, Loaded, OtherStates, PageHead } from '../parts.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
 import { ChangesBeforeFailure } from '../service-changes.tsx';
 
@@ -45,34 +48,60 @@ export function Service({ parts: [name = ''] }: PageProps) {
               No service with this name is registered, or the token cannot read it. Register one:
             </EmptyState>
           ) : (
-            <>
-              <Summary service={name} instances={found} hasFloating={floating.size > 0} />
-              <ChangesBeforeFailure service={name} instances={found} />
-              <Instances
-                instances={floating.size > 0 ? found.toSorted((a, b) => byName(a.id, b.id)) : found}
-                title={({ node, id }) =>
-                  floating.has(`${node}/${id}`) ? (
-                    <>
-                      <a class="title" href={href('instances', 'edit', id)}>
-                        {id}
-                      </a>{' '}
-                      <span class="quiet">checked by {node}</span>
-                    </>
-                  ) : (
-                    <>
-                      <a class="title" href={href('nodes', node)}>
-                        {node}
-                      </a>{' '}
-                      <span class="quiet">{id}</span>
-                    </>
-                  )
-                }
-              />
-              <LastChanges of={{ service: name }} />
-            </>
+            <ServiceBody name={name} found={found} floating={floating} />
           );
         }}
       </Loaded>
+    </>
+  );
+}
+
+interface ServiceBodyProps {
+  readonly name: string;
+  readonly found: readonly Instance[];
+  /** `NODE/ID` of each floating instance. */
+  readonly floating: ReadonlySet<string>;
+}
+
+function ServiceBody({ name, found, floating }: ServiceBodyProps) {
+  const { href } = useScope();
+  const product = useProduct();
+  const instances = found.map((instance) => ({ ...instance, ...healthOf(instance.checks, product) }));
+  if (floating.size > 0) instances.sort((a, b) => byName(a.id, b.id));
+  const checks = instances.flatMap((instance) => instance.checks);
+  const changes = useCheckChanges(checks);
+  const failedAtMs = latestOnsetMs(
+    checks.filter(({ state }) => state === 'critical'),
+    changes,
+  );
+  return (
+    <>
+      <Summary service={name} instances={instances} hasFloating={floating.size > 0} />
+      {failedAtMs !== undefined && (
+        <ChangesBeforeFailure service={name} instances={found} untilMs={failedAtMs} />
+      )}
+      <Instances
+        instances={instances}
+        changes={changes}
+        title={({ node, id, checks }) =>
+          floating.has(`${node}/${id}`) ? (
+            <>
+              <a class="title" href={href('instances', 'edit', id)}>
+                {id}
+              </a>{' '}
+              {checks.some(isOwnCheck) && <span class="quiet">checked by {node}</span>}
+            </>
+          ) : (
+            <>
+              <a class="title" href={href('nodes', node)}>
+                {node}
+              </a>{' '}
+              <span class="quiet">{id}</span>
+            </>
+          )
+        }
+      />
+      <LastChanges of={{ service: name }} />
     </>
   );
 }
@@ -99,13 +128,15 @@ function Commands({ name, path }: { name: string; path: string }) {
 
 function Summary({ service, instances, hasFloating }: LastDayProps & { readonly hasFloating: boolean }) {
   const nodes = new Set(instances.map(({ node }) => node)).size;
-  const statuses = instances.map(({ checks }) => worstStatus(healthOf(checks)));
-  const healthy = statuses.filter((status) => status === 'passing' || status === 'none').length;
-  const worst = STATUSES.findLast((status) => statuses.includes(status)) ?? 'none';
+  const states = countStates(instances.map(({ state }) => state));
+  const state = worstState(states);
+  const inMaintenance = instances.filter(({ isInMaintenance }) => isInMaintenance).length;
+  const words = [state !== 'unchecked' && 'healthy', !hasFloating && `on ${pluralize(nodes, 'node')}`];
   return (
     <div class="summary">
-      <HealthBar part={healthy} all={instances.length} status={worst} />
-      <span class="quiet">healthy{!hasFloating && `, on ${pluralize(nodes, 'node')}`}</span>
+      <HealthBar part={states.passing + states.unchecked} all={instances.length} status={state} />
+      <span class="quiet">{words.filter(Boolean).join(', ')}</span>
+      <OtherStates state={state} states={states} inMaintenance={inMaintenance} />
       <LastDay service={service} instances={instances} />
     </div>
   );

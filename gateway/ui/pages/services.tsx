@@ -2,11 +2,11 @@
 
 import { parseJson } from '../api.ts';
 import { FilteredList } from '../filtered-list.tsx';
-import { severity } from '../format.ts';
+import { byUrgency } from '../health.ts';
 import { useHealthChanges } from '../health-changes.ts';
 import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
 import { readServices, type ServiceRow } from '../model.ts';
-import { Ago, HealthBar, Loaded, PageHead, StatusIcon, Tags } from '../parts.tsx';
+import { Ago, HealthBar, Loaded, OtherStates, PageHead, StatusIcon, Tags } from '../parts.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { type Column, Table } from '../table.tsx';
 
@@ -20,9 +20,9 @@ export function Services() {
     {
       title: 'Service',
       width: '26%',
-      cell: ({ name, kind, status }) => (
+      cell: ({ name, kind, state }) => (
         <>
-          <StatusIcon status={status} />
+          <StatusIcon status={state} />
           <a href={href('services', name)} title={name}>
             {name}
           </a>
@@ -33,15 +33,18 @@ export function Services() {
     {
       title: 'Healthy',
       width: '120px',
-      cell: ({ healthy, instances, status }) => <HealthBar part={healthy} all={instances} status={status} />,
+      cell: ({ healthy, instances, state }) => <HealthBar part={healthy} all={instances} status={state} />,
     },
     {
       title: 'Failures',
       class: 'below',
-      cell: ({ check, output }) => (
-        <span class="mono" title={`${check}: ${output}`}>
-          {output || check}
-        </span>
+      cell: (service) => (
+        <>
+          <OtherStates {...service} />
+          <span class="mono" title={`${service.check}: ${service.output}`}>
+            {service.output || service.check}
+          </span>
+        </>
       ),
     },
     { title: 'Tags', width: '24%', class: 'aside', cell: ({ tags }) => <Tags tags={tags} /> },
@@ -65,7 +68,7 @@ export function Services() {
             <FilteredList
               items={rows}
               search={({ name, tags, nodes }) => ({ name: [name], tag: tags, node: nodes })}
-              status={({ status }) => status}
+              status={({ state, inMaintenance }) => ({ state, isInMaintenance: inMaintenance > 0 })}
               noun={['service', 'services']}
             >
               {(found) => (
@@ -80,7 +83,7 @@ export function Services() {
   );
 }
 
-/** Sorts by severity, then by the fraction of healthy instances. Ties keep their order by name. */
+/** Sorts by state, then by the fraction of healthy instances. Ties keep their order by name. */
 function worstFirst(a: ServiceRow, b: ServiceRow): number {
-  return severity(b.status) - severity(a.status) || a.healthy / a.instances - b.healthy / b.instances;
+  return byUrgency(a, b) || a.healthy / a.instances - b.healthy / b.instances;
 }

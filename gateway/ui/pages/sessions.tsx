@@ -2,10 +2,10 @@
 
 import { useState } from 'preact/hooks';
 import { parseJson } from '../api.ts';
-import { readChanges } from '../changes.tsx';
 import { Copy } from '../copy.tsx';
 import { FilteredList } from '../filtered-list.tsx';
 import { pluralize, seconds } from '../format.ts';
+import { readChanges } from '../history.ts';
 import { keyProblem, kvParts } from '../kv-key.ts';
 import { WriteFailure } from '../kv-parts.tsx';
 import { Ago, EmptyState, Facts, Loaded, PageHead } from '../parts.tsx';

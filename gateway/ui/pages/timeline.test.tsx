@@ -54,13 +54,11 @@ test('the timeline can load older changes and search for names outside the loade
 });
 
 test('a failing service shows related changes that preceded the failure', async () => {
-  const checks = [{ status: 'critical' }];
   const page = await showPage(
-    <ChangesBeforeFailure service="web" instances={[{ node: 'n1', checks }] as never} />,
+    <ChangesBeforeFailure service="web" instances={[{ node: 'n1' }] as never} untilMs={Date.parse(Time)} />,
   );
-  await page.respond('/v1/history', [failed, changed, other]);
-  await page.respond('/v1/history', [failed, changed, other]);
-  expect(page.watched('/v1/history')[1]).toMatchObject({ since: '2020-01-02T11:45:11.123Z', until: Time });
+  await page.respond('/v1/history', [changed, other]);
+  expect(page.watched('/v1/history')).toMatchObject([{ since: '2020-01-02T11:45:11.123Z', until: Time }]);
   expect(page.text()).toContain('config/web/db');
   expect(page.text()).not.toContain('jobs/7');
 });

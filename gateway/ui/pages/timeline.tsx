@@ -1,9 +1,10 @@
 /** The timeline of recent changes and their authors. The query is stored in the URL. */
 
 import { HISTORY_KINDS, type HistoryEntry } from '../../../shared/model/history.ts';
-import { Changes, readChanges } from '../changes.tsx';
+import { Changes } from '../changes.tsx';
 import { FilteredList } from '../filtered-list.tsx';
 import { numbers } from '../format.ts';
+import { readChanges } from '../history.ts';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
 import { useLive, useScope } from '../scope.ts';
 

@@ -1,0 +1,136 @@
+/** Reads the servers' change history, and condenses the changes that preceded a failure. */
+
+import { useEffect, useState } from 'preact/hooks';
+import type { HistoryEntry } from '../../shared/model/history.ts';
+import { type ApiResponse, parseJson } from './api.ts';
+import { useLive, useScope } from './scope.ts';
+
+/** The largest limit that `/v1/history` accepts. */
+export const HISTORY_LIMIT = 1000;
+
+/** Parses history entries, newest first. Empty if the servers have no history. */
+export function readChanges(response: ApiResponse): HistoryEntry[] {
+  const json = parseJson(response);
+  return Array.isArray(json) ? json : [];
+}
+
+/** Undefined for the servers' own changes, and for a token without `acl:read`. */
+export function authorOf({ Accessor, By }: HistoryEntry): string | undefined {
+  return By || Accessor;
+}
+
+/** The index alone is not unique: all changes of one command share it. */
+export function keyOf({ Action, CheckID, Index, Key, Kind, Node, ServiceID, Session }: HistoryEntry): string {
+  return [Index, Kind, Action, Key, Node, ServiceID, CheckID, Session].join('\n');
+}
+
+/** One change, or the newest change of a bulk write. */
+export interface ChangeRow extends HistoryEntry {
+  /** All changes of the bulk write, newest first. */
+  readonly bulk?: readonly HistoryEntry[];
+  /** The bulk write may have begun before the oldest change that was read. */
+  readonly isIncomplete?: boolean;
+}
+
+export interface PrecedingOptions {
+  readonly untilMs: number;
+  readonly sinceMs?: number;
+  /** The number of rows. */
+  readonly count: number;
+  /** Selects among changes, which it receives newest first. */
+  readonly select: (changes: readonly HistoryEntry[]) => readonly HistoryEntry[];
+}
+
+/** History kinds that result from deliberate actions, as opposed to health changes and sessions. */
+const DELIBERATE_KINDS = ['service', 'node', 'key', 'leader', 'config', 'acl'];
+const FIRST_PAGE = 200;
+const MAX_OLDER_PAGES = 15;
+
+/** Returns the last deliberate changes up to a time, newest first. Reads on past a bulk write. */
+export function usePrecedingChanges({ untilMs, sinceMs, count, select }: PrecedingOptions): ChangeRow[] {
+  const { call, dc } = useScope();
+  const [since, until] = [sinceMs, untilMs].map((ms) => (ms === undefined ? ms : new Date(ms).toISOString()));
+  const query = { dc, since, until, kind: DELIBERATE_KINDS, limit: FIRST_PAGE };
+  const newest = useLive({ path: '/v1/history', query }, readChanges).value ?? [];
+  const [older, setOlder] = useState({ call, until, pages: [] as readonly HistoryEntry[][] });
+  const pages = older.call === call && older.until === until ? older.pages : [];
+  // Pages overlap, because each starts at the time at which the previous one ends.
+  const all = [...new Map([newest, ...pages].flat().map((entry) => [keyOf(entry), entry])).values()];
+  const last = pages.at(-1) ?? newest;
+  const hasMore = last.length === (pages.length === 0 ? FIRST_PAGE : HISTORY_LIMIT);
+  const rows = groupBulkWrites(
+    select(all.map((entry) => asOf(entry, untilMs))),
+    hasMore ? all.at(-1) : undefined,
+  );
+  const isEnough = rows.length >= count && !rows.slice(0, count).some(({ isIncomplete }) => isIncomplete);
+  const next = hasMore && !isEnough && pages.length < MAX_OLDER_PAGES ? last.at(-1)?.Time : undefined;
+  useEffect(() => {
+    if (next === undefined) return;
+    const controller = new AbortController();
+    const { signal } = controller;
+    call({ path: '/v1/history', query: { ...query, until: next, limit: HISTORY_LIMIT }, signal })
+      .then((response) => setOlder({ call, until, pages: [...pages, readChanges(response)] }))
+      // The rows so far remain, and a bulk write among them stays marked as incomplete.
+      .catch(() => undefined);
+    return () => controller.abort();
+  }, [call, until, next, pages.length]);
+  return rows.slice(0, count);
+}
+
+/** A key written this many times in a minute is assumed to be written by a program. */
+const FREQUENT_WRITE_COUNT = 3;
+/** The same for a minute that includes the failure, in which a person may try several values. */
+const FREQUENT_WRITE_COUNT_AT_FAILURE = 10;
+
+/** Of a merged entry that continues after `untilMs`, only the first change is known to precede that time. */
+function asOf(entry: HistoryEntry, untilMs: number): HistoryEntry {
+  const { Count = 1, FirstTime, Time } = entry;
+  if (FirstTime === undefined || Date.parse(Time) <= untilMs) return entry;
+  return { ...entry, Time: FirstTime, Count: Count < FREQUENT_WRITE_COUNT_AT_FAILURE ? 1 : Count };
+}
+
+/**
+ * Keeps the last change per object. Drops frequently written keys such as locks and counters, which would
+ * crowd out the rest.
+ */
+export function withoutFrequentWrites(changes: readonly HistoryEntry[]): HistoryEntry[] {
+  const byObject = Map.groupBy(changes, ({ Key, Kind, Node, ServiceID }) =>
+    [Kind, Key, Node, ServiceID].join('\n'),
+  );
+  const isFrequent = ({ Action, Count = 1 }: HistoryEntry) =>
+    Action !== 'deleted' && Count >= FREQUENT_WRITE_COUNT;
+  return [...byObject.values()].flatMap((all) => (all.some(isFrequent) ? [] : all.slice(0, 1)));
+}
+
+const MIN_BULK_CHANGES = 5;
+const MAX_BULK_GAP_MS = 10_000;
+const BULK_KINDS = ['service', 'node', 'key'];
+
+/**
+ * Combines changes of one kind, action and token that follow each other closely.
+ *
+ * @param cut the oldest change that was read, if there are older ones
+ */
+export function groupBulkWrites(changes: readonly HistoryEntry[], cut?: HistoryEntry): ChangeRow[] {
+  const isClose = (a: HistoryEntry | undefined, b: HistoryEntry | undefined) =>
+    a !== undefined && b !== undefined && Date.parse(a.Time) - Date.parse(b.Time) <= MAX_BULK_GAP_MS;
+  const runs: HistoryEntry[][] = [];
+  const open = new Map<string, HistoryEntry[]>();
+  for (const entry of changes.toSorted(newestFirst)) {
+    const signature = [entry.Kind, entry.Action, entry.Accessor].join();
+    const run = open.get(signature);
+    if (BULK_KINDS.includes(entry.Kind) && isClose(run?.at(-1), entry)) run?.push(entry);
+    else open.set(signature, runs[runs.push([entry]) - 1] ?? []);
+  }
+  return runs
+    .flatMap((bulk): ChangeRow[] =>
+      bulk.length < MIN_BULK_CHANGES
+        ? bulk
+        : bulk.slice(0, 1).map((entry) => ({ ...entry, bulk, isIncomplete: isClose(bulk.at(-1), cut) })),
+    )
+    .sort(newestFirst);
+}
+
+function newestFirst(a: HistoryEntry, b: HistoryEntry): number {
+  return Date.parse(b.Time) - Date.parse(a.Time);
+}
