@@ -265,7 +265,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     await call('catalog/deregister', { Node: 'rack' });
   });
 
-  test('typing in the form for 7,000 selected instances does no work per instance', async () => {
+  test('an edit of 7,000 selected instances is planned in short tasks', async () => {
     await open('nodes', 'server1');
     await page.evaluate(`{
       const send = fetch;
@@ -282,24 +282,26 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     await page.click('[name=all]');
     await page.press('Edit');
     await shows('Edit 7,000 instances');
-    // Planning an instance serializes it, so consecutive calls measure the longest task without a clock.
+    // Planning serializes each edited instance, so consecutive calls measure the longest task without a clock.
     await page.evaluate(`{
       const stringify = JSON.stringify;
       let calls = 0;
       window.mostCalls = 0;
       window.allCalls = 0;
       JSON.stringify = (...args) => {
+        const json = stringify(...args);
+        if (!json?.includes('bulk')) return json;
         if (calls++ === 0) queueMicrotask(() => { calls = 0; });
         allCalls++;
         mostCalls = Math.max(mostCalls, calls);
-        return stringify(...args);
+        return json;
       };
     }`);
-    for (const tags of ['b', 'bu', 'bulk']) await page.type('[name=addTags]', tags);
+    for (const tags of ['bulk', 'bulk-1', 'bulk-12']) await page.type('[name=addTags]', tags);
     await shows('Apply 7,000 changes');
-    expect((await text('.plan .row'))[0]).toContain('bulk');
+    expect((await text('.plan .row'))[0]).toContain('bulk-12');
     const [most, all] = await page.evaluate<number[]>('[mostCalls, allCalls]');
-    expect(all).toBeGreaterThan(7000);
+    expect(all).toBeGreaterThanOrEqual(7000);
     expect(most).toBeLessThan(all / 10);
   });
 

@@ -110,9 +110,12 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
   const [mode, setMode] = useState<BulkMode>();
   const sorting = useSorting();
   const onsetOf = useMaintenanceOnsets(found);
-  const writable = found.filter((instance) => readOnlyReason(instance) === undefined);
+  const writable = useMemo(() => found.filter((instance) => readOnlyReason(instance) === undefined), [found]);
   // Actions never affect rows that the filter hides.
-  const selected = writable.filter((instance) => checked.has(instanceKey(instance)));
+  const selected = useMemo(
+    () => writable.filter((instance) => checked.has(instanceKey(instance))),
+    [writable, checked],
+  );
   const isAll = selected.length > 0 && selected.length === writable.length;
   const toggle = (key: string): void =>
     setChecked(
