@@ -5,17 +5,16 @@
  */
 
 import { execFile, execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import manifest from '../../package.json' with { type: 'json' };
-import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import { Network } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
+import { DOCKER_PLUGINS, DockerDaemon } from './docker-daemon.ts';
 import { documentedCommands } from './documented-commands.ts';
 import { canUseNamespaces, DEBIAN_MIRRORS, hasTool } from './tools.ts';
 
@@ -25,8 +24,6 @@ const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
 const HOST_ADDRESS = '10.254.78.1';
 const PROXY_PORT = 18_128;
 
-/** `.ci/run` installs Compose here. Without Buildx it builds with the daemon's classic builder, not with Bake. */
-const PLUGINS = join(ROOT, '.cache/conda/docker-compose/bin');
 const PROMETHEUS = join(ROOT, '.cache/conda/prometheus/bin/prometheus');
 
 const [, cluster = '', profiles = '', restartAndDown = ''] = documentedCommands(
@@ -108,7 +105,7 @@ const canRun =
   [
     'dockerd',
     'docker',
-    `${PLUGINS}/docker-compose`,
+    `${DOCKER_PLUGINS}/docker-compose`,
     PROMETHEUS,
     'iptables',
     'mmdebstrap',
@@ -120,21 +117,14 @@ describe.runIf(canRun)('Docker', () => {
   const folder = temporaryFolder();
   const run = promisify(execFile);
   const clone = join(folder.path, 'proconsul');
-  const env = {
-    ...process.env,
-    // Debian's client, which matches its daemon.
-    PATH: `/usr/bin:${process.env.PATH}`,
-    DOCKER_CONFIG: join(folder.path, 'client'),
-    DOCKER_HOST: `unix://${folder.path}/docker.sock`,
-    COMPOSE_FILE: `${clone}/docker-compose.yml:${folder.path}/stand-ins.yml`,
-  };
-  const docker = (...args: string[]) => run('docker', args, { env });
+  const COMPOSE_FILE = `${clone}/docker-compose.yml:${folder.path}/stand-ins.yml`;
+  const daemon = new DockerDaemon(folder.path, { COMPOSE_FILE });
+  const { docker, env } = daemon;
   const shell = async (steps: string) => {
     const inside = ['netns', 'exec', network.hub, 'sh', '-ec', FUNCTIONS + steps];
     return (await run('ip', inside, { env, cwd: folder.path, maxBuffer: 2 ** 26 })).stdout;
   };
   let network: Network;
-  let daemon: LocalProcess;
   let proxy: Server;
 
   beforeAll(async () => {
@@ -148,8 +138,6 @@ describe.runIf(canRun)('Docker', () => {
     ip(`-n ${network.hub} link set out up`);
     proxy = await startProxy();
     await run('git', ['clone', '--quiet', '--config=core.autocrlf=true', ROOT, clone]);
-    mkdirSync(env.DOCKER_CONFIG);
-    writeFileSync(join(env.DOCKER_CONFIG, 'config.json'), JSON.stringify({ cliPluginsExtraDirs: [PLUGINS] }));
     const args = { BASE_IMAGE: 'stand-in', HTTPS_PROXY: `http://${HOST_ADDRESS}:${PROXY_PORT}` };
     const services = {
       init: { build: { args } },
@@ -157,31 +145,12 @@ describe.runIf(canRun)('Docker', () => {
       redis: { image: 'stand-in', entrypoint: ['redis-server', '--protected-mode', 'no'] },
     };
     writeFileSync(join(folder.path, 'stand-ins.yml'), JSON.stringify({ services }));
-    await startDaemon();
+    await daemon.start(network.hub);
   });
-
-  async function startDaemon(): Promise<void> {
-    daemon = startProcess({
-      name: 'dockerd',
-      program: 'nsenter',
-      args: [
-        `--net=/run/netns/${network.hub}`,
-        'dockerd',
-        `--host=${env.DOCKER_HOST}`,
-        `--data-root=${folder.path}/data`,
-        `--exec-root=${folder.path}/exec`,
-        `--pidfile=${folder.path}/pid`,
-      ],
-    });
-    await eventually(async () => {
-      if (!daemon.isRunning()) throw new AbortPolling(daemon.output());
-      return (await docker('version')).stdout;
-    }, 'the daemon');
-  }
 
   afterAll(async () => {
     await docker('compose', '--profile=*', 'kill').catch(() => undefined);
-    await daemon?.stop('SIGTERM', 60_000);
+    await daemon.stop();
     proxy?.close();
     network?.[Symbol.dispose]();
     folder.remove();
@@ -232,8 +201,8 @@ describe.runIf(canRun)('Docker', () => {
 
   test('agents return after a crash and with the daemon, but not after leave', async () => {
     expect(await shell(LEAVE_STEPS)).toBe('exited 0\n');
-    await daemon.stop('SIGTERM', 120_000);
-    await startDaemon();
+    await daemon.stop();
+    await daemon.start(network.hub);
     const running = async () =>
       (await docker('compose', 'ps', '--services')).stdout.trim().split('\n').sort();
     await expect.poll(running).toEqual(['client1', 'client2', 'gateway', 'server1', 'server2']);
