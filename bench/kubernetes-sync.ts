@@ -19,7 +19,7 @@ import {
   startSyncer,
 } from '../test/acceptance/programs/kubernetes-workloads.ts';
 import { runScenario } from '../test/acceptance/programs/scenario.ts';
-import { residentKib } from './process-usage.ts';
+import { cpuUs, residentKib } from './process-usage.ts';
 
 /** Below the controller's default limit of 20 requests per second. */
 const CHANGE_INTERVAL_MS = 150;
@@ -75,6 +75,7 @@ await runScenario([], 3, async (scenario) => {
       index = response.index;
     }
   }
+  const startCpuUs = cpuUs([syncer.pid]);
   // Changes start on a schedule, so that a stall counts against every change that it delays.
   const pending: Promise<number>[] = [];
   for (let pod = 0; pod < changes; pod++)
@@ -83,6 +84,9 @@ await runScenario([], 3, async (scenario) => {
   const quantile = (q: number) => latencies[Math.ceil(q * changes) - 1]?.toFixed(0);
   console.log(
     `${total} endpoints, ${changes} changes: p50 ${quantile(0.5)} ms, p99 ${quantile(0.99)} ms, max ${quantile(1)} ms`,
+  );
+  console.log(
+    `syncer: ${((cpuUs([syncer.pid]) - startCpuUs) / 1000 / changes).toFixed(1)} ms of CPU time per change`,
   );
 
   const progress = async () => ({

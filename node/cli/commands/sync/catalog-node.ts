@@ -34,6 +34,8 @@ export class CatalogNode implements Target<CatalogInstance, CatalogEntry> {
   readonly #term: Term;
   /** By ID in lower case. */
   #entries = new Map<string, CatalogEntry>();
+  /** Pairs that have been found equal, which most are in every pass. */
+  readonly #matches = new WeakMap<CatalogEntry, CatalogInstance>();
 
   constructor(client: ApiClient, scope: SyncScope, term: Term) {
     this.#client = client;
@@ -66,13 +68,16 @@ export class CatalogNode implements Target<CatalogInstance, CatalogEntry> {
     return this.#entries.values();
   }
 
-  isSame({ service, check }: CatalogInstance, present: CatalogEntry): boolean {
+  isSame(wanted: CatalogInstance, present: CatalogEntry): boolean {
+    if (this.#matches.get(present) === wanted) return true;
+    const { service, check } = wanted;
     const comparison = { compareOutput: true, compareTags: false };
-    return (
+    const isSame =
       isSameService(service, present.service) &&
       present.checks.length === (check === undefined ? 0 : 1) &&
-      present.checks.every((each) => check !== undefined && isSameCheck(check, each, comparison))
-    );
+      present.checks.every((each) => check !== undefined && isSameCheck(check, each, comparison));
+    if (isSame) this.#matches.set(present, wanted);
+    return isSame;
   }
 
   async write(writes: readonly CatalogWrite[]): Promise<Refusals<CatalogWrite>> {

@@ -142,9 +142,10 @@ export class Collection<T> {
     const key = keyOf(object);
     if (type === 'DELETED') return this.objects?.delete(key) === true;
     if (type !== 'ADDED' && type !== 'MODIFIED') return false;
-    const [before, after] = [this.objects?.get(key), this.#resource.parse(object)];
-    this.objects?.set(key, after);
-    return JSON.stringify(before) !== JSON.stringify(after);
+    const parsed = this.#resource.parse(object);
+    if (JSON.stringify(parsed) === JSON.stringify(this.objects?.get(key))) return false;
+    this.objects?.set(key, parsed);
+    return true;
   }
 }
 

@@ -62,31 +62,72 @@ interface Template {
 
 type Ports = Pick<Service, 'Port' | 'Ports'>;
 
-export function desiredInstances(state: ClusterState, scope: SyncScope): DesiredSet<CatalogInstance> {
-  const slices = Map.groupBy(state.slices, ({ service }) => service);
-  const nodes = new Map(Array.from(state.nodes, (node) => [node.name, node]));
-  const problems: Problem[] = [];
-  // The oldest Service keeps a contested ID, in whichever order the Services were seen.
-  const age = ({ createdAt, namespace, name }: KubernetesService) => `${createdAt} ${namespace}/${name}`;
-  const services = [...state.services].sort((a, b) => (age(a) < age(b) ? -1 : 1));
-  const instances = services.flatMap((service) => {
-    const key = `${service.namespace}/${service.name}`;
-    const origin = `Service ${key}`;
-    const report = (error: string) => void problems.push({ origin, error });
-    if (!isSynced(service, scope.all, report)) return [];
-    const template = templateOf(service, origin, scope.owner, report);
-    if (service.externalIps.length > 0 || service.type === 'LoadBalancer') {
-      const addresses = new Set(service.externalIps.length > 0 ? service.externalIps : service.ingress);
-      const ports = portsOf(service.ports, template) ?? {};
-      return [...addresses].map((address) => instanceOf(template, address, { ...ports, Address: address }));
+interface Derived extends DesiredSet<CatalogInstance> {
+  readonly slices: readonly EndpointSlice[];
+}
+
+/**
+ * Returns a function that derives the instances. It reuses those of a Service whose objects are the same as in the
+ * last call, so that a change costs little in a large cluster.
+ */
+export function createInstanceSource(scope: SyncScope): (state: ClusterState) => DesiredSet<CatalogInstance> {
+  let derived = new WeakMap<KubernetesService, Derived>();
+  let nodes = new Map<string, KubernetesNode>();
+  return (state) => {
+    const currentNodes = [...state.nodes];
+    if (!hasSameItems(currentNodes, [...nodes.values()])) {
+      nodes = new Map(currentNodes.map((node) => [node.name, node]));
+      derived = new WeakMap();
     }
-    return [...mergedEndpoints(slices.get(key) ?? [], service, template)].flatMap(({ endpoint, ports }) => {
-      const node = nodes.get(endpoint.node);
-      const Address = service.type === 'NodePort' ? node?.address : endpoint.address;
-      if (Address) return podInstance(template, endpoint, node, { ...ports, Address }, scope.node);
-      report(`the node of endpoint ${endpoint.address} has no known address`);
-      return [];
+    const slicesOf = Map.groupBy(state.slices, ({ service }) => service);
+    // The oldest Service keeps a contested ID, in whichever order the Services were seen.
+    const services = [...state.services].sort((a, b) =>
+      (a.createdAt === b.createdAt ? keyOf(a) < keyOf(b) : a.createdAt < b.createdAt) ? -1 : 1,
+    );
+    const sets = services.map((service) => {
+      const slices = slicesOf.get(keyOf(service)) ?? [];
+      const known = derived.get(service);
+      if (known !== undefined && hasSameItems(known.slices, slices)) return known;
+      const set = { ...instancesOf(service, slices, nodes, scope), slices };
+      derived.set(service, set);
+      return set;
     });
+    return {
+      instances: sets.flatMap(({ instances }) => instances),
+      problems: sets.flatMap(({ problems }) => problems),
+    };
+  };
+}
+
+const keyOf = ({ namespace, name }: KubernetesService) => `${namespace}/${name}`;
+
+function hasSameItems<T>(a: readonly T[], b: readonly T[]): boolean {
+  return a.length === b.length && a.every((item, at) => item === b[at]);
+}
+
+function instancesOf(
+  service: KubernetesService,
+  slices: readonly EndpointSlice[],
+  nodes: ReadonlyMap<string, KubernetesNode>,
+  scope: SyncScope,
+): DesiredSet<CatalogInstance> {
+  const origin = `Service ${keyOf(service)}`;
+  const problems: Problem[] = [];
+  const report = (error: string) => void problems.push({ origin, error });
+  if (!isSynced(service, scope.all, report)) return { instances: [], problems };
+  const template = templateOf(service, origin, scope.owner, report);
+  if (service.externalIps.length > 0 || service.type === 'LoadBalancer') {
+    const addresses = new Set(service.externalIps.length > 0 ? service.externalIps : service.ingress);
+    const ports = portsOf(service.ports, template);
+    const instances = [...addresses].map((Address) => instanceOf(template, Address, { ...ports, Address }));
+    return { instances, problems };
+  }
+  const instances = [...mergedEndpoints(slices, service, template)].flatMap(({ endpoint, ports }) => {
+    const node = nodes.get(endpoint.node);
+    const Address = service.type === 'NodePort' ? node?.address : endpoint.address;
+    if (Address) return podInstance(template, endpoint, node, { ...ports, Address }, scope.node);
+    report(`the node of endpoint ${endpoint.address} has no known address`);
+    return [];
   });
   return { instances, problems };
 }

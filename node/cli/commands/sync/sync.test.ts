@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { runCli } from '../../testing/run-cli.ts';
-import { desiredInstances } from './kubernetes-instances.ts';
-import { ENDPOINT_SLICES, SERVICES } from './kubernetes-objects.ts';
+import { createInstanceSource } from './kubernetes-instances.ts';
+import { ENDPOINT_SLICES, type KubernetesNode, SERVICES } from './kubernetes-objects.ts';
 
 const PORTS = [
   { name: 'http', port: 80 },
@@ -29,7 +29,7 @@ function slice(conditions: object = {}, more: object = {}) {
 }
 
 const derive = (source: ReturnType<typeof service>, slices = [slice()], all = true) =>
-  desiredInstances({ services: [source], slices, nodes: [] }, { node: 'n', owner: 'me', all });
+  createInstanceSource({ node: 'n', owner: 'me', all })({ services: [source], slices, nodes: [] });
 
 test("a pod's instance follows the conventions of consul-k8s", () => {
   const pod = { targetRef: { kind: 'Pod', name: 'web-1' }, nodeName: 'node1', zone: 'a' };
@@ -86,6 +86,19 @@ test.for([
   [{ sync: 'false' }, true, 0],
 ] as const)('the annotations %j with -all=%s give %d instances', ([annotations, all, count]) => {
   expect(derive(service(annotations), [slice()], all).instances).toHaveLength(count);
+});
+
+test('instances are derived again when their node changes, and reused otherwise', () => {
+  const source = createInstanceSource({ node: 'n', owner: 'me', all: true });
+  const services = [service({}, { type: 'NodePort', ports: [{ port: 80, nodePort: 30_080 }] })];
+  const slices = [slice({}, { nodeName: 'node1' })];
+  const on = (node: KubernetesNode) => source({ services, slices, nodes: [node] }).instances[0];
+  const node = { name: 'node1', address: '192.0.2.1', region: '' };
+  expect(on(node)).toBe(on(node));
+  expect(on({ ...node, address: '192.0.2.2' })?.service).toMatchObject({
+    Address: '192.0.2.2',
+    Port: 30_080,
+  });
 });
 
 const INGRESS = { loadBalancer: { ingress: [{ ip: '192.0.2.1' }, { hostname: 'lb.example' }] } };

@@ -9,7 +9,7 @@ import { failureLog, Reconciler } from '../../../agent/sources/reconciler.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { CatalogNode, REQUEST_TIMEOUT_MS } from './catalog-node.ts';
 import { Collection, type KubernetesApi, probe } from './kubernetes-api.ts';
-import { desiredInstances, type SyncScope } from './kubernetes-instances.ts';
+import { createInstanceSource, type SyncScope } from './kubernetes-instances.ts';
 import { ENDPOINT_SLICES, NODES, SERVICES } from './kubernetes-objects.ts';
 import type { SyncStatus } from './status.ts';
 
@@ -111,6 +111,7 @@ async function lead(syncer: Syncer, lock: Lock, stopped: AbortSignal): Promise<s
   const slices = new Collection(syncer, ENDPOINT_SLICES);
   const nodes = new Collection(syncer, NODES);
   const collections = [services, slices, nodes];
+  const instancesOf = createInstanceSource(scope);
   let hasSynced = false;
   let failure: string | undefined;
   status.obstacle = () =>
@@ -123,14 +124,11 @@ async function lead(syncer: Syncer, lock: Lock, stopped: AbortSignal): Promise<s
       services.objects &&
       slices.objects &&
       nodes.objects &&
-      desiredInstances(
-        {
-          services: services.objects.values(),
-          slices: slices.objects.values(),
-          nodes: nodes.objects.values(),
-        },
-        scope,
-      ),
+      instancesOf({
+        services: services.objects.values(),
+        slices: slices.objects.values(),
+        nodes: nodes.objects.values(),
+      }),
     onPass(result) {
       if (!hasSynced) log.info('the catalog is in sync', { ...result });
       hasSynced = true;
