@@ -176,6 +176,12 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       audit = await openAuditLog(config.audit, env.clock, log.named('audit'), metrics);
       http = await startHttp(options, core, tokens, api, metrics, tls, audit, cacheValidity);
       log.info('started state syncer');
+      if (config.docker.enabled) {
+        const { startDockerRegistration } = await import('./sources/docker/docker.ts');
+        const token = () => config.docker.token || tokens.configFileServiceRegistration;
+        const parts = { config, env, metrics, local, token, callers: core.callers };
+        stops.push(startDockerRegistration({ ...parts, log: log.named('docker') }));
+      }
       if (autoEncrypt === undefined) for (const joiner of joiners) joiner.startRetrying(options.onFatal);
       if (config.isServer && config.autoEncrypt.allowTls)
         stops.push(trustAutoEncryptRoots(core.backend, tls, env));

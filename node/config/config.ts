@@ -197,6 +197,11 @@ function rejectConflicts(config: Config, tree: Tree, host: HostFacts): void {
       'snapshot_agent',
     ],
     [
+      config.docker.network !== '' && config.docker.address !== 'container',
+      'docker.network needs docker.address = "container"',
+      'docker.network',
+    ],
+    [
       config.audit.enabled && Object.keys(config.audit.sink).length === 0,
       'audit.enabled needs a sink to write to',
       'audit.enabled',

@@ -251,6 +251,28 @@ export const AUDIT = struct('Audit log of API requests, their callers and their 
   ),
 });
 
+export const DOCKER = struct('Registration of labelled Docker containers.', {
+  enabled: bool('Registers containers that have a `SERVICE_NAME` label as services of this agent.'),
+  host: checked(
+    text("The daemon's address: `unix://PATH` or `tcp://HOST:PORT`.", {
+      default: 'unix:///var/run/docker.sock',
+    }),
+    (given, key) =>
+      !/^unix:\/\/./.test(given) &&
+      !(/^tcp:\/\/[^/@]+:\d+$/.test(given) && URL.canParse(given)) &&
+      `${key} must be unix://PATH or tcp://HOST:PORT, not ${JSON.stringify(given)}`,
+  ),
+  address: oneOf(
+    "`host` registers published ports at the host's address. `container` registers exposed ports at the container's.",
+    'docker.address must be "host" or "container", not',
+    { known: ['host', 'container'], default: 'host' },
+  ),
+  network: text('With `address = "container"`, the network whose address is registered.'),
+  token: text(
+    'ACL token that limits the names of containers. Default: `acl.tokens.config_file_service_registration`.',
+  ),
+});
+
 export const TELEMETRY = struct('Metrics sinks and filters.', {
   prefix: text('Prefix of every metric name.', {
     file: 'metrics_prefix',

@@ -18,6 +18,7 @@ import { COMPATIBILITY_SETTINGS } from './compatibility-settings.ts';
 import {
   ACL,
   AUDIT,
+  DOCKER,
   gossip,
   joinSettings,
   LOGGING,
@@ -552,6 +553,8 @@ export const SETTINGS = struct('', {
     listOf(anything(), 'Watch definitions, with the same parameters as the `watch` command.'),
     (given) => given.filter(isTree),
   ),
+
+  docker: DOCKER,
 
   // The process.
   logging: LOGGING,

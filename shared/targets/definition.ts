@@ -18,6 +18,8 @@ import { defaultPort } from '../service-ports.ts';
 
 /** The Meta key that records which `apply -owner` manages a service. */
 export const OWNER_KEY = 'proconsul-owner';
+/** The owner of containers' instances. `apply -owner` accepts no name with a colon. */
+export const DOCKER_OWNER = 'source:docker';
 
 export type Sidecar = NonNullable<NonNullable<ServiceDefinition['Connect']>['SidecarService']>;
 

@@ -1,0 +1,173 @@
+/** Registers container instances as the agent's own services, which it persists and anti-entropy syncs. */
+
+import type { Clock } from '../../../../shared/env.ts';
+import { ConsulError, messageOf } from '../../../../shared/errors.ts';
+import { checksOf } from '../../../../shared/model/definitions.ts';
+import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
+import { DOCKER_OWNER, OWNER_KEY } from '../../../../shared/targets/definition.ts';
+import { definitionProblem, differences } from '../../../../shared/targets/plan.ts';
+import { authorizationError, TRUSTED, writing } from '../../../acl/caller.ts';
+import type { CallerResolver } from '../../../acl/caller-resolver.ts';
+import type { AgentCaller } from '../../../http/agent-api.ts';
+import type { LocalAgent } from '../../local/types.ts';
+import type { Entry, Refusals, Target, Write } from '../reconciler.ts';
+import { type ContainerInstance, mirrorCheckId } from './container-instances.ts';
+
+const HEARTBEAT_INTERVAL_MS = 3_600_000;
+
+export interface LocalEntry extends Entry {
+  readonly own: InstanceDefinition | undefined;
+}
+
+export interface AgentServicesOptions {
+  readonly local: LocalAgent;
+  readonly callers: CallerResolver;
+  readonly token: () => string;
+  readonly clock: Clock;
+}
+
+/** What this process has written for an instance. */
+interface Written {
+  /** Undefined until it has been registered. A persisted service may have an earlier token. */
+  token?: string;
+  run?: string;
+  output?: string;
+  reportedAtMs?: number;
+}
+
+type LocalWrite = Write<ContainerInstance, LocalEntry>;
+
+export class AgentServices implements Target<ContainerInstance, LocalEntry> {
+  readonly #o: AgentServicesOptions;
+  readonly #written = new Map<string, Written>();
+
+  constructor(options: AgentServicesOptions) {
+    this.#o = options;
+  }
+
+  /** Forgets the instances that are no longer declared. */
+  retain(instances: readonly ContainerInstance[]): void {
+    const ids = new Set(instances.map(({ id }) => id));
+    for (const id of this.#written.keys()) if (!ids.has(id)) this.#written.delete(id);
+  }
+
+  async read(): Promise<LocalEntry[]> {
+    return Array.from(this.#o.local.services().keys(), (id) => {
+      const own = this.#own(id);
+      return { id, isOwn: own !== undefined, own };
+    });
+  }
+
+  isSame(wanted: ContainerInstance, present: LocalEntry): boolean {
+    const { output, reportedAtMs = Number.NEGATIVE_INFINITY } = this.#written.get(wanted.id) ?? {};
+    return (
+      this.#isRegistered({ wanted, present }) &&
+      this.#o.local.checks().get(mirrorCheckId(wanted.id))?.Status === wanted.health.status &&
+      output === wanted.health.output &&
+      this.#o.clock.monotonicMs() - reportedAtMs < HEARTBEAT_INTERVAL_MS
+    );
+  }
+
+  async write(writes: readonly LocalWrite[]): Promise<Refusals<LocalWrite>> {
+    // Health comes first, because it needs no server to resolve the token.
+    await Promise.all(writes.filter(hasSameDefinition).map(({ wanted }) => this.#report(wanted)));
+    const unregistered = writes.filter((write) => !this.#isRegistered(write));
+    const refusals =
+      unregistered.length === 0 ? new Map<LocalWrite, string>() : await this.#registerAll(unregistered);
+    // The entry describes a container that no longer exists in this form.
+    await this.remove(
+      [...refusals.keys()].flatMap((write) => (hasSameDefinition(write) ? [] : (write.present ?? []))),
+    );
+    return refusals;
+  }
+
+  remove(entries: readonly LocalEntry[]): Promise<Refusals<LocalEntry>> {
+    return refusalsOf(entries, async ({ id }) => {
+      if (this.#own(id) !== undefined) await this.#o.local.deregisterService(this.#agentCaller(), id);
+    });
+  }
+
+  #own(id: string): InstanceDefinition | undefined {
+    const { local } = this.#o;
+    const own =
+      local.services().get(id)?.Meta?.[OWNER_KEY] === DOCKER_OWNER ? local.ownDefinition(id) : undefined;
+    return own?.Source === 'api' ? own : undefined;
+  }
+
+  #isRegistered(write: LocalWrite): boolean {
+    const { token, run } = this.#written.get(write.wanted.id) ?? {};
+    return token === this.#o.token() && run === write.wanted.run && hasSameDefinition(write);
+  }
+
+  async #registerAll(writes: readonly LocalWrite[]): Promise<Refusals<LocalWrite>> {
+    const token = this.#o.token();
+    try {
+      const caller = { ...(await this.#o.callers(token)), token };
+      return await refusalsOf(writes, (write) => this.#register(write, caller));
+    } catch (error) {
+      if (!(error instanceof ConsulError) || error.status !== 403) throw error;
+      return new Map(writes.map((write) => [write, `docker.token: ${error.message}`]));
+    }
+  }
+
+  async #register({ wanted, present }: LocalWrite, caller: AgentCaller): Promise<void> {
+    const { local } = this.#o;
+    const { id, definition, run } = wanted;
+    const problem =
+      authorizationError(caller, [writing('service', definition.Name)])?.message ??
+      definitionProblem(definition) ??
+      this.#obstacle({ wanted, present });
+    if (problem !== undefined) throw new Error(problem);
+    // The agent distinguishes IDs by case, and the catalog does not.
+    if (present !== undefined && present.id !== id) await local.deregisterService(caller, present.id);
+    // A conditional registration keeps maintenance mode.
+    const cas = present?.id === id ? local.ownDefinition(id)?.Version : undefined;
+    const options = { source: 'api', replaceExistingChecks: true, cas } as const;
+    await local.registerService(caller, { ...definition, Token: caller.token }, options);
+    this.#record(id, { token: caller.token, run });
+    await this.#report(wanted);
+  }
+
+  #obstacle({ wanted: { id, definition, run }, present }: LocalWrite): string | undefined {
+    const { local } = this.#o;
+    // It may have been registered while the token was being resolved.
+    if (local.services().has(id) && this.#own(id) === undefined)
+      return `the ID ${id} is in use by another source`;
+    const checks = checksOf(definition);
+    const ids = new Set(checks.map(({ CheckID = '' }) => CheckID.toLowerCase()));
+    for (const { CheckID, ServiceID } of local.checks().values())
+      if (ServiceID !== present?.id && ids.has(CheckID.toLowerCase()))
+        return `the check ID ${CheckID} is in use`;
+    const wasReaped =
+      present === undefined &&
+      this.#written.get(id)?.run === run &&
+      checks.some(({ DeregisterCriticalServiceAfter }) => DeregisterCriticalServiceAfter !== undefined);
+    return wasReaped ? `${id} was deregistered, and returns when the container is restarted` : undefined;
+  }
+
+  async #report({ id, health: { status, output } }: ContainerInstance): Promise<void> {
+    await this.#o.local.updateTtl(this.#agentCaller(), mirrorCheckId(id), status, output);
+    this.#record(id, { output, reportedAtMs: this.#o.clock.monotonicMs() });
+  }
+
+  #record(id: string, written: Written): void {
+    this.#written.set(id, { ...this.#written.get(id), ...written });
+  }
+
+  /** For changes to instances that the token was allowed to register. The servers still check the token. */
+  #agentCaller(): AgentCaller {
+    return { ...TRUSTED, token: this.#o.token() };
+  }
+}
+
+function hasSameDefinition({ wanted, present }: LocalWrite): boolean {
+  return present?.own !== undefined && differences(present.own.Definition, wanted.definition).length === 0;
+}
+
+async function refusalsOf<T>(items: readonly T[], write: (item: T) => Promise<void>): Promise<Refusals<T>> {
+  const refusals = new Map<T, string>();
+  await Promise.all(
+    items.map((item) => write(item).catch((error: unknown) => refusals.set(item, messageOf(error)))),
+  );
+  return refusals;
+}

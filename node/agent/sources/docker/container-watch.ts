@@ -1,0 +1,170 @@
+/** Follows the running containers of a Docker daemon. */
+
+import { createBackoff } from '../../../../shared/client/pacing.ts';
+import { type Env, pause } from '../../../../shared/env.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import type { Logger } from '../../../../shared/log.ts';
+import { at, textAt } from '../../cloud-join/cloud-api.ts';
+import { failureLog, RESYNC_INTERVAL_MS, RETRY_BACKOFF } from '../reconciler.ts';
+import { type Container, parseContainer, SIGKILL } from './container.ts';
+import type { DockerApi } from './docker-api.ts';
+
+/** The events after which a container is inspected. */
+const CHANGES = /^(?:start|die|destroy|pause|unpause|rename|health_status|connect|disconnect)\b/;
+const DIED = 'died';
+
+export interface RunningContainer extends Container {
+  readonly isStopping: boolean;
+}
+
+export interface ContainerWatchOptions {
+  readonly connect: (signal: AbortSignal) => Promise<DockerApi>;
+  readonly env: Env;
+  readonly log: Logger;
+  readonly onChange: () => void;
+}
+
+/** Invariant: `#containers` is a complete listing plus later inspections. A failed request removes nothing from it. */
+export class ContainerWatch {
+  isUnreachable = false;
+  readonly #o: ContainerWatchOptions;
+  #containers: Map<string, Container> | undefined;
+  /** When each container last got each signal, or died. Inspection does not show that a container is stopping. */
+  readonly #stops = new Map<string, Map<number | typeof DIED, number>>();
+  readonly #outdated = new Set<string>();
+  #woken = Promise.withResolvers<void>();
+  /** Starts early, so that the daemon replays a stop that began before the agent started. */
+  #lastEventMs = 1000;
+
+  constructor(options: ContainerWatchOptions) {
+    this.#o = options;
+  }
+
+  /** Oldest first. Undefined until the first listing is complete. */
+  running(): RunningContainer[] | undefined {
+    if (this.#containers === undefined) return undefined;
+    return [...this.#containers.values()]
+      .flatMap((container) => {
+        const got = (stop: number | typeof DIED) =>
+          (this.#stops.get(container.id)?.get(stop) ?? 0) >= container.startedAtMs;
+        return got(DIED) ? [] : { ...container, isStopping: got(container.stopSignal) || got(SIGKILL) };
+      })
+      .sort((a, b) => a.startedAtMs - b.startedAtMs);
+  }
+
+  /** Resolves when the signal aborts. Never rejects. */
+  async run(stopped: AbortSignal): Promise<void> {
+    const { env, log, onChange } = this.#o;
+    const failures = failureLog(log, 'reading from Docker');
+    const backoff = createBackoff(env, RETRY_BACKOFF);
+    const onListed = () => {
+      this.isUnreachable = false;
+      failures.succeeded();
+    };
+    while (!stopped.aborted) {
+      try {
+        await this.#follow(stopped, onListed);
+      } catch (error) {
+        if (stopped.aborted) return;
+        if (!this.isUnreachable) backoff.reset();
+        this.isUnreachable = true;
+        failures.failed(error);
+        onChange();
+        await pause(env.clock, backoff.nextDelayMs(), stopped);
+      }
+    }
+  }
+
+  /** Subscribes, lists, and follows events for one interval. Starting over also replaces a dead connection. */
+  async #follow(stopped: AbortSignal, onListed: () => void): Promise<void> {
+    const { connect, env, onChange } = this.#o;
+    const ended = new AbortController();
+    const signal = AbortSignal.any([stopped, ended.signal]);
+    let timer = env.clock.setTimer(RESYNC_INTERVAL_MS, () =>
+      ended.abort(new Error('Docker did not respond')),
+    );
+    try {
+      const docker = await connect(signal);
+      const events = await docker.events(this.#lastEventMs);
+      timer.cancel();
+      this.#receive(events).catch((error: unknown) => ended.abort(error));
+      await this.#list(docker, signal);
+      onListed();
+      onChange();
+      let isDue = false;
+      signal.addEventListener('abort', () => this.#woken.resolve(), { once: true });
+      timer = env.clock.setTimer(RESYNC_INTERVAL_MS, () => {
+        isDue = true;
+        this.#woken.resolve();
+      });
+      while (!isDue && !signal.aborted) {
+        this.#woken = Promise.withResolvers();
+        await this.#inspectOutdated(docker, signal);
+        await this.#woken.promise;
+      }
+      signal.throwIfAborted();
+    } catch (error) {
+      throw signal.aborted ? signal.reason : error;
+    } finally {
+      timer.cancel();
+      ended.abort();
+    }
+  }
+
+  /** Never waits for an inspection, so that a stop takes effect at once. */
+  async #receive(events: AsyncIterable<unknown>): Promise<never> {
+    for await (const event of events) {
+      const action = textAt(event, 'Action');
+      const attribute = (name: string) => textAt(event, 'Actor', 'Attributes', name);
+      const id = at(event, 'Type') === 'network' ? attribute('container') : textAt(event, 'Actor', 'ID');
+      const timeMs = Math.floor(Number(at(event, 'timeNano')) / 1e6);
+      if (timeMs > 0) this.#lastEventMs = timeMs;
+      if (id === '') continue;
+      if (action === 'start' || action === 'destroy') this.#stops.delete(id);
+      if (action === 'kill' || action === 'die') {
+        const stop = action === 'die' ? DIED : Number(attribute('signal'));
+        this.#stops.set(id, (this.#stops.get(id) ?? new Map()).set(stop, timeMs));
+        this.#o.onChange();
+      }
+      if (!CHANGES.test(action)) continue;
+      this.#outdated.add(id);
+      this.#woken.resolve();
+    }
+    throw new Error('Docker closed the event stream');
+  }
+
+  async #list(docker: DockerApi, signal: AbortSignal): Promise<void> {
+    const stopped = [...this.#stops.keys()];
+    this.#outdated.clear();
+    const listed = new Map<string, Container>();
+    for (const id of await docker.list()) {
+      const container = await this.#inspect(docker, id, signal);
+      if (container !== undefined) listed.set(id, container);
+    }
+    this.#containers = listed;
+    for (const id of stopped) if (!listed.has(id) && !this.#outdated.has(id)) this.#stops.delete(id);
+  }
+
+  async #inspectOutdated(docker: DockerApi, signal: AbortSignal): Promise<void> {
+    for (const id of this.#outdated) {
+      this.#outdated.delete(id);
+      const container = await this.#inspect(docker, id, signal);
+      if (container === undefined) this.#containers?.delete(id);
+      else this.#containers?.set(id, container);
+      this.#o.onChange();
+    }
+  }
+
+  /** @returns undefined unless it is running. A container that cannot be inspected keeps its last state. */
+  async #inspect(docker: DockerApi, id: string, signal: AbortSignal): Promise<Container | undefined> {
+    try {
+      const container = parseContainer(await docker.inspect(id));
+      return container.isRunning ? container : undefined;
+    } catch (error) {
+      // Before the first listing, it may have registered instances from an earlier run of the agent.
+      if (signal.aborted || this.#containers === undefined) throw error;
+      this.#o.log.warn('cannot inspect a container', { container: id, error: messageOf(error) });
+      return this.#containers.get(id);
+    }
+  }
+}

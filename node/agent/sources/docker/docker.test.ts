@@ -1,0 +1,303 @@
+import { PassThrough } from 'node:stream';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { createLogger, formatLogLine } from '../../../../shared/log.ts';
+import { turns } from '../../../../shared/testing/eventually.ts';
+import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
+import { ALLOW_ALL_RESOLVER } from '../../../acl/caller-resolver.ts';
+import { DEFAULT_CONFIG } from '../../../config/testing/default-config.ts';
+import { Metrics } from '../../../lib/metrics.ts';
+import { createLocalAgent } from '../../local/local-agent.ts';
+import { CALLER, FakeBackend } from '../../testing/fake-backend.ts';
+import { parseContainer } from './container.ts';
+import { containerInstances, type DockerHost } from './container-instances.ts';
+import { startDockerRegistration } from './docker.ts';
+
+const HOST = { nodeName: 'n1', advertiseAddress: '10.0.0.1', docker: { ...DEFAULT_CONFIG.docker } };
+const bound = (HostPort: string, HostIp = '0.0.0.0') => ({ HostIp, HostPort });
+
+/** An excerpt of `docker inspect`. Labels are given without `SERVICE_`. */
+function inspected(
+  labels: Record<string, string>,
+  { Config = {}, NetworkSettings = {}, ...more }: Record<string, object | string> = {},
+) {
+  const Labels = Object.fromEntries(
+    Object.entries(labels).map(([name, value]) => [`SERVICE_${name}`, value]),
+  );
+  return {
+    Id: 'c1',
+    Name: '/app',
+    State: { Running: true, StartedAt: '2023-01-01T00:00:00.123456789Z' },
+    Config: Object.assign({ Labels }, Config),
+    NetworkSettings: Object.assign(
+      {
+        Ports: { '80/tcp': [bound('32769', '::'), bound('32768')] },
+        Networks: { front: { IPAddress: '172.18.0.2' } },
+      },
+      NetworkSettings,
+    ),
+    ...more,
+  };
+}
+
+describe('labels', () => {
+  const derive = (containers: object[], docker: Partial<DockerHost['docker']> = {}) =>
+    containerInstances(
+      containers.map((each) => ({ ...parseContainer(each), isStopping: false })),
+      { ...HOST, docker: { ...HOST.docker, ...docker } },
+      false,
+    );
+  const outline = (...args: Parameters<typeof derive>) => {
+    const { instances, problems } = derive(...args);
+    return [
+      ...instances.map(({ id, definition: { Name, Address, Port } }) => `${id} ${Name} ${Address}:${Port}`),
+      ...problems.map(({ error }) => error),
+    ];
+  };
+  const NAME = 'web';
+  const several = {
+    NetworkSettings: { Ports: { '80/tcp': [bound('1')], '53/udp': [bound('2', '10.0.0.9')], '9/tcp': null } },
+  };
+  const twoNetworks = {
+    NetworkSettings: { Networks: { front: { IPAddress: '172.18.0.2' }, back: { IPAddress: '172.19.0.2' } } },
+  };
+  const own = { address: 'container' } as const;
+
+  test.for([
+    ['no name', inspected({ TAGS: 'a' }), {}, []],
+    ['a published port', inspected({ NAME }), {}, ['n1:app:80 web 10.0.0.1:32768']],
+    ["the container's address", inspected({ NAME, ID: 'x' }), own, ['x web 172.18.0.2:80']],
+    [
+      'several ports',
+      inspected({ NAME }, several),
+      {},
+      ['n1:app:80 web-80 10.0.0.1:1', 'n1:app:53:udp web-53 10.0.0.9:2'],
+    ],
+    ['a name for one port', inspected({ '80_NAME': 'www' }, several), {}, ['n1:app:80 www 10.0.0.1:1']],
+    [
+      'an ignored port',
+      inspected({ NAME, '53_IGNORE': 'yes' }, several),
+      {},
+      ['n1:app:80 web-80 10.0.0.1:1'],
+    ],
+    ['an ignored container', inspected({ NAME, IGNORE: '1' }), {}, []],
+    [
+      'an unpublished port',
+      inspected({ '9_NAME': 'x' }, several),
+      {},
+      ['SERVICE_9_NAME: port 9 is not published'],
+    ],
+    [
+      'two networks',
+      inspected({ NAME }, twoNetworks),
+      own,
+      ['it is on several networks: set docker.network to choose one'],
+    ],
+    [
+      'a chosen network',
+      inspected({ NAME }, twoNetworks),
+      { ...own, network: 'back' },
+      ['n1:app:80 web 172.19.0.2:80'],
+    ],
+    [
+      'another network',
+      inspected({ NAME }),
+      { ...own, network: 'back' },
+      ['it has no address on the network back'],
+    ],
+    [
+      'host networking',
+      inspected({ '81_NAME': 'x' }, { HostConfig: { NetworkMode: 'host' } }),
+      {},
+      ['n1:app:81 x 10.0.0.1:81'],
+    ],
+  ] as const)('%s', ([, container, docker, expected]) => {
+    expect(outline([container], docker)).toEqual(expected);
+  });
+
+  test("a container in another's network namespace has that one's published ports", () => {
+    const more = {
+      Id: 'c2',
+      Name: '/side',
+      HostConfig: { NetworkMode: 'container:c1' },
+      NetworkSettings: { Ports: {} },
+    };
+    expect(outline([inspected({}), inspected({ '80_NAME': 'x' }, more)])).toEqual([
+      'n1:side:80 x 10.0.0.1:32768',
+    ]);
+  });
+
+  test('labels override variables, which never become Meta', () => {
+    const Env = [
+      'SERVICE_NAME=other',
+      'SERVICE_TAGS=a=1,b',
+      'SERVICE_PASSWORD=secret',
+      'SERVICE_80_KEY=secret',
+    ];
+    const [instance] = derive([inspected({ NAME, TEAM: 'red' }, { Config: { Env } })]).instances;
+    expect(instance?.definition).toMatchObject({ Name: 'web', Tags: ['a=1', 'b'] });
+    expect(instance?.definition.Meta).toEqual({ team: 'red', 'proconsul-owner': 'source:docker' });
+  });
+
+  test.for([
+    [
+      { CHECK_HTTP: '/up', CHECK_TIMEOUT: '1s' },
+      { HTTP: 'http://10.0.0.1:32768/up', Interval: 10e9, Timeout: 1e9 },
+    ],
+    [
+      { CHECK_HTTPS: '/', CHECK_HTTPS_METHOD: 'HEAD' },
+      { HTTP: 'https://10.0.0.1:32768/', Method: 'HEAD', Interval: 10e9 },
+    ],
+    [
+      { CHECK_TCP: 'true', CHECK_INTERVAL: '3s' },
+      { TCP: '10.0.0.1:32768', Interval: 3e9 },
+    ],
+    [
+      { CHECK_GRPC: 'true', CHECK_GRPC_USE_TLS: 'true' },
+      { GRPC: '10.0.0.1:32768', GRPCUseTLS: true, Interval: 10e9 },
+    ],
+    [
+      { CHECK_TTL: '30s', CHECK_INITIAL_STATUS: 'passing' },
+      { TTL: 30e9, Status: 'passing' },
+    ],
+  ])('%j declares a check', ([labels, check]) => {
+    const [instance] = derive([inspected({ NAME, ...(labels as object) })]).instances;
+    expect(instance?.definition.Checks?.[1]).toEqual({ ...check, CheckID: 'service:n1:app:80' });
+  });
+
+  test.for([
+    ['CHECK_SCRIPT', 'true'],
+    ['80_CHECK_CMD', 'true'],
+    ['CHECK_HTTP', '@other.example/'],
+    ['CHECK_TTL', '30'],
+    ['CHECK_HTPP', '/'],
+    ['A.B', 'x'],
+  ])('SERVICE_%s=%s is refused', ([name = '', value = '']) => {
+    expect(outline([inspected({ NAME, [name]: value })])).toEqual([
+      expect.stringContaining(`SERVICE_${name}: `),
+    ]);
+  });
+
+  test.for([
+    ['', 15],
+    ['SIGQUIT', 3],
+    ['winch', 28],
+    ['10', 10],
+    ['SIGRTMIN+3', 37],
+  ] as const)('the stop signal %j is %d', ([StopSignal, number]) => {
+    expect(parseContainer({ Config: { StopSignal } }).stopSignal).toBe(number);
+  });
+});
+
+describe('registration', () => {
+  const ID = 'n1:app:80';
+
+  async function start(first: object) {
+    const env = simulatedEnv(1);
+    const lines: string[] = [];
+    const sink = {
+      wants: () => true,
+      write: (record: Parameters<typeof formatLogLine>[0]) => void lines.push(formatLogLine(record)),
+    };
+    const log = createLogger('agent', [sink], () => 0);
+    const backend = new FakeBackend();
+    const local = createLocalAgent({
+      ...DEFAULT_CONFIG,
+      ...HOST,
+      nodeId: 'id',
+      dataDir: undefined,
+      backend,
+      env,
+      log,
+      clusterSize: () => 1,
+    });
+    await local.start({
+      services: [{ ID: 'taken', Name: 'from-file' }],
+      checks: [{ CheckID: 'docker:x', Name: 'x', TTL: 1e9 }],
+    });
+    let events = new PassThrough({ objectMode: true });
+    const world = {
+      local,
+      lines,
+      container: first as object | Error,
+      status: () => local.checks().get(`docker:${ID}`)?.Status,
+      async emit(Action: string, Attributes = {}) {
+        events.write({
+          Type: 'container',
+          Action,
+          Actor: { ID: 'c1', Attributes },
+          timeNano: env.clock.nowMs() * 1e6,
+        });
+        await world.wait(1);
+      },
+      async wait(steps: number, stepMs = 1000) {
+        for (let step = 0; step < steps; step++) {
+          await turns(3);
+          env.clock.advance(stepMs);
+          await turns(3);
+        }
+      },
+    };
+    const connect = async () => ({
+      list: async () => ['c1'],
+      inspect: async () =>
+        world.container instanceof Error ? Promise.reject(world.container) : world.container,
+      events: async () => (events = new PassThrough({ objectMode: true })),
+    });
+    const options = { config: HOST, env, log, local, connect, metrics: new Metrics() };
+    const stop = startDockerRegistration({ ...options, callers: ALLOW_ALL_RESOLVER, token: () => '' });
+    onTestFinished(() => {
+      stop();
+      return local.stop();
+    });
+    await world.wait(2);
+    return world;
+  }
+
+  test('a stop takes effect although the container cannot be inspected', async () => {
+    const world = await start(inspected({ NAME: 'web' }));
+    world.container = new Error('timed out');
+    await world.emit('kill', { signal: '1' });
+    await world.wait(2, 60_000);
+    expect(world.status()).toBe('passing');
+    await world.emit('kill', { signal: '15' });
+    await world.wait(2, 60_000);
+    expect(world.status()).toBe('critical');
+    await world.emit('die');
+    expect(world.status()).toBeUndefined();
+  });
+
+  test('the mirror check never expires, and maintenance mode outlasts a new address', async () => {
+    const world = await start(inspected({ NAME: 'web' }));
+    await world.local.setServiceMaintenance(CALLER, ID, true, '');
+    await world.wait(50, 1_800_000);
+    expect(world.lines.filter((line) => line.includes('missed TTL') && line.includes(ID))).toEqual([]);
+    world.container = inspected({ NAME: 'web' }, { NetworkSettings: { Ports: { '80/tcp': [bound('1')] } } });
+    await world.emit('start');
+    expect([world.local.services().get(ID)?.Port, world.status()]).toEqual([1, 'passing']);
+    expect(world.local.checks().has(`_service_maintenance:${ID}`)).toBe(true);
+  });
+
+  test.for([
+    ['TAKEN', 'the ID TAKEN is in use by another source'],
+    ['x', 'the check ID docker:x is in use'],
+    ['consul', 'reserved for the servers'],
+  ])('SERVICE_ID=%s replaces nothing', async ([ID = '', reason = '']) => {
+    const world = await start(inspected({ NAME: 'web', ID }));
+    await world.wait(2, 60_000);
+    expect([...world.local.services().values()].map(({ Service }) => Service)).toEqual(['from-file']);
+    expect(world.lines.filter((line) => line.includes('container app'))).toEqual([
+      expect.stringContaining(reason),
+    ]);
+  });
+
+  test('a reaped instance returns only when its container is restarted', async () => {
+    const labels = { NAME: 'web', CHECK_TTL: '1s', CHECK_DEREGISTER_AFTER: '1m' };
+    const world = await start(inspected(labels));
+    await world.wait(10, 30_000);
+    expect(world.lines.filter((line) => line.includes('deregistered service'))).toHaveLength(1);
+    expect(world.status()).toBeUndefined();
+    world.container = inspected(labels, { State: { Running: true, StartedAt: '2023-02-01T00:00:00Z' } });
+    await world.emit('start');
+    expect(world.status()).toBe('passing');
+  });
+});
