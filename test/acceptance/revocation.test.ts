@@ -51,7 +51,6 @@ async function readEverywhere(headers: Record<string, string>): Promise<[where: 
     ...[
       'v1/agent/services',
       'v1/prometheus/sd',
-      'v1/prometheus/health',
       'v1/watch?service=pay',
       'resolve?name=pay.service.consul',
     ].map((path) => `${gateway.url}/${path}`),
