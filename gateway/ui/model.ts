@@ -143,7 +143,9 @@ export function worstState(states: StateCounts): InstanceState {
 }
 
 function withSidecar(service: ServiceRow, sidecar: ServiceRow): ServiceRow {
-  const isWorse = sidecar.state !== 'unchecked' && compareStates(sidecar.state, service.state) < 0;
+  const isWorse =
+    service.state === 'unchecked' ||
+    (sidecar.state !== 'unchecked' && compareStates(sidecar.state, service.state) < 0);
   return {
     ...service,
     sidecars: [...service.sidecars, sidecar.name],

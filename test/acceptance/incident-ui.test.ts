@@ -305,6 +305,35 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     expect(most).toBeLessThan(all / 10);
   });
 
+  test('maintenance names who started it for a node, an agent’s service and a service that moved', async () => {
+    const { Node } = await site.instance('db-1');
+    const { SecretID } = await call('acl/token', {
+      Description: 'Day shift',
+      Policies: [{ Name: 'global-management' }],
+    });
+    const start = (node: string, path: string) =>
+      site.cluster.fetch(site.gateway, `agent/${path}?enable=true&reason=upgrade`, {
+        method: 'PUT',
+        headers: { 'X-Consul-Token': SecretID, 'X-Proconsul-Node': node },
+      });
+    expect((await start('server1', 'service/maintenance/from-file')).status).toBe(200);
+    expect((await start(Node, 'maintenance')).status).toBe(200);
+    await eventually(async () => (await site.instance('db-1')).Node !== Node, 'the move');
+    await open('', 'Maintenance');
+    await eventuallyHolds(async () =>
+      expect(await text('section .row')).toEqual(
+        expect.arrayContaining([
+          expect.stringContaining(`${Node} node: upgrade started by Day shift`),
+          expect.stringContaining('from-file 1 instance: upgrade started by Day shift'),
+          expect.stringContaining('db 2 instances: new disks started by Night shift'),
+        ]),
+      ),
+    );
+    await open('nodes', 'Maintenance: upgrade');
+    await shows('Maintenance 1');
+    await expectAccessible();
+  });
+
   test('six windows on an insecure origin stay live, each with its own token', async () => {
     const origin = site.gateway.url.replace('127.0.0.1', INSECURE_HOST);
     const move = (Port: number) =>

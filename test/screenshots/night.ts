@@ -289,6 +289,11 @@ export async function playScenario({ setTime, put, get, fail }: Cluster): Promis
     { ...job, Name: 'postgres backup', Node: 'db-3' },
     jobs.SecretID,
   );
+  at('12T01:45:00');
+  for (const id of ['nas-3', 'nas-4']) {
+    const path = `agent/service/maintenance/${id}?enable=true&reason=New+disks`;
+    await eventually(() => put(path, '', databaseTeam.SecretID).then(() => true), `the maintenance of ${id}`);
+  }
   at('12T02:06:14');
   await setCheck(SEARCH_INDEX[1] as Instance, 'critical', 'index is 65 min old, expected below 60 min');
   at('12T02:14:52');

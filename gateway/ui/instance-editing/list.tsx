@@ -125,7 +125,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
     {
       title: 'Instance',
       sortName: 'instance',
-      width: '23%',
+      width: '18%',
       cell: (instance) => {
         const [id, key, reason] = [
           idOf(instance.Definition),
@@ -153,7 +153,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
     {
       title: 'State',
       sortName: 'state',
-      width: '22%',
+      width: '21%',
       class: 'below',
       cell: (instance) => <State instance={instance} by={onsetOf(instance)?.by} />,
     },
@@ -167,7 +167,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
     {
       title: 'Address',
       sortName: 'address',
-      width: '13%',
+      width: '12%',
       cell: (instance) => <span class="mono">{addressOf(instance)}</span>,
     },
     {
