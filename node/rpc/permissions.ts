@@ -45,6 +45,7 @@ import {
   visibleQuery,
   visibleSessions,
   visibleToken,
+  visibleVersions,
   withoutToken,
 } from './visible.ts';
 
@@ -301,7 +302,10 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   },
   kvVersioningEnable: { needs: ({ prefix }) => [writingTree(prefix)] },
   kvVersioningDisable: { needs: ({ prefix }) => [writingTree(prefix)] },
-  kvVersionsGet: { needs: ({ key }) => [reading('key', key)] },
+  kvVersionsGet: {
+    needs: ({ key }) => [reading('key', key)],
+    filter: { by: ['key', 'acl'], keep: visibleVersions },
+  },
   kvDeletedKeys: {
     needs: ({ prefix }, facts) => listing(prefix, facts),
     filter: {

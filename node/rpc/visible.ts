@@ -5,6 +5,7 @@ import type { AclToken, AuthMethod } from '../../shared/model/acl.ts';
 import type { HealthCheck, HealthEntry } from '../../shared/model/catalog.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
+import type { KvVersions } from '../../shared/model/kv-versions.ts';
 import type { PreparedQuery, QueryMatches } from '../../shared/model/prepared-query.ts';
 import type { Session } from '../../shared/model/session.ts';
 import type { TxnOutcome, TxnResult } from '../../shared/model/txn.ts';
@@ -101,6 +102,12 @@ export function visibleHistory(entries: HistoryEntry[], filter: AclFilter): Hist
   const seen = filter.list(entries, (entry) => canReadChange(entry, filter));
   if (filter.canRead('acl', '')) return seen;
   return seen.map(({ Accessor: _, By: __, ...entry }) => entry);
+}
+
+/** Authors are shown only to callers with `acl:read`, as in the history. */
+export function visibleVersions(stored: KvVersions, filter: AclFilter): KvVersions {
+  if (filter.canRead('acl', '')) return stored;
+  return { ...stored, Versions: stored.Versions.map(({ By: _, ...version }) => version) };
 }
 
 function canReadChange(entry: HistoryEntry, filter: AclFilter): boolean {

@@ -11,7 +11,7 @@ import type {
 import { inSteps, type Steps } from '../lib/steps.ts';
 import { compoundKey, exactKey, keysUnder, nameKey } from './byte-text.ts';
 import { BULK_THRESHOLD, type Change, Refusal } from './change.ts';
-import { firstLineOf, record } from './history.ts';
+import { firstLineOf, record, userOf } from './history.ts';
 import { intern, internDeep } from './interning.ts';
 import type { OrderedMap } from './ordered-map.ts';
 import { raiseTable } from './table-indexes.ts';
@@ -348,9 +348,10 @@ function touch(
   watches.touch(topic.aclObject(table, id));
   const object = after ?? before;
   const name = object !== undefined && 'Name' in object ? object.Name : id;
+  const user = object !== undefined && 'User' in object && userOf(tables, object);
   record(change, 'acl', before === undefined ? 'created' : after === undefined ? 'deleted' : 'changed', {
     Key: intern(`${WORDS[table]}/${name}`),
-    Detail: firstLineOf(object?.Description ?? ''),
+    Detail: firstLineOf([user, object?.Description].filter(Boolean).join(': ')),
   });
 }
 

@@ -3,6 +3,7 @@
  * identical on all servers.
  */
 
+import type { AclToken } from '../../shared/model/acl.ts';
 import { HISTORY_KINDS, type HistoryEntry, type HistoryKind } from '../../shared/model/history.ts';
 import type { Change } from './change.ts';
 import { clusterLevel } from './cluster-level.ts';
@@ -89,7 +90,7 @@ export function record(
     Detail: fields.Detail ?? '',
     Count: fields.Count ?? 0,
     Accessor: by,
-    By: by === '' ? '' : descriptionOf(tables, by),
+    By: by === '' ? '' : authorOf(tables, by),
   };
   const before = tables.history.get(kind) ?? { ...EMPTY_HISTORY, recent: [] };
   before.recent[before.count] = entry;
@@ -107,9 +108,16 @@ export function record(
   if (isFull) dropOldest(change);
 }
 
-function descriptionOf({ aclTokens }: Tables, accessor: string): string {
-  const { Description = '' } = aclTokens.get(accessor.toLowerCase()) ?? {};
-  return Description.length > MAX_DETAIL_LENGTH ? firstLineOf(Description) : Description;
+/** The person who signed in for a token, or else its description. */
+export function authorOf(tables: Tables, accessor: string): string {
+  const token = tables.aclTokens.get(accessor.toLowerCase());
+  const author = userOf(tables, token) ?? token?.Description ?? '';
+  return author.length > MAX_DETAIL_LENGTH ? firstLineOf(author) : author;
+}
+
+/** A secondary datacenter can hold a replicated token with a user before all its servers know that field. */
+export function userOf(tables: Tables, token: Pick<AclToken, 'User'> | undefined): string | undefined {
+  return token?.User !== undefined && clusterLevel(tables) >= 4 ? token.User : undefined;
 }
 
 /** Returns a copy of the first line, truncated if it is long. */

@@ -9,6 +9,8 @@ import { type KvVersioning, VERSIONS_PER_KEY } from '../../shared/model/kv-versi
 import { runToCompletion, type Steps } from '../lib/steps.ts';
 import { byteText, compoundKey, exactKey, fromByteText, keysFrom, keysUnder } from './byte-text.ts';
 import { type Change, Refusal } from './change.ts';
+import { clusterLevel } from './cluster-level.ts';
+import { authorOf } from './history.ts';
 import type { KeyRange } from './ordered-map.ts';
 import { kvVersionsSize } from './record-size.ts';
 import type { KvRecord, KvVersionRecord } from './records.ts';
@@ -81,7 +83,15 @@ export function retainValue(change: Change, key: string, record: KvRecord, isDel
   const older = tables.kvVersions.get(key) ?? [];
   // A value that existed only within a transaction was never visible.
   if (record.createIndex === index || older[0]?.index === index) return 0;
-  const version = { index, timeMs: nowMs, isDeleted, flags: record.flags, value: record.value };
+  const by = clusterLevel(tables) >= 4 ? authorOf(tables, change.by) : '';
+  const version = {
+    index,
+    timeMs: nowMs,
+    isDeleted,
+    flags: record.flags,
+    value: record.value,
+    ...(by && { by }),
+  };
   const size = kvVersionsSize([version], key);
   const fits = size <= versioning.MaxBytes;
   storeVersions(tables, key, fits ? [version, ...older.slice(0, VERSIONS_PER_KEY - 1)] : []);

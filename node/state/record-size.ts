@@ -30,7 +30,10 @@ export function kvSize(record: KvRecord, key: string): number {
 
 /** Each version is counted as if it had its own entries in the table and in the eviction order. */
 export function kvVersionsSize(versions: readonly KvVersionRecord[], key: string): number {
-  return versions.reduce((sum, { value }) => sum + KV_BYTES + ENTRY_BYTES + 3 * key.length + value.length, 0);
+  return versions.reduce(
+    (sum, { by = '', value }) => sum + KV_BYTES + ENTRY_BYTES + 3 * key.length + value.length + by.length,
+    0,
+  );
 }
 
 function valueSize(value: unknown): number {

@@ -39,6 +39,8 @@ export interface KvVersionRecord extends Pick<KvRecord, 'value' | 'flags'> {
   readonly index: number;
   readonly timeMs: number;
   readonly isDeleted: boolean;
+  /** The author of the write, as in the history. Stored from protocol level 4. */
+  readonly by?: string;
 }
 
 /** Until when a key can't be locked, by the wall clock of the leader that ended its lock. */

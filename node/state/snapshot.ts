@@ -26,7 +26,7 @@ import { indexFloating } from './floating-records.ts';
 import { FrameReader, writeFrames } from './frames.ts';
 import { historyRows, loadHistory } from './history.ts';
 import { countTags, replaceInstance } from './instances.ts';
-import { internDeep } from './interning.ts';
+import { intern, internDeep } from './interning.ts';
 import { storeKey } from './kv.ts';
 import { decodeKvRow, encodeKvRow } from './kv-rows.ts';
 import { storeVersions } from './kv-versions.ts';
@@ -69,6 +69,7 @@ type KvVersionRow = readonly [
   isDeleted: boolean,
   flags: Uint64,
   value: Uint8Array,
+  by?: string,
 ];
 
 /** Serializes one table in key order and loads its rows. Rows must not depend on later tables. */
@@ -227,8 +228,15 @@ export const SECTIONS: readonly Section[] = [
     name: 'kv-versions',
     level: 3,
     rows: (tables) => kvVersionRows(tables.kvVersions.snapshot().entries()),
-    load: (tables, [key, index, timeMs, isDeleted, flags, value]: KvVersionRow) => {
-      const version = { index, timeMs, isDeleted, flags, value: packBytes(value) };
+    load: (tables, [key, index, timeMs, isDeleted, flags, value, by]: KvVersionRow) => {
+      const version = {
+        index,
+        timeMs,
+        isDeleted,
+        flags,
+        value: packBytes(value),
+        ...(by && { by: intern(by) }),
+      };
       storeVersions(tables, byteCopy(key), [...(tables.kvVersions.get(key) ?? []), version]);
     },
   },
@@ -446,8 +454,10 @@ function* kvVersionRows(
   entries: Iterable<readonly [string, readonly KvVersionRecord[]]>,
 ): Generator<KvVersionRow> {
   for (const [key, versions] of entries)
-    for (const { index, timeMs, isDeleted, flags, value } of versions)
-      yield [key, index, timeMs, isDeleted, flags, unpackBytes(value)];
+    for (const { index, timeMs, isDeleted, flags, value, by } of versions) {
+      const row = [key, index, timeMs, isDeleted, flags, unpackBytes(value)] as const;
+      yield by === undefined ? row : [...row, by];
+    }
 }
 
 function generalKvRow(record: KvRecord): GeneralKvRow {

@@ -47,7 +47,7 @@ export const HistoryEntry = struct(
       }),
     ),
     Accessor: optional(text('Accessor ID of the token that was used.', { format: 'uuid' })),
-    By: optional(text('Description of that token.')),
+    By: optional(text('The person who signed in for that token, or else its description.')),
   },
   { name: 'HistoryEntry' },
 );

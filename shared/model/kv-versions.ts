@@ -1,6 +1,6 @@
 /** The wire schemas and limits of KV versioning. */
 
-import { bool, int, listOf, orNull, type Static, struct, text, uint64 } from './schema.ts';
+import { bool, int, listOf, optional, orNull, type Static, struct, text, uint64 } from './schema.ts';
 
 export const VERSIONS_PER_KEY = 10;
 export const DEFAULT_BUDGET_BYTES = 8 * 2 ** 20;
@@ -24,6 +24,12 @@ export const KvVersion = struct(
     Version: int('The index of the write that replaced or deleted this value.'),
     Time: text('The time of that write, in RFC 3339 format.'),
     Deleted: bool('Whether that write was a deletion.'),
+    By: optional(
+      text(
+        "The author of that write: the person who signed in, or else the token's description. Needs `acl:read`.",
+        { level: 4 },
+      ),
+    ),
     Flags: uint64(),
     Value: orNull(text('null when empty.', { format: 'base64' })),
   },

@@ -236,3 +236,35 @@ test('only acl:write sees the client secret, and no log has it or an ID token', 
   await expect.poll(logs).toMatch(/OIDC provider response.*operators/);
   for (const secret of [CLIENT.OIDCClientSecret, ...provider.idTokens]) expect(logs()).not.toContain(secret);
 });
+
+test('the history, key versions and audit log name the person after expiry and after a restore', async () => {
+  await cluster.addMethod(gateway, { ...methodFor('brief', provider.issuer, [REDIRECT]), MaxTokenTTL: '1m' });
+  await cluster.cli(gateway, ['kv', 'versioning', 'enable', 'app/']);
+  await cluster.call(gateway, 'kv/app/limit', 1);
+  const [lasting, reader] = [await login('ada'), await login('reader')];
+  const { AccessorID, SecretID } = await login('ada', { AuthMethod: 'brief' });
+  await send(SecretID, 'PUT', 'kv/app/limit', 2, client);
+  await eventually(
+    async () => !(await cluster.fetch(gateway, `acl/token/${AccessorID}`)).ok,
+    'the token to expire',
+  );
+  const output = async (...args: string[]) => (await cluster.cli(gateway, args)).output;
+  const archive = join(cluster.folder, 'backup.snap');
+  await output('snapshot', 'save', archive);
+  await output('kv', 'purge', 'app/limit');
+  expect(await output('snapshot', 'restore', archive)).toContain('Restored');
+
+  expect(await output('history', '-key=app/limit')).toContain(ADA);
+  expect(await output('history', '-kind=acl')).toContain(ADA);
+  expect(await output('kv', 'versions', 'app/limit')).toContain(ADA);
+  const [version] = (await send(reader.SecretID, 'GET', 'kv-versions/app/limit')).Versions;
+  expect(Object.keys(version)).toEqual(['Version', 'Time', 'Deleted', 'Flags', 'Value']);
+  expect(readFileSync(cluster.auditLog, 'utf8')).toContain(
+    JSON.stringify({ accessor_id: AccessorID, user: ADA }),
+  );
+  await send(lasting.SecretID, 'DELETE', 'kv/app/limit');
+  expect((await cluster.call(gateway, 'kv-versions/app/limit')).Versions).toMatchObject([
+    { By: ADA },
+    { By: ADA },
+  ]);
+});

@@ -109,10 +109,11 @@ function versionsOf(tables: Tables, key: string): QueryResult<KvVersions> {
     value: {
       Enabled: versioningOf(tables, bytes) !== undefined,
       ModifyIndex: tables.kv.get(bytes)?.modifyIndex ?? 0,
-      Versions: versions.map(({ index, timeMs, isDeleted, flags, value }) => ({
+      Versions: versions.map(({ index, timeMs, isDeleted, flags, value, by }) => ({
         Version: index,
         Time: new Date(timeMs).toISOString(),
         Deleted: isDeleted,
+        ...(by !== undefined && { By: by }),
         Flags: flags,
         Value: packedToBase64(value) || null,
       })),

@@ -89,8 +89,12 @@ export const versions = clientCommand({
     const key = argumentOf(args, 'KEY');
     const stored = await client.get<KvVersions>(prefixPath(key, 'kv-versions'));
     requireVersioned(key, stored);
+    const authors = stored.Versions.some(({ By }) => By !== undefined) ? ['By'] : [];
     if (!isGiven('version'))
-      return table(['Version', 'Change', 'Time', 'Flags', 'Bytes'], ...stored.Versions.map(rowOf));
+      return table(
+        ['Version', 'Change', 'Time', 'Flags', 'Bytes', ...authors],
+        ...stored.Versions.map(rowOf),
+      );
     io.out(valueBytes(findVersion(key, stored, Number(flags.version))));
     return 0;
   },
@@ -156,12 +160,13 @@ function findVersion(key: string, { Versions }: KvVersions, version: number): Kv
   return found;
 }
 
-function rowOf({ Version, Deleted, Time, Flags, Value }: KvVersion): string[] {
+function rowOf({ Version, Deleted, Time, Flags, Value, By }: KvVersion): string[] {
   return [
     Version,
     Deleted ? 'deleted' : 'replaced',
     Time,
     Flags,
     Buffer.byteLength(Value ?? '', 'base64'),
+    ...(By === undefined ? [] : [printable(By)]),
   ].map(String);
 }
