@@ -22,6 +22,8 @@ export interface Token extends Grants {
   /** Empty if the secret is redacted. */
   readonly secret: string;
   readonly description: string;
+  /** The person who signed in for the token, or ''. */
+  readonly user: string;
   /** The auth method that created the token, or ''. */
   readonly method: string;
   /** Wall-clock times, milliseconds. */
@@ -54,6 +56,7 @@ export function readToken(row: Fields): Token {
     accessor: text(row.AccessorID),
     secret: secret === '<hidden>' ? '' : secret,
     description: text(row.Description),
+    user: text(row.User),
     method: text(row.AuthMethod),
     createdMs: timeOf(row.CreateTime),
     endsMs: timeOf(row.ExpirationTime),

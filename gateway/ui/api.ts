@@ -137,6 +137,13 @@ export function parseJson({ text, isFound }: ApiResponse): unknown {
   }
 }
 
+/** @throws ApiError, also for a 404, which means that the agent lacks the endpoint */
+export async function postJson(call: CallApi, path: string, body: unknown): Promise<unknown> {
+  const response = await call({ method: 'POST', path, body: new TextEncoder().encode(JSON.stringify(body)) });
+  if (!response.isFound) throw new ApiError(404, `The agent does not support ${path}.`);
+  return parseJson(response);
+}
+
 export interface Explanation {
   readonly title: string;
   readonly advice: string;
@@ -155,7 +162,7 @@ export function explain(error: ApiError): Explanation {
   if (/ACL not found/i.test(message))
     return aboutToken('Token not found', 'It may have been deleted or mistyped.');
   if (status === 403 || status === 401)
-    return aboutToken('Permission denied', 'Set a token with the required permission.');
+    return aboutToken('Permission denied', 'Sign in with the required permission.');
   if (/no cluster leader/i.test(message))
     return outage('No cluster leader', 'The servers have not elected a leader.');
   if (status === 429 || status === 503)

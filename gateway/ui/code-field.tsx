@@ -9,6 +9,7 @@ const MAX_LINES = 1500;
 export interface CodeFieldProps {
   readonly id: string;
   readonly text: string;
+  readonly isReadOnly?: boolean;
   readonly change: (text: string) => void;
 }
 
@@ -16,7 +17,7 @@ export interface CodeFieldProps {
  * A text area with transparent text lies on top of a highlighted copy. Both wrap lines identically, and the
  * copy determines their size.
  */
-export function CodeField({ id, text, change }: CodeFieldProps) {
+export function CodeField({ id, text, isReadOnly = false, change }: CodeFieldProps) {
   const lines = text.length > MAX_CHARACTERS ? [] : text.split('\n');
   const isHighlighted = lines.length > 0 && lines.length <= MAX_LINES;
   return (
@@ -38,6 +39,7 @@ export function CodeField({ id, text, change }: CodeFieldProps) {
         spellcheck={false}
         autocomplete="off"
         autocapitalize="off"
+        readOnly={isReadOnly}
         value={text}
         onInput={(event) => change(event.currentTarget.value)}
       />

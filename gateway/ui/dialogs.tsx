@@ -1,4 +1,4 @@
-/** A generic modal dialog, the ACL token dialog and the confirmation dialog. */
+/** A generic modal dialog and the confirmation dialog. */
 
 import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
@@ -30,55 +30,6 @@ export function Dialog({ title, onClose, children }: DialogProps) {
         {children}
       </form>
     </dialog>
-  );
-}
-
-export interface TokenDialogProps {
-  readonly token: string;
-  /** Called with '' to clear the token. */
-  readonly save: (token: string) => void;
-  readonly close: () => void;
-}
-
-export function TokenDialog({ token, save, close }: TokenDialogProps) {
-  return (
-    <Dialog
-      title="ACL token"
-      onClose={(choice, form) => {
-        close();
-        if (choice === 'use') save(String(form.get('token') ?? '').trim());
-        if (choice === 'forget') save('');
-      }}
-    >
-      <div class="field">
-        <label for="token">Secret ID</label>
-        <input
-          id="token"
-          name="token"
-          type="password"
-          autocomplete="off"
-          spellcheck={false}
-          defaultValue={token}
-          aria-describedby="token-hint"
-        />
-        <p class="quiet" id="token-hint">
-          Sent as X-Consul-Token with every request. Stored in this tab until it is closed.
-        </p>
-      </div>
-      <div class="actions">
-        <button class="primary" type="submit" value="use">
-          Use token
-        </button>
-        {token !== '' && (
-          <button type="submit" value="forget">
-            Clear token
-          </button>
-        )}
-        <button type="submit" value="cancel">
-          Cancel
-        </button>
-      </div>
-    </Dialog>
   );
 }
 

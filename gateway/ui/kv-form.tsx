@@ -21,6 +21,7 @@ export interface KvFormProps {
   readonly save: () => void;
   /** Whether the value is expected to be JSON. If so, syntax errors show a warning. */
   readonly isJson: boolean;
+  readonly isReadOnly?: boolean;
   /** Fields before the value. */
   readonly above?: ComponentChildren;
   /** The buttons. */
@@ -29,7 +30,16 @@ export interface KvFormProps {
   readonly children?: ComponentChildren;
 }
 
-export function KvForm({ draft, change, save, isJson, above, actions, children }: KvFormProps) {
+export function KvForm({
+  draft,
+  change,
+  save,
+  isJson,
+  isReadOnly = false,
+  above,
+  actions,
+  children,
+}: KvFormProps) {
   const checked = checkDraft(draft);
   const others = (['json', 'text', 'crlf', 'base64'] as const).filter((form) => form !== draft.form);
   const forms = [draft.form, ...others.filter((form) => convertDraft(draft, form) !== undefined)];
@@ -54,7 +64,12 @@ export function KvForm({ draft, change, save, isJson, above, actions, children }
         <label class="unseen" for="value">
           Value
         </label>
-        <CodeField id="value" text={draft.text} change={(text) => change({ ...draft, text })} />
+        <CodeField
+          id="value"
+          text={draft.text}
+          isReadOnly={isReadOnly}
+          change={(text) => change({ ...draft, text })}
+        />
       </div>
       <div class="kv-about">
         {actions}
@@ -85,6 +100,7 @@ export function KvForm({ draft, change, save, isJson, above, actions, children }
           <span class="quiet">Flags</span>
           <input
             id="flags"
+            readOnly={isReadOnly}
             inputMode="numeric"
             autocomplete="off"
             value={draft.flags}

@@ -13,6 +13,7 @@ import { WriteFailure } from './kv-parts.tsx';
 import { base64FromBytes, bytesFromBase64 } from './kv-value.ts';
 import type { Live } from './live.ts';
 import { stringList } from './model.ts';
+import { IfAllowed, writing, writingTree } from './permissions.tsx';
 import { useLive, useScope } from './scope.ts';
 
 const MAX_DELETED_KEYS = 100;
@@ -70,15 +71,18 @@ export function Versions({ name, current, versions }: VersionsProps) {
           value={shown.Version}
           onInput={({ currentTarget }) => select(Number(currentTarget.value))}
         >
-          {versions.map(({ Version, Deleted, Time }) => (
+          {versions.map(({ Version, Deleted, Time, By }) => (
             <option key={Version} value={Version}>
               {Version}: {Deleted ? 'deleted' : 'replaced'} {new Date(Time).toLocaleString()}
+              {By !== undefined && ` by ${By}`}
             </option>
           ))}
         </select>
-        <button type="button" onClick={askToRestore}>
-          Restore
-        </button>
+        <IfAllowed to={writing('key', name)}>
+          <button type="button" onClick={askToRestore}>
+            Restore
+          </button>
+        </IfAllowed>
       </div>
       <WriteFailure error={failure} />
       <Comparison current={current} version={shown} />
@@ -102,9 +106,11 @@ export function EnableVersioning({ name, onEnabled }: { name: string; onEnabled:
     <div class="versions">
       <div class="actions">
         <p class="quiet">Previous values of this key are not kept.</p>
-        <button type="button" onClick={() => setAsking(true)}>
-          Turn on versioning
-        </button>
+        <IfAllowed to={writingTree(name)}>
+          <button type="button" onClick={() => setAsking(true)}>
+            Turn on versioning
+          </button>
+        </IfAllowed>
       </div>
       <WriteFailure error={failure} />
       {isAsking && (

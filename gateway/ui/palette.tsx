@@ -3,13 +3,14 @@
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { defaultPort } from '../../shared/service-ports.ts';
 import { idOf } from '../../shared/targets/definition.ts';
+import { useHasAcls } from './acl.ts';
 import { ApiError, parseJson, queryText } from './api.ts';
 import { bestMatches } from './filter.ts';
 import { hostPort } from './format.ts';
 import { useCatalogInstances } from './instance-editing/registry.ts';
 import { keyPath, keyProblem, kvParts } from './kv-key.ts';
 import { records, stringList, text } from './model.ts';
-import { useRoutes } from './routes.ts';
+import { routesFor } from './routes.ts';
 import { useLive, useScope } from './scope.ts';
 
 interface Target {
@@ -29,7 +30,7 @@ const MAX_KEYS_BYTES = 4_000_000;
 export function Palette({ close }: { close: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [typed, setTyped] = useState('');
-  const pages = useRoutes().map(
+  const pages = routesFor(useHasAcls()).map(
     ({ section, label }): Target => ({ name: label, kind: 'page', section, parts: [] }),
   );
   useLayoutEffect(() => dialog.current?.showModal(), []);

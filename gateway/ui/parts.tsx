@@ -196,7 +196,7 @@ function Failure({ live }: { live: Live<unknown> }) {
       <div class="actions">
         {isAboutToken && (
           <button type="button" onClick={openTokenDialog}>
-            Set token
+            Sign in
           </button>
         )}
         <button type="button" onClick={() => live.refresh()}>

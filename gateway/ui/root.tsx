@@ -1,19 +1,19 @@
-/** The root component, which owns routing, the token, watches, dialogs and notices. */
+/** The root component, which owns routing, the sign-in, watches, dialogs and notices. */
 
 import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Env } from '../../shared/env.ts';
+import { messageOf } from '../../shared/errors.ts';
 import { addressPath, parseAddress } from './address.ts';
-import { createApi } from './api.ts';
-import { ConfirmationDialog, TokenDialog } from './dialogs.tsx';
+import { ConfirmationDialog } from './dialogs.tsx';
 import { BackgroundWrites } from './instance-editing/writer.tsx';
 import { isPaletteKey, onKey } from './keyboard.ts';
 import { Palette } from './palette.tsx';
 import { type Confirmation, type Scope, ScopeContext } from './scope.ts';
 import { Shell } from './shell.tsx';
-import { readStorage, writeStorage } from './storage.ts';
+import { useSession } from './sign-in/use-session.ts';
+import { AccountDialog, SignInPage } from './sign-in/views.tsx';
 import { createWatches } from './watches.ts';
 
-const TOKEN_KEY = 'proconsul.token';
 const NOTICE_MS = 5000;
 
 /** The scroll position and focus saved in the browser history when the user follows a link. */
@@ -32,8 +32,9 @@ interface RootProps {
 }
 
 export function Root({ root, apiPrefix, env }: RootProps) {
+  const { session, actions, failure } = useSession(root, apiPrefix, env);
+  const { call, state } = session;
   const [place, setPlace] = useState(currentPlace);
-  const [token, setToken] = useState(() => readStorage('sessionStorage', TOKEN_KEY));
   const [notice, setNotice] = useState('');
   const [confirmation, setConfirmation] = useState<Confirmation>();
   const [isTokenDialogOpen, setTokenDialogOpen] = useState(false);
@@ -102,10 +103,7 @@ export function Root({ root, apiPrefix, env }: RootProps) {
     return () => timer.cancel();
   }, [notice, env]);
 
-  const api = useMemo(() => {
-    const call = createApi(() => token, env.clock, apiPrefix);
-    return { call, ...createWatches(call, env) };
-  }, [token, apiPrefix, env]);
+  const api = useMemo(() => ({ call, ...createWatches(call, env) }), [call, env]);
   useEffect(() => api.close, [api]);
 
   const scope = useMemo(
@@ -137,29 +135,51 @@ export function Root({ root, apiPrefix, env }: RootProps) {
     [api, address.dc, go, place.search, root, apiPrefix, env, unsaved],
   );
 
-  const chooseToken = (chosen: string) => {
-    writeStorage('sessionStorage', TOKEN_KEY, chosen);
-    setToken(chosen);
-    setNotice(chosen === '' ? 'Token cleared' : 'Token applied');
-  };
+  const signOut = () =>
+    session.signOut().then(
+      () => setNotice('Signed out'),
+      (error: unknown) =>
+        setNotice(`Signed out, but the token stays valid until it expires: ${messageOf(error)}`),
+    );
+  const isLockedOut = state.kind === 'anonymous' && state.isLockedOut;
+  const showsPages = state.kind !== 'loading' && !isLockedOut;
+  const problem =
+    failure || (state.kind === 'anonymous' && state.hasExpired ? 'Your sign-in has expired.' : '');
+  const isExpired = state.kind === 'expired';
+  useEffect(
+    () => setTokenDialogOpen(showsPages && (isExpired || failure !== '')),
+    [showsPages, isExpired, failure],
+  );
+  useEffect(() => {
+    if (state.kind === 'loading') unsaved.clear();
+  }, [state.kind, unsaved]);
   return (
     <ScopeContext.Provider value={scope}>
       <BackgroundWrites>
-        <Shell
-          root={root}
-          path={place.path}
-          section={address.section}
-          parts={address.parts}
-          hasToken={token !== ''}
-          openPalette={() => setPaletteOpen(true)}
-        />
+        {isLockedOut && <SignInPage root={root} actions={actions} problem={problem} />}
+        {showsPages && (
+          <Shell
+            root={root}
+            path={place.path}
+            section={address.section}
+            parts={address.parts}
+            session={state}
+            openPalette={() => setPaletteOpen(true)}
+          />
+        )}
       </BackgroundWrites>
       <div class="notice" role="status" hidden={notice === ''}>
         {notice}
       </div>
-      {isPaletteOpen && <Palette close={() => setPaletteOpen(false)} />}
-      {isTokenDialogOpen && (
-        <TokenDialog token={token} save={chooseToken} close={() => setTokenDialogOpen(false)} />
+      {isPaletteOpen && showsPages && <Palette close={() => setPaletteOpen(false)} />}
+      {isTokenDialogOpen && showsPages && (
+        <AccountDialog
+          state={state}
+          actions={actions}
+          problem={problem}
+          signOut={signOut}
+          onClose={() => setTokenDialogOpen(false)}
+        />
       )}
       {confirmation !== undefined && (
         <ConfirmationDialog {...confirmation} close={() => setConfirmation(undefined)} />

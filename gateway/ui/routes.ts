@@ -1,7 +1,6 @@
 /** The route table. To add a page, create a file in `pages` and list it here. */
 
 import type { ComponentType } from 'preact';
-import { useHasAcls } from './acl.ts';
 import { Access } from './pages/access.tsx';
 import { Cluster } from './pages/cluster.tsx';
 import { InstancesSection } from './pages/instances.tsx';
@@ -42,7 +41,6 @@ export const ROUTES: readonly Route[] = [
 ];
 
 /** The routes available in this cluster. */
-export function useRoutes(): readonly Route[] {
-  const hasAcls = useHasAcls();
+export function routesFor(hasAcls: boolean): readonly Route[] {
   return ROUTES.filter(({ needsAcls }) => hasAcls || needsAcls === undefined);
 }

@@ -1,13 +1,17 @@
-/** The layout around every page: navigation, datacenter selector, outage banner, token and theme buttons. */
+/** The layout around every page: navigation, datacenter selector, outage banner, account and theme buttons. */
 
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { useHasAcls } from './acl.ts';
 import { addressPath } from './address.ts';
 import { parseJson } from './api.ts';
 import { Connection } from './connection.tsx';
 import { stringList } from './model.ts';
 import { EmptyState, Loaded, PageHead } from './parts.tsx';
-import { ROUTES, useRoutes } from './routes.ts';
+import { Permissions, PermissionsContext } from './permissions.tsx';
+import { ROUTES, routesFor } from './routes.ts';
 import { useLive, useScope } from './scope.ts';
+import type { SessionState } from './sign-in/session.ts';
+import { AccountButton } from './sign-in/views.tsx';
 import { switchTheme } from './theme.ts';
 
 export interface ShellProps {
@@ -16,16 +20,18 @@ export interface ShellProps {
   readonly path: string;
   readonly section: string;
   readonly parts: readonly string[];
-  readonly hasToken: boolean;
+  readonly session: SessionState;
   readonly openPalette: () => void;
 }
 
-export function Shell({ root, path, section, parts, hasToken, openPalette }: ShellProps) {
-  const { dc, href, openTokenDialog } = useScope();
-  const routes = useRoutes();
+export function Shell({ root, path, section, parts, session, openPalette }: ShellProps) {
+  const { call, clock, dc, href, openTokenDialog } = useScope();
+  const hasAcls = useHasAcls();
+  const routes = routesFor(hasAcls);
   const datacenters = useLive({ path: '/v1/catalog/datacenters' }, (response) =>
     stringList(parseJson(response)),
   );
+  const permissions = useMemo(() => new Permissions(call, clock), [call, clock, session.kind]);
   const hasPanes = ROUTES.some((route) => route.section === section && route.hasPanes);
   // In `/ui/services`, a section takes the place of the datacenter, unless a datacenter has that name.
   const lacksDatacenter = ROUTES.some((route) => route.section === dc) && !datacenters.value?.includes(dc);
@@ -63,9 +69,9 @@ export function Shell({ root, path, section, parts, hasToken, openPalette }: She
             Find <kbd>{/^Mac/.test(navigator.platform) ? '⌘K' : 'Ctrl K'}</kbd>
           </button>
           <Datacenters root={root} section={section} known={datacenters.value ?? []} />
-          <button type="button" onClick={openTokenDialog}>
-            {hasToken ? 'Token set' : 'Token'}
-          </button>
+          {(hasAcls || session.kind !== 'anonymous') && (
+            <AccountButton state={session} open={openTokenDialog} />
+          )}
           <button class="plain" type="button" onClick={switchTheme} title="Toggle theme">
             <span aria-hidden="true">◐</span>
             <span class="unseen">Toggle theme</span>
@@ -81,7 +87,11 @@ export function Shell({ root, path, section, parts, hasToken, openPalette }: She
             )}
           </Loaded>
         ) : (
-          <Page key={hasPanes ? `${dc} ${section}` : path} section={section} parts={parts} />
+          <PermissionsContext.Provider
+            value={hasAcls && datacenters.value?.[0] === dc ? permissions : undefined}
+          >
+            <Page key={hasPanes ? `${dc} ${section}` : path} section={section} parts={parts} />
+          </PermissionsContext.Provider>
         )}
       </main>
     </>

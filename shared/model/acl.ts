@@ -317,7 +317,11 @@ export type OidcMethod = Static<typeof OidcMethod>;
 const permissionFields = {
   Resource: required(text('The resource type, such as `key` or `service`.')),
   Segment: text('The resource name, or a prefix for `write-prefix`.'),
-  Access: required(text('`read` or `write`. Keys also support `list` and `write-prefix`.')),
+  Access: required(
+    text(
+      '`read` or `write`. Keys also support `list` and `write-prefix`. `authorize` also takes `read-any` and `write-any`, for at least one name.',
+    ),
+  ),
 };
 export const AuthorizationRequest = struct('A permission to check.', permissionFields, {
   name: 'AuthorizationQuestion',

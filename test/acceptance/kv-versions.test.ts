@@ -33,7 +33,9 @@ test('the CLI lists, purges and rolls back, also after a snapshot restore', asyn
   const path = `kv/app/${encodeURIComponent('限 %?')}`;
   for (const value of [1, 22]) await call(path, value);
   await call(path, '', 'DELETE');
-  expect(await kv('versions', key)).toMatch(/^Version.*\n\d+ +deleted .* 2\n\d+ +replaced .* 1\n$/);
+  expect(await kv('versions', key)).toMatch(
+    /^Version.* By\n\d+ +deleted .* 2 +Initial Management Token\n\d+ +replaced .* 1 +Initial Management Token\n$/,
+  );
   expect(await kv('versions', '-deleted', '/')).toBe(`${key}\n`);
   const archive = join(cluster.folder, 'backup.snap');
   await cluster.cli(gateway, ['snapshot', 'save', archive]);
@@ -90,7 +92,6 @@ test.runIf(hasTool('chromium'))('the UI shows a diff and restores changed and de
   };
   for (const value of ['<b>good</b>', 'bad']) await call('kv/app/ui/limit', value);
   await page.open(`${gateway.url}/ui/dc1/kv/app/ui/limit/edit`);
-  await press('token');
   await page.type('#token', token);
   await press('^Use token$');
   await shows('.versions .new', '<b>good</b>');

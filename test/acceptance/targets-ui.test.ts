@@ -71,11 +71,10 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
       ),
     ).toEqual([]);
   }
-  async function signIn(button: string, token: string) {
-    await press(button);
+  async function signIn(token: string) {
     await page.type('#token', token);
     await press('Use token');
-    await shows('Token applied');
+    await page.until('the sign-in', `!document.querySelector('#token')`);
   }
   const targets = async (job = 'node') =>
     ((await prometheus.targets()) ?? []).filter(({ labels }) => labels.job === job);
@@ -85,12 +84,15 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     site.cluster.call(site.gateway, 'agent/service/register', definition);
 
   test('/ui/services opens the local datacenter and shows how to add a service', async () => {
-    await open('services', 'Add your first service');
+    await open('services', 'Sign in to Proconsul');
+    await signIn(await site.token('service "new" { policy = "write" }'));
+    await shows('Add your first service');
+    await shows('X-Consul-Token');
     expect(await page.evaluate('location.pathname')).toBe('/ui/dc1/services');
     await expectAccessible();
     await press('import a spreadsheet');
+    await page.click('.who');
     await signIn(
-      'Token',
       await site.token(
         'service_prefix "" { policy = "write" }\nnode_prefix "" { policy = "read" }\nkey_prefix "" { policy = "write" }',
       ),
@@ -292,7 +294,8 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await shows('It is defined in a configuration file of agent server1');
     await open('dc1/instances/edit/api', 'Service name');
     expect(await page.evaluate('document.body.textContent')).toContain('hunter2');
-    await signIn('Token set', reader);
+    await page.click('.who');
+    await signIn(reader);
     await shows('The token lacks service:write');
     expect(await page.evaluate('document.body.textContent')).not.toContain('hunter2');
     await expectAccessible();

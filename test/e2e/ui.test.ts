@@ -243,18 +243,10 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     ]);
   });
 
-  test('the token is stored per tab and sent with requests', async () => {
+  test('offers no sign-in while ACLs are disabled', async () => {
     await page.open(`${registry.agentAddress}/ui/dc1/services`);
-    await press('Token');
-    await page.type('#token', 'no-such-token');
-    await press('Use token');
-    await page.until('the token to be set', button('Token set'));
-    expect(await page.evaluate('sessionStorage.getItem("proconsul.token")')).toBe('no-such-token');
-    expect(await page.evaluate('document.activeElement.innerText')).toBe('Token set');
-    await press('Token set');
-    await press('Clear token');
-    await page.until('the token to be forgotten', button('Token'));
-    expect(await page.evaluate('sessionStorage.length')).toBe(0);
+    await shows('redis');
+    expect(await page.evaluate(`${button('Sign in')} === undefined`)).toBe(true);
   });
 
   test.each([

@@ -1,8 +1,10 @@
 /** The empty state of the registry. */
 
+import { useHasAcls } from '../acl.ts';
 import { shellQuote } from '../format.ts';
 import type { ServiceRow } from '../model.ts';
 import { EmptyState } from '../parts.tsx';
+import { useDenial, writingAny } from '../permissions.tsx';
 import { useScope } from '../scope.ts';
 
 /** The servers' own `consul` service does not count. */
@@ -12,11 +14,19 @@ export function FirstServiceIfEmpty({ services }: { services: readonly ServiceRo
 
 export function FirstService() {
   const { href, origin } = useScope();
+  const hasAcls = useHasAcls();
+  if (useDenial(writingAny('service')) !== undefined)
+    return (
+      <EmptyState title="No visible services">
+        No service is registered, or the token cannot read it.
+      </EmptyState>
+    );
+  const header = hasAcls ? '--header "X-Consul-Token: $CONSUL_HTTP_TOKEN" ' : '';
   const body = shellQuote('{"Name":"web","Address":"10.0.0.21","Port":80}');
   return (
     <EmptyState
       title="Add your first service"
-      command={`curl -X PUT --data ${body} ${origin}/v1/agent/service/register`}
+      command={`curl -X PUT ${header}--data ${body} ${origin}/v1/agent/service/register`}
     >
       No service is registered, or the token cannot read it.{' '}
       <a href={href('instances', 'new')}>Add an instance</a>,{' '}

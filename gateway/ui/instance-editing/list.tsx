@@ -7,6 +7,7 @@ import type { Searchable } from '../filter.ts';
 import { FilteredList } from '../filtered-list.tsx';
 import { pluralize } from '../format.ts';
 import { Loaded, PageHead, StatusBadge, StatusIcon, stateName, Tags } from '../parts.tsx';
+import { IfAllowed, writingAny } from '../permissions.tsx';
 import { useScope } from '../scope.ts';
 import { type Column, Table } from '../table.tsx';
 import { InstanceActions } from './actions.tsx';
@@ -39,12 +40,14 @@ export function InstanceList() {
           <a class="button" href={href('instances', 'prometheus') + forService}>
             Scrape configuration
           </a>
-          <a class="button" href={href('instances', 'import')}>
-            Import
-          </a>
-          <a class="button primary" href={href('instances', 'new') + forService}>
-            Add instance
-          </a>
+          <IfAllowed to={writingAny('service')}>
+            <a class="button" href={href('instances', 'import')}>
+              Import
+            </a>
+            <a class="button primary" href={href('instances', 'new') + forService}>
+              Add instance
+            </a>
+          </IfAllowed>
         </div>
       </PageHead>
       {writer.status}

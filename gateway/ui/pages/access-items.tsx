@@ -11,6 +11,7 @@ import { GrantLinks } from '../grants.tsx';
 import { WriteFailure } from '../kv-parts.tsx';
 import { type Fields, record, records } from '../model.ts';
 import { Ago, EmptyState, Facts, Loaded, PageHead } from '../parts.tsx';
+import { IfAllowed, writing } from '../permissions.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { Scroll } from '../scroll.tsx';
 import { Expiry, Holders } from './access-lists.tsx';
@@ -30,7 +31,7 @@ export function TokenPage({ accessor }: { accessor: string }) {
           <Item
             kind="token"
             path={path}
-            title={token.description || accessor}
+            title={token.user || token.description || accessor}
             row={row}
             refresh={live.refresh}
           >
@@ -163,12 +164,14 @@ function Item({ kind, path, title, row, refresh, children }: ItemProps) {
     <>
       <PageHead title={title}>
         {!isEditing && (
-          <div class="actions">
-            <button type="button" onClick={() => setEditing(true)}>
-              Edit
-            </button>
-            <Delete path={path} what={`${kind} ${title}`} list={LISTS[kind]} />
-          </div>
+          <IfAllowed to={writing('acl')}>
+            <div class="actions">
+              <button type="button" onClick={() => setEditing(true)}>
+                Edit
+              </button>
+              <Delete path={path} what={`${kind} ${title}`} list={LISTS[kind]} />
+            </div>
+          </IfAllowed>
         )}
       </PageHead>
       {isEditing ? (

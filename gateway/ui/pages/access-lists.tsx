@@ -19,8 +19,8 @@ export function Tokens() {
       {(all) => (
         <FilteredList
           items={all}
-          search={({ accessor, description, identities, policies, roles }) => ({
-            description: [description],
+          search={({ accessor, description, identities, policies, roles, user }) => ({
+            description: [description, user],
             accessor: [accessor],
             policy: policies.map(({ name }) => name),
             role: roles.map(({ name }) => name),
@@ -135,9 +135,9 @@ function TokenTable({ tokens }: { tokens: readonly Token[] }) {
     {
       title: 'Token',
       width: '30%',
-      cell: ({ accessor, description }) => (
+      cell: ({ accessor, description, user }) => (
         <a href={href('acls', 'tokens', accessor)} title={description}>
-          {description || accessor}
+          {user || description || accessor}
         </a>
       ),
     },

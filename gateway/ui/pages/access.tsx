@@ -4,6 +4,7 @@ import type { ComponentChildren } from 'preact';
 import type { AclKind } from '../acl-form.tsx';
 import { Explain } from '../explain.tsx';
 import { PageHead } from '../parts.tsx';
+import { IfAllowed, writing } from '../permissions.tsx';
 import { type PageProps, useScope } from '../scope.ts';
 import { NewItem, PolicyPage, RolePage, TokenPage } from './access-items.tsx';
 import { Policies, Roles, Tokens } from './access-lists.tsx';
@@ -18,9 +19,11 @@ export function Access({ parts: [section = '', id = ''] }: PageProps) {
     <>
       <PageHead title="Access">
         {kind !== undefined && (
-          <a class="button" href={href('acls', view.section, 'create')}>
-            New {kind}
-          </a>
+          <IfAllowed to={writing('acl')}>
+            <a class="button" href={href('acls', view.section, 'create')}>
+              New {kind}
+            </a>
+          </IfAllowed>
         )}
       </PageHead>
       <Tabs current={view} />

@@ -64,7 +64,7 @@ function PermissionHint({ subject, resource }: { subject: string; resource: stri
     <p class="quiet">
       Viewing {subject} requires a token with <code>{resource}:read</code>.{' '}
       <button class="plain" type="button" onClick={openTokenDialog}>
-        Set token
+        Sign in
       </button>
     </p>
   );

@@ -7,6 +7,7 @@ import { InstanceList } from '../instance-editing/list.tsx';
 import { useLocalDatacenter } from '../instance-editing/registry.ts';
 import { ScrapeConfigPage } from '../instance-editing/scrape-config.tsx';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
+import { useDenial, writingAny } from '../permissions.tsx';
 import { type PageProps, useScope } from '../scope.ts';
 
 export function InstancesSection({ parts }: PageProps) {
@@ -39,6 +40,14 @@ export function InstancesSection({ parts }: PageProps) {
 
 function Subpage({ parts: [page, id, node] }: PageProps) {
   const { query } = useScope();
+  const denial = useDenial(writingAny('service'));
+  if (denial !== undefined && (page === 'import' || page === 'new'))
+    return (
+      <>
+        <PageHead title={page === 'new' ? 'Add instance' : 'Import'} />
+        <EmptyState title="Permission denied">{denial}</EmptyState>
+      </>
+    );
   if ((page === 'edit' || page === 'clone') && id)
     return <InstancePage id={id} node={node} isClone={page === 'clone'} />;
   if (page === 'import') return <ImportPage />;

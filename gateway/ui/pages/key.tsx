@@ -27,6 +27,7 @@ import { bytesFromBase64, exactFlags, jsonProblem } from '../kv-value.ts';
 import { EnableVersioning, useVersions, Versions } from '../kv-versions.tsx';
 import { readKvEntry } from '../model.ts';
 import { Ago, EmptyState, type Fact, Facts, Loaded, PageHead } from '../parts.tsx';
+import { IfAllowed, useDenial, writing } from '../permissions.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { readSessions } from '../sessions.ts';
 
@@ -68,9 +69,11 @@ export function Key({ name, onUnsaved }: KeyProps) {
         {live.value !== undefined && live.value !== MISSING_KEY && (
           <div class="actions">
             <Copy text={`curl ${shellQuote(`${origin}${path}?raw&dc=${dc}`)}`}>curl</Copy>
-            <button class="danger" type="button" onClick={() => live.value && confirmRemoval(live.value)}>
-              Delete key
-            </button>
+            <IfAllowed to={writing('key', name)}>
+              <button class="danger" type="button" onClick={() => live.value && confirmRemoval(live.value)}>
+                Delete key
+              </button>
+            </IfAllowed>
           </div>
         )}
       </PageHead>
@@ -123,6 +126,7 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
   const [isRefused, setRefused] = useState(false);
   const [isBusy, setBusy] = useState(false);
   const path = `/v1/kv/${keyPath(name)}`;
+  const denial = useDenial(writing('key', name));
   const editing = follow(editingRef.current, latest);
   editingRef.current = editing;
   const { base, draft } = editing;
@@ -173,11 +177,16 @@ function Editor({ name, latest, refresh, onUnsaved, setFailure }: EditorProps) {
         draft={draft}
         change={(next) => set({ ...editing, draft: next })}
         save={() => void save(base)}
+        isReadOnly={denial !== undefined}
         actions={
           <>
-            <button class="primary" type="submit" disabled={isBusy || isOutdated || !isTouched}>
-              Save
-            </button>
+            {denial === undefined ? (
+              <button class="primary" type="submit" disabled={isBusy || isOutdated || !isTouched}>
+                Save
+              </button>
+            ) : (
+              <span class="quiet">Read-only. {denial}</span>
+            )}
             {isTouched && !isOutdated && (
               <button type="button" onClick={() => rebase(latest.draft)}>
                 Discard changes

@@ -18,6 +18,7 @@ import { Crumbs, WriteFailure } from '../kv-parts.tsx';
 import { DeletedKeys } from '../kv-versions.tsx';
 import { stringList } from '../model.ts';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
+import { IfAllowed, writingAny, writingTree } from '../permissions.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
 import { useWindow } from '../table.tsx';
 import { Key } from './key.tsx';
@@ -84,9 +85,11 @@ function FolderHead({ folder }: { folder: string }) {
     <>
       <PageHead title={folder === '' ? 'Key/Value' : lastPart(folder)}>
         {folder !== '' && (
-          <button class="danger" type="button" onClick={confirmRemoval}>
-            Delete folder
-          </button>
+          <IfAllowed to={writingTree(folder)}>
+            <button class="danger" type="button" onClick={confirmRemoval}>
+              Delete folder
+            </button>
+          </IfAllowed>
         )}
       </PageHead>
       <WriteFailure error={failure} />
@@ -109,9 +112,11 @@ function Listing({ folder, open, isAlone }: ListingProps) {
     readListing(response, folder),
   );
   const newKey = (
-    <a class="button" href={href('kv', ...kvParts({ kind: 'new', folder }))}>
-      New key
-    </a>
+    <IfAllowed to={writingAny('key')}>
+      <a class="button" href={href('kv', ...kvParts({ kind: 'new', folder }))}>
+        New key
+      </a>
+    </IfAllowed>
   );
   return (
     <Loaded live={listing}>

@@ -6,6 +6,7 @@ import { KvForm } from '../kv-form.tsx';
 import { keyPath, keyProblem, kvParts, parentFolder } from '../kv-key.ts';
 import { WriteFailure } from '../kv-parts.tsx';
 import { Note, PageHead } from '../parts.tsx';
+import { useDenial, writing } from '../permissions.tsx';
 import { useScope } from '../scope.ts';
 
 const EMPTY: Draft = { form: 'text', text: '', flags: '0' };
@@ -22,8 +23,9 @@ export function NewKey({ folder }: { folder: string }) {
     'kv',
     ...kvParts(key.endsWith('/') ? { kind: 'folder', folder: key } : { kind: 'key', key }),
   );
+  const denial = useDenial(writing('key', key));
   // A name that ends with a slash makes an empty folder.
-  const problem = name === '' ? undefined : keyProblem(folder + name.replace(/(?<=[^/])\/$/, ''));
+  const problem = name === '' ? undefined : (keyProblem(folder + name.replace(/(?<=[^/])\/$/, '')) ?? denial);
 
   const save = async () => {
     const checked = checkDraft(draft);
@@ -89,7 +91,7 @@ export function NewKey({ folder }: { folder: string }) {
         }
         actions={
           <>
-            <button class="primary" type="submit" disabled={isBusy || name === ''}>
+            <button class="primary" type="submit" disabled={isBusy || name === '' || denial !== undefined}>
               Create key
             </button>
             <a class="button" href={href('kv', ...kvParts({ kind: 'folder', folder }))}>

@@ -173,7 +173,7 @@ function NoVisibleFailures() {
     <div class="note">
       <p role="status">No visible problems. A token with more permissions may show others.</p>
       <button type="button" onClick={openTokenDialog}>
-        Set token
+        Sign in
       </button>
     </div>
   );

@@ -196,7 +196,7 @@ describe('failed requests', () => {
     await page.respond('/v1/internal/ui/nodes', [{ Node: 'n1', Address: '10.0.0.1' }]);
     await page.fail('/v1/internal/ui/nodes', new ApiError(403, 'Permission denied'));
     expect(page.text()).not.toContain('10.0.0.1');
-    await page.press('Set token');
+    await page.press('Sign in');
     expect(page.journal).toEqual(['token']);
   });
 });

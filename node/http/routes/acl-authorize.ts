@@ -22,7 +22,7 @@ export const aclAuthorizeHandlers = {
     const caller = await request.context.dependencies.callers(request.token());
     const results = authorizations.map((authorization) => ({
       ...shown(authorization),
-      Allow: has(caller, parsePermission(authorization)),
+      Allow: isAllowed(caller, authorization),
     }));
     return jsonReply(results, request.isPretty);
   },
@@ -36,6 +36,14 @@ export const aclAuthorizeHandlers = {
     return jsonReply(results, request.isPretty);
   },
 };
+
+/** `read-any` and `write-any` ask whether the access is granted for at least one name. */
+function isAllowed(caller: Caller, authorization: AuthorizationRequest): boolean {
+  const [, Access] = /^(read|write)-any$/.exec(authorization.Access) ?? [];
+  if (Access !== 'read' && Access !== 'write') return has(caller, parsePermission(authorization));
+  const { resource } = parsePermission({ ...authorization, Access });
+  return caller.authorizer.visibilityKey(resource, Access) !== 'none';
+}
 
 /** @throws ConsulError 400 */
 async function readAuthorizations(request: HttpRequest): Promise<readonly AuthorizationRequest[]> {

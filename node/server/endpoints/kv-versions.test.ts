@@ -3,8 +3,10 @@ import { randomInt } from '../../../shared/env.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import * as rpc from '../../rpc/endpoints.ts';
 import { stateBytes } from '../../state/tables.ts';
+import { levelRaised } from '../level-gate.ts';
 import { Harness, streamOf } from '../testing/harness.ts';
 import { kvWrite, registration, sessionArgs } from '../testing/samples.ts';
+import { setObjects } from '../writes/acl-commands.ts';
 
 function versioned(maxBytes: number | null = null) {
   const harness = new Harness().raiseLevel();
@@ -134,4 +136,19 @@ test.each([
   expect(versioned().harness.refusal(rpc.kvVersioningEnable, { prefix, maxBytes })).toMatch(
     new RegExp(`^400 .*${reason}`),
   );
+});
+
+test.each([
+  [3, undefined],
+  [4, 'Ada'],
+])('at protocol level %i, the author of a version is %s', (level, author) => {
+  const harness = new Harness();
+  harness.apply(levelRaised({ level }));
+  harness.apply(
+    setObjects('acl-tokens', { AccessorID: 'a', SecretID: 's', Description: 'login', User: 'Ada' }),
+  );
+  harness.write(rpc.kvVersioningEnable, { prefix: '', maxBytes: null });
+  harness.by = 'a';
+  for (const value of ['1', '2']) harness.write(rpc.kvApply, kvWrite('set', 'k', value));
+  expect(harness.value(rpc.kvVersionsGet, { key: 'k' }).Versions.map(({ By }) => By)).toEqual([author]);
 });

@@ -1,0 +1,109 @@
+/** The sign-in form: a button for each `oidc` auth method, and a field for a token. */
+
+import { useEffect, useState } from 'preact/hooks';
+import { messageOf } from '../../../shared/errors.ts';
+import { type CallApi, parseJson } from '../api.ts';
+import { records, text } from '../model.ts';
+import { isUnknownToken } from './account.ts';
+
+export interface SignInActions {
+  /** Makes requests without a token. */
+  readonly call: CallApi;
+  withToken(token: string, isKept: boolean): Promise<void>;
+  withMethod(name: string, isKept: boolean): Promise<void>;
+}
+
+interface Method {
+  readonly name: string;
+  readonly label: string;
+}
+
+/** @param problem why the last sign-in failed or ended, or '' */
+export function SignInForm({ actions, problem }: { actions: SignInActions; problem: string }) {
+  const [methods, setMethods] = useState<readonly Method[] | Error>([]);
+  const [failure, setFailure] = useState<string>();
+  const [token, setToken] = useState('');
+  const [isKept, setKept] = useState(false);
+  const [isBusy, setBusy] = useState(false);
+  const loadMethods = () => void readMethods(actions.call).then(setMethods, setMethods);
+  useEffect(loadMethods, [actions.call]);
+  const attempt = (action: Promise<void>) => {
+    setBusy(true);
+    setFailure('');
+    action
+      .catch((error: unknown) =>
+        setFailure(
+          isUnknownToken(error) && token !== ''
+            ? 'Token not found. It may be mistyped, expired or deleted.'
+            : messageOf(error),
+        ),
+      )
+      .finally(() => setBusy(false));
+  };
+  const shownFailure = failure ?? problem;
+  return (
+    <form
+      class="sign-in-form"
+      onSubmit={(event) => {
+        event.preventDefault();
+        if (!isBusy) attempt(actions.withToken(token.trim(), isKept));
+      }}
+    >
+      {shownFailure !== '' && (
+        <p class="note critical" role="alert">
+          {shownFailure.replace('rpc error making call: ', '').slice(0, 500)}
+        </p>
+      )}
+      {methods instanceof Error ? (
+        <p class="quiet">
+          The single sign-on methods could not be listed: {methods.message.slice(0, 200)}{' '}
+          <button class="plain" type="button" onClick={loadMethods}>
+            Retry
+          </button>
+        </p>
+      ) : (
+        methods.map(({ name, label }) => (
+          <button
+            key={name}
+            class="primary"
+            type="button"
+            onClick={() => isBusy || attempt(actions.withMethod(name, isKept))}
+          >
+            Sign in with {label}
+          </button>
+        ))
+      )}
+      <div class="field">
+        <label for="token">ACL token</label>
+        <div class="with-button">
+          <input
+            id="token"
+            type="password"
+            autocomplete="off"
+            placeholder="Secret ID"
+            required
+            value={token}
+            onInput={({ currentTarget }) => setToken(currentTarget.value)}
+          />
+          <button type="submit">Use token</button>
+        </div>
+      </div>
+      <label class="choice">
+        <input
+          type="checkbox"
+          checked={isKept}
+          onChange={({ currentTarget }) => setKept(currentTarget.checked)}
+        />
+        Stay signed in after the browser closes
+      </label>
+    </form>
+  );
+}
+
+async function readMethods(call: CallApi): Promise<Method[]> {
+  const response = await call({ path: '/v1/internal/ui/oidc-auth-methods', query: { stale: true } });
+  return records(parseJson(response)).map(({ DisplayName, Name }) => ({
+    name: text(Name),
+    label: text(DisplayName) || text(Name),
+  }));
+}

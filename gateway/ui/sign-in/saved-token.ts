@@ -1,0 +1,74 @@
+/**
+ * Keeps the token for all tabs. Web Storage has no scope that tabs share and that ends with the browser, and a cookie
+ * would be sent to every port of the host. The token is therefore stored encrypted in `localStorage`, with its one-time
+ * pad in a session cookie. Neither is of use alone.
+ */
+
+import type { Env } from '../../../shared/env.ts';
+import { base64FromBytes, bytesFromBase64 } from '../kv-value.ts';
+import { readStorage, writeStorage } from '../storage.ts';
+
+export interface SavedToken {
+  /** '' if there is none. */
+  read(): string;
+  /** @param token '' removes it @param isKept whether it outlasts the browser */
+  write(token: string, isKept: boolean): void;
+  /** Calls `changed` when another tab may have written. */
+  watch(changed: () => void): void;
+}
+
+/** A token for one tab, as earlier releases stored it. */
+const TAB_KEY = 'proconsul.token';
+/** A cookie can reach another tab later than the storage event. */
+const COOKIE_WAIT_MS = 250;
+const MAX_COOKIE_WAITS = 120;
+
+/** @param root the UI's base path, which separates the clusters behind one origin */
+export function savedToken(root: string, { clock, random }: Env): SavedToken {
+  const key = `proconsul.sign-in ${root}`;
+  const cookie = `proconsul-${location.port}`;
+  const attributes = `; Path=${root}; SameSite=Lax${location.protocol === 'https:' ? '; Secure' : ''}`;
+  return {
+    read() {
+      const [id, sealed, keptPad] = readStorage('localStorage', key).split('.');
+      const pad = keptPad ?? cookieStartingWith(`${cookie}=${id}.`);
+      if (sealed === undefined || pad === undefined) return readStorage('sessionStorage', TAB_KEY);
+      return new TextDecoder().decode(xor(bytesFromBase64(sealed), bytesFromBase64(pad)));
+    },
+    write(token, isKept) {
+      const bytes = new TextEncoder().encode(token);
+      const pad = random.bytes(bytes.length);
+      const [id, sealed, padText] = [random.bytes(6), xor(bytes, pad), pad].map(base64FromBytes);
+      const value = token === '' || isKept ? '; Max-Age=0' : `${id}.${padText}`;
+      // biome-ignore lint/suspicious/noDocumentCookie: the Cookie Store API needs HTTPS.
+      document.cookie = `${cookie}=${value}${attributes}`;
+      writeStorage('sessionStorage', TAB_KEY, '');
+      writeStorage('localStorage', key, token && [id, sealed, ...(isKept ? [padText] : [])].join('.'));
+    },
+    watch(changed) {
+      const onceReadable = (waits: number): void => {
+        if (this.read() !== '') changed();
+        else if (waits > 0) clock.setTimer(COOKIE_WAIT_MS, () => onceReadable(waits - 1));
+      };
+      addEventListener('storage', (event) => {
+        if (event.key !== key && event.key !== null) return;
+        writeStorage('sessionStorage', TAB_KEY, '');
+        if (event.newValue) onceReadable(MAX_COOKIE_WAITS);
+        else changed();
+      });
+      // A page in the back/forward cache receives no events.
+      addEventListener('pageshow', ({ persisted }) => persisted && changed());
+    },
+  };
+}
+
+function cookieStartingWith(prefix: string): string | undefined {
+  return document.cookie
+    .split('; ')
+    .find((each) => each.startsWith(prefix))
+    ?.slice(prefix.length);
+}
+
+function xor(bytes: Uint8Array, pad: Uint8Array): Uint8Array {
+  return bytes.map((byte, i) => byte ^ (pad[i] ?? 0));
+}

@@ -1,0 +1,80 @@
+import { expect, test } from 'vitest';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
+import { ApiError } from '../api.ts';
+import { Session } from './session.ts';
+
+const WRITE = { method: 'PUT', path: '/v1/kv/a' };
+
+/** An agent with the tokens `ada1`, `ada2` and `bob1`, and a tab that starts with `ada1`. */
+async function signedIn() {
+  const valid = new Set(['ada1', 'ada2', 'bob1']);
+  const world = { valid, writes: [], saved: 'ada1', isDown: false, onStorage: () => undefined };
+  const callWith = (token) => async (request) => {
+    if (world.isDown) throw new ApiError(0, 'Failed to fetch');
+    if (request.query?.stale && token === world.cached) return { isFound: true, text: '{}' };
+    if ((token !== '' && !valid.has(token)) || request.query?.dc) throw new ApiError(403, 'ACL not found');
+    if (request.method === 'PUT') world.writes.push(token);
+    if (request.path === '/v1/acl/logout') valid.delete(token);
+    const account = { User: token.slice(0, 3), AuthMethod: token === 'bob1' ? '' : 'sso' };
+    return { isFound: true, text: JSON.stringify(account) };
+  };
+  const saved = {
+    read: () => world.saved,
+    write: (token) => Object.assign(world, { saved: token }),
+    watch: (onStorage) => Object.assign(world, { onStorage }),
+  };
+  const session = new Session({ callWith, saved, clock: simulatedEnv(1).clock, onChange: () => undefined });
+  await session.start();
+  return { session, world };
+}
+
+test('a write with an expired token waits, and is sent once when the same person signs in', async () => {
+  const { session, world } = await signedIn();
+  const { call } = session;
+  world.valid.delete('ada1');
+  world.cached = 'ada1';
+  const write = call(WRITE);
+  await expect.poll(() => session.state.kind).toBe('expired');
+  await expect(session.signIn('wrong', false)).rejects.toThrow('ACL not found');
+  await session.signIn('ada2', false);
+  await write;
+  expect([world.writes, session.call]).toEqual([['ada2'], call]);
+});
+
+test("a waiting write is never sent with another person's token", async () => {
+  const { session, world } = await signedIn();
+  world.valid.delete('ada1');
+  const refused = expect(session.call(WRITE)).rejects.toThrow('ACL not found');
+  await expect.poll(() => session.state.kind).toBe('expired');
+  await session.signIn('bob1', false);
+  await refused;
+  expect(world.writes).toEqual([]);
+});
+
+test('a tab that has missed the expiry keeps its pages when another tab signs in', async () => {
+  const { session, world } = await signedIn();
+  const { call } = session;
+  world.valid.delete('ada1');
+  world.saved = 'ada2';
+  world.onStorage();
+  await call(WRITE);
+  expect([world.writes, session.call]).toEqual([['ada2'], call]);
+});
+
+test('neither a refusal by another datacenter nor an outage ends the sign-in', async () => {
+  const { session, world } = await signedIn();
+  await expect(session.call({ path: '/v1/kv/a', query: { dc: 'dc2' } })).rejects.toThrow('ACL not found');
+  world.isDown = true;
+  await expect(session.call(WRITE)).rejects.toThrow('Failed to fetch');
+  expect(session.state.kind).toBe('signed-in');
+  await expect(session.signOut()).rejects.toThrow('Failed to fetch');
+  expect(world.saved).toBe('');
+});
+
+test('signing out destroys a login token, and no other', async () => {
+  const { session, world } = await signedIn();
+  await session.signOut();
+  await session.signIn('bob1', false);
+  await session.signOut();
+  expect([...world.valid]).toEqual(['ada2', 'bob1']);
+});

@@ -1,0 +1,156 @@
+/** The tab's sign-in: its token, whose it is, and what happens to requests when it expires. */
+
+import type { Clock } from '../../../shared/env.ts';
+import { ApiError, type ApiRequest, type ApiResponse, type CallApi } from '../api.ts';
+import { type Account, accountOf, hasEnded, isUnknownToken, seesNothing } from './account.ts';
+import type { SavedToken } from './saved-token.ts';
+
+export type SessionState =
+  | { readonly kind: 'loading' }
+  /** `isLockedOut`: there is nothing to see without signing in. `hasExpired`: the saved token is invalid. */
+  | { readonly kind: 'anonymous'; readonly isLockedOut: boolean; readonly hasExpired: boolean }
+  /** `account` is undefined until an agent has responded. */
+  | { readonly kind: 'signed-in'; readonly account: Account | undefined }
+  | { readonly kind: 'expired'; readonly account: Account };
+
+export interface SessionOptions {
+  readonly callWith: (token: string) => CallApi;
+  readonly saved: SavedToken;
+  readonly clock: Clock;
+  readonly onChange: () => void;
+}
+
+/** Pages have their own loading and error states, so they do not wait longer for the first check. */
+const LOADING_MS = 3000;
+const RETRY_MS = 5000;
+
+/** One user's time in the tab. It continues across an expiry, so that pages keep their state and unsaved input. */
+interface Visit {
+  token: string;
+  /** Pending while the token has expired. */
+  renewal?: PromiseWithResolvers<void> | undefined;
+}
+
+/** Invariant: `call` changes exactly when `#visit` does, and never sends another visit's token. */
+export class Session {
+  state: SessionState = { kind: 'loading' };
+  call: CallApi;
+  readonly #o: SessionOptions;
+  #visit: Visit = { token: '' };
+  /** Numbers the changes of token. The result of an earlier one's check is dropped. */
+  #turn = 0;
+
+  constructor(options: SessionOptions) {
+    this.#o = options;
+    this.call = this.#callOf(this.#visit);
+  }
+
+  start(): Promise<void> {
+    const { saved } = this.#o;
+    saved.watch(() => void (saved.read() === this.#visit.token || this.#adopt(saved.read())));
+    return this.#adopt(saved.read());
+  }
+
+  /** @throws ApiError unless the token is valid */
+  async signIn(token: string, isKept: boolean): Promise<void> {
+    // `fetch` rejects other characters in a header, as if the agent were unreachable.
+    const account = /^[ -~]+$/.test(token) ? await accountOf(this.#o.callWith(token)) : null;
+    if (account === null) throw new ApiError(403, 'ACL not found');
+    this.#turn++;
+    this.#o.saved.write(token, isKept);
+    this.#enter(token, { kind: 'signed-in', account });
+  }
+
+  /** Ends the sign-in in every tab. @throws ApiError if a login token may still be valid */
+  async signOut(): Promise<void> {
+    const { state } = this;
+    const call = this.#o.callWith(this.#visit.token);
+    this.#o.saved.write('', false);
+    void this.#adopt('');
+    const account = state.kind === 'signed-in' && (state.account ?? (await accountOf(call)));
+    if (!account || account.method === '') return;
+    await call({ method: 'POST', path: '/v1/acl/logout' }).catch((error: unknown) => {
+      if (!isUnknownToken(error)) throw error;
+    });
+  }
+
+  /** Switches to the saved token. An expired one stays saved, since its removal would sign the other tabs out. */
+  async #adopt(token: string, hasExpired = false): Promise<void> {
+    const { callWith, clock } = this.#o;
+    const turn = ++this.#turn;
+    const anonymous = (isLockedOut: boolean): SessionState => ({
+      kind: 'anonymous',
+      isLockedOut,
+      hasExpired,
+    });
+    // The pages of a user who has signed out must not stay on screen.
+    if (token === '' && this.#visit.token !== '') this.#enter('', { kind: 'loading' });
+    const showPages = () => {
+      if (turn !== this.#turn || this.state.kind !== 'loading') return;
+      this.#enter(token, token === '' ? anonymous(false) : { kind: 'signed-in', account: undefined });
+    };
+    const timer = clock.setTimer(LOADING_MS, showPages);
+    try {
+      // A hidden tab has not noticed the expiry that made the user sign in elsewhere.
+      await this.#awaitsNewToken(this.#visit, this.#visit.token);
+      const found = await (token === '' ? seesNothing : accountOf)(callWith(token));
+      if (turn !== this.#turn) return;
+      if (typeof found === 'boolean') this.#enter('', anonymous(found));
+      else if (found === null) await this.#adopt('', true);
+      else this.#enter(token, { kind: 'signed-in', account: found });
+    } catch (error) {
+      showPages();
+      const isTemporary = !(error instanceof ApiError) || ![400, 401].includes(error.status);
+      if (isTemporary)
+        clock.setTimer(RETRY_MS, () => void (turn === this.#turn && this.#adopt(token, hasExpired)));
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  #enter(token: string, state: SessionState): void {
+    const [before, visit] = [this.state, this.#visit];
+    const users = [before, state].map((each) => ('account' in each && each.account?.user) || '');
+    const isOtherPerson = !users.includes('') && users[0] !== users[1];
+    const isRenewal = before.kind === 'expired' && state.kind === 'signed-in' && !isOtherPerson;
+    if (isRenewal) visit.token = token;
+    else if (token !== visit.token) {
+      this.#visit = { token };
+      this.call = this.#callOf(this.#visit);
+    }
+    visit.renewal?.resolve();
+    visit.renewal = undefined;
+    this.state = state;
+    this.#o.onChange();
+  }
+
+  #callOf(visit: Visit): CallApi {
+    const send = async (request: ApiRequest): Promise<ApiResponse> => {
+      await visit.renewal?.promise;
+      request.signal?.throwIfAborted();
+      const { token } = visit;
+      try {
+        return await this.#o.callWith(token)(request);
+      } catch (error) {
+        // A refused request was not applied, so it can be sent again with the next token.
+        if (isUnknownToken(error) && (await this.#awaitsNewToken(visit, token))) return send(request);
+        throw error;
+      }
+    };
+    return send;
+  }
+
+  /** A 403 alone proves nothing: another datacenter refuses a local token with the same error. */
+  async #awaitsNewToken(visit: Visit, token: string): Promise<boolean> {
+    const account = 'account' in this.state ? this.state.account : undefined;
+    const isAwaited = () => visit.renewal !== undefined || visit.token !== token;
+    if (account === undefined || visit !== this.#visit) return false;
+    if (isAwaited()) return true;
+    if (!(await hasEnded(this.#o.callWith(token), account)) || visit !== this.#visit) return false;
+    if (isAwaited()) return true;
+    visit.renewal = Promise.withResolvers();
+    this.state = { kind: 'expired', account };
+    this.#o.onChange();
+    return true;
+  }
+}
