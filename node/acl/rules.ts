@@ -21,6 +21,9 @@ const NAMED = {
   session: 'Session Node',
 } as const;
 
+/** The resources that a rule can name. */
+export const RULE_RESOURCES: readonly string[] = [...Object.keys(NAMED), ...SINGLE];
+
 /**
  * `intention` governs a service's intentions and is set by the `intentions` attribute of its service rule.
  */
@@ -120,7 +123,7 @@ function levelOf(text: string): Level | undefined {
 }
 
 export function isResource(word: string): word is Resource {
-  return word === 'intention' || isNamed(word) || SINGLE.some((each) => each === word);
+  return word === 'intention' || RULE_RESOURCES.includes(word);
 }
 
 export function isSingle(resource: Resource): boolean {

@@ -8,7 +8,18 @@ import { join } from 'node:path';
  * @returns the contents of each `sh` or `cron` code block
  */
 export function documentedCommands(page: string, title?: string): string[] {
-  const text = readFileSync(join(import.meta.dirname, '../../docs', page), 'utf8');
+  const text = documentedPage(page);
   const part = title === undefined ? text : text.split(/^## /m).find((each) => each.startsWith(`${title}\n`));
   return [...(part ?? '').matchAll(/^ *```(?:sh|cron)\n(.*?)^ *```/gms)].map(([, commands = '']) => commands);
+}
+
+/** Each `sh` code block of a page, with the contents of the `text` block that directly follows it, or ''. */
+export function documentedExamples(page: string): { commands: string; output: string }[] {
+  return [...documentedPage(page).matchAll(/^```sh\n(.*?)^```\n(?:\n```text\n(.*?)^```)?/gms)].map(
+    ([, commands = '', output = '']) => ({ commands, output }),
+  );
+}
+
+export function documentedPage(page: string): string {
+  return readFileSync(join(import.meta.dirname, '../../docs', page), 'utf8');
 }

@@ -1,0 +1,124 @@
+/** Runs the examples of the introductory pages through the gateway of a secured cluster, and compares their output. */
+
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { documentedCommands, documentedExamples, documentedPage } from '../e2e/documented-commands.ts';
+import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
+
+const PAGES = ['concepts.md', 'kv.md', 'filters.md', 'prepared-queries.md', 'watches.md', 'acl-rules.md'];
+const END_OF_EXAMPLE = '-- end of example --';
+
+const cluster = new ReleaseCluster();
+const bin = join(cluster.folder, 'bin');
+const watchesFile = join(cluster.folder, 'watches.hcl');
+let server: Machine;
+let gateway: Machine;
+
+beforeAll(async () => {
+  mkdirSync(bin);
+  writeProgram('proconsul', `exec "${process.execPath}" "${CURRENT.agent}" "$@"`);
+  writeFileSync(watchesFile, '');
+  await cluster.init(CURRENT, 1);
+  server = await cluster.agent('server1', {}, 'server1', [`-config-file=${watchesFile}`]);
+  gateway = await cluster.gateway('gateway');
+  for (const machine of [server, gateway]) await machine.run(CURRENT);
+  await eventually(() => cluster.call(gateway, 'agent/members'));
+});
+afterAll(() => cluster[Symbol.asyncDispose]());
+
+test.each(PAGES)('the examples of %s print what it shows', async (page) => {
+  const examples = documentedExamples(page);
+  expect(examples.map(({ commands }) => commands)).toEqual(documentedCommands(page));
+  const printed = await run(examples.map(({ commands }) => commands));
+  for (const [i, { commands, output }] of examples.entries())
+    expect.soft(withoutSpace(printed[i]), commands).toMatch(patternOf(output));
+});
+
+test('the watches of watches.md call their handlers after a reload', async () => {
+  const bodies = [];
+  await using webhook = createServer(async (request, response) => {
+    bodies.push(await json(request));
+    response.end();
+  });
+  await once(webhook.listen(0, '127.0.0.1'), 'listening');
+  await cluster.call(gateway, 'kv/site/banner', 'Open');
+  await cluster.call(gateway, 'agent/service/register', { ID: 'web-2', Name: 'web', Address: '10.0.0.8' });
+  const upstreams = join(cluster.folder, 'upstreams.json');
+  writeProgram('update-upstreams', `cat > "${upstreams}"`);
+  const [, watches] = /^```hcl\n(.*?)^```/ms.exec(documentedPage('watches.md'));
+  writeFileSync(
+    watchesFile,
+    watches
+      .replaceAll('SECRET', cluster.token)
+      .replace('/usr/local/bin', bin)
+      .replace(':9000', `:${webhook.address().port}`),
+  );
+  await cluster.call(server, 'agent/reload', '');
+  await eventually(() => bodies.length > 0 && readFileSync(upstreams, 'utf8').includes('"web-2"'));
+  expect(bodies[0]).toMatchObject([{ Key: 'site/banner' }]);
+});
+
+test('the common policies of acl-rules.md suffice for their tasks', async () => {
+  const callerFor = async (task: string, machine: Machine) => {
+    const row = documentedPage('acl-rules.md').split(`\n| ${task}`)[1];
+    const Rules = /\| `(.*)` \|/.exec(row)[1].replace('n7', server.name);
+    const { ID } = await cluster.call(server, 'acl/policy', { Name: crypto.randomUUID(), Rules });
+    const { SecretID } = await cluster.call(server, 'acl/token', { Policies: [{ ID }] });
+    return async (method: string, path: string, body?: object) => {
+      const headers = { 'X-Consul-Token': SecretID };
+      const response = await cluster.fetch(machine, path, { method, headers, body: JSON.stringify(body) });
+      const text = await response.text();
+      expect(response.status, text).toBe(200);
+      return text && JSON.parse(text);
+    };
+  };
+  const register = await callerFor('Register', gateway);
+  await register('PUT', 'agent/service/register', { Name: 'web', Address: '10.0.0.9', Check: { TTL: '1h' } });
+  await register('PUT', 'agent/check/pass/service:web');
+  const discover = await callerFor('Discover', gateway);
+  expect(await discover('GET', 'health/service/web')).not.toEqual([]);
+  for (const [task, machine] of Object.entries({ 'Take [locks]': gateway, 'Take them': server })) {
+    const call = await callerFor(task, machine);
+    const { ID } = await call('PUT', 'session/create', { TTL: '1h' });
+    expect(await call('PUT', `kv/locks/${machine.name}?acquire=${ID}`)).toBe(true);
+  }
+});
+
+function writeProgram(name: string, script: string) {
+  writeFileSync(join(bin, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+}
+
+/** Runs code blocks in one shell, after the manual's setup, and returns the output of each. */
+async function run(blocks: readonly string[]): Promise<string[]> {
+  const [setup] = documentedCommands('concepts.md', 'Running the examples');
+  const script = setup + blocks.map((block) => `${block}echo '${END_OF_EXAMPLE}'\n`).join('');
+  const { stdout } = await promisify(execFile)(
+    'bash',
+    ['-euo', 'pipefail', '-c', script.replaceAll('http://127.0.0.1:8500', gateway.url)],
+    {
+      cwd: mkdtempSync(join(cluster.folder, 'shell-')),
+      env: {
+        ...process.env,
+        PATH: `${bin}:${process.env.PATH}`,
+        CONSUL_HTTP_ADDR: gateway.url,
+        CONSUL_HTTP_TOKEN: cluster.token,
+      },
+    },
+  );
+  return stdout.split(END_OF_EXAMPLE);
+}
+
+/** The pages add line breaks to compact JSON and between responses. */
+const withoutSpace = (text: string) => text.replace(/\s/g, '');
+
+/** `…` matches any text. */
+function patternOf(output: string): RegExp {
+  return new RegExp(`^${withoutSpace(output).split('…').map(RegExp.escape).join('.*')}$`);
+}
