@@ -4,7 +4,7 @@ import { messageOf } from '../errors.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import { type InstanceDefinition, serviceModified } from '../model/instance-definition.ts';
 import { isNomadId } from '../nomad.ts';
-import { identifiedChecks, idOf } from './definition.ts';
+import { DOCKER_OWNER, identifiedChecks, idOf, ownerOf } from './definition.ts';
 
 export interface RegistryRequest {
   readonly method: 'GET' | 'PUT';
@@ -72,6 +72,8 @@ export function mergeInstances(
 /** Why no token can change the instance through this address, or undefined. */
 export function unmanagedReason({ Source, Node, Definition }: InstanceDefinition): string | undefined {
   if (isNomadId(idOf(Definition))) return 'It is managed by Nomad. Change its job instead.';
+  if (ownerOf(Definition) === DOCKER_OWNER)
+    return "It is managed by Docker. Change its container's labels instead.";
   if (Source === 'file')
     return `It is defined in a configuration file of agent ${Node}. Edit that file and reload the agent.`;
   if (Source === 'catalog')

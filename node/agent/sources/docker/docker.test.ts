@@ -1,6 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createLogger, formatLogLine } from '../../../../shared/log.ts';
+import { unmanagedReason } from '../../../../shared/targets/registry.ts';
 import { turns } from '../../../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
 import { ALLOW_ALL_RESOLVER } from '../../../acl/caller-resolver.ts';
@@ -288,6 +289,11 @@ describe('registration', () => {
     expect(world.lines.filter((line) => line.includes('container app'))).toEqual([
       expect.stringContaining(reason),
     ]);
+  });
+
+  test('apply, export and the web UI leave the instance to Docker', async () => {
+    const own = (await start(inspected({ NAME: 'web' }))).local.ownDefinition(ID);
+    expect(own && unmanagedReason(own)).toContain('managed by Docker');
   });
 
   test('a reaped instance returns only when its container is restarted', async () => {
