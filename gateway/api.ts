@@ -2,6 +2,12 @@
 
 import type { Hono } from 'hono';
 
+/**
+ * The options of `createGateway`.
+ *
+ * @example
+ * createGateway({ nodes: ['https://10.0.0.1:8501'], token, ui: false, settings: { GATEWAY_DRAIN: '5s' } });
+ */
 export interface GatewayOptions {
   /** Base URLs of agents, such as `http://127.0.0.1:8500`; at least one. */
   readonly nodes: readonly string[];
@@ -18,6 +24,13 @@ export interface GatewayOptions {
   readonly settings?: Readonly<Record<string, string | number | boolean | undefined>> | undefined;
 }
 
+/**
+ * A running gateway.
+ *
+ * @example
+ * const response = await gateway.app.request('/v1/status/leader');
+ * await gateway.close();
+ */
 export interface Gateway {
   /** Serve it, or mount it with `route`. Middleware added with `use` runs before the gateway's own. */
   readonly app: Hono;

@@ -1,4 +1,9 @@
-/** The gateway as a Cloudflare Workers module. Its `GATEWAY_*` settings come from the bindings. */
+/**
+ * The gateway as a Cloudflare Workers module. Its `GATEWAY_*` settings come from the bindings.
+ *
+ * @example
+ * export { default } from 'proconsul/worker';
+ */
 declare const worker: {
   fetch(
     request: Request,

@@ -130,13 +130,28 @@ export interface CoreClient {
   readonly kv: KvClient;
   readonly session: SessionClient;
   readonly event: EventClient;
-  /** Runs an atomic transaction. If the result has `Errors`, no operation was applied. */
+  /**
+   * Runs an atomic transaction. If the result has `Errors`, no operation was applied.
+   *
+   * @example
+   * const { Errors } = await client.txn([{ KV: { Verb: 'delete-tree', Key: 'cache/' } }]);
+   */
   txn(operations: readonly TxnOperation[], options?: WriteOptions): Promise<TxnAnswer>;
   /** Reads any endpoint and returns the result with its index. */
   read: Calls['read'];
-  /** Watches any endpoint that supports blocking queries. */
+  /**
+   * Watches any endpoint that supports blocking queries.
+   *
+   * @example
+   * for await (const { value } of client.watch('/v1/catalog/services')) console.log(value);
+   */
   watch<T>(path: string, options?: WatchOptions): AsyncGenerator<Answer<T>, void, void>;
-  /** Streams the changes of several topics, including deletions, over one connection. Requires a gateway. */
+  /**
+   * Streams the changes of several topics, including deletions, over one connection. Requires a gateway.
+   *
+   * @example
+   * for await (const change of client.changes({ health: ['web'], keys: ['app/'] })) console.log(change);
+   */
   changes(topics: Topics, options?: ChangesOptions): AsyncGenerator<Change, void, void>;
 }
 
@@ -146,13 +161,31 @@ export interface Client extends CoreClient {
    * Registers an instance and keeps it healthy until it is closed. Resolves once it is passing.
    *
    * @throws TypeError if the service has no `Address` and would inherit another machine's through a gateway
+   * @example
+   * await using registration = await client.register({ Name: 'web', Address: '10.0.0.7', Port: 8080 });
    */
   register(service: ServiceRegistration, options?: RegisterOptions): Promise<Registration>;
-  /** Waits for the lock on a key. `consul lock PREFIX` uses the key `PREFIX/.lock`. */
+  /**
+   * Waits for the lock on a key. `consul lock PREFIX` uses the key `PREFIX/.lock`.
+   *
+   * @example
+   * await using lock = await client.lock('locks/report');
+   * await writeReport({ signal: lock.signal });
+   */
   lock(key: string, options?: LockOptions): Promise<Lock>;
-  /** Yields a lock each time this process becomes the leader, until the loop is left or `signal` aborts. */
+  /**
+   * Yields a lock each time this process becomes the leader, until the loop is left or `signal` aborts.
+   *
+   * @example
+   * for await (const lock of client.elect('leaders/scheduler')) await schedule({ signal: lock.signal });
+   */
   elect(key: string, options?: LockOptions): AsyncGenerator<Lock, void, void>;
-  /** Balances HTTP requests over the healthy instances of a service. */
+  /**
+   * Balances HTTP requests over the healthy instances of a service.
+   *
+   * @example
+   * const response = await client.service('orders').fetch('/orders/42');
+   */
   service(name: string, options?: ServiceOptions): ServiceClient;
 }
 
@@ -194,6 +227,9 @@ const DEFAULT_TIMEOUT_MS = 30_000;
  * Creates a client without sending a request.
  *
  * @throws TypeError if an address is neither an HTTP URL nor `host:port`
+ * @example
+ * const client = createClient({ address: 'http://127.0.0.1:8500' });
+ * await client.kv.put('app/greeting', 'hello');
  */
 export function createClient(options: ConnectOptions = {}): ProconsulClient {
   const { env = realEnv, token, datacenter, timeoutMs = DEFAULT_TIMEOUT_MS, backoff, onError } = options;

@@ -95,12 +95,22 @@ export async function readEntries<T>(
   return { ...response, value: response.value ?? [] };
 }
 
-/** Decodes an entry's value. A null value becomes an empty array. */
+/**
+ * Decodes an entry's value. A null value becomes an empty array.
+ *
+ * @example
+ * valueBytes({ Value: 'AQI=' }); // Uint8Array [1, 2]
+ */
 export function valueBytes({ Value }: Pick<KvEntry, 'Value'>): Uint8Array {
   return Uint8Array.from(atob(Value ?? ''), (char) => char.charCodeAt(0));
 }
 
-/** A value as UTF-8 text. */
+/**
+ * A value as UTF-8 text.
+ *
+ * @example
+ * valueText({ Value: 'aGVsbG8=' }); // 'hello'
+ */
 export function valueText(entry: Pick<KvEntry, 'Value'>): string {
   return new TextDecoder().decode(valueBytes(entry));
 }

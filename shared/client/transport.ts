@@ -41,7 +41,12 @@ export interface Answer<T> {
   readonly lastContactMs: number;
 }
 
-/** An error response. `message` contains the request, the status and the response body. */
+/**
+ * An error response. `message` contains the request, the status and the response body.
+ *
+ * @example
+ * if (error instanceof RequestError && error.status === 403) console.error('permission denied');
+ */
 export class RequestError extends Error {
   static {
     shareIdentity(RequestError, 'RequestError');
