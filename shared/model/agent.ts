@@ -189,12 +189,12 @@ export type KeyringEntry = Static<typeof KeyringEntry>;
 /** `POST`, `PUT` and `DELETE /v1/operator/keyring`. */
 export const KeyringRequest = struct('', {
   Key: required(text('16, 24 or 32 bytes.', { format: 'base64' })),
-  Token: text(),
-  RelayFactor: int(),
-  LocalOnly: bool(),
+  Token: text('Ignored. Send the ACL token in a header.'),
+  RelayFactor: int('Ignored. Use the `relay-factor` parameter.'),
+  LocalOnly: bool('Ignored.'),
 });
 
 /** `PUT /v1/agent/token/…`. */
 export const AgentTokenRequest = struct('The secret ID to use. An empty string clears the token.', {
-  Token: text(),
+  Token: text("The token's secret ID."),
 });

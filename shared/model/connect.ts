@@ -35,7 +35,7 @@ const configuration = {
   Provider: text('`consul`, the built-in CA.'),
   Config: mapOf(anything(), '`LeafCertTTL`, `RootCertTTL` and more.'),
   State: orNull(mapOf(text(), 'Read-only.')),
-  ForceWithoutCrossSigning: bool(),
+  ForceWithoutCrossSigning: bool('Rotates the root without cross-signing it with the previous one.'),
 };
 export const CaConfiguration = struct(
   'The CA configuration.',

@@ -6,9 +6,9 @@ export const Coordinate = struct(
   'A network coordinate (Vivaldi), in seconds.',
   {
     Vec: required(listOf(float(), 'Eight numbers.')),
-    Error: required(float()),
-    Adjustment: required(float()),
-    Height: required(float()),
+    Error: required(float('The estimated relative error of the coordinate.')),
+    Adjustment: required(float('An offset added to distances.')),
+    Height: required(float("The latency of the node's access link.")),
   },
   { name: 'Coordinate' },
 );
@@ -32,11 +32,11 @@ export type DatacenterCoordinates = Static<typeof DatacenterCoordinates>;
 export const CoordinateUpdate = struct(
   "A node's network coordinate.",
   {
-    Datacenter: text(),
-    Node: required(text()),
-    Segment: text(),
+    Datacenter: text('The target datacenter, unless `dc` is given.'),
+    Node: required(text('The node name.')),
+    Segment: text('The network segment. Normally empty.'),
     Coord: required(orNull(Coordinate)),
-    Token: text(),
+    Token: text('Ignored. Send the ACL token in a header.'),
   },
   { name: 'CoordinateUpdate' },
 );

@@ -3,7 +3,17 @@
  * state and its data directory. Unset fields are absent.
  */
 
-import { Locality, ServiceAddress, ServicePort, ServiceProxy, Weights } from './catalog.ts';
+import {
+  HealthCheck,
+  HealthCheckDefinition,
+  Locality,
+  Service,
+  ServiceAddress,
+  ServiceConnect,
+  ServicePort,
+  ServiceProxy,
+  Weights,
+} from './catalog.ts';
 import {
   anything,
   bool,
@@ -19,41 +29,47 @@ import {
   text,
 } from './schema.ts';
 
-const status = text('', { known: ['passing', 'warning', 'critical'] });
+const probe = HealthCheckDefinition.fields;
+const stored = HealthCheck.fields;
+const instance = Service.fields;
+
+const status = text('`passing`, `warning` or `critical`.', { known: ['passing', 'warning', 'critical'] });
 
 const check = {
-  Name: optional(text()),
-  Notes: optional(text()),
+  Name: optional(text(stored.Name.doc)),
+  Notes: optional(text(stored.Notes.doc)),
   Token: optional(text("The ACL token for catalog updates. Default: the agent's token.")),
   Status: optional({ ...status, doc: 'Initial state; `critical` if not given.' }),
   TTL: optional(duration('The check becomes critical unless it is updated within this time.')),
-  HTTP: optional(text('URL.')),
+  HTTP: optional(text(probe.HTTP.doc)),
   Method: optional(text('GET if not given.')),
-  Header: optional(mapOf(listOf(text()))),
-  Body: optional(text()),
+  Header: optional(mapOf(listOf(text()), probe.Header.doc)),
+  Body: optional(text(probe.Body.doc)),
   DisableRedirects: optional(bool('Does not follow HTTP redirects.')),
-  TLSSkipVerify: optional(bool('', { old: ['tls_skip_verify', 'tlsskipverify'] })),
-  TLSServerName: optional(text()),
+  TLSSkipVerify: optional(bool(probe.TLSSkipVerify.doc, { old: ['tls_skip_verify', 'tlsskipverify'] })),
+  TLSServerName: optional(text(probe.TLSServerName.doc)),
   TCP: optional(text('`host:port`.')),
-  TCPUseTLS: optional(bool('', { file: 'tcp_use_tls' })),
+  TCPUseTLS: optional(bool(probe.TCPUseTLS.doc, { file: 'tcp_use_tls' })),
   UDP: optional(text('`host:port`.')),
   GRPC: optional(text('`host:port` or `host:port/service`.')),
-  GRPCUseTLS: optional(bool()),
+  GRPCUseTLS: optional(bool(probe.GRPCUseTLS.doc)),
   H2PING: optional(text('`host:port`.', { file: 'h2ping' })),
-  H2PingUseTLS: optional(bool('', { file: 'h2ping_use_tls', default: true })),
+  H2PingUseTLS: optional(bool(probe.H2PingUseTLS.doc, { file: 'h2ping_use_tls', default: true })),
   OSService: optional(text('Name of a systemd unit.', { file: 'os_service' })),
   ScriptArgs: optional(
     listOf(text(), 'The command and its arguments.', { old: ['Args', 'script_args', 'scriptargs'] }),
   ),
-  DockerContainerID: optional(text('', { old: ['docker_container_id', 'dockercontainerid'] })),
-  Shell: optional(text()),
-  AliasNode: optional(text()),
-  AliasService: optional(text()),
+  DockerContainerID: optional(
+    text(probe.DockerContainerID.doc, { old: ['docker_container_id', 'dockercontainerid'] }),
+  ),
+  Shell: optional(text(probe.Shell.doc)),
+  AliasNode: optional(text(probe.AliasNode.doc)),
+  AliasService: optional(text(probe.AliasService.doc)),
   Interval: optional(duration('The time between probes.')),
-  Timeout: optional(duration()),
-  SuccessBeforePassing: optional(int()),
+  Timeout: optional(duration('The time limit of one probe. Default: 10 s, or 30 s for scripts.')),
+  SuccessBeforePassing: optional(int('Consecutive successes before the check passes.')),
   FailuresBeforeWarning: optional(int('`FailuresBeforeCritical` if not given.')),
-  FailuresBeforeCritical: optional(int()),
+  FailuresBeforeCritical: optional(int('Consecutive failures before the check becomes critical.')),
   DeregisterCriticalServiceAfter: optional(
     duration(
       'Deregisters the service after the check has been critical for this long. Minimum: one minute.',
@@ -73,14 +89,27 @@ const serviceId = optional(
  */
 export const CheckRegistration = struct(
   'A check for an agent: `TTL`, or one probe with an `Interval`.',
-  { ID: optional(text('Defaults to the name.')), ServiceID: serviceId, ...check, Name: required(text()) },
+  {
+    ID: optional(text('Defaults to the name.')),
+    ServiceID: serviceId,
+    ...check,
+    Name: required(text(stored.Name.doc)),
+  },
   { name: 'CheckRegistration', isApart: true },
 );
 
 /** Durations are nanoseconds. */
 export const CheckDefinition = struct(
   'A check inside a service registration.',
-  { CheckID: optional(text('', { file: 'id' })), ServiceID: serviceId, ...check },
+  {
+    CheckID: optional(
+      text('Default: `service:SERVICE-ID`, followed by `:N` if the service has several checks.', {
+        file: 'id',
+      }),
+    ),
+    ServiceID: serviceId,
+    ...check,
+  },
   { name: 'ServiceCheckRegistration', isApart: true },
 );
 export type CheckDefinition = Static<typeof CheckDefinition>;
@@ -88,28 +117,28 @@ export type CheckDefinition = Static<typeof CheckDefinition>;
 /** `PUT /v1/agent/check/update/:id`. */
 export const CheckUpdate = struct(
   'The state of a TTL check.',
-  { Status: required(status), Output: text() },
+  { Status: required(status), Output: text('Text to show with the status.') },
   { name: 'CheckUpdate' },
 );
 
 const service = {
-  Kind: optional(text()),
+  Kind: optional(text(instance.Kind.doc)),
   ID: optional(text('Defaults to the name. Registering an existing ID replaces that service.')),
-  Name: required(text()),
-  Tags: optional(listOf(text())),
-  Address: optional(text()),
-  TaggedAddresses: optional(mapOf(ServiceAddress)),
-  Meta: optional(mapOf(text())),
-  Port: optional(int()),
+  Name: required(text('The service name, which all its instances share.')),
+  Tags: optional(listOf(text(), instance.Tags.doc)),
+  Address: optional(text("The instance's IP address or host name. Default: the node's address.")),
+  TaggedAddresses: optional(mapOf(ServiceAddress, instance.TaggedAddresses.doc)),
+  Meta: optional(mapOf(text(), instance.Meta.doc)),
+  Port: optional(int("The instance's port.")),
   Ports: optional(
     listOf(ServicePort, 'Multiple named ports, as an alternative to `Port`.', { since: '1.22' }),
   ),
   SocketPath: optional(text('A unix socket instead of address and port.')),
   Check: optional(CheckDefinition),
-  Checks: optional(listOf(CheckDefinition)),
+  Checks: optional(listOf(CheckDefinition, 'Health checks, in addition to `Check`.')),
   Weights: optional(Weights),
-  Token: optional(text()),
-  EnableTagOverride: optional(bool()),
+  Token: optional(text("The ACL token for catalog updates. Default: the request's token.")),
+  EnableTagOverride: optional(bool(instance.EnableTagOverride.doc)),
   Locality: optional(Locality),
   Proxy: optional(ServiceProxy),
 };
@@ -119,14 +148,22 @@ const OWN_DECODER = { isApart: true, isSnakeToo: true } as const;
 /** The `Connect` field. Sidecars cannot be nested, so deeper levels are not decoded. */
 const connect = <T, I>(sidecar: Schema<T, I>) => ({
   Connect: optional(
-    struct('Mesh settings.', { Native: optional(bool()), SidecarService: optional(sidecar) }, CONNECT),
+    struct(
+      'Mesh settings.',
+      { Native: optional(bool(ServiceConnect.fields.Native.doc)), SidecarService: optional(sidecar) },
+      CONNECT,
+    ),
   ),
 });
 const CONNECT = { ...OWN_DECODER, drops: 'all' } as const;
 
 const SidecarDefinition = struct(
-  '',
-  { ...service, Name: optional(text()), ...connect(mapOf(anything())) },
+  'A proxy to register with the service. Proconsul does not run it.',
+  {
+    ...service,
+    Name: optional(text("Default: the parent's name followed by `-sidecar-proxy`.")),
+    ...connect(mapOf(anything(), 'Rejected, because sidecars cannot be nested.')),
+  },
   OWN_DECODER,
 );
 

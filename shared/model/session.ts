@@ -5,13 +5,27 @@ import { duration, listOf, optional, orNull, required, type Static, struct, text
 
 /** The fields that a client sets when creating a session. */
 export const SESSION_FIELDS = {
-  Name: text(),
+  Name: text('A name for display.'),
   Node: text(),
   LockDelay: duration("How long the session's locks cannot be acquired after it is invalidated."),
-  Behavior: text(),
+  Behavior: text('What happens to locked keys when the session is invalidated: `release` or `delete`.'),
   TTL: text('Empty, or `10s` to `24h`.'),
-  NodeChecks: orNull(listOf(text())),
-  ServiceChecks: orNull(listOf(struct('', { ID: required(text()), Namespace: text() }, { drops: 'all' }))),
+  NodeChecks: orNull(
+    listOf(text(), 'IDs of node checks that invalidate the session when they become critical.'),
+  ),
+  ServiceChecks: orNull(
+    listOf(
+      struct(
+        '',
+        {
+          ID: required(text('The check ID.')),
+          Namespace: text('Unused, because namespaces are not supported.'),
+        },
+        { drops: 'all' },
+      ),
+      'Service checks that invalidate the session when they become critical.',
+    ),
+  ),
   Checks: optional(listOf(text('The legacy form of `NodeChecks`.'))),
 };
 
@@ -31,9 +45,16 @@ export const SessionRequest = struct(
     ...SESSION_FIELDS,
     Node: optional(orNull(text("Defaults to the agent's node, or to no node through a gateway."))),
     LockDelay: duration(SESSION_FIELDS.LockDelay.doc, { default: 15e9 }),
-    Behavior: text('', { known: ['release', 'delete'], default: 'release' }),
-    NodeChecks: optional(orNull(listOf(text()))),
-    Checks: optional(orNull(listOf(text()))),
+    Behavior: text(SESSION_FIELDS.Behavior.doc, { known: ['release', 'delete'], default: 'release' }),
+    NodeChecks: optional(
+      orNull(
+        listOf(
+          text(),
+          `${SESSION_FIELDS.NodeChecks.doc} Default: \`serfHealth\`, if the session has a node.`,
+        ),
+      ),
+    ),
+    Checks: optional(orNull(listOf(text(), 'The legacy form of `NodeChecks`.'))),
   },
   { name: 'SessionRequest', drops: 'all' },
 );

@@ -62,7 +62,10 @@ export const TxnOp = unionOf('', TxnKvOp, TxnNodeOp, TxnServiceOp, TxnCheckOp);
 export type TxnOp = Static<typeof TxnOp>;
 
 /** A duration field named `<name>Duration` in bodies. That name takes precedence over the legacy `<name>`. */
-const newer = (name: string) => optional(durationText('', { json: `${name}Duration`, old: [name] }));
+const newer = (name: keyof HealthCheckDefinition) =>
+  optional(durationText(HealthCheckDefinition.fields[name].doc, { json: `${name}Duration`, old: [name] }));
+const catalogVerb = required(text('`set`, `cas`, `get`, `delete` or `delete-cas`.'));
+const expectedIndex = uint64('The expected index, for `cas` and `delete-cas`.');
 
 /** `PUT /v1/txn` is a list of these. */
 export const TxnOperation = struct(
@@ -70,47 +73,55 @@ export const TxnOperation = struct(
   {
     KV: optional(
       struct(
-        '',
+        'An operation on a key.',
         {
-          Verb: required(text()),
-          Key: required(text()),
-          Value: orNull(bytes()),
-          Flags: uint64(),
-          Index: uint64(),
-          Session: text(),
+          Verb: required(
+            text(
+              '`set`, `cas`, `lock`, `unlock`, `get`, `get-or-empty`, `get-tree`, `check-index`, `check-session`, `check-not-exists`, `delete`, `delete-cas` or `delete-tree`.',
+            ),
+          ),
+          Key: required(text('The key, or a prefix for `get-tree` and `delete-tree`.')),
+          Value: orNull(bytes('The value to write, in base64.')),
+          Flags: uint64('An opaque number stored with the value.'),
+          Index: uint64('The expected `ModifyIndex`, for `cas`, `check-index` and `delete-cas`.'),
+          Session: text('The session ID, for `lock`, `unlock` and `check-session`.'),
         },
         { drops: ['Namespace'] },
       ),
     ),
     Node: optional(
-      struct('', {
-        Verb: required(text()),
-        Node: required(struct('', { ...node, CreateIndex, ModifyIndex: uint64() })),
+      struct('An operation on a node.', {
+        Verb: catalogVerb,
+        Node: required(struct('The node.', { ...node, CreateIndex, ModifyIndex: expectedIndex })),
       }),
     ),
     Service: optional(
-      struct('', {
-        Verb: required(text()),
-        Node: required(text()),
+      struct('An operation on a service instance.', {
+        Verb: catalogVerb,
+        Node: required(text('The node of the instance.')),
         Service: required(
           struct(
-            '',
-            { ...CatalogService.fields, Service: text(), ModifyIndex: uint64() },
+            'The instance.',
+            {
+              ...CatalogService.fields,
+              Service: text(CatalogService.fields.Service.doc),
+              ModifyIndex: expectedIndex,
+            },
             { drops: ['ContentHash', 'Namespace', 'Partition', 'Datacenter', 'CreateIndex'] },
           ),
         ),
       }),
     ),
     Check: optional(
-      struct('', {
-        Verb: required(text()),
+      struct('An operation on a check.', {
+        Verb: catalogVerb,
         Check: required(
           struct(
-            '',
+            'The check.',
             {
               ...CatalogCheck.fields,
               Definition: struct(
-                '',
+                HealthCheckDefinition.doc,
                 {
                   ...HealthCheckDefinition.fields,
                   Interval: newer('Interval'),
@@ -119,7 +130,7 @@ export const TxnOperation = struct(
                 },
                 { isApart: true, drops: 'all' },
               ),
-              ModifyIndex: uint64(),
+              ModifyIndex: expectedIndex,
             },
             { drops: ['Namespace', 'Partition', 'CreateIndex'] },
           ),

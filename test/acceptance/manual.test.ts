@@ -1,4 +1,4 @@
-/** Runs the examples of the introductory pages through the gateway of a secured cluster, and compares their output. */
+/** Runs the examples of the introductory pages and the HTTP reference through the gateway of a secured cluster, and compares their output. */
 
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,7 +12,15 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { documentedCommands, documentedExamples, documentedPage } from '../e2e/documented-commands.ts';
 import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
 
-const PAGES = ['concepts.md', 'kv.md', 'filters.md', 'prepared-queries.md', 'watches.md', 'acl-rules.md'];
+const PAGES = [
+  'concepts.md',
+  'kv.md',
+  'filters.md',
+  'prepared-queries.md',
+  'watches.md',
+  'acl-rules.md',
+  'http-api.md',
+];
 const END_OF_EXAMPLE = '-- end of example --';
 
 const cluster = new ReleaseCluster();
