@@ -397,6 +397,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     const asksBeforeClosing = () =>
       page.evaluate(`!dispatchEvent(new Event('beforeunload', { cancelable: true }))`);
     expect(await asksBeforeClosing()).toBe(true);
+    await expectAccessible();
     await page.evaluate('release()');
     await shows('pasted-10.1.0.39-80: refused');
     await shows('Applied 39 of 40 changes');

@@ -1,10 +1,9 @@
 /** Key versions on a secured cluster, through the gateway: CLI, permissions, snapshots, the UI and the quota. */
 
 import { join } from 'node:path';
-import axe from 'axe-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { startBrowser } from '../e2e/browser.ts';
+import { startBrowser, violations } from '../e2e/browser.ts';
 import { hasTool } from '../e2e/tools.ts';
 import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
 
@@ -86,10 +85,7 @@ test.runIf(hasTool('chromium'))('the UI shows a diff and restores changed and de
       label,
       `[...document.querySelectorAll('button')].some((b) => ${new RegExp(label, 'i')}.test(b.innerText) && !b.click())`,
     );
-  const expectAccessible = async () => {
-    await page.evaluate(axe.source);
-    expect(await page.evaluate('axe.run().then((result) => result.violations)')).toEqual([]);
-  };
+  const expectAccessible = async () => expect(await violations(page)).toEqual([]);
   for (const value of ['<b>good</b>', 'bad']) await call('kv/app/ui/limit', value);
   await page.open(`${gateway.url}/ui/dc1/kv/app/ui/limit/edit`);
   await page.type('#token', token);

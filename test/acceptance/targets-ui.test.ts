@@ -4,12 +4,11 @@ import { once } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
-import axe from 'axe-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { workbookOf } from '../../shared/targets/testing/workbook.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
-import { type Browser, type BrowserPage, startBrowser } from '../e2e/browser.ts';
+import { type Browser, type BrowserPage, startBrowser, violations } from '../e2e/browser.ts';
 import { type Prometheus, startPrometheusWith } from '../e2e/prometheus.ts';
 import { findPrometheus, hasTool } from '../e2e/tools.ts';
 import { READ_RULES, startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
@@ -53,24 +52,12 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await page.open(`${site.gateway.url}/ui/${path}`);
     await shows(text);
   }
-  const press = (label: string) =>
-    page.until(
-      `the button ${label}`,
-      `[...(document.querySelector('dialog[open]') ?? document).querySelectorAll('button:enabled, a')]
-        .filter((each) => each.innerText === ${JSON.stringify(label)}).slice(0, 1).map((each) => each.click()).length`,
-    );
+  const press = (label: string) => page.press(label);
   const choose = (name: string, value: string) =>
     page.evaluate(
       `Object.assign(document.querySelector('[name="${name}"]'), { value: '${value}' }).dispatchEvent(new Event('change'))`,
     );
-  async function expectAccessible() {
-    await page.evaluate(axe.source);
-    expect(
-      await page.evaluate(
-        `axe.run().then(({ violations }) => violations.map(({ help, nodes }) => help + ': ' + nodes[0].html))`,
-      ),
-    ).toEqual([]);
-  }
+  const expectAccessible = async () => expect(await violations(page)).toEqual([]);
   async function signIn(token: string) {
     await page.type('#token', token);
     await press('Use token');

@@ -1,13 +1,12 @@
 /** The web UI in a real browser, at an agent and through the gateway. */
 
 import { randomUUID } from 'node:crypto';
-import axe from 'axe-core';
 import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startDevAgent } from '../../launch/dev-agent.ts';
 import { freePorts, startPool, waitUntilReady } from '../../launch/pool.ts';
 import { temporaryFolder } from './agent-process.ts';
-import { type Browser, type BrowserPage, startBrowser } from './browser.ts';
+import { type Browser, type BrowserPage, startBrowser, violations } from './browser.ts';
 import { FAST_TIMING_FLAGS } from './server-group.ts';
 import { hasTool } from './tools.ts';
 
@@ -386,11 +385,3 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     }
   });
 });
-
-/** Returns axe's accessibility violations, each with its first element. */
-async function violations(page: BrowserPage): Promise<string[]> {
-  // Injection through DevTools is not subject to the Content Security Policy.
-  await page.evaluate(axe.source);
-  return page.evaluate(`axe.run().then(({ violations }) =>
-    violations.map(({ help, nodes }) => help + ': ' + nodes[0].html))`);
-}
