@@ -7,6 +7,7 @@ import type { Logger } from '../../shared/log.ts';
 import { otlpEndpoint } from '../../shared/otlp-endpoint.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { Config } from '../config/config.ts';
+import { withReloaded } from '../config/reloadable.ts';
 import { type HttpServer, startHttpServer } from '../http/http-server.ts';
 import type { BoundAddress, ListenAddress } from '../http/options.ts';
 import { type Metrics, metricsDump } from '../lib/metrics.ts';
@@ -38,7 +39,6 @@ import { createPools, type Pools } from './pools.ts';
 import { recordLastSeen, refuseOldServer } from './rejoin-age.ts';
 import { createRemoteExec } from './remote-exec/remote-exec.ts';
 import { createRpcSecurity, warnIfUnauthenticated } from './rpc-security.ts';
-import { withReloaded } from './self.ts';
 import { connectServiceManager, type ServiceManager } from './service-manager.ts';
 import { startTelemetrySinks } from './telemetry/sinks.ts';
 import { createAgentTokens, persistedTokens } from './token-file.ts';
@@ -236,22 +236,23 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
   };
 
   async function applyConfig(next: Config, isAutomatic: boolean): Promise<void> {
+    const reloaded = withReloaded(config, next);
     const applyTls = prepareTls(tls, next, isAutomatic, log);
     options.onReloaded(next);
     applyTls();
-    tokens.configure(next.acl.tokens, persistedTokens(config, log));
+    tokens.configure(reloaded.acl.tokens, persistedTokens(config, log));
     local.pauseSync();
     try {
-      await local.reloadDefinitions({ services: next.services, checks: next.checks });
-      local.setNodeMeta(next.nodeMeta);
-      local.setDiscardCheckOutput(next.discardCheckOutput);
-      local.setHostFloatingServices(next.hostFloatingServices);
+      await local.reloadDefinitions({ services: reloaded.services, checks: reloaded.checks });
+      local.setNodeMeta(reloaded.nodeMeta);
+      local.setDiscardCheckOutput(reloaded.discardCheckOutput);
+      local.setHostFloatingServices(reloaded.hostFloatingServices);
       dns?.reload(next);
-      core.reloadLimits(next);
+      core.reloadLimits(reloaded);
       warnOfFixedLimits(config, next, log);
-      http?.setMaxConnectionsPerClient(next.maxConnectionsPerClient);
-      metrics.setFilter(metricsFilter(next.telemetry));
-      effective = { ...withReloaded(config, next), tls: tls.settings };
+      http?.setMaxConnectionsPerClient(reloaded.maxConnectionsPerClient);
+      metrics.setFilter(metricsFilter(reloaded.telemetry));
+      effective = { ...reloaded, tls: tls.settings };
     } finally {
       local.resumeSync();
     }

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
+import { withReloaded } from '../config/reloadable.ts';
 import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
-import { debugConfig, withReloaded } from './self.ts';
+import { debugConfig } from './self.ts';
 
 /** Fields that Nomad, Vault, Terraform and monitoring scripts read. */
 const READ_BY_CLIENTS =

@@ -76,19 +76,6 @@ export function debugConfig(config: Config, nodeId: string): Record<string, unkn
   };
 }
 
-/** The settings in force after a reload. Other changes need a restart, so `DebugConfig` must not show them. */
-export function withReloaded(running: Config, next: Config): Config {
-  const { discardCheckOutput, dns, enableAgentTlsForChecks, maxConnectionsPerClient } = next;
-  const { nodeMeta, recursors, rpcMaxBurst, rpcRate, serverName } = next;
-  return {
-    ...running,
-    ...{ discardCheckOutput, dns, enableAgentTlsForChecks, maxConnectionsPerClient },
-    ...{ nodeMeta, recursors, rpcMaxBurst, rpcRate, serverName },
-    logging: { ...running.logging, level: next.logging.level },
-    telemetry: { ...running.telemetry, filterDefault: next.telemetry.filterDefault },
-  };
-}
-
 /** Secrets are redacted even if unset. */
 function accessControl({ acl, datacenter, nodeName }: Config): Record<string, unknown> {
   const hidden = 'hidden';

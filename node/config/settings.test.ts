@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { formatDurationMs, formatDurationNs } from '../../shared/durations.ts';
 import { type Leaf, leavesOf } from '../../shared/model/read-tree.ts';
 import { isList, isMap, type Schema } from '../../shared/model/schema.ts';
+import { withReloaded } from './reloadable.ts';
 import type { SettingNotes } from './setting-kinds.ts';
 import { SETTINGS } from './settings.ts';
 
@@ -46,6 +47,15 @@ merged in increasing order of precedence: list-valued flags, files in command-li
 A dotted key is nested in a block: \`ports.dns\` is written \`ports { dns = 8600 }\`. Durations are strings such as \`10s\`.
 \`proconsul validate FILE\` checks a configuration and reports the location of each error.
 
+## Reloading
+
+\`proconsul reload\`, SIGHUP and \`auto_reload_config\` apply changes to these keys. All others need a restart.
+
+${reloadableKeys(used)
+  .map((key) => `- \`${key}\`\n`)
+  .join('')}
+An automatic reload does not change the \`verify_*\` settings of \`tls\`.
+
 ## Settings
 
 | Key | Type | Default | Flag | Description |
@@ -78,6 +88,30 @@ default.
 ${rows(ignored, (leaf) => [`\`${leaf.key}\``, defaultsOf(leaf), flagOf(leaf), whyIgnored(notesOf(leaf))])}`;
   await expect(page).toMatchFileSnapshot(join(ROOT, 'docs/configuration.md'));
 });
+
+/** The keys whose values `withReloaded` takes from the new configuration. A block that reloads whole is one entry. */
+function reloadableKeys(used: readonly Leaf[]): string[] {
+  const filledWith = (value: string) => {
+    const config = {};
+    for (const { names } of used) {
+      let block = config;
+      for (const name of names.slice(0, -1)) {
+        block[name] ??= {};
+        block = block[name];
+      }
+      block[names.at(-1)] = value;
+    }
+    return config;
+  };
+  const reloaded = withReloaded(filledWith('running'), filledWith('next'));
+  const reloads = ({ names }: Leaf) => names.reduce((block, name) => block[name], reloaded) === 'next';
+  const keys = used.filter(reloads).map(({ key }) => {
+    const prefix = `${key.split('.')[0]}.`;
+    const isWhole = key.includes('.') && used.every((leaf) => !leaf.key.startsWith(prefix) || reloads(leaf));
+    return isWhole ? `${prefix}*` : key;
+  });
+  return [...new Set(keys)].sort();
+}
 
 const replacementOf = (leaf: Leaf) => /Use the '(.+)' field instead/.exec(notesOf(leaf).warning ?? '')?.[1];
 

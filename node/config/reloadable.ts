@@ -1,0 +1,24 @@
+/** The settings that a reload applies. The list in docs/configuration.md is generated from this function. */
+
+import type { Config } from './config.ts';
+
+/** Returns the settings in force after a reload. All others keep their running values until a restart. */
+export function withReloaded(running: Config, next: Config): Config {
+  const { checks, discardCheckOutput, hostFloatingServices, nodeMeta, services, watches } = next;
+  const { dns, enableAgentTlsForChecks, recursors, serverName, tls } = next;
+  const { maxConnectionsPerClient, rpcMaxBurst, rpcRate, stateMaxBytes } = next;
+  const { filterDefault, prefixFilter } = next.telemetry;
+  const { initialAgent, initialDiscovery, initialGateway, initialManagement } = running.acl.tokens;
+  return {
+    ...running,
+    ...{ checks, discardCheckOutput, hostFloatingServices, nodeMeta, services, watches },
+    ...{ dns, enableAgentTlsForChecks, recursors, serverName, tls },
+    ...{ maxConnectionsPerClient, rpcMaxBurst, rpcRate, stateMaxBytes },
+    acl: {
+      ...running.acl,
+      tokens: { ...next.acl.tokens, initialAgent, initialDiscovery, initialGateway, initialManagement },
+    },
+    logging: { ...running.logging, level: next.logging.level },
+    telemetry: { ...running.telemetry, filterDefault, prefixFilter },
+  };
+}
