@@ -108,8 +108,7 @@ describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('in
   describe('with the defaults of npm 12', () => {
     const tools = createProject('npm 12');
     const prefix = join(folder.path, 'global');
-    const [fromCheckout = ''] = documentedCommands('../README.md', 'Install');
-    const [, fromTarball = '', fromGit = ''] = documentedCommands('install.md', 'npm');
+    const [fromCheckout = '', fromTarball = '', fromGit = ''] = documentedCommands('install.md', 'npm');
     const shell = (cwd: string, commands: string) => {
       const variables = `PATH="${tools}/node_modules/.bin:$PATH" npm_config_prefix="${prefix}" REPOSITORY="${pathToFileURL(ROOT)}"`;
       return run(26, cwd, 'sh', '-ec', `export ${variables}\n${commands}`);
@@ -120,7 +119,7 @@ describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('in
       expect(await shell(tools, 'npm --version')).toMatch(/^12\./);
     });
 
-    test("the README's first method provides both commands, and its tarball works in a project", async () => {
+    test('a global install provides both commands, and its tarball works in a project', async () => {
       await run(26, folder.path, 'git', 'clone', '--quiet', ROOT, 'proconsul');
       await shell(join(folder.path, 'proconsul'), fromCheckout);
       expect(await run(26, prefix, 'bin/proconsul', 'version')).toContain('+proconsul.');

@@ -1,4 +1,4 @@
-/** Relative links, anchors and source paths in the documentation resolve. */
+/** Relative links, anchors and source paths in the documentation resolve, and release numbers stay in their pages. */
 
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -24,6 +24,18 @@ test('the README links to every page', () => {
   expect(
     PAGES.filter((page) => dirname(page) === 'docs' && !proseOf('README.md').includes(`(${page}`)),
   ).toEqual([]);
+});
+
+test('only the pages about upgrades, storage and measurements name a release', () => {
+  const allowed = ['CHANGELOG.md', 'docs/upgrading.md', 'docs/storage.md', 'docs/performance.md'];
+  const releases = captures(proseOf('CHANGELOG.md'), /^## \[?(\d+\.\d+\.\d+)/gm);
+  expect(releases).toContain('0.3.0');
+  const mentions = PAGES.filter((page) => !allowed.includes(page)).flatMap((page) =>
+    captures(proseOf(page), /(\d+(?:\.\d+)+)/g)
+      .filter((number) => releases.includes(number))
+      .map((number) => `${page}: ${number}`),
+  );
+  expect(mentions).toEqual([]);
 });
 
 function resolves(page, link) {

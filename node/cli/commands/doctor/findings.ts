@@ -37,7 +37,7 @@ const perAgent =
 export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'incompatible-release',
-    when: 'An agent runs 0.1.0, which cannot communicate with later releases.',
+    when: 'An agent runs the first release, which cannot communicate with later releases.',
     remedy: FIRST_RELEASE_REMEDY,
     find: ({ firstRelease }) => (firstRelease === undefined ? [] : [firstRelease]),
   },
