@@ -22,6 +22,8 @@ const PAGES = [
   'http-api.md',
 ];
 const END_OF_EXAMPLE = '-- end of example --';
+/** Where `.ci/run` installs `jq`. */
+const CI_PROGRAMS = join(import.meta.dirname, '../../.cache/conda/programs/bin');
 
 const cluster = new ReleaseCluster();
 const bin = join(cluster.folder, 'bin');
@@ -114,7 +116,7 @@ async function run(blocks: readonly string[]): Promise<string[]> {
       cwd: mkdtempSync(join(cluster.folder, 'shell-')),
       env: {
         ...process.env,
-        PATH: `${bin}:${process.env.PATH}`,
+        PATH: `${bin}:${process.env.PATH}:${CI_PROGRAMS}`,
         CONSUL_HTTP_ADDR: gateway.url,
         CONSUL_HTTP_TOKEN: cluster.token,
       },
