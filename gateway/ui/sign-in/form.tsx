@@ -101,7 +101,8 @@ export function SignInForm({ actions, problem }: { actions: SignInActions; probl
 }
 
 async function readMethods(call: CallApi): Promise<Method[]> {
-  const response = await call({ path: '/v1/internal/ui/oidc-auth-methods', query: { stale: true } });
+  // Not a stale read, which a gateway may send to a client agent that has yet to be upgraded.
+  const response = await call({ path: '/v1/internal/ui/oidc-auth-methods' });
   return records(parseJson(response)).map(({ DisplayName, Name }) => ({
     name: text(Name),
     label: text(DisplayName) || text(Name),
