@@ -3,8 +3,17 @@
 groups:
   - name: proconsul-services
     rules:
+      # Without a leader, the catalog cannot record a failure.
+      - record: instance:proconsul_health:current
+        expr: consul_up == 1 and consul_raft_leader == 1
+
+      # The last known state of a gateway that is cut off counts only if no other gateway has current data.
       - record: service:proconsul_instances:by_status
-        expr: max without (instance) (proconsul_service_instances)
+        expr: |
+          max without (instance) (
+            (proconsul_service_instances and ignoring (service_name, status) instance:proconsul_health:current)
+            or (proconsul_service_instances unless ignoring (instance, service_name, status) instance:proconsul_health:current)
+          )
 
       - record: service:proconsul_instances:healthy
         expr: sum without (status) (service:proconsul_instances:by_status{status=~"passing|warning|unchecked"})
@@ -62,7 +71,7 @@ groups:
       - alert: ServiceVanished
         expr: |
           (service:proconsul_instances:last_active > 0 unless service:proconsul_instances:healthy)
-          and ignoring (service_name) max without (instance) (consul_up) == 1
+          and ignoring (service_name) max without (instance) (instance:proconsul_health:current)
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -72,7 +81,7 @@ groups:
       - alert: ServiceHealthUnknown
         expr: |
           max without (instance) (up{job="proconsul-health"})
-          unless max without (instance) (consul_up) == 1
+          unless max without (instance) (instance:proconsul_health:current)
         for: 2m
         labels: { severity: critical }
         annotations:

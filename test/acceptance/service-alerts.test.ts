@@ -16,9 +16,10 @@ const WEB = `${JOB},service_name="web"`;
 /** Values in promtool's notation, one per minute, by series. */
 type Series = Record<string, string>;
 
-const scraped = (up = '1x120', current = up, gateway = 'g1'): Series => ({
+const scraped = (up = '1x120', current = up, gateway = 'g1', leader = up): Series => ({
   [`up{${JOB},instance="${gateway}"}`]: up,
   [`consul_up{${JOB},instance="${gateway}"}`]: current,
+  [`consul_raft_leader{${JOB},instance="${gateway}"}`]: leader,
 });
 
 /** @param zero the values of the other states */
@@ -41,6 +42,7 @@ const nodeMaintenance = (values: string, node = 'n1'): Series => ({
 
 const FLAPS = '0 1 0 1 0 1 0 1 0x120';
 const GONE = '0x9 stale';
+const CUT_OFF = { ...instances({ passing: '1x120' }, '0x120', 'g2'), ...scraped('1x120', '0x120', 'g2') };
 
 /** A scenario, and the only alert that fires in it with its first minute. */
 const SCENARIOS: readonly (readonly [string, Series, alert?: string, minute?: number])[] = [
@@ -111,6 +113,19 @@ const SCENARIOS: readonly (readonly [string, Series, alert?: string, minute?: nu
     12,
   ],
   ['the gateway serves the last known state', scraped('1x120', '0x120'), 'ServiceHealthUnknown', 2],
+  ['the cluster has no leader', scraped('1x120', '1x120', 'g1', '0x120'), 'ServiceHealthUnknown', 2],
+  [
+    'a gateway that is cut off still reports a failed service as healthy',
+    { ...instances({ critical: '1x120' }), ...CUT_OFF },
+    'ServiceDown',
+    1,
+  ],
+  [
+    'a gateway that is cut off still reports a vanished service',
+    { ...instances({ passing: '2x9 stale' }, GONE), ...CUT_OFF },
+    'ServiceVanished',
+    12,
+  ],
   ['one of two gateways is down', { ...instances({ passing: '2x120' }), ...scraped('0x120', '_x120', 'g2') }],
 ];
 
@@ -158,6 +173,11 @@ describe.runIf(prometheus !== undefined)('service alerts', () => {
       const expected = { ...(alert !== undefined && { [minute - 1]: [], [minute]: fired }), 90: fired };
       check(series, 'max_over_time(ALERTS{alertstate="firing"}[2h])', expected);
     });
+
+  test('ServiceDown continues on the last known state if no gateway has a newer one', () => {
+    const series = { ...instances({ critical: '1x120' }), ...scraped('1x120', '1x4 0x120') };
+    check(series, '1 * ALERTS{alertname="ServiceDown"}', { 20: [labelsOf('ServiceDown')] });
+  });
 
   test('ServiceVanished resolves after an hour', () => {
     const expected = { 65: [labelsOf('ServiceVanished')], 75: [] };
