@@ -103,3 +103,22 @@ test('reads a catalog that arrives as a stream', async () => {
   const { scrape } = setUp({ read: async () => ({ status: 200, headers: [], body }) });
   expect(await scrape()).toContain('\nconsul_catalog_services 1\n');
 });
+
+test('lets other requests run while it renders a large catalog', async () => {
+  const Services = Array.from({ length: 2000 }, (_, i) => ({ ID: `s${i}`, Service: `s${i}`, Tags: ['a'] }));
+  const read = async () => json([{ Node: 'n1', Services, Checks: [] }]);
+  let [elapsedMs, pauses] = [0, 0];
+  const clock = {
+    nowMs: () => 0,
+    monotonicMs: () => (elapsedMs += 100),
+    setTimer(_: number, fire: () => void) {
+      pauses++;
+      queueMicrotask(fire);
+      return { cancel: () => undefined };
+    },
+  };
+  const text = await setUp({ read, clock }).scrape();
+  expect(pauses).toBeGreaterThan(20);
+  expect(text.match(/^consul_service_tag\{/gm)).toHaveLength(2000);
+  expect(text.match(/^# TYPE consul_service_tag /gm)).toHaveLength(1);
+});

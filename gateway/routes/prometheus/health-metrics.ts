@@ -4,7 +4,7 @@
  */
 
 import { collect, concatChunks } from '../../../shared/body.ts';
-import type { Clock } from '../../../shared/env.ts';
+import { type Clock, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
@@ -17,6 +17,7 @@ import type { PoolPoller } from '../../upstream/pool-poller.ts';
 import { type Dispatch, internalRead } from '../../upstream/request.ts';
 import {
   type CatalogHealth,
+  type Chunks,
   catalogSeries,
   clusterSeries,
   type Instance,
@@ -49,6 +50,7 @@ type Read = (target: string) => Promise<BufferedResponse>;
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 /** Combinations of `meta` and `summary` whose text is kept for one state of the catalog. */
 const MAX_RENDERINGS = 4;
+const SLICE_MS = 5;
 /** The Raft peers are read about as often as an idle view is refreshed. */
 const PEERS_TTL_MS = 60_000;
 const PEERS_TIMEOUT_MS = 2000;
@@ -58,9 +60,9 @@ const CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 const encoder = new TextEncoder();
 
 export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRoute {
-  const { concurrency, poller } = options;
+  const { clock, concurrency, poller } = options;
   const countPeers = peerCounter(options);
-  const renderDump = dumpRenderer();
+  const renderDump = dumpRenderer(clock);
 
   return catalogRoute(async (parameters, credentials) => {
     const selection = parseSelection(parameters);
@@ -78,8 +80,11 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
       isSummary: isSet(parameters, 'summary'),
     };
     const series = selection.isEverything
-      ? renderDump(nodes, format)
-      : encoder.encode(catalogSeries(await readSelection(nodes, selection, read, concurrency), format));
+      ? await renderDump(nodes, format)
+      : await encodeInSlices(
+          catalogSeries(await readSelection(nodes, selection, read, concurrency), format),
+          clock,
+        );
 
     const peerCount = isStale ? undefined : await countPeers(selection, credentials);
     // The gateway polls only its own datacenter.
@@ -111,16 +116,32 @@ async function readWhole(
 }
 
 /** Caches the text for as long as a view retains the body. */
-function dumpRenderer(): (dump: BufferedResponse, format: SeriesOptions) => Uint8Array {
-  const rendered = new WeakMap<Uint8Array, Map<string, Uint8Array>>();
+function dumpRenderer(clock: Clock): (dump: BufferedResponse, format: SeriesOptions) => Promise<Uint8Array> {
+  const rendered = new WeakMap<Uint8Array, Map<string, Promise<Uint8Array>>>();
   return (dump, format) => {
-    const cached = rendered.get(dump.body) ?? new Map<string, Uint8Array>();
+    const cached = rendered.get(dump.body) ?? new Map<string, Promise<Uint8Array>>();
     rendered.set(dump.body, cached);
     const key = JSON.stringify(format);
-    const text = cached.get(key) ?? encoder.encode(catalogSeries(healthOfDump(dump), format));
+    const text = cached.get(key) ?? encodeInSlices(catalogSeries(healthOfDump(dump), format), clock);
     if (cached.size < MAX_RENDERINGS) cached.set(key, text);
     return text;
   };
+}
+
+/** Pauses between slices, so that other requests do not wait for a large catalog. */
+async function encodeInSlices(chunks: Chunks, clock: Clock): Promise<Uint8Array> {
+  const encoded: Uint8Array[] = [];
+  let size = 0;
+  let startMs = clock.monotonicMs();
+  for (const chunk of chunks) {
+    const bytes = encoder.encode(chunk);
+    encoded.push(bytes);
+    size += bytes.length;
+    if (clock.monotonicMs() - startMs < SLICE_MS) continue;
+    await sleep(clock, 0);
+    startMs = clock.monotonicMs();
+  }
+  return concatChunks(encoded, size);
 }
 
 function healthOfDump(dump: BufferedResponse): CatalogHealth {

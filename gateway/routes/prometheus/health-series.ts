@@ -5,7 +5,7 @@ import {
   type AgentProduct,
   countStates,
   INSTANCE_STATES,
-  type InstanceHealth,
+  type InstanceState,
   instanceHealth,
 } from '../../../shared/model/instance-state.ts';
 
@@ -61,89 +61,107 @@ type Sample = readonly [labels: string, value: number | boolean];
 /** A maintenance check is critical, so the last of these is normally 0, as in consul_exporter. */
 const CHECK_STATUSES = ['passing', 'warning', 'critical', 'maintenance'];
 
+/** Text in pieces, between which other work may run. */
+export type Chunks = Generator<string, void, undefined>;
+
+const ITEMS_PER_CHUNK = 128;
+
 export function clusterSeries({ isUp, hasLeader, peerCount }: ClusterHealth): string {
-  return (
-    gauge('consul_up', [['', isUp]]) +
-    gauge('consul_raft_leader', [['', hasLeader]]) +
-    gauge('consul_raft_peers', peerCount === undefined ? [] : [['', peerCount]])
-  );
+  return [
+    ...scalar('consul_up', isUp),
+    ...scalar('consul_raft_leader', hasLeader),
+    ...(peerCount === undefined ? [] : scalar('consul_raft_peers', peerCount)),
+  ].join('');
 }
 
-export function catalogSeries(catalog: CatalogHealth, options: SeriesOptions): string {
-  const summary = summarySeries(catalog, options.product);
-  if (options.isSummary) return summary;
-  return summary + instanceSeries(catalog.instances, options.metaKeys) + checkSeries(catalog.checks);
+export function* catalogSeries(catalog: CatalogHealth, options: SeriesOptions): Chunks {
+  yield* summarySeries(catalog, options.product);
+  if (options.isSummary) return;
+  yield* instanceSeries(catalog.instances, options.metaKeys);
+  yield* checkSeries(catalog.checks);
 }
 
-function summarySeries({ instances, nodeCount }: CatalogHealth, product: AgentProduct): string {
-  const byName = new Map<string, InstanceHealth[]>();
-  for (const instance of instances) {
-    const all = byName.get(instance.service.Service) ?? [];
-    byName.set(instance.service.Service, all);
-    all.push(instanceHealth(instance, product));
+function* summarySeries({ instances, nodeCount }: CatalogHealth, product: AgentProduct): Chunks {
+  const byName = new Map<string, { readonly counts: Record<InstanceState, number>; failures: number }>();
+  for (const [at, instance] of instances.entries()) {
+    const sum = byName.get(instance.service.Service) ?? { counts: countStates([]), failures: 0 };
+    byName.set(instance.service.Service, sum);
+    const { alertState, state } = instanceHealth(instance, product);
+    sum.counts[alertState]++;
+    if (alertState === 'maintenance' && state === 'critical') sum.failures++;
+    if (at % ITEMS_PER_CHUNK === 0) yield '';
   }
-  const states: Sample[] = [];
-  const failures: Sample[] = [];
-  for (const [name, all] of byName) {
+  const services = [...byName];
+  yield* scalar('consul_serf_lan_members', nodeCount);
+  yield* scalar('consul_catalog_services', services.length);
+  yield* gauge('proconsul_service_instances', services, ([name, { counts }]) => {
     const service = label('service_name', name);
-    const counts = countStates(all.map(({ alertState }) => alertState));
-    for (const state of INSTANCE_STATES) states.push([`{${service},status="${state}"}`, counts[state]]);
-    const critical = all.filter(({ state }) => state === 'critical').length;
-    if (counts.maintenance > 0) failures.push([`{${service}}`, critical - counts.critical]);
-  }
-  return (
-    gauge('consul_serf_lan_members', [['', nodeCount]]) +
-    gauge('consul_catalog_services', [['', byName.size]]) +
-    gauge('proconsul_service_instances', states) +
-    gauge('proconsul_service_maintenance_failures', failures)
+    return INSTANCE_STATES.map((state) => [`{${service},status="${state}"}`, counts[state]]);
+  });
+  yield* gauge('proconsul_service_maintenance_failures', services, ([name, { counts, failures }]) =>
+    counts.maintenance > 0 ? [[`{${label('service_name', name)}}`, failures]] : [],
   );
 }
 
-function instanceSeries(instances: readonly Instance[], metaKeys: readonly string[]): string {
-  const healthy: Sample[] = [];
-  const tags: Sample[] = [];
-  const meta: Sample[] = [];
-  for (const { node, service, Checks: checks } of instances) {
-    const id = `${label('node', node)},${label('service_id', service.ID)}`;
-    const isHealthy = checks.every(({ Status }) => Status === 'passing');
-    healthy.push([`{${id},${label('service_name', service.Service)}}`, isHealthy]);
-    for (const tag of new Set(service.Tags)) tags.push([`{${id},${label('tag', tag)}}`, 1]);
-    for (const [key, value] of Object.entries(service.Meta ?? {}))
-      if (metaKeys.includes(key)) meta.push([`{${label('key', key)},${id},${label('value', value)}}`, 1]);
-  }
-  return (
-    gauge('consul_catalog_service_node_healthy', healthy) +
-    gauge('consul_service_tag', tags) +
-    gauge('consul_service_meta_info', meta)
+function* instanceSeries(instances: readonly Instance[], metaKeys: readonly string[]): Chunks {
+  const idOf = ({ node, service }: Instance) => `${label('node', node)},${label('service_id', service.ID)}`;
+  yield* gauge('consul_catalog_service_node_healthy', instances, (instance) => [
+    [
+      `{${idOf(instance)},${label('service_name', instance.service.Service)}}`,
+      instance.Checks.every(({ Status }) => Status === 'passing'),
+    ],
+  ]);
+  yield* gauge('consul_service_tag', instances, (instance) =>
+    [...new Set(instance.service.Tags)].map((tag) => [`{${idOf(instance)},${label('tag', tag)}}`, 1]),
+  );
+  yield* gauge('consul_service_meta_info', instances, (instance) =>
+    Object.entries(instance.service.Meta ?? {})
+      .filter(([key]) => metaKeys.includes(key))
+      .map(([key, value]) => [`{${label('key', key)},${idOf(instance)},${label('value', value)}}`, 1]),
   );
 }
 
-function checkSeries(checks: readonly HealthCheck[]): string {
-  const ofServices: Sample[] = [];
-  const ofNodes: Sample[] = [];
-  const names: Sample[] = [];
-  for (const { CheckID: id, Name, Node, ServiceID, ServiceName, Status } of checks) {
-    const isOfNode = ServiceID === '';
-    let owner = label('node', Node);
-    if (!isOfNode) {
-      owner += `,${label('service_id', ServiceID)},${label('service_name', ServiceName)}`;
-      names.push([`{${label('check_id', id)},${label('check_name', Name)},${owner}}`, 1]);
-    }
-    const check = `${label('check', id)},${owner}`;
-    for (const status of CHECK_STATUSES)
-      (isOfNode ? ofNodes : ofServices).push([`{${check},status="${status}"}`, Status === status]);
-  }
-  return (
-    gauge('consul_health_service_status', ofServices) +
-    gauge('consul_health_node_status', ofNodes) +
-    gauge('consul_service_checks', names)
-  );
+function* checkSeries(checks: readonly HealthCheck[]): Chunks {
+  const ofServices = checks.filter(({ ServiceID }) => ServiceID !== '');
+  const ofNodes = checks.filter(({ ServiceID }) => ServiceID === '');
+  yield* gauge('consul_health_service_status', ofServices, statusSamples);
+  yield* gauge('consul_health_node_status', ofNodes, statusSamples);
+  yield* gauge('consul_service_checks', ofServices, (check) => [
+    [`{${label('check_id', check.CheckID)},${label('check_name', check.Name)},${ownerLabels(check)}}`, 1],
+  ]);
 }
 
-function gauge(name: keyof typeof HEALTH_METRICS, samples: readonly Sample[]): string {
-  if (samples.length === 0) return '';
-  const lines = samples.map(([labels, value]) => `${name}${labels} ${Number(value)}\n`);
-  return `# HELP ${name} ${HEALTH_METRICS[name]}\n# TYPE ${name} gauge\n${lines.join('')}`;
+function statusSamples(check: HealthCheck): Sample[] {
+  const labels = `${label('check', check.CheckID)},${ownerLabels(check)}`;
+  return CHECK_STATUSES.map((status) => [`{${labels},status="${status}"}`, check.Status === status]);
+}
+
+function ownerLabels({ Node, ServiceID, ServiceName }: HealthCheck): string {
+  const node = label('node', Node);
+  if (ServiceID === '') return node;
+  return `${node},${label('service_id', ServiceID)},${label('service_name', ServiceName)}`;
+}
+
+function scalar(name: keyof typeof HEALTH_METRICS, value: number | boolean): Chunks {
+  return gauge(name, [value], () => [['', value]]);
+}
+
+/** A metric without samples is omitted. */
+function* gauge<T>(
+  name: keyof typeof HEALTH_METRICS,
+  items: readonly T[],
+  samplesOf: (item: T) => readonly Sample[],
+): Chunks {
+  let header = `# HELP ${name} ${HEALTH_METRICS[name]}\n# TYPE ${name} gauge\n`;
+  for (let at = 0; at < items.length; at += ITEMS_PER_CHUNK) {
+    let text = '';
+    for (const item of items.slice(at, at + ITEMS_PER_CHUNK))
+      for (const [labels, value] of samplesOf(item)) {
+        text += `${header}${name}${labels} ${Number(value)}\n`;
+        header = '';
+      }
+    yield text;
+  }
 }
 
 function label(name: string, value: string): string {
