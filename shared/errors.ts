@@ -119,3 +119,7 @@ export function listErrors(texts: readonly string[]): string {
   const head = texts.length === 1 ? '1 error occurred:' : `${texts.length} errors occurred:`;
   return `${head}\n${texts.map((text) => `\t* ${text}\n`).join('')}\n`;
 }
+
+export const SERVICE_MODIFIED = 'The service was created, modified or removed concurrently';
+
+export const serviceModified = (): ConsulError => new ConsulError('conflict', 409, SERVICE_MODIFIED);

@@ -1,5 +1,6 @@
 /** Applies floating-service commands. A placement and its catalog entry change atomically. */
 
+import { SERVICE_MODIFIED } from '../../shared/errors.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import {
   AGENT_NOT_ALIVE,
@@ -11,7 +12,6 @@ import {
   NOT_PLACED,
   type PlacedService,
 } from '../../shared/model/floating.ts';
-import { SERVICE_MODIFIED } from '../../shared/model/instance-definition.ts';
 import { runToCompletion } from '../lib/steps.ts';
 import { compoundKey, nameKey } from './byte-text.ts';
 import { ensureService, quoted, registerNode, removeEntry, SERF_HEALTH } from './catalog-writes.ts';

@@ -1,6 +1,5 @@
 /** A service instance in the form in which it can be registered again. */
 
-import { ConsulError } from '../errors.ts';
 import { ServiceDefinition } from './definitions.ts';
 import { INSTANCE_STATES } from './instance-state.ts';
 import { bool, choice, int, optional, type Static, struct, text } from './schema.ts';
@@ -31,7 +30,3 @@ export const InstanceDefinition = struct(
   { name: 'InstanceDefinition' },
 );
 export type InstanceDefinition = Static<typeof InstanceDefinition>;
-
-export const SERVICE_MODIFIED = 'The service was created, modified or removed concurrently';
-
-export const serviceModified = (): ConsulError => new ConsulError('conflict', 409, SERVICE_MODIFIED);

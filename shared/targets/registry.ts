@@ -1,8 +1,8 @@
 /** Reads and changes service instances over the HTTP API, for the CLI and the web UI. */
 
-import { messageOf } from '../errors.ts';
+import { messageOf, serviceModified } from '../errors.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
-import { type InstanceDefinition, serviceModified } from '../model/instance-definition.ts';
+import type { InstanceDefinition } from '../model/instance-definition.ts';
 import { isNomadId } from '../nomad.ts';
 import { DOCKER_OWNER, identifiedChecks, idOf, ownerOf } from './definition.ts';
 

@@ -1,6 +1,6 @@
 /** The timeline of recent changes and their authors. The query is stored in the URL. */
 
-import { HISTORY_KINDS, type HistoryEntry } from '../../../shared/model/history.ts';
+import type { HistoryEntry, HistoryKind } from '../../../shared/model/history.ts';
 import { Changes } from '../changes.tsx';
 import { FilteredList } from '../filtered-list.tsx';
 import { numbers } from '../format.ts';
@@ -82,7 +82,7 @@ function searched({ By = '', Detail = '', Key = '', Node = '', Service = '', ...
   return { service: [Service, ServiceID], node: [Node], key: [Key], by: [By], detail: [Detail, To] };
 }
 
-const LABELS: Readonly<Record<(typeof HISTORY_KINDS)[number], string>> = {
+const LABELS: Readonly<Record<HistoryKind, string>> = {
   health: 'Health',
   service: 'Services',
   node: 'Nodes',
@@ -97,14 +97,14 @@ function Kinds({ kind }: { kind: string | undefined }) {
   const { narrow } = useScope();
   return (
     <fieldset class="chips" aria-label="Kind">
-      {[undefined, ...HISTORY_KINDS].map((each) => (
+      {[[undefined, 'All'] as const, ...Object.entries(LABELS)].map(([each, label]) => (
         <button
           key={each}
           type="button"
           aria-pressed={kind === each}
           onClick={() => narrow({ kind: each ?? '' })}
         >
-          {each === undefined ? 'All' : LABELS[each]}
+          {label}
         </button>
       ))}
     </fieldset>

@@ -1,7 +1,7 @@
 /** Reconciles the agent with the floating services placed on it, and commits API changes to them. */
 
 import { type Env, sleep } from '../../../shared/env.ts';
-import { ConsulError, toConsulError } from '../../../shared/errors.ts';
+import { ConsulError, SERVICE_MODIFIED, serviceModified, toConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import {
   AGENT_NOT_ALIVE,
@@ -10,7 +10,6 @@ import {
   type FloatingPlace,
   type PlacedService,
 } from '../../../shared/model/floating.ts';
-import { SERVICE_MODIFIED, serviceModified } from '../../../shared/model/instance-definition.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { Backend, CallOptions, ReadOptions } from '../../rpc/backend.ts';
 import {

@@ -1,8 +1,8 @@
 /** The definitions of an agent's own services, and the versions that check-and-set compares. */
 
 import { hash } from 'node:crypto';
-import { ConsulError } from '../../../shared/errors.ts';
-import { type InstanceDefinition, serviceModified } from '../../../shared/model/instance-definition.ts';
+import { ConsulError, serviceModified } from '../../../shared/errors.ts';
+import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { fileForm, ownerOf } from '../../../shared/targets/definition.ts';
 import { healthSummary, storedDefinition } from '../../../shared/targets/stored.ts';
 import type { LocalState, ServiceRecord } from './local-state.ts';
