@@ -10,7 +10,13 @@ import {
 } from './model.ts';
 
 test('services are counted by node, not by instance', () => {
-  const row = { Name: 'web', Tags: null, Nodes: ['a', 'a', 'b'], InstanceCount: 3, ChecksPassing: 2 };
+  const row = {
+    Name: 'web',
+    Tags: null,
+    Nodes: ['a', 'a', 'b'],
+    InstanceCount: 3,
+    InstanceStates: { passing: 3 },
+  };
   expect(readServices([row])).toEqual([
     {
       name: 'web',

@@ -123,17 +123,8 @@ function readService(row: Fields): ServiceRow {
   };
 }
 
-/** Consul and earlier releases report only the three statuses. */
 function readStates(row: Fields): StateCounts {
-  const [critical, warning] = [number(row.InstancesCritical), number(row.InstancesWarning)];
-  const rest = number(row.InstanceCount) - critical - warning;
-  const counts = record(
-    row.InstanceStates ?? {
-      critical,
-      warning,
-      [number(row.ChecksPassing) > 0 ? 'passing' : 'unchecked']: rest,
-    },
-  );
+  const counts = record(row.InstanceStates);
   return Object.fromEntries(INSTANCE_STATES.map((state) => [state, number(counts[state])])) as StateCounts;
 }
 

@@ -11,7 +11,6 @@ import { SERVER_POLL_MS, usePeers } from '../leader.ts';
 import {
   type Check,
   readChecks,
-  readServices,
   readSuspectNodes,
   readToleratedFailures,
   type ServiceRow,
@@ -19,6 +18,7 @@ import {
 import { Loaded, PageHead, Since, StatusBadge, StatusIcon } from '../parts.tsx';
 import { Rows } from '../rows.tsx';
 import { useLive, useScope } from '../scope.ts';
+import { useServices } from '../services.ts';
 
 export function Overview() {
   const { dc } = useScope();
@@ -27,9 +27,7 @@ export function Overview() {
     checks: readChecks(parseJson(response)),
     isPartial: response.isPartial,
   }));
-  const services = useLive({ path: '/v1/internal/ui/services', query }, (response) =>
-    readServices(parseJson(response)),
-  );
+  const services = useServices();
   return (
     <>
       <PageHead title="Current problems" />

@@ -20,7 +20,7 @@ describe('services', () => {
     InstanceCount: 4,
     ChecksPassing: 2,
     ChecksCritical: InstancesCritical,
-    InstancesCritical,
+    InstanceStates: { critical: InstancesCritical, passing: 4 - InstancesCritical },
     ...more,
   });
 
@@ -34,6 +34,24 @@ describe('services', () => {
     ]);
     expect(page.text()).toMatch(/critical web 1\/4 refused v1 <b> .*db 3\/4 alive .*passing a\/b 4\/4 v1/);
     expect(page.links()).toEqual(['/ui/dc1/services/web', '/ui/dc1/services/db', '/ui/dc1/services/a%2Fb']);
+  });
+
+  test.each([
+    ['Consul', {}],
+    ['0.3.0', { InstancesCritical: 2, InstancesWarning: 0 }],
+  ])('get their states from the checks if the servers run %s', async (_, counts) => {
+    const page = await showPage(<Services />);
+    const db = { Name: 'db', InstanceCount: 3, ChecksPassing: 1, ChecksCritical: 2, ...counts };
+    await page.respond('/v1/internal/ui/services', [db]);
+    expect(page.text()).toContain('Loading');
+    const Checks = [
+      { CheckID: 'serfHealth', Status: 'passing' },
+      { CheckID: '_service_maintenance:db-1', ServiceID: 'db-1', Status: 'critical' },
+      { CheckID: 'up', ServiceID: 'db-2', Status: 'critical', Output: 'disk full' },
+    ];
+    const instances = [1, 2, 3].map((n) => ({ ID: `db-${n}`, Service: 'db' }));
+    await page.respond('/v1/internal/ui/nodes', [{ Node: 'n1', Services: instances, Checks }]);
+    expect(page.text()).toMatch(/critical db 1\/3 1 in maintenance.* disk full/);
   });
 
   test('show their last change if it is in the history', async () => {
@@ -105,7 +123,7 @@ test('overview: groups failures by cause, largest impact first, with check outpu
     InstanceCount: Nodes.length,
     ChecksPassing: Nodes.length - InstancesCritical,
     ChecksCritical: InstancesCritical,
-    InstancesCritical,
+    InstanceStates: { critical: InstancesCritical, passing: Nodes.length - InstancesCritical },
   });
   await page.respond('/v1/internal/ui/services', [
     service('web', ['n1', 'n2'], 1),
@@ -290,7 +308,9 @@ test('nodes: marks the leader in the list and on its page', async () => {
 
 test('overview: maintenance keeps its author after a move, and hides no failure on its node', async () => {
   const page = await showPage(<Overview />);
-  await page.respond('/v1/internal/ui/services', [{ Name: 'db', InstanceCount: 2, InstancesCritical: 2 }]);
+  await page.respond('/v1/internal/ui/services', [
+    { Name: 'db', InstanceCount: 2, InstanceStates: { critical: 1, maintenance: 1 } },
+  ]);
   const moved = { Node: 'n2', CheckID: '_service_maintenance:db-1', ServiceID: 'db-1' };
   await page.respond('/v1/health/state/critical', [
     { ...moved, ServiceName: 'db', Notes: 'new disks' },

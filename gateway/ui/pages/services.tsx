@@ -1,20 +1,20 @@
 /** All services, worst first. */
 
-import { parseJson } from '../api.ts';
+import { useMemo } from 'preact/hooks';
 import { FilteredList } from '../filtered-list.tsx';
 import { byUrgency } from '../health.ts';
 import { useHealthChanges } from '../health-changes.ts';
 import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
-import { readServices, type ServiceRow } from '../model.ts';
+import type { ServiceRow } from '../model.ts';
 import { Ago, HealthBar, Loaded, OtherStates, PageHead, StatusIcon, Tags } from '../parts.tsx';
-import { useLive, useScope } from '../scope.ts';
+import { useScope } from '../scope.ts';
+import { useServices } from '../services.ts';
 import { type Column, Table } from '../table.tsx';
 
 export function Services() {
-  const { dc, href } = useScope();
-  const services = useLive({ path: '/v1/internal/ui/services', query: { dc } }, (response) =>
-    readServices(parseJson(response)).sort(worstFirst),
-  );
+  const { href } = useScope();
+  const services = useServices();
+  const sorted = useMemo(() => services.value?.toSorted(worstFirst) ?? [], [services.value]);
   const changes = useHealthChanges(services.value);
   const columns: readonly Column<ServiceRow>[] = [
     {
@@ -66,7 +66,7 @@ export function Services() {
         {(rows) =>
           rows.length > 0 && (
             <FilteredList
-              items={rows}
+              items={sorted}
               search={({ name, tags, nodes }) => ({ name: [name], tag: tags, node: nodes })}
               status={({ state, inMaintenance }) => ({ state, isInMaintenance: inMaintenance > 0 })}
               noun={['service', 'services']}
