@@ -195,6 +195,11 @@ export function failureLog(
   };
 }
 
+/** Clients send their tokens to the instances of `consul`, and DNS lists them as its name servers. */
+export function nameProblem(name: string): string | undefined {
+  return name.toLowerCase() === 'consul' ? 'the name "consul" is reserved for the servers' : undefined;
+}
+
 /** Splits at commas, except those escaped as `\,`, and drops empty tags. */
 export function parseTags(text: string): string[] {
   return text

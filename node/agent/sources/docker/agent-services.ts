@@ -40,14 +40,19 @@ type LocalWrite = Write<ContainerInstance, LocalEntry>;
 export class AgentServices implements Target<ContainerInstance, LocalEntry> {
   readonly #o: AgentServicesOptions;
   readonly #written = new Map<string, Written>();
+  /** IDs from before the agent's start that may belong to a container that has not been inspected yet. */
+  #unexplained: Set<string> | undefined;
 
   constructor(options: AgentServicesOptions) {
     this.#o = options;
   }
 
-  /** Forgets the instances that are no longer declared. */
-  retain(instances: readonly ContainerInstance[]): void {
+  /** Forgets the instances that are no longer declared. @param isComplete whether all containers are known */
+  retain(instances: readonly ContainerInstance[], isComplete: boolean): void {
     const ids = new Set(instances.map(({ id }) => id));
+    this.#unexplained = isComplete
+      ? new Set()
+      : (this.#unexplained ?? new Set(this.#o.local.services().keys())).difference(ids);
     for (const id of this.#written.keys()) if (!ids.has(id)) this.#written.delete(id);
   }
 
@@ -83,7 +88,8 @@ export class AgentServices implements Target<ContainerInstance, LocalEntry> {
 
   remove(entries: readonly LocalEntry[]): Promise<Refusals<LocalEntry>> {
     return refusalsOf(entries, async ({ id }) => {
-      if (this.#own(id) !== undefined) await this.#o.local.deregisterService(this.#agentCaller(), id);
+      if (this.#own(id) !== undefined && !this.#unexplained?.has(id))
+        await this.#o.local.deregisterService(this.#agentCaller(), id);
     });
   }
 

@@ -5,7 +5,7 @@ import { DOCKER_OWNER, withOwner } from '../../../../shared/targets/definition.t
 import { isAnyAddress } from '../../../config/addresses.ts';
 import type { Config } from '../../../config/config.ts';
 import type { CheckResult } from '../../checks/types.ts';
-import { type DesiredSet, type Instance, type Problem, parseTags } from '../reconciler.ts';
+import { type DesiredSet, type Instance, nameProblem, type Problem, parseTags } from '../reconciler.ts';
 import type { Binding, Container } from './container.ts';
 import type { RunningContainer } from './container-watch.ts';
 import { checkOf, isOn, LabelError, metaOf, nameLabels, settingsOf } from './labels.ts';
@@ -131,6 +131,9 @@ function definitionOf(
   const settings = settingsOf(container, exposed);
   const name = settings.get('name');
   if (name === undefined || isOn(settings.get('ignore'))) return undefined;
+  const Name = hasSeveralPorts && !name.isForPort ? `${name.value}-${exposed}` : name.value;
+  const problem = nameProblem(Name);
+  if (problem !== undefined) throw new LabelError(name, problem);
   const suffixes = protocol === 'tcp' ? [] : [protocol];
   const ID = settings.get('id')?.value ?? [nodeName, container.name, exposed, ...suffixes].join(':');
   const declared = checkOf(settings, address, port);
@@ -139,7 +142,7 @@ function definitionOf(
     ...(declared === undefined ? [] : [{ ...declared, CheckID: `service:${ID}` }]),
   ];
   const definition = {
-    Name: hasSeveralPorts && !name.isForPort ? `${name.value}-${exposed}` : name.value,
+    Name,
     Tags: [...parseTags(settings.get('tags')?.value ?? ''), ...suffixes],
     Address: address,
     Port: port,

@@ -12,6 +12,7 @@ import type { DockerApi } from './docker-api.ts';
 /** The events after which a container is inspected. */
 const CHANGES = /^(?:start|die|destroy|pause|unpause|rename|health_status|connect|disconnect)\b/;
 const DIED = 'died';
+const FAILED = 'failed';
 
 export interface RunningContainer extends Container {
   readonly isStopping: boolean;
@@ -31,6 +32,8 @@ export class ContainerWatch {
   #containers: Map<string, Container> | undefined;
   /** When each container last got each signal, or died. Inspection does not show that a container is stopping. */
   readonly #stops = new Map<string, Map<number | typeof DIED, number>>();
+  /** Containers of the first listing that have never been inspected. An earlier agent may have registered them. */
+  #unknown: Set<string> | undefined;
   readonly #outdated = new Set<string>();
   #woken = Promise.withResolvers<void>();
   /** Starts early, so that the daemon replays a stop that began before the agent started. */
@@ -50,6 +53,11 @@ export class ContainerWatch {
         return got(DIED) ? [] : { ...container, isStopping: got(container.stopSignal) || got(SIGKILL) };
       })
       .sort((a, b) => a.startedAtMs - b.startedAtMs);
+  }
+
+  /** Whether every container that ran at the agent's start has been inspected or has exited. */
+  isComplete(): boolean {
+    return this.#unknown?.size === 0;
   }
 
   /** Resolves when the signal aborts. Never rejects. */
@@ -137,10 +145,14 @@ export class ContainerWatch {
     const stopped = [...this.#stops.keys()];
     this.#outdated.clear();
     const listed = new Map<string, Container>();
+    const failed = new Set<string>();
     for (const id of await docker.list()) {
       const container = await this.#inspect(docker, id, signal);
-      if (container !== undefined) listed.set(id, container);
+      if (container === FAILED) failed.add(id);
+      const latest = container === FAILED ? this.#containers?.get(id) : container;
+      if (latest !== undefined) listed.set(id, latest);
     }
+    this.#unknown = this.#unknown?.intersection(failed) ?? failed;
     this.#containers = listed;
     for (const id of stopped) if (!listed.has(id) && !this.#outdated.has(id)) this.#stops.delete(id);
   }
@@ -149,22 +161,27 @@ export class ContainerWatch {
     for (const id of this.#outdated) {
       this.#outdated.delete(id);
       const container = await this.#inspect(docker, id, signal);
+      if (container === FAILED) continue;
+      this.#unknown?.delete(id);
       if (container === undefined) this.#containers?.delete(id);
       else this.#containers?.set(id, container);
       this.#o.onChange();
     }
   }
 
-  /** @returns undefined unless it is running. A container that cannot be inspected keeps its last state. */
-  async #inspect(docker: DockerApi, id: string, signal: AbortSignal): Promise<Container | undefined> {
+  /** @returns undefined unless it is running. Docker can hang on one container, which must not hold up the others. */
+  async #inspect(
+    docker: DockerApi,
+    id: string,
+    signal: AbortSignal,
+  ): Promise<Container | undefined | typeof FAILED> {
     try {
       const container = parseContainer(await docker.inspect(id));
       return container.isRunning ? container : undefined;
     } catch (error) {
-      // Before the first listing, it may have registered instances from an earlier run of the agent.
-      if (signal.aborted || this.#containers === undefined) throw error;
+      if (signal.aborted) throw error;
       this.#o.log.warn('cannot inspect a container', { container: id, error: messageOf(error) });
-      return this.#containers.get(id);
+      return FAILED;
     }
   }
 }

@@ -172,6 +172,7 @@ describe('labels', () => {
     ['CHECK_TTL', '30'],
     ['CHECK_HTPP', '/'],
     ['A.B', 'x'],
+    ['NAME', 'Consul'],
   ])('SERVICE_%s=%s is refused', ([name = '', value = '']) => {
     expect(outline([inspected({ NAME, [name]: value })])).toEqual([
       expect.stringContaining(`SERVICE_${name}: `),
@@ -192,7 +193,8 @@ describe('labels', () => {
 describe('registration', () => {
   const ID = 'n1:app:80';
 
-  async function start(first: object) {
+  /** @param inherited the IDs of instances that an earlier run of the agent has registered */
+  async function start(first: object, second?: object, inherited: string[] = []) {
     const env = simulatedEnv(1);
     const lines: string[] = [];
     const sink = {
@@ -215,11 +217,15 @@ describe('registration', () => {
       services: [{ ID: 'taken', Name: 'from-file' }],
       checks: [{ CheckID: 'docker:x', Name: 'x', TTL: 1e9 }],
     });
+    const Meta = { 'proconsul-owner': 'source:docker' };
+    for (const ID of inherited)
+      await local.registerService(CALLER, { ID, Name: 'web', Meta }, { source: 'api' });
     let events = new PassThrough({ objectMode: true });
     const world = {
       local,
       lines,
-      container: first as object | Error,
+      container: first,
+      second,
       status: () => local.checks().get(`docker:${ID}`)?.Status,
       async emit(Action: string, Attributes = {}) {
         events.write({
@@ -239,9 +245,11 @@ describe('registration', () => {
       },
     };
     const connect = async () => ({
-      list: async () => ['c1'],
-      inspect: async () =>
-        world.container instanceof Error ? Promise.reject(world.container) : world.container,
+      list: async () => (world.second ? ['c1', 'c2'] : ['c1']),
+      async inspect(id: string) {
+        const result = id === 'c1' ? world.container : world.second;
+        return result instanceof Error ? Promise.reject(result) : result;
+      },
       events: async () => (events = new PassThrough({ objectMode: true })),
     });
     const options = { config: HOST, env, log, local, connect, metrics: new Metrics() };
@@ -266,6 +274,25 @@ describe('registration', () => {
     await world.emit('die');
     expect(world.status()).toBeUndefined();
   });
+
+  test.for([
+    ['responds', inspected({ NAME: 'web' }, { Id: 'c2', Name: '/hung' }), ['n1:hung:80', 'taken']],
+    ['is gone', undefined, ['taken']],
+  ] as const)(
+    'a container that hangs at startup delays only pruning, until it %s',
+    async ([, later, kept]) => {
+      const inherited = ['n1:gone:80', 'n1:hung:80'];
+      const world = await start(inspected({ NAME: 'web' }), new Error('timed out'), inherited);
+      const ids = () => [...world.local.services().keys()].sort();
+      await world.wait(2, 60_000);
+      expect(ids()).toEqual([ID, ...inherited, 'taken']);
+      await world.emit('die');
+      expect(ids()).toEqual([...inherited, 'taken']);
+      world.second = later;
+      await world.wait(2, 60_000);
+      expect(ids()).toEqual(kept);
+    },
+  );
 
   test('the mirror check never expires, and maintenance mode outlasts a new address', async () => {
     const world = await start(inspected({ NAME: 'web' }));

@@ -45,7 +45,7 @@ export function startDockerRegistration(options: DockerOptions): () => void {
       const containers = watch.running();
       if (containers === undefined) return undefined;
       const desired = containerInstances(containers, config, watch.isUnreachable);
-      target.retain(desired.instances);
+      target.retain(desired.instances, watch.isComplete());
       return desired;
     },
     onPass: ({ problems }) => metrics.gauge(PROBLEMS).set(problems),

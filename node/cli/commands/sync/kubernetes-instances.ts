@@ -13,6 +13,7 @@ import { OWNER_KEY } from '../../../../shared/targets/definition.ts';
 import {
   type DesiredSet,
   type Instance,
+  nameProblem,
   type Problem,
   parseTags,
 } from '../../../agent/sources/reconciler.ts';
@@ -147,12 +148,12 @@ function isSynced({ annotations: { sync }, type }: KubernetesService, all: boole
 
 /** An invalid annotation is ignored, so that a typo neither removes the instances nor freezes their health. */
 function templateOf(source: KubernetesService, origin: string, owner: string, report: Report): Template {
-  const { annotations, name, namespace } = source;
+  const { annotations, namespace } = source;
   const { weight = '1', tags = '' } = annotations;
   if (!isUint16(weight)) report(ignored('weight', `it must be a number from 1 to ${MAX_UINT16}`));
   const service = {
     ...BLANK_SERVICE,
-    Service: annotations.name?.trim() || `${name}-${namespace}`,
+    Service: nameOf(source, report),
     Tags: [...new Set(['k8s', ...parseTags(tags)])],
     Meta: {
       ...declaredMeta(source, report),
@@ -163,6 +164,13 @@ function templateOf(source: KubernetesService, origin: string, owner: string, re
     Weights: { Passing: isUint16(weight) ? Number(weight) : 1, Warning: 1 },
   };
   return { origin, namespace, service, defaultPort: defaultPortOf(source, report) };
+}
+
+function nameOf({ annotations, name, namespace }: KubernetesService, report: Report): string {
+  const declared = annotations.name?.trim() ?? '';
+  const problem = nameProblem(declared);
+  if (problem !== undefined) report(ignored('name', problem));
+  return declared === '' || problem !== undefined ? `${name}-${namespace}` : declared;
 }
 
 function declaredMeta({ annotations, ports }: KubernetesService, report: Report): Record<string, string> {

@@ -119,6 +119,7 @@ test.for([
 
 test.for([
   ['sync', 'yes'],
+  ['name', 'Consul'],
   ['weight', '0'],
   ['port', 'absent'],
   ['meta-a.b', 'x'],
