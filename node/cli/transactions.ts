@@ -7,7 +7,7 @@ import type { ApiClient } from './api-client.ts';
 /** The servers' limit on operations per transaction. */
 export const MAX_TXN_OPERATIONS = 128;
 /** Size budget per transaction, after base64 encoding. The servers' limit is 512 KiB. */
-const MAX_TXN_LENGTH = 400_000;
+export const MAX_TXN_LENGTH = 400_000;
 
 /** Splits items into batches of at most `maxItems` that fit a transaction. A larger item is alone in its batch. */
 export function* batches<T>(

@@ -5,6 +5,9 @@ import { once } from 'node:events';
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { request } from 'undici';
+import { createApiClient } from '../../../node/cli/api-client.ts';
+import { CatalogNode } from '../../../node/cli/commands/sync/catalog-node.ts';
+import { realEnv } from '../../../shared/env.ts';
 import type { HealthEntry, NodeWithServiceList } from '../../../shared/model/catalog.ts';
 import { eventuallyHolds } from '../../../shared/testing/eventually.ts';
 import { CURRENT } from '../release-cluster.ts';
@@ -147,6 +150,8 @@ async function steps(scenario: Scenario): Promise<void> {
   await inSync(standby);
   writer = standby;
 
+  await rejectsFormerWriter(scenario);
+
   // An outage of the API server, across which the service account token is replaced.
   await mountServiceAccount(scenario, 'second');
   await sh('kubectl delete serviceaccount first');
@@ -173,9 +178,34 @@ async function steps(scenario: Scenario): Promise<void> {
   await until(async () => !(await isReady(writer)));
   await gateway.run(CURRENT);
   await until(async () => (await servicesOn('k8s-sync-prod')).length === FILLERS + 2);
+  // Only the expiry of its session may end a term, never a lost connection.
+  assert.doesNotMatch(writer.output(), /no longer the writer.*\/v1\//);
+
+  // An instance that fits no transaction does not hold up the others.
+  const annotations = { 'consul.hashicorp.com/service-name': 'x'.repeat(200_000) };
+  await prod.call('PATCH', `${DEFAULT_NAMESPACE}/services/edge`, { metadata: { annotations } });
+  await prod.call('DELETE', `${DEFAULT_NAMESPACE}/services/filler-2`);
+  await shows('filler-2-default', []);
+  await until(() => /Service default\/edge .*too large/.test(writer.output()));
 
   const onAgent = await run(['-cluster=x', '-node=server1'], { ...inPod, CONSUL_HTTP_TOKEN: cluster.token });
   await until(async () => (await (await onAgent.get('/ready')).text()).includes('belongs to an agent'));
+}
+
+/** Replays what a writer would send after another replica has taken its lock. */
+async function rejectsFormerWriter({ api, cluster, gateway }: Scenario): Promise<void> {
+  const { ID: session } = await api<{ ID: string }>('session/create', { Node: 'server1' });
+  const { signal } = new AbortController();
+  const env = { CONSUL_HTTP_ADDR: gateway.url, CONSUL_HTTP_TOKEN: cluster.token };
+  const io = { env, out() {}, err() {}, readStdin: async () => Buffer.of(), clock: realEnv.clock };
+  const client = await createApiClient(new Map(), { ...io, interrupted: signal });
+  const scope = { node: 'k8s-sync-prod', owner: 'source:kubernetes/prod', all: false };
+  const former = new CatalogNode(client, scope, { key: LOCK.slice('kv/'.length), session, signal });
+  const [entry] = await former.read(false);
+  assert.ok(entry);
+  const wanted = { id: entry.id, origin: '', service: { ...entry.service, Tags: [] }, check: undefined };
+  await assert.rejects(former.write([{ wanted, present: entry }]), /session/);
+  await assert.rejects(former.remove([entry]), /session/);
 }
 
 async function createWorkloads(prod: Kubernetes, west: Kubernetes): Promise<void> {

@@ -7,7 +7,7 @@ import { OWNER_KEY } from '../../../../shared/targets/definition.ts';
 import { isSameCheck, isSameService } from '../../../agent/anti-entropy/same.ts';
 import type { Entry, Refusals, Target, Write } from '../../../agent/sources/reconciler.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { batches, MAX_TXN_OPERATIONS, transact } from '../../transactions.ts';
+import { batches, MAX_TXN_LENGTH, MAX_TXN_OPERATIONS, transact } from '../../transactions.ts';
 import { type CatalogInstance, SOURCE_META, type SyncScope } from './kubernetes-instances.ts';
 
 export const REQUEST_TIMEOUT_MS = 30_000;
@@ -135,12 +135,16 @@ export class CatalogNode implements Target<CatalogInstance, CatalogEntry> {
     const guards = [this.#fence(), { Node: { Verb: 'get', Node: { Node: this.#scope.node } } }];
     const maxOperations = items.reduce((most, item) => Math.max(most, operationsOf(item).length), 1);
     const maxItems = Math.floor((MAX_TXN_OPERATIONS - guards.length) / maxOperations);
-    const refusals = new Map<T, string>();
-    for (const batch of batches(
-      items,
-      (item) => Buffer.byteLength(JSON.stringify(operationsOf(item))),
-      maxItems,
-    )) {
+    const lengths = new Map(
+      items.map((item) => [item, Buffer.byteLength(JSON.stringify(operationsOf(item)))]),
+    );
+    const lengthOf = (item: T) => lengths.get(item) ?? 0;
+    // The servers would refuse the whole request, which ends the pass for all other instances.
+    const { fitting = [], oversized = [] } = Object.groupBy(items, (item) =>
+      lengthOf(item) > MAX_TXN_LENGTH ? 'oversized' : 'fitting',
+    );
+    const refusals = new Map(oversized.map((item) => [item, 'an instance is too large for a transaction']));
+    for (const batch of batches(fitting, lengthOf, maxItems)) {
       const refused = await this.#inTime((signal) =>
         transact(this.#client, batch, operationsOf, { guards, signal }),
       );
