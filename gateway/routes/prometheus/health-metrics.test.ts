@@ -122,3 +122,13 @@ test('lets other requests run while it renders a large catalog', async () => {
   expect(text.match(/^consul_service_tag\{/gm)).toHaveLength(2000);
   expect(text.match(/^# TYPE consul_service_tag /gm)).toHaveLength(1);
 });
+
+test('reads from the leader if a view follows a server that has lost contact with it', async () => {
+  const read: HealthMetricsOptions['read'] = async (target) =>
+    target.includes('stale')
+      ? json(dump('passing'), ['X-Consul-Knownleader', 'false'])
+      : json(dump('critical'));
+  expect(await setUp({ read }).scrape()).toContain('{service_name="web",status="critical"} 1');
+  const poller = { hasLeader: () => false, isPlainConsul: () => false };
+  expect(await setUp({ read, poller }).scrape()).toMatch(/^consul_raft_leader 0$.*status="passing"} 1$/ms);
+});
