@@ -1,9 +1,9 @@
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { runCli } from '../testing/run-cli.ts';
 
 let out: string;
@@ -112,4 +112,43 @@ test('adopts a CA without copying its key, and rejects a key of another CA', asy
   const { auto_encrypt, encrypt, retry_join } = config('server1');
   expect(JSON.parse(read('join.json'))).toEqual({ retry_join, encrypt });
   expect(auto_encrypt).toEqual({ allow_tls: true });
+});
+
+describe('-primary', () => {
+  const secondary = (...args: string[]) =>
+    runCli(['init', `-out=${out}/dc2`, `-primary=${out}`, `-replication-token-file=${out}/token`, ...args]);
+  const valid = ['-datacenter=dc2', '-address=10.0.1.1'];
+  beforeEach(async () => {
+    await init('-address=10.0.0.1');
+    writeFileSync(join(out, 'token'), 'secret\n');
+  });
+
+  test('shares the CA, gossip key and tokens, but not the management token', async () => {
+    const { code, out: stdout } = await secondary(...valid);
+    expect(code).toBe(0);
+    expect(stdout).toContain(`cat ${out}/management.token`);
+    expect(readdirSync(join(out, 'dc2')).sort()).toEqual(['client', 'gateway', 'server1']);
+    const { encrypt, acl } = config('server1');
+    const shared = { datacenter: 'dc2', primary_datacenter: 'dc1', encrypt, retry_join: ['10.0.1.1'] };
+    expect(config('dc2/server1')).toMatchObject({ ...shared, retry_join_wan: ['10.0.0.1'] });
+    expect(config('dc2/server1').acl.tokens).toEqual({ agent: acl.tokens.agent, replication: 'secret' });
+    expect(config('dc2/client')).toMatchObject(shared);
+    expect(config('dc2/client').acl.tokens).toEqual({ agent: acl.tokens.agent });
+    expect(parseEnv(read('dc2/gateway/gateway.env')).GATEWAY_TOKEN).toBe(acl.tokens.initial_gateway);
+    const certificate = new X509Certificate(read('dc2/server1/cert.pem'));
+    expect(certificate.verify(new X509Certificate(read('consul-agent-ca.pem')).publicKey)).toBe(true);
+  });
+
+  test('refuses a datacenter that could not join', async () => {
+    const errorOf = async (...args: string[]) => (await secondary(...args)).err;
+    expect(await errorOf('-address=10.0.1.1')).toContain('must differ from the primary datacenter, dc1');
+    expect(await errorOf('-datacenter=dc2')).toContain('requires -address');
+    expect(await errorOf('-datacenter=dc2', '-address=10.0.0.1')).toContain('is a server of dc1');
+    expect(await errorOf(...valid, '-replication-token-file=')).toContain('must be given together');
+    expect(await errorOf(...valid, `-primary=${out}/none`)).toContain('none/server1/agent.json');
+    await secondary(...valid);
+    expect(await errorOf(...valid, `-primary=${out}/dc2`)).toContain('use the directory of dc1');
+    writeFileSync(join(out, 'token'), '');
+    expect(await errorOf(...valid)).toContain("must hold only a token's secret");
+  });
 });

@@ -11,9 +11,12 @@ import { makeFolder } from '../../agent/data-dir.ts';
 import type { CertifiedKey } from '../../tls/credentials.ts';
 import { bool, command as defineCommand, int, list, text } from '../command.ts';
 import { readNamedFile } from '../data-argument.ts';
+import { type PrimaryDatacenter, readPrimaryDatacenter } from './primary-datacenter.ts';
 
 const HTTPS_PORT = 8501;
 const MAX_SERVERS = 99;
+const CA_FILE = 'consul-agent-ca.pem';
+const CA_KEY_FILE = 'consul-agent-ca-key.pem';
 
 export const command = defineCommand({
   synopsis: 'Generates configuration and credentials for a secured cluster',
@@ -23,13 +26,22 @@ export const command = defineCommand({
   gossip key, certificates and ACL tokens that work from the first start.
   Never replaces a file.
 
-      $ proconsul init -out /etc/proconsul -address 10.0.0.1 -address 10.0.0.2 -address 10.0.0.3`,
+      $ proconsul init -out /etc/proconsul -address 10.0.0.1 -address 10.0.0.2 -address 10.0.0.3
+
+  With -primary, the new datacenter joins an existing one and shares its CA,
+  gossip key and tokens.`,
   flags: {
     servers: int('Number of servers. Default 3.', 3),
     address: list(
       'IP address or host name of a server, once for each. Default server1, server2 and so on. Repeatable.',
     ),
     datacenter: text('Datacenter of the cluster. Default dc1.', 'dc1'),
+    primary: text(
+      'Join the datacenter that `init` wrote to this directory. Requires -datacenter, -address and -replication-token-file.',
+    ),
+    'replication-token-file': text(
+      'File with a token that has `acl = "write"`, with which the servers copy ACLs from -primary.',
+    ),
     ca: text(
       'Adopt this CA certificate, such as that of a Consul cluster, so that machines keep their certificates. Also writes join.json for `move`.',
     ),
@@ -55,9 +67,12 @@ export const command = defineCommand({
     const addresses = address.length > 0 ? address : names;
     const validity = { days, nowMs: io.clock.nowMs() };
     const cluster = { addresses, dataDir: flags['data-dir'], datacenter, names, out, validity };
-    const adopted = adoptedAuthority(flags.ca, flags['ca-key'], validity.nowMs);
-    save(out, await filesOf({ ...cluster, adopted, allowsAutoEncrypt: flags['auto-encrypt'] }));
-    return nextSteps(out, names);
+    const primary = primaryToJoin(flags.primary, flags['replication-token-file'], flags);
+    const ofPrimary = (file: string) => (primary === undefined ? '' : join(flags.primary, file));
+    const [ca, caKey] = [flags.ca || ofPrimary(CA_FILE), flags['ca-key'] || ofPrimary(CA_KEY_FILE)];
+    const adopted = adoptedAuthority(ca, caKey, validity.nowMs);
+    save(out, await filesOf({ ...cluster, adopted, primary, allowsAutoEncrypt: flags['auto-encrypt'] }));
+    return nextSteps(out, names, primary === undefined ? undefined : resolve(flags.primary));
   },
 });
 
@@ -71,7 +86,27 @@ interface Cluster {
   readonly validity: { readonly days: number; readonly nowMs: number };
   /** An existing CA to use instead of a new one. */
   readonly adopted: CertifiedKey | undefined;
+  /** The datacenter to join, if this one is a secondary. */
+  readonly primary: PrimaryDatacenter | undefined;
   readonly allowsAutoEncrypt: boolean;
+}
+
+/** @throws Error if a flag is missing, or the new datacenter's name or an address is already the primary's */
+function primaryToJoin(
+  folder: string,
+  tokenFile: string,
+  own: { readonly address: readonly string[]; readonly datacenter: string },
+): PrimaryDatacenter | undefined {
+  if (folder === '' && tokenFile === '') return undefined;
+  if (folder === '' || tokenFile === '')
+    throw new Error('-primary and -replication-token-file must be given together');
+  const primary = readPrimaryDatacenter(folder, tokenFile);
+  if (own.datacenter === primary.name)
+    throw new Error(`-datacenter must differ from the primary datacenter, ${primary.name}`);
+  if (own.address.length === 0) throw new Error('-primary requires -address, once for each new server');
+  const taken = own.address.find((each) => primary.addresses.includes(each));
+  if (taken !== undefined) throw new Error(`-address ${taken} is a server of ${primary.name}`);
+  return primary;
 }
 
 /** @throws Error unless the files hold a valid CA and its key */
@@ -110,30 +145,35 @@ function check(
 }
 
 /**
- * Maps paths below `out` to file contents. The management token is last, so its presence marks a complete
- * run.
+ * Maps paths below `out` to file contents. In a primary datacenter the management token is last, so its
+ * presence marks a complete run.
  */
 async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
-  const { addresses, adopted, allowsAutoEncrypt, dataDir, datacenter, names, out, validity } = cluster;
+  const { addresses, adopted, allowsAutoEncrypt, dataDir, datacenter, names, out, primary, validity } =
+    cluster;
   const { createCaCertificate: createAuthority, createLeaf } = await import('../../tls/certificate.ts');
   // The CA must outlive the leaf certificates in order to sign their renewals.
   const authority =
     adopted ?? createAuthority({ ...validity, days: 2 * validity.days, permittedDomains: [] });
-  const [management, agent, gateway, discovery] = Array.from({ length: 4 }, () => randomUUID());
+  const [management, discovery] = [randomUUID(), randomUUID()];
+  const { agent, gateway } = primary?.tokens ?? { agent: randomUUID(), gateway: randomUUID() };
   const shared = {
     datacenter,
+    ...(primary !== undefined && { primary_datacenter: primary.name }),
     data_dir: dataDir,
     retry_join: addresses,
-    encrypt: randomBytes(32).toString('base64'),
+    encrypt: primary?.gossipKey ?? randomBytes(32).toString('base64'),
     // Plain HTTP and DNS stay on loopback.
     ports: { https: HTTPS_PORT },
     // monitoring/prometheus.yml relies on it.
     telemetry: { prometheus_retention_time: '24h', disable_hostname: true },
   };
   const acl = { enabled: true, default_policy: 'deny', enable_token_persistence: true };
-  const files = new Map([['consul-agent-ca.pem', authority.cert]]);
-  if (adopted === undefined) files.set('consul-agent-ca-key.pem', authority.key);
-  else
+  const files = new Map<string, string>();
+  // A secondary gets no copies of the operator's files, which would go out of date in a rotation.
+  if (primary === undefined) files.set(CA_FILE, authority.cert);
+  if (adopted === undefined) files.set(CA_KEY_FILE, authority.key);
+  else if (primary === undefined)
     files.set(
       'join.json',
       `${JSON.stringify({ retry_join: addresses, encrypt: shared.encrypt }, null, 2)}\n`,
@@ -181,21 +221,30 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
     initial_gateway: gateway,
     initial_discovery: discovery,
   };
+  const serverSettings =
+    primary === undefined
+      ? { acl: { ...acl, tokens: { agent, ...initial } } }
+      : {
+          retry_join_wan: primary.addresses,
+          acl: {
+            ...acl,
+            enable_token_replication: true,
+            tokens: { agent, replication: primary.tokens.replication },
+          },
+        };
   for (const [i, name] of names.entries())
     await addAgent(name, addresses[i], {
       node_name: name,
       server: true,
       bootstrap_expect: names.length,
       ...(allowsAutoEncrypt && { auto_encrypt: { allow_tls: true } }),
-      acl: { ...acl, tokens: { agent, ...initial } },
+      ...serverSettings,
     });
   await addAgent('client', undefined, { acl: { ...acl, tokens: { agent } } });
-  return files
-    .set('gateway/ca.pem', authority.cert)
-    .set(
-      'gateway/gateway.env',
-      // If an editor adds a BOM, systemd and shells lose only the first line.
-      `# Settings for proconsul-gateway -config-file
+  files.set('gateway/ca.pem', authority.cert).set(
+    'gateway/gateway.env',
+    // If an editor adds a BOM, systemd and shells lose only the first line.
+    `# Settings for proconsul-gateway -config-file
 GATEWAY_NODES=${addresses.map((each) => `https://${joinHostPort(each, HTTPS_PORT)}`).join(',')}
 GATEWAY_NODES_CA="${join(out, 'gateway/ca.pem')}"
 GATEWAY_NODES_TLS_NAMES=server.${datacenter}.consul,client.${datacenter}.consul
@@ -206,9 +255,9 @@ GATEWAY_STALE_IF_ERROR=2h
 GATEWAY_ACL_CACHE_TTL=2h
 GATEWAY_STATE_DIR="${join(dataDir, 'gateway')}"
 `,
-    )
-    .set('discovery.token', `${discovery}\n`)
-    .set('management.token', `${management}\n`);
+  );
+  if (primary !== undefined) return files;
+  return files.set('discovery.token', `${discovery}\n`).set('management.token', `${management}\n`);
 }
 
 /**
@@ -231,10 +280,11 @@ function save(out: string, files: ReadonlyMap<string, string>): void {
 const nextSteps = (
   out: string,
   names: readonly string[],
+  primaryFolder: string | undefined,
 ) => `==> Saved the files of a secured cluster to ${out}
 
 Copy ${names.join(', ')}, client and gateway to the same path on their machines.
-Keep the other files here: they grant full access to the cluster.
+${primaryFolder === undefined ? 'Keep the other files here: they grant full access to the cluster.' : `The CA and the tokens in ${primaryFolder} are valid in this datacenter too.`}
 
   each server         proconsul agent -config-file ${out}/server1/agent.json     # use that server's folder
   other machines      proconsul agent -config-file ${out}/client/agent.json
@@ -242,6 +292,6 @@ Keep the other files here: they grant full access to the cluster.
 
 API requests need a token:
 
-  export CONSUL_HTTP_TOKEN=$(cat ${out}/management.token)
+  export CONSUL_HTTP_TOKEN=$(cat ${primaryFolder ?? out}/management.token)
   curl -H "X-Consul-Token: $CONSUL_HTTP_TOKEN" http://127.0.0.1:8500/v1/catalog/nodes
 `;
