@@ -86,7 +86,7 @@ export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'certificate-ended',
     when: 'A certificate that the agent uses has expired.',
-    remedy: 'Replace the certificate and run `proconsul reload`. See docs/security.md.',
+    remedy: 'Replace the certificate and run `proconsul reload`. See docs/rotation.md.',
     find: perAgent((agent) => (certificateLeftS(agent) <= 0 ? 'a certificate has expired' : undefined)),
   },
   {
@@ -254,7 +254,7 @@ export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'certificate-ends',
     when: 'A certificate that the agent uses expires within 30 days.',
-    remedy: 'Replace the certificate and run `proconsul reload`. See docs/security.md.',
+    remedy: 'Replace the certificate and run `proconsul reload`. See docs/rotation.md.',
     find: perAgent((agent) => {
       const leftS = certificateLeftS(agent);
       return leftS > 0 && leftS < 30 * DAY_S && `a certificate expires in ${Math.floor(leftS / DAY_S)} days`;

@@ -1,0 +1,89 @@
+/**
+ * An administration machine and ten hosts, 10.0.0.1 to 10.0.0.5 and 10.0.1.1 to 10.0.1.5, for commands from the manual.
+ * Each host has its own network namespace and files. Scripts stand in for ssh, scp and the package's systemd units.
+ */
+
+import { execFile } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../launch/pool.ts';
+import { Network, serverAddress } from '../chaos/network.ts';
+import { temporaryFolder } from '../e2e/agent-process.ts';
+
+const HOSTS_PER_SITE = 5;
+const HOSTS = 2 * HOSTS_PER_SITE;
+
+export class Machines implements Disposable {
+  readonly #folder = temporaryFolder();
+  readonly #network = Network.create(HOSTS);
+  /** Stands for `/`. Each host mounts its own directory here. */
+  readonly #root = join(this.#folder.path, 'root');
+
+  constructor() {
+    const { path } = this.#folder;
+    for (const name of ['root/etc', 'bin']) mkdirSync(join(path, name), { recursive: true });
+    for (let i = 0; i < HOSTS; i++)
+      for (const name of ['etc/proconsul.d', 'var/log'])
+        mkdirSync(join(path, serverAddress(i), name), { recursive: true });
+    for (const [name, script] of Object.entries(this.#programs()))
+      writeFileSync(join(path, 'bin', name), `#!/bin/sh\nset -e\n${script}\n`, { mode: 0o755 });
+  }
+
+  /** Substitutes the test's addresses and directories. */
+  localize(text: string): string {
+    return text
+      .replaceAll(/\b10\.0\.([01])\.(\d|\$n)/g, (_, site: string, host: string) =>
+        serverAddress(0).replace(/\d+$/, () =>
+          host === '$n'
+            ? `$((n + ${Number(site) * HOSTS_PER_SITE}))`
+            : String(Number(host) + Number(site) * HOSTS_PER_SITE),
+        ),
+      )
+      .replaceAll(/\/(?:etc|var\/lib|var\/log)\/proconsul/g, (path) => this.#root + path);
+  }
+
+  /** Runs commands on the administration machine. @throws Error with their output if one fails */
+  run(commands: string): Promise<string> {
+    const { promise, resolve, reject } = Promise.withResolvers<string>();
+    const args = ['netns', 'exec', this.#network.hub, 'sh', '-ec', this.localize(commands)];
+    const env = { PATH: `${this.#folder.path}/bin:${process.env.PATH}` };
+    execFile('ip', args, { cwd: this.#root, env }, (error, stdout, stderr) =>
+      error === null ? resolve(stdout) : reject(new Error(`${commands}\n${stdout}${stderr}`)),
+    );
+    return promise;
+  }
+
+  [Symbol.dispose](): void {
+    this.#network[Symbol.dispose]();
+    this.#folder.remove();
+  }
+
+  #programs(): Record<string, string> {
+    const [root, hosts] = [this.#root, this.#folder.path];
+    return {
+      proconsul: `exec ${process.execPath} ${AGENT_PROGRAM} "$@"`,
+      // The package's user does not exist here.
+      chown: ':',
+      // `ip netns exec` also creates a mount namespace.
+      ssh: `host=\${1#root@}; shift
+        exec ip netns exec ${this.#network.hub}-s$((\${host##*.} - 1)) sh -c "mount --bind ${hosts}/$host ${root} && cd / && $*"`,
+      scp: `for target; do :; done
+        host=\${target%%:*}
+        for each; do shift; case $each in -q | "$target") ;; *) set -- "$@" "$each" ;; esac; done
+        cp "$@" "${hosts}/\${host#root@}\${target#*:${root}}"`,
+      systemctl: `for unit; do :; done
+        case $1 in
+          reload) kill -HUP $(cat ${root}/pid) ;;
+          stop) kill $(cat ${root}/pid); flock ${root}/running true ;;
+          start | enable)
+            if [ $unit = proconsul ]
+            then set -- ${AGENT_PROGRAM} agent -config-dir=${root}/etc/proconsul.d -data-dir=${root}/var/lib/proconsul
+            else set -- ${GATEWAY_PROGRAM} -config-file=${root}/etc/proconsul.d/gateway.env -processes=1 -state-dir=${root}/state
+            fi
+            flock -F ${root}/running ${process.execPath} "$@" >>${root}/var/log/proconsul 2>&1 </dev/null &
+            echo $! >${root}/pid ;;
+          *) exit 1 ;;
+        esac`,
+    };
+  }
+}
