@@ -15,6 +15,8 @@ const SECRET_KEYS: ReadonlySet<string> = new Set(['token', 'secret', 'secretid']
 export function maskedTarget(target: string): string {
   const at = target.indexOf('?');
   if (at === -1) return maskedPath(target);
+  // An identity provider's redirect carries the authorization code.
+  if (target.endsWith('/oidc/callback', at)) return `${maskedPath(target.slice(0, at))}?${HIDDEN}`;
   const pairs = target.slice(at + 1).split('&');
   return `${maskedPath(target.slice(0, at))}?${pairs.map(maskedPair).join('&')}`;
 }

@@ -56,6 +56,8 @@ test.each([
   ['/v1/acl/info/x', '/v1/acl/info/<hidden>'],
   ['/v1/acl/destroy/x?token=y', '/v1/acl/destroy/<hidden>?token=<hidden>'],
   ['/v1/acl/tokens', '/v1/acl/tokens'],
+  ['/prefix/ui/oidc/callback?code=x&state=y', '/prefix/ui/oidc/callback?<hidden>'],
+  ['/ui/dc1/services?state=critical', '/ui/dc1/services?state=critical'],
 ])('%s is shown as %s', (target, shown) => {
   expect(maskedTarget(target)).toBe(shown);
 });
