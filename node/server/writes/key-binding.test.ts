@@ -10,12 +10,19 @@ import {
 import { createAuthorizer } from '../../acl/authorizer.ts';
 import { TRUSTED } from '../../acl/caller.ts';
 import { parseRules } from '../../acl/rules.ts';
-import { floatingRegister, kvApply, txnApply, writeSessionOpen } from '../../rpc/endpoints.ts';
+import {
+  aclAuthMethodSet,
+  floatingRegister,
+  kvApply,
+  txnApply,
+  writeSessionOpen,
+} from '../../rpc/endpoints.ts';
 import { packRequest, requestOf, unpackRequest } from '../../rpc/messages.ts';
 import { MAX_REMEMBERED_WRITES } from '../../state/write-sessions.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { Harness } from '../testing/harness.ts';
 import { floatingCheck, floatingPart, kvWrite, registration, service, txnKv } from '../testing/samples.ts';
+import { setObjects } from './acl-commands.ts';
 import {
   checkApplied,
   onceField,
@@ -111,6 +118,19 @@ test('a placement is replayed without being stored, and only while it is current
   expect(() => register('n1', 'passing', 81)).toThrow(REQUEST_ID_MISMATCH);
   harness.write(floatingRegister, placement('n1', 'passing', 82));
   expect(register('n1')).toEqual(ignored);
+});
+
+test('an oidc auth method is replayed without storing its client secret', () => {
+  const harness = new Harness().raiseLevel();
+  const { store } = harness;
+  const method = { Name: 'sso', Type: 'oidc', Config: { OIDCClientSecret: 's3cret' } };
+  const id = requestIdOf(`${harness.write(writeSessionOpen, {})}.1.1`);
+  const request = { id, name: aclAuthMethodSet.name, args: { method }, digest: 'd', logs: [] };
+  const once = onceField(store, request, undefined, 0);
+  const saved = harness.apply({ ...setObjects('acl-auth-methods', method), once });
+  expect(saved).toMatchObject(method);
+  expect(storedText(harness)).not.toContain('s3cret');
+  expect(storedResultOf(store, request, undefined).applied).toEqual(saved);
 });
 
 test('a transaction result is stored only if the caller may read all of it', () => {

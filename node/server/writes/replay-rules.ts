@@ -1,5 +1,6 @@
 /** The endpoints whose arguments or results need special treatment under an idempotency key. */
 
+import type { AuthMethod } from '../../../shared/model/acl.ts';
 import type {
   FloatingCheck,
   FloatingCheckChange,
@@ -8,7 +9,7 @@ import type {
 } from '../../../shared/model/floating.ts';
 import type { TxnOp } from '../../../shared/model/txn.ts';
 import type { Authorizer } from '../../acl/authorizer.ts';
-import { floatingChecks, floatingRegister, txnApply } from '../../rpc/endpoints.ts';
+import { aclAuthMethodSet, floatingChecks, floatingRegister, txnApply } from '../../rpc/endpoints.ts';
 import { nameKey } from '../../state/byte-text.ts';
 import { placedHere, placedService } from '../../state/floating-records.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -57,20 +58,28 @@ interface PlacementReceipt extends PlacedService {
 
 /** The part of a command's result to store. Must be the same on every server. */
 export function storedPart(commandType: string, result: unknown): unknown {
+  // The client secret must not outlast the method. A retry carries the same configuration.
+  if (commandType === 'acl-set' && isOidcMethod(result)) return { ...result, Config: {} };
   const isPlacement = commandType === 'floating-register' || commandType === 'floating-checks';
   if (!isPlacement || !hasField(result, 'generation')) return result;
   const { id, generation } = result as PlacedService;
   return { id, node: '', generation: 0, since: 0, parts: [], written: generation } satisfies PlacementReceipt;
 }
 
-/** Reverses `storedPart`, provided that the placement is unchanged and on the agent that retries. */
+/** Reverses `storedPart`. A placement is restored only if it is unchanged and on the agent that retries. */
 export function replayedResult(name: string, args: unknown, stored: unknown, tables: Tables): unknown {
+  if (name === aclAuthMethodSet.name && isOidcMethod(stored))
+    return { ...stored, Config: (args as { method: AuthMethod }).method.Config };
   if ((name !== floatingRegister.name && name !== floatingChecks.name) || !hasField(stored, 'written'))
     return stored;
   const { written, ...receipt } = stored as PlacementReceipt;
   const { node } = args as FloatingRegistration | FloatingCheckChange;
   const record = placedHere(tables, nameKey(typeof node === 'string' ? node : node.Node), receipt.id);
   return record?.generation === written ? placedService(tables, record) : receipt;
+}
+
+function isOidcMethod(value: unknown): value is AuthMethod {
+  return hasField(value, 'Config') && (value as AuthMethod).Type === 'oidc';
 }
 
 function hasField(value: unknown, name: string): boolean {
