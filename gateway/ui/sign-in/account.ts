@@ -4,11 +4,11 @@ import { readToken, type Token } from '../acl.ts';
 import { ApiError, type CallApi, parseJson, postJson } from '../api.ts';
 import { record, records } from '../model.ts';
 
-export type Account = Pick<Token, 'description' | 'endsMs' | 'method' | 'user'>;
+export type Account = Pick<Token, 'description' | 'endsMs' | 'user'>;
 
 export const AUTHORIZE = '/v1/internal/acl/authorize';
 const SELF = '/v1/acl/token/self';
-const RECOVERY: Account = { description: 'Agent recovery token', endsMs: undefined, method: '', user: '' };
+const RECOVERY: Account = { description: 'Agent recovery token', endsMs: undefined, user: '' };
 
 /**
  * @returns null if the token of `call` does not exist
@@ -43,5 +43,21 @@ const SHOWN_RESOURCES = ['acl', 'key', 'node', 'operator', 'service', 'session']
 export async function seesNothing(call: CallApi): Promise<boolean> {
   if (!(await call({ path: '/v1/catalog/datacenters' })).isPartial) return false;
   const wanted = SHOWN_RESOURCES.map((Resource) => ({ Resource, Access: 'read-any' }));
-  return records(await postJson(call, AUTHORIZE, wanted)).every(({ Allow }) => Allow === false);
+  try {
+    return records(await postJson(call, AUTHORIZE, wanted)).every(({ Allow }) => Allow === false);
+  } catch (error) {
+    // Consul and releases before 0.4.0 reject `read-any`.
+    if (error instanceof ApiError && error.status === 400) return listsNothing(call);
+    throw error;
+  }
+}
+
+async function listsNothing(call: CallApi): Promise<boolean> {
+  const listings = await Promise.all([
+    call({ path: '/v1/catalog/nodes' }),
+    call({ path: '/v1/catalog/services' }),
+    call({ path: '/v1/kv/', query: { keys: true, separator: '/' }, acceptedStatus: 403 }),
+  ]);
+  // A name is a JSON string.
+  return listings.every(({ text }) => !/^\s*[[{].*"/s.test(text));
 }

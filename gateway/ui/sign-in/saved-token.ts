@@ -11,14 +11,18 @@ import { readStorage, writeStorage } from '../storage.ts';
 export interface SavedToken {
   /** '' if there is none. */
   read(): string;
-  /** @param token '' removes it @param isKept whether it outlasts the browser */
-  write(token: string, isKept: boolean): void;
+  /** Whether a login in this browser created the token. Other programs may be using a pasted one. */
+  isOwn(): boolean;
+  /** @param token '' removes it @param options `isKept`: whether it outlasts the browser */
+  write(token: string, options?: { readonly isKept: boolean; readonly isOwn?: boolean }): void;
   /** Calls `changed` when another tab may have written. */
   watch(changed: () => void): void;
 }
 
 /** A token for one tab, as earlier releases stored it. */
 const TAB_KEY = 'proconsul.token';
+/** Begins the ID of a token that `isOwn`. Base64 has no hyphen. */
+const OWN = 'own-';
 /** A cookie can reach another tab later than the storage event. */
 const COOKIE_WAIT_MS = 250;
 const MAX_COOKIE_WAITS = 120;
@@ -35,10 +39,12 @@ export function savedToken(root: string, { clock, random }: Env): SavedToken {
       if (sealed === undefined || pad === undefined) return readStorage('sessionStorage', TAB_KEY);
       return new TextDecoder().decode(xor(bytesFromBase64(sealed), bytesFromBase64(pad)));
     },
-    write(token, isKept) {
+    isOwn: () => readStorage('localStorage', key).startsWith(OWN),
+    write(token, { isKept, isOwn } = { isKept: false }) {
       const bytes = new TextEncoder().encode(token);
       const pad = random.bytes(bytes.length);
-      const [id, sealed, padText] = [random.bytes(6), xor(bytes, pad), pad].map(base64FromBytes);
+      const id = (isOwn ? OWN : '') + base64FromBytes(random.bytes(6));
+      const [sealed, padText] = [xor(bytes, pad), pad].map(base64FromBytes);
       const value = token === '' || isKept ? '; Max-Age=0' : `${id}.${padText}`;
       // biome-ignore lint/suspicious/noDocumentCookie: the Cookie Store API needs HTTPS.
       document.cookie = `${cookie}=${value}${attributes}`;

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { ApiError } from '../api.ts';
+import { seesNothing } from './account.ts';
 import { Session } from './session.ts';
 
 const WRITE = { method: 'PUT', path: '/v1/kv/a' };
@@ -8,19 +9,20 @@ const WRITE = { method: 'PUT', path: '/v1/kv/a' };
 /** An agent with the tokens `ada1`, `ada2` and `bob1`, and a tab that starts with `ada1`. */
 async function signedIn() {
   const valid = new Set(['ada1', 'ada2', 'bob1']);
-  const world = { valid, writes: [], saved: 'ada1', isDown: false, onStorage: () => undefined };
+  const world = { valid, writes: [], saved: 'ada1', isOwn: true, isDown: false, onStorage: () => undefined };
   const callWith = (token) => async (request) => {
     if (world.isDown) throw new ApiError(0, 'Failed to fetch');
     if (request.query?.stale && token === world.cached) return { isFound: true, text: '{}' };
     if ((token !== '' && !valid.has(token)) || request.query?.dc) throw new ApiError(403, 'ACL not found');
     if (request.method === 'PUT') world.writes.push(token);
     if (request.path === '/v1/acl/logout') valid.delete(token);
-    const account = { User: token.slice(0, 3), AuthMethod: token === 'bob1' ? '' : 'sso' };
+    const account = { User: token.slice(0, 3), AuthMethod: 'sso' };
     return { isFound: true, text: JSON.stringify(account) };
   };
   const saved = {
     read: () => world.saved,
-    write: (token) => Object.assign(world, { saved: token }),
+    isOwn: () => world.isOwn,
+    write: (token, { isOwn = false } = {}) => Object.assign(world, { saved: token, isOwn }),
     watch: (onStorage) => Object.assign(world, { onStorage }),
   };
   const session = new Session({ callWith, saved, clock: simulatedEnv(1).clock, onChange: () => undefined });
@@ -71,10 +73,25 @@ test('neither a refusal by another datacenter nor an outage ends the sign-in', a
   expect(world.saved).toBe('');
 });
 
-test('signing out destroys a login token, and no other', async () => {
+test('signing out destroys the token of a login in this browser, but no pasted one', async () => {
   const { session, world } = await signedIn();
   await session.signOut();
-  await session.signIn('bob1', false);
-  await session.signOut();
+  for (const pasted of ['bob1', 'ada2']) {
+    await session.signIn(pasted, false);
+    await session.signOut();
+  }
   expect([...world.valid]).toEqual(['ada2', 'bob1']);
+});
+
+test.each([
+  [{}, true],
+  [{ '/v1/catalog/nodes': '[{"Node":"n1"}]' }, false],
+  [{ '/v1/catalog/services': '{"web":[]}' }, false],
+  [{ '/v1/kv/': '["app/"]' }, false],
+])('Consul and earlier releases lack read-any, so their listings decide: %j', async (listings, expected) => {
+  const call = async ({ method, path }) => {
+    if (method === 'POST') throw new ApiError(400, 'Invalid access level for key resource: read-any');
+    return { isFound: true, isPartial: true, text: listings[path] ?? '[]' };
+  };
+  expect(await seesNothing(call)).toBe(expected);
 });

@@ -57,18 +57,17 @@ export class Session {
     const account = /^[ -~]+$/.test(token) ? await accountOf(this.#o.callWith(token)) : null;
     if (account === null) throw new ApiError(403, 'ACL not found');
     this.#turn++;
-    this.#o.saved.write(token, isKept);
+    this.#o.saved.write(token, { isKept });
     this.#enter(token, { kind: 'signed-in', account });
   }
 
   /** Ends the sign-in in every tab. @throws ApiError if a login token may still be valid */
   async signOut(): Promise<void> {
-    const { state } = this;
-    const call = this.#o.callWith(this.#visit.token);
-    this.#o.saved.write('', false);
+    const { callWith, saved } = this.#o;
+    const [call, isOwn] = [callWith(saved.read()), saved.isOwn() && saved.read() !== ''];
+    saved.write('');
     void this.#adopt('');
-    const account = state.kind === 'signed-in' && (state.account ?? (await accountOf(call)));
-    if (!account || account.method === '') return;
+    if (!isOwn) return;
     await call({ method: 'POST', path: '/v1/acl/logout' }).catch((error: unknown) => {
       if (!isUnknownToken(error)) throw error;
     });

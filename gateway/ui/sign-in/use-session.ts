@@ -27,7 +27,7 @@ export function useSession(root: string, apiPrefix: string, env: Env): SignIn {
     const session = new Session({ callWith, saved, clock: env.clock, onChange: () => redraw(undefined) });
     const login = completeOidc(call, root)?.then(
       ({ isKept, isPopup, token }) => {
-        saved.write(token, isKept);
+        saved.write(token, { isKept, isOwn: true });
         if (isPopup) window.close();
       },
       (error: unknown) => setFailure(messageOf(error)),
