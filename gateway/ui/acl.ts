@@ -112,8 +112,8 @@ function timeOf(json: unknown): number | undefined {
   return Date.parse(text(json)) || undefined;
 }
 
-/** Whether ACLs are enabled according to `/v1/agent/self`. A 403 implies that they are. */
-export function useHasAcls(): boolean {
+/** Whether ACLs are enabled according to `/v1/agent/self`, or undefined while loading. A 403 implies that they are. */
+export function useHasAcls(): boolean | undefined {
   const agent = useLive(
     { path: '/v1/agent/self', acceptedStatus: 403, everyMs: 600_000 },
     ({ text: body }) => {
@@ -121,5 +121,5 @@ export function useHasAcls(): boolean {
       return !isPermitted || record(record(JSON.parse(body)).DebugConfig).ACLsEnabled === true;
     },
   );
-  return agent.value === true;
+  return agent.value ?? (agent.error === undefined ? undefined : false);
 }

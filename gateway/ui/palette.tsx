@@ -30,7 +30,7 @@ const MAX_KEYS_BYTES = 4_000_000;
 export function Palette({ close }: { close: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [typed, setTyped] = useState('');
-  const pages = routesFor(useHasAcls()).map(
+  const pages = routesFor(useHasAcls() === true).map(
     ({ section, label }): Target => ({ name: label, kind: 'page', section, parts: [] }),
   );
   useLayoutEffect(() => dialog.current?.showModal(), []);

@@ -29,11 +29,11 @@ const MAX_BATCH = 64;
 const MAX_CACHED = 1000;
 const RECHECK_MS = 30_000;
 
-/** Batches and caches the checks of one token. A permission counts as granted unless an agent has denied it. */
+/** Batches and caches the checks of one token. If a check fails, the permission counts as granted. */
 export class Permissions {
   readonly #call: CallApi;
   readonly clock: Clock;
-  readonly #denied = new Set<string>();
+  readonly #allowed = new Map<string, boolean>();
   readonly #queue = new Map<string, (() => void)[]>();
 
   constructor(call: CallApi, clock: Clock) {
@@ -41,12 +41,12 @@ export class Permissions {
     this.clock = clock;
   }
 
-  /** @param key a permission as JSON */
-  isDenied(key: string): boolean {
-    return this.#denied.has(key);
+  /** @param key a permission as JSON @returns undefined unless an agent has responded */
+  isAllowed(key: string): boolean | undefined {
+    return this.#allowed.get(key);
   }
 
-  /** Updates `isDenied`, and calls `done`. */
+  /** Updates `isAllowed`, and calls `done`. */
   check(key: string, done: () => void): void {
     if (this.#queue.size === 0) this.clock.setTimer(0, () => void this.#flush());
     this.#queue.set(key, [...(this.#queue.get(key) ?? []), done]);
@@ -55,41 +55,50 @@ export class Permissions {
   async #flush(): Promise<void> {
     const queued = [...this.#queue];
     this.#queue.clear();
-    if (this.#denied.size > MAX_CACHED) this.#denied.clear();
+    if (this.#allowed.size > MAX_CACHED) this.#allowed.clear();
     for (let at = 0; at < queued.length; at += MAX_BATCH) {
       const batch = queued.slice(at, at + MAX_BATCH);
       const wanted = batch.map(([key]): unknown => JSON.parse(key));
       // Without a response, the last results stay in use.
       const results = records(await postJson(this.#call, AUTHORIZE, wanted).catch(() => []));
       for (const [i, [key, waiting]] of batch.entries()) {
-        if (results[i]?.Allow === false) this.#denied.add(key);
-        if (results[i]?.Allow === true) this.#denied.delete(key);
+        if (results[i] !== undefined) this.#allowed.set(key, results[i].Allow !== false);
         for (const done of waiting) done();
       }
     }
   }
 }
 
-/** Undefined if ACLs are disabled, and for another datacenter, whose policies the agent cannot evaluate. */
-export const PermissionsContext = createContext<Permissions | undefined>(undefined);
+/**
+ * Undefined if ACLs are disabled, and for another datacenter, whose policies the agent cannot evaluate. `loading` until
+ * both are known.
+ */
+export const PermissionsContext = createContext<Permissions | 'loading' | undefined>(undefined);
 
-/** @returns why the token lacks the permission, or undefined if it may have it */
-export function useDenial(permission: AclPermission): string | undefined {
-  const permissions = useContext(PermissionsContext);
+/** @returns undefined until the first check has ended */
+export function useIsAllowed(permission: AclPermission): boolean | undefined {
+  const context = useContext(PermissionsContext);
+  const permissions = context === 'loading' ? undefined : context;
   const key = JSON.stringify(permission);
-  const [, redraw] = useState<boolean>();
+  const [checked, setChecked] = useState<{ readonly key: string; readonly isAllowed: boolean }>();
   const [round, setRound] = useState(0);
   useEffect(() => {
-    permissions?.check(key, () => redraw(permissions.isDenied(key)));
+    permissions?.check(key, () => setChecked({ key, isAllowed: permissions.isAllowed(key) ?? true }));
     const timer = permissions?.clock.setTimer(RECHECK_MS, () => setRound(round + 1));
     return () => timer?.cancel();
   }, [permissions, key, round]);
+  if (context === undefined) return true;
+  return permissions?.isAllowed(key) ?? (checked?.key === key ? checked.isAllowed : undefined);
+}
+
+/** @returns why the token lacks the permission, or undefined if it may have it */
+export function useDenial(permission: AclPermission): string | undefined {
   const { Resource, Segment } = permission;
-  if (!permissions?.isDenied(key)) return undefined;
+  if (useIsAllowed(permission) !== false) return undefined;
   return `The token lacks ${Resource}:write${Segment && ` on “${Segment}”`}.`;
 }
 
-/** Hides actions that the token may not perform. */
+/** Shows actions once the token is known to be allowed to perform them. */
 export function IfAllowed({ to, children }: { to: AclPermission; children: ComponentChildren }) {
-  return useDenial(to) === undefined ? children : null;
+  return useIsAllowed(to) ? children : null;
 }

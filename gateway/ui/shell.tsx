@@ -27,11 +27,14 @@ export interface ShellProps {
 export function Shell({ root, path, section, parts, session, openPalette }: ShellProps) {
   const { call, clock, dc, href, openTokenDialog } = useScope();
   const hasAcls = useHasAcls();
-  const routes = routesFor(hasAcls);
+  const routes = routesFor(hasAcls === true);
   const datacenters = useLive({ path: '/v1/catalog/datacenters' }, (response) =>
     stringList(parseJson(response)),
   );
   const permissions = useMemo(() => new Permissions(call, clock), [call, clock, session.kind]);
+  const isLoading =
+    hasAcls === undefined || (hasAcls && (datacenters.value ?? datacenters.error) === undefined);
+  const ownPermissions = hasAcls && datacenters.value?.[0] === dc ? permissions : undefined;
   const hasPanes = ROUTES.some((route) => route.section === section && route.hasPanes);
   // In `/ui/services`, a section takes the place of the datacenter, unless a datacenter has that name.
   const lacksDatacenter = ROUTES.some((route) => route.section === dc) && !datacenters.value?.includes(dc);
@@ -87,9 +90,7 @@ export function Shell({ root, path, section, parts, session, openPalette }: Shel
             )}
           </Loaded>
         ) : (
-          <PermissionsContext.Provider
-            value={hasAcls && datacenters.value?.[0] === dc ? permissions : undefined}
-          >
+          <PermissionsContext.Provider value={isLoading ? 'loading' : ownPermissions}>
             <Page key={hasPanes ? `${dc} ${section}` : path} section={section} parts={parts} />
           </PermissionsContext.Provider>
         )}

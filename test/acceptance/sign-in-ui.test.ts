@@ -166,11 +166,20 @@ test('a token that ends asks again and keeps an unsaved form, on Workers under a
 });
 
 test('a read-only token is offered no write', async () => {
-  const hides = (...labels: string[]) =>
-    page.until(
-      `${labels} to be hidden`,
-      `![...document.querySelectorAll('main button, main a')].some((b) => ${JSON.stringify(labels)}.includes(b.innerText))`,
+  // Records every action that a page ever offers, however briefly.
+  const source = `window.offered = new Set();
+    new MutationObserver(() => {
+      for (const each of document.querySelectorAll('main button:enabled, main a')) offered.add(each.textContent);
+    }).observe(document, { childList: true, subtree: true });`;
+  await page.send('Page.addScriptToEvaluateOnNewDocument', { source });
+  const hides = async (...labels: string[]) => {
+    await page.until(
+      'the permissions',
+      `performance.getEntriesByType('resource').some(({ name }) => name.endsWith('/acl/authorize'))`,
     );
+    const offered = await page.evaluate<string[]>('[...offered]');
+    expect(labels.filter((label) => offered.includes(label))).toEqual([]);
+  };
   await cluster.call(client, 'kv/plain', 1);
   await cluster.call(client, 'session/create', { Name: 'job' });
   await signInAt(

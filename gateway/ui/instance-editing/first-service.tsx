@@ -4,7 +4,7 @@ import { useHasAcls } from '../acl.ts';
 import { shellQuote } from '../format.ts';
 import type { ServiceRow } from '../model.ts';
 import { EmptyState } from '../parts.tsx';
-import { useDenial, writingAny } from '../permissions.tsx';
+import { useIsAllowed, writingAny } from '../permissions.tsx';
 import { useScope } from '../scope.ts';
 
 /** The servers' own `consul` service does not count. */
@@ -15,7 +15,9 @@ export function FirstServiceIfEmpty({ services }: { services: readonly ServiceRo
 export function FirstService() {
   const { href, origin } = useScope();
   const hasAcls = useHasAcls();
-  if (useDenial(writingAny('service')) !== undefined)
+  const isAllowed = useIsAllowed(writingAny('service'));
+  if (isAllowed === undefined) return null;
+  if (!isAllowed)
     return (
       <EmptyState title="No visible services">
         No service is registered, or the token cannot read it.

@@ -37,7 +37,7 @@ export function ScrapeConfigPage() {
   const names = [...new Set([...(services.value ?? []), setting('service')])].filter(
     (name) => name !== '' && name !== 'consul',
   );
-  const config = scrapeConfig(new URL(origin), dc, hasAcls, setting);
+  const config = scrapeConfig(new URL(origin), dc, hasAcls === true, setting);
   return (
     <>
       <PageHead title="Scrape configuration" />

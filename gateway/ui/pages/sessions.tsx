@@ -9,7 +9,7 @@ import { readChanges } from '../history.ts';
 import { keyProblem, kvParts } from '../kv-key.ts';
 import { WriteFailure } from '../kv-parts.tsx';
 import { Ago, EmptyState, Facts, Loaded, PageHead } from '../parts.tsx';
-import { useDenial, writing } from '../permissions.tsx';
+import { useIsAllowed, writing } from '../permissions.tsx';
 import { Rows } from '../rows.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { readLocks, readSessions, type SessionRow } from '../sessions.ts';
@@ -178,7 +178,7 @@ function NodeLink({ node }: { node: string }) {
 function Release({ session, setFailure }: { session: Row; setFailure: (error: unknown) => void }) {
   const { announce, call, confirm, dc } = useScope();
   const { id, name, node } = session;
-  if (useDenial(writing('session', node)) !== undefined) return null;
+  if (!useIsAllowed(writing('session', node))) return null;
   const release = () => {
     setFailure(undefined);
     call({ method: 'PUT', path: `/v1/session/destroy/${encodeURIComponent(id)}`, query: { dc } }).then(
