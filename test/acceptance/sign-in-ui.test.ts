@@ -92,7 +92,11 @@ async function useToken(token: string) {
 
 test('a visitor signs in across an election, reaches the requested page, and signs out of every tab', async () => {
   const wanted = `${gateway.url}/ui/dc1/kv/app/limit/edit?filter=li`;
+  await page.send('Fetch.enable', { patterns: [{ urlPattern: '*/oidc-auth-methods' }] });
   await page.open(wanted);
+  await shows('Sign in to Proconsul');
+  expect(await page.evaluate('document.body.textContent')).toContain('Loading single sign-on methods');
+  await page.send('Fetch.disable');
   await shows('Sign in with Company');
   await expectAccessible();
   await useToken('wrong');

@@ -20,7 +20,7 @@ interface Method {
 
 /** @param problem why the last sign-in failed or ended, or '' */
 export function SignInForm({ actions, problem }: { actions: SignInActions; problem: string }) {
-  const [methods, setMethods] = useState<readonly Method[] | Error>([]);
+  const [methods, setMethods] = useState<readonly Method[] | Error>();
   const [failure, setFailure] = useState<string>();
   const [token, setToken] = useState('');
   const [isKept, setKept] = useState(false);
@@ -54,6 +54,7 @@ export function SignInForm({ actions, problem }: { actions: SignInActions; probl
           {shownFailure.replace('rpc error making call: ', '').slice(0, 500)}
         </p>
       )}
+      {methods === undefined && <p class="quiet loading">Loading single sign-on methods…</p>}
       {methods instanceof Error ? (
         <p class="quiet">
           The single sign-on methods could not be listed: {methods.message.slice(0, 200)}{' '}
@@ -62,7 +63,7 @@ export function SignInForm({ actions, problem }: { actions: SignInActions; probl
           </button>
         </p>
       ) : (
-        methods.map(({ name, label }) => (
+        methods?.map(({ name, label }) => (
           <button
             key={name}
             class="primary"
