@@ -275,6 +275,21 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     expect(Definition.Meta).toEqual({ team: 'storage' });
   });
 
+  test('on a phone, each toolbar takes one row and the page does not scroll sideways', async () => {
+    const phone = await browser.openWindow();
+    const screen = { width: 375, height: 667, deviceScaleFactor: 1, mobile: false };
+    await phone.send('Emulation.setDeviceMetricsOverride', screen);
+    await phone.send('Emulation.setScrollbarsHidden', { hidden: true });
+    await phone.open(`${site.gateway.url}/ui/dc1/instances`);
+    await phone.until('the list', `/Add instance.*Select all/s.test(document.body.innerText)`);
+    const wrapped = `['.head .actions', '.column-filters', '.controls .chips', '.selection']
+      .filter((selector) => document.querySelector(selector).offsetHeight > 55)`;
+    expect(await phone.evaluate(wrapped)).toEqual([]);
+    expect(await phone.evaluate('document.documentElement.scrollWidth')).toBe(screen.width);
+    await phone.open('about:blank');
+    await page.send('Page.bringToFront');
+  });
+
   test('says why an instance is read-only, and hides check headers from a read-only token', async () => {
     await open('dc1/instances?service=from-file', 'Read-only: file on server1');
     await press('from-file');
