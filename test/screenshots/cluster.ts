@@ -1,7 +1,7 @@
 /** Three servers with realistic addresses and ports, and fake hosts that only take part in gossip. */
 
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -48,7 +48,11 @@ export async function startCluster(
   execFileSync('ip', ['route', 'add', 'local', '10.20.0.0/16', 'dev', 'lo']);
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-screenshots-'));
   const clockFile = join(folder, 'time');
-  const setTime = (to: string) => writeFileSync(clockFile, String(Date.parse(to)));
+  const setTime = (to: string) => {
+    // A server that read the file while it is being written would see the year 1970.
+    writeFileSync(`${clockFile}.new`, String(Date.parse(to)));
+    renameSync(`${clockFile}.new`, clockFile);
+  };
   setTime(time);
   const first = servers[0]?.address ?? '';
   const config = join(folder, 'agent.json');
