@@ -8,7 +8,7 @@ const E2E = [
   'node/gossip/serf-interop.test.ts',
 ];
 
-/** Acceptance tests, which run documented procedures on whole installations, and other slow tests: `npm run test:rehearsals`. */
+/** Acceptance tests, which run documented procedures on whole installations, and other slow tests: `npm run test:acceptance`. */
 const ACCEPTANCE = [
   'test/acceptance/**/*.test.ts',
   'test/e2e/{chaos,consul-elections,docker,fuzz,import,majority-recovery,migration,packages,replacement-recovery,runbook,securing,ui,upgrade}.test.ts',
