@@ -110,6 +110,11 @@ test('cached responses are denied to revoked tokens, and to all tokens while the
   await request(agent.address, ROOT, `/v1/acl/token/${accessor}`, 'DELETE');
   await eventually(async () => (await read()) === 403, 'the token to be refused');
   expect((await request(gateway.url, READER, '/v1/watch?kv=a')).status).toBe(403);
+
+  const readAsRoot = async () => (await request(gateway.url, ROOT, '/v1/kv/a?stale')).status;
+  for (let i = 0; i < 50; i++) expect(await readAsRoot()).toBe(200);
   await agent.close();
   expect(await read()).toBeGreaterThanOrEqual(403);
+  // The valid token's last validation expires after a second.
+  await eventually(async () => (await readAsRoot()) >= 500, 'the valid token to be refused');
 });
