@@ -136,6 +136,8 @@ const job = (jobName: string, discovery: string) => `
   - job_name: ${jobName}
     scrape_interval: 1h
     scrape_timeout: 1s
+    # The targets' addresses are invented, so scrapes go to a closed local port.
+    proxy_url: http://127.0.0.1:1
     ${discovery}
 `;
 const consulJob = (jobName: string) =>
