@@ -223,7 +223,7 @@ describe.runIf(withHttp !== undefined)('http_sd_configs', () => {
       const response = await fetch(`${gateway.url}/v1/prometheus/sd${query}`, {
         headers: { Authorization: `Bearer ${TOKENS.discovery}` },
       });
-      expect(response.status).toBe(200);
+      if (response.status !== 200) throw new Error(`${response.status}: ${await response.text()}`);
       return (await response.json()) as { targets: string[]; labels: Record<string, string> }[];
     };
     expect((await scrape()).length).toBe(SERVICES + 1);
