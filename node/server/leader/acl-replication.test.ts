@@ -7,7 +7,13 @@ import { AgentTokens } from '../../acl/agent-tokens.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import { emptyJson } from '../../lib/go-json.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
-import { aclPolicyDelete, aclPolicySet, aclRoleSet, aclTokenSet } from '../../rpc/endpoints.ts';
+import {
+  aclPolicyDelete,
+  aclPolicyList,
+  aclPolicySet,
+  aclRoleSet,
+  aclTokenSet,
+} from '../../rpc/endpoints.ts';
 import { Harness } from '../testing/harness.ts';
 import { fakeLeaderContext } from '../testing/leader-context.ts';
 import { setObjects } from '../writes/acl-commands.ts';
@@ -20,6 +26,8 @@ let replication: AclReplication;
 /** The options of each read from the primary. If `failure` is set, reads throw it. */
 let requests: ReadOptions[];
 let failure: Error | undefined;
+/** The name of an endpoint whose reads fail. */
+let failing: string | undefined;
 
 beforeEach(() => {
   primary = new Harness(1);
@@ -27,6 +35,7 @@ beforeEach(() => {
   tokens = new AgentTokens(DEFAULT_CONFIG.acl.tokens);
   requests = [];
   failure = undefined;
+  failing = undefined;
   replication = new AclReplication({
     ...fakeLeaderContext({ datacenter: 'dc2', primaryDatacenter: 'dc1', env: secondary.env }),
     acl: { ...DEFAULT_CONFIG.acl, enabled: true, enableTokenReplication: true },
@@ -36,6 +45,7 @@ beforeEach(() => {
     read: async (endpoint, args, options) => {
       requests.push(options);
       if (failure !== undefined) throw failure;
+      if (endpoint.name === failing) throw new Error('timeout');
       // Time is simulated, so blocking queries return immediately.
       const { index, value } = primary.read(endpoint, args);
       return { meta: { index, knownLeader: true, lastContactMs: 0 }, value };
@@ -76,6 +86,28 @@ test('requires a replication token, then keeps global objects in sync', async ()
   primary.write(aclPolicySet, policy('web'));
   await settle();
   primary.write(aclPolicyDelete, { id: ID });
+  await settle();
+});
+
+test('stores no token before its policy, however late that is, and does not hold up the others', async () => {
+  const { ID } = primary.write(aclPolicySet, policy('web'));
+  for (const [Description, Policies] of [
+    ['linked', [{ ID, Name: '' }]],
+    ['plain', []],
+  ])
+    primary.write(aclTokenSet, {
+      token: { ...emptyJson(AclTokenRequest), Description, Policies },
+      isNew: true,
+    });
+  failing = aclPolicyList.name;
+  tokens.set('replication', 'secret');
+  const stored = () => secondary.store.tables.aclTokens.values().map(({ Description }) => Description);
+  await eventually(() => {
+    secondary.env.clock.advance(1000);
+    return stored().length > 0;
+  });
+  expect(stored()).toEqual(['plain']);
+  failing = undefined;
   await settle();
 });
 

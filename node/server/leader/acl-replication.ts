@@ -7,7 +7,7 @@ import { sleep } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import type { AclLink, AclToken, ReplicationStatus } from '../../../shared/model/acl.ts';
 import type { ReadOptions, ReadReply } from '../../rpc/backend.ts';
-import { aclPolicyList, aclPolicyRead, aclRoleList, aclTokenList } from '../../rpc/endpoints.ts';
+import { aclPolicyList, aclPolicyRead, aclRoleList, aclRoleRead, aclTokenList } from '../../rpc/endpoints.ts';
 import { type Blocking, follow } from '../../rpc/follow.ts';
 import { type AclObjects, POLICIES, ROLES, type Unindexed, withId } from '../../state/acl.ts';
 import { deleteObjects, setObjects } from '../writes/acl-commands.ts';
@@ -23,7 +23,7 @@ const GATHER_MS = 1000;
 const BATCH_BYTES = 512 * 1024;
 const HIDDEN = '<hidden>';
 
-/** A linked object that was deleted in the meantime never arrives. */
+/** After this time, the primary is asked whether a missing policy or role has been deleted. */
 const LINK_TIMEOUT_MS = 2000;
 const LINK_POLL_MS = 50;
 
@@ -156,8 +156,9 @@ export class AclReplication {
     const gone = [...known.keys()].filter((id) => !wantedIds.has(id));
     if (gone.length > 0) await propose(deleteObjects(table, ...gone));
     const changed = wanted.filter((object) => known.get(idOf(object)) !== object.Hash);
-    await this.#waitForLinks(changed, signal);
-    for (const batch of batches(changed)) {
+    const late = await this.#lateLinks(changed, signal);
+    const complete = changed.filter((object) => !linksOf(object).some(({ id }) => late.has(id)));
+    for (const batch of batches(complete)) {
       const command = setObjects(table, ...batch.map(withoutIndexes));
       const applied = await propose(command);
       if (!isRefused(applied)) continue;
@@ -165,19 +166,51 @@ export class AclReplication {
       await propose(deleteObjects(table, ...batch.map(idOf)));
       resultOf(await propose(command));
     }
+    if (late.size > 0) throw new Error(`${late.size} linked policies or roles have not been replicated yet`);
   }
 
-  /** Tables replicate independently, and a token stored before its new policy or role would be refused. */
-  async #waitForLinks(objects: readonly AclObjects[Replicated][], signal: AbortSignal): Promise<void> {
-    const { env, tables } = this.#parts;
-    const policies = objects.flatMap((object) => ('Policies' in object ? (object.Policies ?? []) : []));
-    const roles = objects.flatMap((object) => ('Roles' in object ? (object.Roles ?? []) : []));
-    const isComplete = () =>
-      policies.every(({ ID }) => withId(tables(), POLICIES, ID)) &&
-      roles.every(({ ID }) => withId(tables(), ROLES, ID));
-    for (let waitedMs = 0; waitedMs < LINK_TIMEOUT_MS && !isComplete(); waitedMs += LINK_POLL_MS)
+  /**
+   * Tables replicate independently, and a token stored before its new policy or role would be refused.
+   *
+   * @returns the IDs of the links that exist in the primary and have not arrived in time
+   */
+  async #lateLinks(objects: readonly AclObjects[Replicated][], signal: AbortSignal): Promise<Set<string>> {
+    const { agentTokens, env, primaryDatacenter, read, tables } = this.#parts;
+    const links = [...new Map(objects.flatMap(linksOf).map((link) => [link.id, link])).values()];
+    const isMissing = ({ id, isRole }: Link) =>
+      !(isRole ? withId(tables(), ROLES, id) : withId(tables(), POLICIES, id));
+    for (let waitedMs = 0; waitedMs < LINK_TIMEOUT_MS && links.some(isMissing); waitedMs += LINK_POLL_MS)
       await sleep(env.clock, LINK_POLL_MS, signal);
+    const options: ReadOptions = {
+      datacenter: primaryDatacenter,
+      token: agentTokens.replication,
+      consistency: 'default',
+      signal,
+    };
+    const late = new Set<string>();
+    for (const { id, isRole } of links.filter(isMissing)) {
+      const args = { id, name: '' };
+      const { value } = await (isRole
+        ? read(aclRoleRead, args, options)
+        : read(aclPolicyRead, args, options));
+      if (value !== null) late.add(id);
+    }
+    return late;
   }
+}
+
+interface Link {
+  readonly id: string;
+  readonly isRole: boolean;
+}
+
+function linksOf(object: AclObjects[Replicated]): Link[] {
+  const policies = 'Policies' in object ? (object.Policies ?? []) : [];
+  const roles = 'Roles' in object ? (object.Roles ?? []) : [];
+  return [
+    ...policies.map(({ ID }) => ({ id: ID, isRole: false })),
+    ...roles.map(({ ID }) => ({ id: ID, isRole: true })),
+  ];
 }
 
 type Tables = ReturnType<LeaderContext['tables']>;
