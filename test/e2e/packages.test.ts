@@ -92,6 +92,7 @@ apt install ./proconsul_*.deb
 ${restarts}
 ssh ${address(CLIENT)} systemctl restart proconsul
 ssh ${address(GATEWAY)} systemctl restart proconsul-gateway
+until on ${address(GATEWAY)} catalog datacenters; do sleep 1; done
 say "upgraded: $(proconsul upgrade check)"
 say "data preserved: $(on ${address(GATEWAY)} kv get kept)"
 
