@@ -40,7 +40,7 @@ await build({
     },
   ],
 });
-await build({ ...ui, entry: ['shared/targets/readers.ts'] });
+await build({ ...ui, entry: ['shared/apply/readers.ts'] });
 const uiFiles = Object.keys(UI_FILE_TYPES).map((name) => [name, readFileSync(`dist/ui/${name}`, 'utf8')]);
 const embeddedUi = { PROCONSUL_UI: JSON.stringify(Object.fromEntries(uiFiles)) };
 
@@ -75,7 +75,7 @@ export default defineConfig([
     ...agentAndCli,
     entry: {
       main: 'node/main.ts',
-      'front-thread': 'node/http/front/front-thread.ts',
+      'http-thread': 'node/http/workers/http-thread.ts',
       'dns-thread': 'node/agent/dns/dns-thread.ts',
       'authority-thread': 'node/tls/authority-thread.ts',
     },

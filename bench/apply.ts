@@ -15,10 +15,10 @@ import { parseArgs, promisify } from 'node:util';
 import { dump } from 'js-yaml';
 import { Client, interceptors } from 'undici';
 import { AGENT_PROGRAM, fetchJson, freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
+import { fileForm } from '../shared/apply/definition.ts';
+import { writeCsv } from '../shared/apply/tables/csv.ts';
+import { workbookOf } from '../shared/apply/testing/workbook.ts';
 import type { ServiceDefinition } from '../shared/model/definitions.ts';
-import { fileForm } from '../shared/targets/definition.ts';
-import { writeCsv } from '../shared/targets/tables/csv.ts';
-import { workbookOf } from '../shared/targets/testing/workbook.ts';
 
 const { values: flags } = parseArgs({
   options: {

@@ -29,7 +29,7 @@ const OUT = join(ROOT, 'dist/packages');
 const DEBIAN_NAMES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64' };
 
 /** Worker thread entry points; see `node/threads.ts`. */
-const THREADS = ['front-thread', 'dns-thread', 'authority-thread'];
+const THREADS = ['http-thread', 'dns-thread', 'authority-thread'];
 
 const given = process.argv.slice(2);
 const work = mkdtempSync(join(tmpdir(), 'proconsul-package-'));

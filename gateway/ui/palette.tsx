@@ -1,8 +1,8 @@
 /** A command palette that searches pages, services, nodes and keys by name, and instances and nodes by address. */
 
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { idOf } from '../../shared/apply/definition.ts';
 import { defaultPort } from '../../shared/service-ports.ts';
-import { idOf } from '../../shared/targets/definition.ts';
 import { useHasAcls } from './acl.ts';
 import { ApiError, parseJson, queryText } from './api.ts';
 import { bestMatches } from './filter.ts';

@@ -7,7 +7,6 @@ import { traced } from '../lib/telemetry.ts';
 import { type AccessRules, accessRules } from './access.ts';
 import { beginAudit } from './audit.ts';
 import { require } from './authorize.ts';
-import type { CacheHits } from './front/messages.ts';
 import type { Incoming, Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
 import { QuerySyntaxError } from './query-string.ts';
@@ -19,6 +18,7 @@ import { redirectReply, sendReply, sendStream } from './respond.ts';
 import type { Route, Router } from './router.ts';
 import { unroutedReply } from './ui.ts';
 import { cleanPath, escapePath, parseTarget, type RequestTarget } from './url-path.ts';
+import type { CacheHits } from './workers/messages.ts';
 
 const NO_HEADERS: readonly string[] = [];
 const EMPTY_FAILURE: Reply = { status: 500, headers: NO_HEADERS, body: '' };
@@ -109,7 +109,7 @@ export function createDispatcher(
         if (isStream(reply)) sendStream(response, reply, rules.headers);
         else {
           // Disable worker caching while requests are logged, because only the main thread logs them.
-          const sent = isLogged && reply.terms !== undefined ? { ...reply, terms: undefined } : reply;
+          const sent = isLogged && reply.stamp !== undefined ? { ...reply, stamp: undefined } : reply;
           sendReply(incoming, response, closingWhenDone(sent), rules.headers, true);
         }
       } catch (error) {
@@ -134,7 +134,7 @@ export function createDispatcher(
 
   /** Disables keep-alive during shutdown. */
   function closingWhenDone(reply: Reply): Reply {
-    return lifetime.waits.isClosing ? { ...reply, closes: true, terms: undefined } : reply;
+    return lifetime.waits.isClosing ? { ...reply, closes: true, stamp: undefined } : reply;
   }
 
   function count({ times, tookMs, url }: CacheHits): void {

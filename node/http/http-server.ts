@@ -4,11 +4,11 @@ import { AgentCache } from '../rpc/agent-cache.ts';
 import type { JsonReply } from '../rpc/backend.ts';
 import { BlockingQueryTracker } from './blocking-query-tracker.ts';
 import { createDispatcher, type Dispatcher } from './dispatch.ts';
-import { openWorkerListeners } from './front/front.ts';
 import { acceptGateways } from './gateways.ts';
 import { type Listeners, type ListenersOptions, openListeners } from './listeners.ts';
 import type { HttpServer, HttpServerOptions } from './options.ts';
 import { ROUTER } from './routes/table.ts';
+import { openWorkerListeners } from './workers/workers.ts';
 
 export type { HttpServer, HttpServerOptions } from './options.ts';
 

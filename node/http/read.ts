@@ -71,7 +71,7 @@ export function serveRead<Args, Result>(
     isTranslated ? readWanJson(backend, endpoint, args, options) : backend.readJson(endpoint, args, options),
   ).then((reply) => {
     const rendered = render(reply, successHeaders(reply.meta, parsed, style));
-    return reply.terms === undefined ? rendered : { ...rendered, terms: reply.terms };
+    return reply.stamp === undefined ? rendered : { ...rendered, stamp: reply.stamp };
   }, failed);
 }
 

@@ -21,7 +21,7 @@ export interface Reply {
   /** Close the connection after this response. */
   readonly closes?: boolean;
   /** Encoded validity conditions under which a worker thread may cache this response. */
-  readonly terms?: string | undefined;
+  readonly stamp?: string | undefined;
 }
 
 /** A streamed response of unknown length, such as the log stream. Headers are flushed immediately. */

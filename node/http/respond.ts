@@ -9,7 +9,7 @@ import type { Reply, StreamReply, StreamSink } from './reply.ts';
 const INLINE_BELOW_BYTES = 4096;
 
 /** Passes the cache validity conditions to the worker thread that writes the response. */
-export const VALIDITY_HEADER = 'X-Proconsul-Terms';
+export const VALIDITY_HEADER = 'X-Proconsul-Validity';
 
 const CHUNK_BYTES = 256 * 1024;
 const NO_BYTES = new Uint8Array(0);
@@ -54,7 +54,7 @@ function write(response: Outgoing, reply: Reply, body: JsonBody | string, extra:
   const length = typeof body === 'string' ? Buffer.byteLength(body, 'utf8') : body.length;
   if (isDirect) writeResponse(response, reply.status, headers, body, length);
   else {
-    if (reply.terms !== undefined && response.isForClient) headers.push(VALIDITY_HEADER, reply.terms);
+    if (reply.stamp !== undefined && response.isForClient) headers.push(VALIDITY_HEADER, reply.stamp);
     response.respond(reply.status, headers, body, length);
   }
 }

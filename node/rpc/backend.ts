@@ -51,7 +51,7 @@ export interface JsonReply {
   /** The value is null, `[]` or `{}`. */
   readonly isEmpty: boolean;
   /** Worker threads may serve this response from cache while the stamp is valid; see `CacheValidity`. */
-  readonly terms?: string | undefined;
+  readonly stamp?: string | undefined;
 }
 
 /** Failures are `ConsulError`s. For a write, their `applied` field indicates whether a retry is safe. */

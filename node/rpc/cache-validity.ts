@@ -50,7 +50,7 @@ export class CacheValidity {
   }
 
   /** Returns a validity stamp for `CacheValidityView`, which holds until the slot is invalidated. */
-  terms(slot: number): string {
+  stamp(slot: number): string {
     return `${slot} ${Atomics.load(this.#generations, slot)}`;
   }
 

@@ -1,5 +1,6 @@
 /** ACL filters for RPC results. */
 
+import { redacted } from '../../shared/apply/stored.ts';
 import { permissionDenied } from '../../shared/errors.ts';
 import type { AclToken, AuthMethod } from '../../shared/model/acl.ts';
 import type { HealthCheck, HealthEntry } from '../../shared/model/catalog.ts';
@@ -10,7 +11,6 @@ import type { PreparedQuery, QueryMatches } from '../../shared/model/prepared-qu
 import type { Session } from '../../shared/model/session.ts';
 import type { TxnOutcome, TxnResult } from '../../shared/model/txn.ts';
 import type { NodeInfo } from '../../shared/model/ui.ts';
-import { redacted } from '../../shared/targets/stored.ts';
 import type { AclFilter } from '../acl/caller.ts';
 import { configEntryPermissions } from './required-permissions.ts';
 

@@ -25,7 +25,7 @@ export interface ReadHandler<Args, Result> {
    *
    * @throws ConsulError or Refusal
    */
-  ask(tables: Tables, args: Args): HandlerResult<Result> | Steps<HandlerResult<Result>>;
+  query(tables: Tables, args: Args): HandlerResult<Result> | Steps<HandlerResult<Result>>;
   /** For ACL-filtered callers: the underlying query, and how to aggregate its filtered result. */
   parts?(args: Args): Aggregation<Result> | undefined;
 }

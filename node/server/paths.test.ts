@@ -29,7 +29,7 @@ const WRITE: AnyWriteHandler = {
 };
 const READ: AnyReadHandler = {
   endpoint: { kind: 'read', name: 'Test.Read' },
-  ask: () => ({ value: ['v'], indexOf: () => 7, topics: ['t'] }),
+  query: () => ({ value: ['v'], indexOf: () => 7, topics: ['t'] }),
 };
 const READ_CALL: ReadCall = {
   kind: 'read',

@@ -332,9 +332,9 @@ export class ServerCore {
 function gated(handler: AnyReadHandler, levels: LevelGate): AnyReadHandler {
   return {
     ...handler,
-    ask(tables, args) {
+    query(tables, args) {
       levels.requireCall(handler.endpoint.name, args);
-      return handler.ask(tables, args);
+      return handler.query(tables, args);
     },
   };
 }

@@ -1,10 +1,10 @@
 /** Lists catalog instances with their definitions, which servers know in full only for floating services. */
 
+import { healthSummary, storedDefinition } from '../../shared/apply/stored.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { instanceHealth } from '../../shared/model/instance-state.ts';
 import { outputSummary } from '../../shared/output-summary.ts';
-import { healthSummary, storedDefinition } from '../../shared/targets/stored.ts';
 import { mapInChunks, type Steps } from '../lib/steps.ts';
 import { nameKey } from './byte-text.ts';
 import { SERF_HEALTH } from './catalog-writes.ts';

@@ -112,7 +112,7 @@ export function resolveHost(
     });
     return [];
   }
-  const ask = (queryType: number): MaybePromise<readonly ResourceRecord[]> => {
+  const recordsOf = (queryType: number): MaybePromise<readonly ResourceRecord[]> => {
     const question: ZoneQuestion = {
       ...parseQueryName(host.wire, queryType, context.zones),
       type: queryType,
@@ -126,9 +126,9 @@ export function resolveHost(
     );
   };
   const isAnswered = (records: readonly ResourceRecord[]) => records.some((record) => record.type === type);
-  return chain(ask(TYPE_ANY), (records) => {
+  return chain(recordsOf(TYPE_ANY), (records) => {
     if ((type !== TYPE_A && type !== TYPE_AAAA) || records.length === 0 || isAnswered(records))
       return records;
-    return chain(ask(type), (ofType) => (isAnswered(ofType) ? ofType : records));
+    return chain(recordsOf(type), (ofType) => (isAnswered(ofType) ? ofType : records));
   });
 }

@@ -2,9 +2,9 @@
 
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { planServices } from '../../shared/targets/plan.ts';
-import { parseFiles } from '../../shared/targets/readers.ts';
-import { workbookOf } from '../../shared/targets/testing/workbook.ts';
+import { planServices } from '../../shared/apply/plan.ts';
+import { parseFiles } from '../../shared/apply/readers.ts';
+import { workbookOf } from '../../shared/apply/testing/workbook.ts';
 
 const ROWS = [['Hosts'], ['Service', 'IP', 'Port'], ['web', '10.0.0.1', 80], ['', '10.0.0.2', 80]];
 

@@ -5,7 +5,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { workbookOf } from '../../shared/targets/testing/workbook.ts';
+import { workbookOf } from '../../shared/apply/testing/workbook.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { type Browser, type BrowserPage, startBrowser, violations } from '../e2e/browser.ts';

@@ -1,7 +1,7 @@
 /** Clients that read, write, check-and-set and delete keys. Every written value is unique. */
 
 import { type Random, randomInt } from '../../shared/env.ts';
-import type { KvOutput } from '../history/kv-model.ts';
+import type { KvOutput } from '../checkers/kv-model.ts';
 import type { Recorder } from './recorder.ts';
 import type { ChaosInput } from './run-history.ts';
 import type { Target } from './target.ts';

@@ -1,7 +1,7 @@
 /** Records a run's history, with one clock for all clients. */
 
-import type { KvOutput } from '../history/kv-model.ts';
-import type { Hold } from '../history/locks.ts';
+import type { KvOutput } from '../checkers/kv-model.ts';
+import type { Hold } from '../checkers/locks.ts';
 import type { Outcome } from './exchange.ts';
 import type { ChaosInput, ChaosOperation } from './run-history.ts';
 

@@ -1,9 +1,9 @@
 /** A run's recorded history, which can be saved to a file and verified again. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
-import type { KvInput, KvOperation, KvOutput } from '../history/kv-model.ts';
-import type { Hold } from '../history/locks.ts';
-import type { WatchEvent, WatchView } from '../history/watch.ts';
+import type { KvInput, KvOperation, KvOutput } from '../checkers/kv-model.ts';
+import type { Hold } from '../checkers/locks.ts';
+import type { WatchEvent, WatchView } from '../checkers/watch.ts';
 
 /**
  * An operation with its consistency mode. A default read relies on the leader lease; a consistent read checks

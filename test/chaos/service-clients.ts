@@ -1,7 +1,7 @@
 /** Clients that register, deregister and read services through the catalog and agent APIs. */
 
 import { type Random, randomInt } from '../../shared/env.ts';
-import type { KvOutput } from '../history/kv-model.ts';
+import type { KvOutput } from '../checkers/kv-model.ts';
 import { pause, type Workload } from './kv-clients.ts';
 import type { AgentService, ChaosInput } from './run-history.ts';
 

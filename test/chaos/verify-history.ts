@@ -1,9 +1,9 @@
 /** Verifies the consistency of a recorded run, as a pure function of its history. */
 
-import { type KvModelOptions, kvModel } from '../history/kv-model.ts';
-import { checkLinearizable } from '../history/linearizable.ts';
-import { checkLocks } from '../history/locks.ts';
-import { checkWatch } from '../history/watch.ts';
+import { type KvModelOptions, kvModel } from '../checkers/kv-model.ts';
+import { checkLinearizable } from '../checkers/linearizable.ts';
+import { checkLocks } from '../checkers/locks.ts';
+import { checkWatch } from '../checkers/watch.ts';
 import type { ChaosOperation, RunHistory } from './run-history.ts';
 import { hasAllowedState } from './service-clients.ts';
 

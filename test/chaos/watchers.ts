@@ -1,6 +1,6 @@
 /** Watchers that use blocking queries and resume from their last index after any failure. */
 
-import type { WatchEvent, WatchView } from '../history/watch.ts';
+import type { WatchEvent, WatchView } from '../checkers/watch.ts';
 import type { Outcome } from './exchange.ts';
 import { type KvEntry, pause, WATCHED_PREFIX, type Workload } from './kv-clients.ts';
 import type { Watch } from './run-history.ts';

@@ -1,9 +1,9 @@
 /** Converts service instances to Prometheus targets with the labels of `consul_sd_configs`. */
 
+import { targetText } from '../../../shared/apply/address.ts';
+import { discoveredName, originalTarget } from '../../../shared/apply/scrape-target.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
-import { targetText } from '../../../shared/targets/address.ts';
-import { discoveredName, originalTarget } from '../../../shared/targets/scrape-target.ts';
 
 /** One element of an `http_sd_configs` response. */
 export interface TargetGroup {

@@ -1,10 +1,9 @@
 /** Edits or clones several instances at once. */
 
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { sleep } from '../../../shared/env.ts';
-import { idOf, ownerOf, withOwner } from '../../../shared/targets/definition.ts';
-import { definitionProblem, differences, type Plan, type ServiceStep } from '../../../shared/targets/plan.ts';
-import { idKey, instanceKey, type RegisteredInstance, register } from '../../../shared/targets/registry.ts';
+import { idOf, ownerOf, withOwner } from '../../../shared/apply/definition.ts';
+import { definitionProblem, differences, type Plan, type ServiceStep } from '../../../shared/apply/plan.ts';
+import { idKey, instanceKey, type RegisteredInstance, register } from '../../../shared/apply/registry.ts';
 import {
   definitionOfRow,
   formatTags,
@@ -13,7 +12,8 @@ import {
   rowId,
   rowOf,
   rowProblems,
-} from '../../../shared/targets/row.ts';
+} from '../../../shared/apply/row.ts';
+import { sleep } from '../../../shared/env.ts';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
 import { cloneOf, retargetedChecks } from './edits.ts';

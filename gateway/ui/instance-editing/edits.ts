@@ -1,8 +1,8 @@
 /** Derives definitions and rows for cloning, merging and bulk edits. */
 
+import { withOwner } from '../../../shared/apply/definition.ts';
+import { COLUMNS, type Row } from '../../../shared/apply/row.ts';
 import { checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { withOwner } from '../../../shared/targets/definition.ts';
-import { COLUMNS, type Row } from '../../../shared/targets/row.ts';
 import { hostPort } from '../format.ts';
 
 /** A clone has no owner, who would prune it, and none of the original's check IDs or its sidecar port. */

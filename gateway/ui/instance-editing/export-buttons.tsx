@@ -1,10 +1,10 @@
 /** Downloads instances in the formats that the import page and `proconsul apply` read. */
 
+import { fileForm } from '../../../shared/apply/definition.ts';
+import { obstacleOf } from '../../../shared/apply/plan.ts';
+import type { RegisteredInstance } from '../../../shared/apply/registry.ts';
+import { writeCsv } from '../../../shared/apply/tables/csv.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { fileForm } from '../../../shared/targets/definition.ts';
-import { obstacleOf } from '../../../shared/targets/plan.ts';
-import type { RegisteredInstance } from '../../../shared/targets/registry.ts';
-import { writeCsv } from '../../../shared/targets/tables/csv.ts';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
 

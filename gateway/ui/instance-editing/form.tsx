@@ -1,16 +1,14 @@
 /** The form that adds, clones or edits one instance. */
 
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { messageOf } from '../../../shared/errors.ts';
-import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { ownerOf, withOwner } from '../../../shared/targets/definition.ts';
-import { definitionProblem, differences } from '../../../shared/targets/plan.ts';
+import { ownerOf, withOwner } from '../../../shared/apply/definition.ts';
+import { definitionProblem, differences } from '../../../shared/apply/plan.ts';
 import {
   instanceKey,
   type RegisteredInstance,
   readInstances,
   register,
-} from '../../../shared/targets/registry.ts';
+} from '../../../shared/apply/registry.ts';
 import {
   type CellProblem,
   COLUMNS,
@@ -21,7 +19,9 @@ import {
   rowId,
   rowOf,
   rowProblems,
-} from '../../../shared/targets/row.ts';
+} from '../../../shared/apply/row.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { useScope } from '../scope.ts';
 import { cloneOf, mergeRows, retargetedChecks } from './edits.ts';
 import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';

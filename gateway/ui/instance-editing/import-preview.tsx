@@ -7,11 +7,11 @@ import {
   MAX_INPUT_BYTES,
   mergeInputs,
   TOO_LARGE,
-} from '../../../shared/targets/input.ts';
-import { planServices, type ServiceStep } from '../../../shared/targets/plan.ts';
-import type * as Readers from '../../../shared/targets/readers.ts';
-import { type RegisteredInstance, readInstances, type Send } from '../../../shared/targets/registry.ts';
-import type { TableOptions } from '../../../shared/targets/tables/layout.ts';
+} from '../../../shared/apply/input.ts';
+import { planServices, type ServiceStep } from '../../../shared/apply/plan.ts';
+import type * as Readers from '../../../shared/apply/readers.ts';
+import { type RegisteredInstance, readInstances, type Send } from '../../../shared/apply/registry.ts';
+import type { TableOptions } from '../../../shared/apply/tables/layout.ts';
 import { Messages, PlanPreview } from './plan.tsx';
 import { TablePreview } from './table-preview.tsx';
 
@@ -36,7 +36,7 @@ export async function parseSource(
   send: Send,
 ): Promise<ParsedSource> {
   if (files.reduce((sum, { size }) => sum + size, text.length) > MAX_INPUT_BYTES) throw new Error(TOO_LARGE);
-  const { parseFiles, layoutOf } = await import('../../../shared/targets/readers.ts');
+  const { parseFiles, layoutOf } = await import('../../../shared/apply/readers.ts');
   const chosen = await Promise.all(
     files.map(async (file) => {
       const bytes = new Uint8Array(await file.arrayBuffer());

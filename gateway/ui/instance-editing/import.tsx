@@ -1,9 +1,9 @@
 /** Imports instances from files or pasted cells, with the planner of `proconsul apply`. */
 
 import { useState } from 'preact/hooks';
+import type { ServiceStep } from '../../../shared/apply/plan.ts';
+import { COLUMNS } from '../../../shared/apply/row.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import type { ServiceStep } from '../../../shared/targets/plan.ts';
-import { COLUMNS } from '../../../shared/targets/row.ts';
 import { PageHead } from '../parts.tsx';
 import { useScope } from '../scope.ts';
 import { SelectField } from './fields.tsx';

@@ -1,8 +1,8 @@
 /** Shows why an instance is in maintenance and who started it. */
 
+import { idOf } from '../../../shared/apply/definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { NODE_MAINTENANCE_ID, SERVICE_MAINTENANCE_PREFIX } from '../../../shared/model/instance-state.ts';
-import { idOf } from '../../../shared/targets/definition.ts';
 import { type CheckName, type Onset, useHealthChanges } from '../health-changes.ts';
 import { Note, Since } from '../parts.tsx';
 import { maintenanceOf } from './cells.ts';

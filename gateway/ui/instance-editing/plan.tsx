@@ -1,7 +1,7 @@
 /** Previews a plan and lists problems. */
 
 import type { ComponentChildren } from 'preact';
-import { type Plan, planSummary } from '../../../shared/targets/plan.ts';
+import { type Plan, planSummary } from '../../../shared/apply/plan.ts';
 import { pluralize } from '../format.ts';
 import { Rows } from '../rows.tsx';
 

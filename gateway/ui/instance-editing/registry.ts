@@ -1,8 +1,7 @@
 /** Hooks that connect the instance pages to the registry. */
 
 import { useCallback, useEffect, useMemo } from 'preact/hooks';
-import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
-import { idOf } from '../../../shared/targets/definition.ts';
+import { idOf } from '../../../shared/apply/definition.ts';
 import {
   AGENT_DEFINITIONS_PATH,
   CATALOG_DEFINITIONS_PATH,
@@ -10,7 +9,8 @@ import {
   type RegisteredInstance,
   type Send,
   UNSUPPORTED,
-} from '../../../shared/targets/registry.ts';
+} from '../../../shared/apply/registry.ts';
+import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { ApiError, type ApiResponse, parseJson, type Query } from '../api.ts';
 import type { Live } from '../live.ts';
 import { stringList } from '../model.ts';

@@ -1,9 +1,9 @@
 /** Shows the rows of an imported table, with a selector above each column for the field that it fills. */
 
 import { useState } from 'preact/hooks';
-import { COLUMNS } from '../../../shared/targets/row.ts';
-import type { Table } from '../../../shared/targets/tables/cells.ts';
-import type { Layout, TableOptions } from '../../../shared/targets/tables/layout.ts';
+import { COLUMNS } from '../../../shared/apply/row.ts';
+import type { Table } from '../../../shared/apply/tables/cells.ts';
+import type { Layout, TableOptions } from '../../../shared/apply/tables/layout.ts';
 import { TextField } from './fields.tsx';
 
 const PAGE_ROWS = 10;

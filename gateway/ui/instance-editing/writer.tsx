@@ -2,8 +2,8 @@
 
 import { type ComponentChildren, createContext } from 'preact';
 import { useCallback, useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { writeAll } from '../../../shared/targets/bulk.ts';
-import type { ServiceStep } from '../../../shared/targets/plan.ts';
+import { writeAll } from '../../../shared/apply/bulk.ts';
+import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
 import { Messages } from './plan.tsx';

@@ -32,7 +32,7 @@ export interface ReadResult {
   /** The JSON body, or undefined if the worker already has this version. */
   readonly text: Uint8Array | undefined;
   /** Encoded cache validity conditions. Undefined if the value is not cacheable. */
-  readonly terms: string | undefined;
+  readonly stamp: string | undefined;
 }
 
 /** The result is too large for every worker to parse again on each change. */

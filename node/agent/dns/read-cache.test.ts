@@ -27,7 +27,7 @@ function start() {
     meta: { index: 1, knownLeader: true, lastContactMs: 0 },
     version,
     text: text === undefined ? undefined : Buffer.from(JSON.stringify(text)),
-    terms: mark === undefined ? undefined : cacheValidity.terms(mark),
+    stamp: mark === undefined ? undefined : cacheValidity.stamp(mark),
   });
   cacheValidity.setLastContact(0);
   return {

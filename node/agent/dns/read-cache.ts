@@ -102,8 +102,8 @@ export class ReadCache implements Pick<Backend, 'read' | 'readLocal'> {
       throw new DelegatedQuery();
     }
     if ('code' in found) throw new ConsulError(found.code, found.status, found.message);
-    const { meta, terms, text, version } = found;
-    const isValid = terms === undefined ? undefined : taken(terms);
+    const { meta, stamp, text, version } = found;
+    const isValid = stamp === undefined ? undefined : taken(stamp);
     const entry: CacheEntry =
       text === undefined && cached !== undefined
         ? { ...cached, meta, isValid }

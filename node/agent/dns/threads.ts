@@ -133,7 +133,7 @@ function createReadHandler({
       const local = isLocal ? await backend.readShared?.(endpoint, args, token()) : undefined;
       const isNewEnough = local !== undefined && local.meta.lastContactMs <= maxStaleMs;
       const readOptions = { ...options, token: token(), pretty: false };
-      const { body, meta, terms } = isNewEnough ? local : await backend.readJson(endpoint, args, readOptions);
+      const { body, meta, stamp } = isNewEnough ? local : await backend.readJson(endpoint, args, readOptions);
       if (body instanceof ChunkedBody || body.length > MAX_RESULT_BYTES) {
         if (body instanceof ChunkedBody) body.leave?.();
         return { isTooLong: true };
@@ -144,7 +144,7 @@ function createReadHandler({
         version,
         // Copy the slice: posting a view would clone its whole backing buffer.
         text: version === cachedVersion ? undefined : new Uint8Array(body),
-        terms: isLocal ? terms : undefined,
+        stamp: isLocal ? stamp : undefined,
       };
     } catch (thrown) {
       const { code, message, status } = toConsulError(thrown);

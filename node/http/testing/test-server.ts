@@ -46,7 +46,7 @@ export class FakeBackend implements Backend {
   readonly stubs = new Map<string, EndpointStub>();
   meta: ReadMeta = { index: 7, knownLeader: true, lastContactMs: 0 };
   /** The cache validity conditions of JSON replies. Undefined makes them uncacheable. */
-  terms: string | undefined;
+  stamp: string | undefined;
 
   /** Stubs an endpoint with a function that may throw or return a promise. */
   stub(endpoint: string, answer: EndpointStub): void {
@@ -74,7 +74,7 @@ export class FakeBackend implements Backend {
   ): Promise<JsonReply> {
     const value = await this.#run(endpoint, args, options);
     const body = Buffer.from(renderJson(value, options.pretty));
-    return { meta: this.meta, body, isEmpty: isEmptyJson(value), terms: this.terms };
+    return { meta: this.meta, body, isEmpty: isEmptyJson(value), stamp: this.stamp };
   }
 
   readLocal(): undefined {
@@ -404,14 +404,14 @@ interface TestListenerOptions extends Pick<HttpServerOptions, 'cacheValidity' | 
 export async function startTestServer(
   config: Partial<HttpConfig> = {},
   overrides: Partial<HttpDependencies> = {},
-  { port = 0, ...front }: TestListenerOptions = {},
+  { port = 0, ...listener }: TestListenerOptions = {},
 ): Promise<TestServer> {
   const backend = new FakeBackend();
   const agent = new FakeAgent();
   const env = simulatedEnv(1);
   const server = await startHttpServer({
-    listen: [{ host: '127.0.0.1', port, isSecure: front.tls !== undefined }],
-    ...front,
+    listen: [{ host: '127.0.0.1', port, isSecure: listener.tls !== undefined }],
+    ...listener,
     dependencies: {
       backend,
       agent,

@@ -46,6 +46,6 @@ const HANDLERS: readonly AnyHandler[] = [
 ];
 
 /** Each may throw a `ConsulError` for arguments that Consul refuses. */
-export const READ_HANDLERS = HANDLERS.filter((each): each is AnyReadHandler => 'ask' in each);
+export const READ_HANDLERS = HANDLERS.filter((each): each is AnyReadHandler => 'query' in each);
 
 export const WRITE_HANDLERS = HANDLERS.filter((each): each is AnyWriteHandler => 'command' in each);

@@ -14,9 +14,9 @@ import type { AnyLogCommand } from '../writes/commands.ts';
 
 export function readFromTables<Args, Result>(
   endpoint: ReadEndpoint<Args, Result>,
-  ask: ReadHandler<Args, NoInfer<Result>>['ask'],
+  query: ReadHandler<Args, NoInfer<Result>>['query'],
 ): ReadHandler<Args, Result> {
-  return { endpoint, ask };
+  return { endpoint, query };
 }
 
 /**

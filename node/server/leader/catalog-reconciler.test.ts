@@ -39,7 +39,7 @@ class Catalog implements LocalState {
   #index = 1;
 
   read: LocalState['read'] = (endpoint, args) => {
-    const asked = readHandler(endpoint).ask(this.store.tables, args as never);
+    const asked = readHandler(endpoint).query(this.store.tables, args as never);
     return (isSteps(asked) ? runToCompletion(asked) : asked).value as never;
   };
 

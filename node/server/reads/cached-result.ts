@@ -29,7 +29,7 @@ export interface CacheHooks {
   /** Reports the approximate size of a newly rendered body. */
   rendered(bytes: number): void;
   /** Returns a validity stamp for worker threads, or undefined if they must not cache this part. */
-  terms?(result: CachedResult, part: SharedPart): string | undefined;
+  stamp?(result: CachedResult, part: SharedPart): string | undefined;
 }
 
 /**
@@ -94,15 +94,15 @@ export class CachedResult {
     if (known !== undefined) return known;
     const json = this.json(this.#leaderMeta, pretty);
     if (!(json.body instanceof Uint8Array) || json.body !== this.#texts[form]) return Promise.resolve(json);
-    const terms = this.#hooks.terms?.(this, 'answer');
-    const reply = Promise.resolve(terms === undefined ? json : { ...json, terms });
+    const stamp = this.#hooks.stamp?.(this, 'answer');
+    const reply = Promise.resolve(stamp === undefined ? json : { ...json, stamp });
     this.#leaderJson[form] = reply;
     return reply;
   }
 
   /** Returns a validity stamp for the value, or undefined if worker threads must not cache it. */
   valueStamp(): string | undefined {
-    return this.#hooks.terms?.(this, 'value');
+    return this.#hooks.stamp?.(this, 'value');
   }
 
   /** Renders the whole body if that is quick. Otherwise the rest is rendered on demand. */

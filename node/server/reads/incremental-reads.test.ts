@@ -22,7 +22,7 @@ class Slow {
   #index = 10;
   readonly #handler: AnyReadHandler = {
     endpoint: { kind: 'read', name: 'KVS.List' },
-    ask: (tables) => {
+    query: (tables) => {
       this.begun++;
       return entriesUnder(tables, 'a/');
     },

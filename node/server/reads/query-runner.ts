@@ -110,7 +110,7 @@ export class QueryRunner {
     if (view !== undefined) return yield* this.#evaluateFiltered(handler, args, view, moment);
     try {
       // The endpoint's name fixes the type of its arguments.
-      const evaluated = handler.ask(moment.tables, args as never);
+      const evaluated = handler.query(moment.tables, args as never);
       return isSteps(evaluated) ? yield* evaluated : evaluated;
     } catch (thrown) {
       throw thrown instanceof Refusal ? refused(thrown.message) : thrown;

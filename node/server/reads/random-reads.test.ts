@@ -22,7 +22,7 @@ const QUERIES = PREFIXES.flatMap((prefix) => VIEWS.map((view) => ({ prefix, view
 
 const LIST: AnyReadHandler = {
   endpoint: { kind: 'read', name: 'KVS.List' },
-  ask: (tables, args: { prefix: string }) => entriesUnder(tables, args.prefix),
+  query: (tables, args: { prefix: string }) => entriesUnder(tables, args.prefix),
 };
 
 /** The expected result of each query, evaluated synchronously on the current state. */

@@ -19,7 +19,7 @@ class Cells {
   readonly readCache: ReadCache;
   readonly handler: AnyReadHandler = {
     endpoint: { kind: 'read', name: 'Test.Get' },
-    ask: (_tables, args) => this.ask(args),
+    query: (_tables, args) => this.query(args),
   };
   asked = 0;
 
@@ -27,7 +27,7 @@ class Cells {
     this.readCache = new ReadCache(this.store, this.env, limits);
   }
 
-  ask(args: unknown): QueryResult<unknown> {
+  query(args: unknown): QueryResult<unknown> {
     this.asked++;
     const { cell } = args as { cell: string };
     const found = this.cells.get(cell);
@@ -144,7 +144,7 @@ describe('read results', () => {
     expect(() => state.current('a')).toThrow('no cell a');
     const refusing: AnyReadHandler = {
       ...state.handler,
-      ask: () => {
+      query: () => {
         throw new Refusal('not that');
       },
     };

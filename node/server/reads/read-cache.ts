@@ -44,7 +44,7 @@ const RELEASE_MS = 2;
 const DEFAULT_WEIGHT_BYTES = 512;
 
 interface Shared {
-  readonly terms: string;
+  readonly stamp: string;
   readonly end: () => void;
 }
 
@@ -214,7 +214,7 @@ export class ReadCache {
     const keeper: CacheHooks = {
       slices: this.#slices,
       rendered: (bytes) => this.#idle.grow(entry, bytes),
-      terms: (result, part) => this.#stampOf(entry, result, part),
+      stamp: (result, part) => this.#stampOf(entry, result, part),
     };
     const entry: Entry = {
       ...query,
@@ -306,7 +306,7 @@ export class ReadCache {
     if (this.#validity === undefined || topics === undefined || !isCurrent) return undefined;
     if (this.#entries.get(entry.key) !== entry) return undefined;
     entry.shared[part] ??= this.#share(entry, part, topics, this.#validity);
-    return entry.shared[part]?.terms;
+    return entry.shared[part]?.stamp;
   }
 
   #share(
@@ -323,7 +323,7 @@ export class ReadCache {
       validity.invalidate(slot);
     };
     const stop = this.#store.watches.watch(topics, end);
-    return { terms: validity.terms(slot), end };
+    return { stamp: validity.stamp(slot), end };
   }
 
   /** Called in the middle of a change, so re-evaluation is deferred until the turn's changes are complete. */

@@ -123,7 +123,7 @@ export class ReadPath {
     const cached = await readCache.current(handler, args, admitted?.view);
     const json = cached.json(this.#meta(cached.index), false);
     const isCacheable = admitted === undefined || admitted.caller.isCacheable === true;
-    return isCacheable ? { ...json, terms: cached.valueStamp() } : json;
+    return isCacheable ? { ...json, stamp: cached.valueStamp() } : json;
   }
 
   async #stale(call: ReadCall): Promise<ReadRpcReply | undefined> {

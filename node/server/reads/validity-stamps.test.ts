@@ -93,10 +93,10 @@ test.each([
   const shown = async (answer: CachedResult) => {
     if (isValueAlone) {
       const text = (await wholeText(answer.json(META, false).body)).toString();
-      return { terms: answer.valueStamp(), text };
+      return { stamp: answer.valueStamp(), text };
     }
-    const { body, meta, terms } = await answer.leaderJson(false);
-    return { terms, text: `${meta.index} ${await wholeText(body)}` };
+    const { body, meta, stamp } = await answer.leaderJson(false);
+    return { stamp, text: `${meta.index} ${await wholeText(body)}` };
   };
 
   const change = () => {
@@ -149,9 +149,9 @@ test.each([
       if (known !== undefined) counts.ended++;
       told.delete(which);
       const take = view.capture(isValueAlone);
-      const { terms, text } = await shown(expectSync(queryCache.current(readHandler(endpoint), args)));
-      if (terms === undefined) continue;
-      told.set(which, { stands: take(terms), text });
+      const { stamp, text } = await shown(expectSync(queryCache.current(readHandler(endpoint), args)));
+      if (stamp === undefined) continue;
+      told.set(which, { stands: take(stamp), text });
       shared.add(which);
     }
   }

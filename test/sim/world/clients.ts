@@ -3,7 +3,7 @@
 import { headerOf } from '../../../gateway/http/message.ts';
 import { type Random, sleep } from '../../../shared/env.ts';
 import type { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
-import type { KvInput, KvOperation, KvOutput } from '../../history/kv-model.ts';
+import type { KvInput, KvOperation, KvOutput } from '../../checkers/kv-model.ts';
 import { type Access, type HttpRequestText, type HttpResponseText, NotSent } from './gateways.ts';
 
 /** The client's request timeout. */

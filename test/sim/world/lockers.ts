@@ -1,7 +1,7 @@
 /** Clients that contend for one lock and record the intervals in which they certainly held it. */
 
 import { type Random, randomInt, sleep } from '../../../shared/env.ts';
-import type { Hold } from '../../history/locks.ts';
+import type { Hold } from '../../checkers/locks.ts';
 import { SESSION_TTL_MS } from './agents.ts';
 import { describe, inMicroseconds, type Recorder, sendRequest } from './clients.ts';
 import { type Access, Gateway } from './gateways.ts';

@@ -2,10 +2,10 @@
 
 import { createHash } from 'node:crypto';
 import type { StateMachine } from '../../../node/raft/types.ts';
-import { type KvOperation, kvModel } from '../../history/kv-model.ts';
-import { checkLinearizable } from '../../history/linearizable.ts';
-import { checkLocks, type Hold } from '../../history/locks.ts';
-import { checkWatch, type WatchView } from '../../history/watch.ts';
+import { type KvOperation, kvModel } from '../../checkers/kv-model.ts';
+import { checkLinearizable } from '../../checkers/linearizable.ts';
+import { checkLocks, type Hold } from '../../checkers/locks.ts';
+import { checkWatch, type WatchView } from '../../checkers/watch.ts';
 import { Violation } from '../raft-invariants.ts';
 import type { ServerAgent } from './agents.ts';
 import type { Watcher } from './watchers.ts';

@@ -2,7 +2,7 @@
 
 import { headerOf } from '../../../gateway/http/message.ts';
 import { sleep } from '../../../shared/env.ts';
-import type { WatchEvent, WatchView } from '../../history/watch.ts';
+import type { WatchEvent, WatchView } from '../../checkers/watch.ts';
 import { describe, entriesOf, type Recorder, sendRequest } from './clients.ts';
 import type { Access, HttpResponseText } from './gateways.ts';
 

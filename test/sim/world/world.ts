@@ -3,9 +3,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Random, randomInt, sleep } from '../../../shared/env.ts';
 import { SeededRandom, SimulatedClock } from '../../../shared/testing/simulated-env.ts';
-import type { KvOperation } from '../../history/kv-model.ts';
-import type { Hold } from '../../history/locks.ts';
-import type { WatchView } from '../../history/watch.ts';
+import type { KvOperation } from '../../checkers/kv-model.ts';
+import type { Hold } from '../../checkers/locks.ts';
+import type { WatchView } from '../../checkers/watch.ts';
 import { Invariants, Violation } from '../raft-invariants.ts';
 import {
   ClientAgent,

@@ -1,11 +1,11 @@
 /** Registers container instances as the agent's own services, which it persists and anti-entropy syncs. */
 
+import { DOCKER_OWNER, OWNER_KEY } from '../../../../shared/apply/definition.ts';
+import { definitionProblem, differences } from '../../../../shared/apply/plan.ts';
 import type { Clock } from '../../../../shared/env.ts';
 import { ConsulError, messageOf } from '../../../../shared/errors.ts';
 import { checksOf } from '../../../../shared/model/definitions.ts';
 import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
-import { DOCKER_OWNER, OWNER_KEY } from '../../../../shared/targets/definition.ts';
-import { definitionProblem, differences } from '../../../../shared/targets/plan.ts';
 import { authorizationError, TRUSTED, writing } from '../../../acl/caller.ts';
 import type { CallerResolver } from '../../../acl/caller-resolver.ts';
 import type { AgentCaller } from '../../../http/agent-api.ts';

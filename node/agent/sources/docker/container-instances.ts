@@ -1,7 +1,7 @@
 /** Derives service instances from containers, with Registrator's names and IDs. */
 
+import { DOCKER_OWNER, withOwner } from '../../../../shared/apply/definition.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../../../shared/model/definitions.ts';
-import { DOCKER_OWNER, withOwner } from '../../../../shared/targets/definition.ts';
 import { isAnyAddress } from '../../../config/addresses.ts';
 import type { Config } from '../../../config/config.ts';
 import type { CheckResult } from '../../checks/types.ts';

@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { unmanagedReason } from '../../../../shared/apply/registry.ts';
 import { createLogger, formatLogLine } from '../../../../shared/log.ts';
-import { unmanagedReason } from '../../../../shared/targets/registry.ts';
 import { turns } from '../../../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
 import { ALLOW_ALL_RESOLVER } from '../../../acl/caller-resolver.ts';

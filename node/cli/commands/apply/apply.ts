@@ -1,11 +1,8 @@
 /** `apply`: makes the registry match files that declare services and keys. */
 
 import { setFlagsFromString } from 'node:v8';
-import { messageOf } from '../../../../shared/errors.ts';
-import { requireAddressable } from '../../../../shared/id-paths.ts';
-import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
-import { type BulkFailure, writeAll } from '../../../../shared/targets/bulk.ts';
-import { hidePasswords } from '../../../../shared/targets/passwords.ts';
+import { type BulkFailure, writeAll } from '../../../../shared/apply/bulk.ts';
+import { hidePasswords } from '../../../../shared/apply/passwords.ts';
 import {
   type Action,
   type Plan,
@@ -13,8 +10,11 @@ import {
   planSummary,
   type ServiceStep,
   type Step,
-} from '../../../../shared/targets/plan.ts';
-import { readInstances } from '../../../../shared/targets/registry.ts';
+} from '../../../../shared/apply/plan.ts';
+import { readInstances } from '../../../../shared/apply/registry.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import { requireAddressable } from '../../../../shared/id-paths.ts';
+import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import { validateApiService, validateTaggedAddresses } from '../../../agent/local/service-validation.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { clientCommand } from '../../client-command.ts';

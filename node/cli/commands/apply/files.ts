@@ -4,9 +4,6 @@ import { isAscii, isUtf8 } from 'node:buffer';
 import { createReadStream, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { messageOf } from '../../../../shared/errors.ts';
-import { systemText } from '../../../../shared/go-errors.ts';
-import { decodeText } from '../../../../shared/node/text-file.ts';
 import {
   declaredEncoding,
   emptyInput,
@@ -19,10 +16,13 @@ import {
   mergeInputs,
   TOO_LARGE,
   TOO_MANY,
-} from '../../../../shared/targets/input.ts';
-import { type InputFile, type ParsedFile, parseFiles } from '../../../../shared/targets/readers.ts';
-import { columnKey, layoutOf, type TableOptions } from '../../../../shared/targets/tables/layout.ts';
-import { shellWord } from '../../../../shared/targets/tables/remedy.ts';
+} from '../../../../shared/apply/input.ts';
+import { type InputFile, type ParsedFile, parseFiles } from '../../../../shared/apply/readers.ts';
+import { columnKey, layoutOf, type TableOptions } from '../../../../shared/apply/tables/layout.ts';
+import { shellWord } from '../../../../shared/apply/tables/remedy.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import { systemText } from '../../../../shared/go-errors.ts';
+import { decodeText } from '../../../../shared/node/text-file.ts';
 
 export interface InputOptions extends TableOptions {
   /** Of the files without a byte order mark. Default: UTF-8. */

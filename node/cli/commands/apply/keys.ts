@@ -5,18 +5,18 @@
  * the key's CreateIndex: a key that someone deletes and creates again no longer has the owner.
  */
 
-import { valueText } from '../../../../shared/client/kv.ts';
-import type { KvEntry } from '../../../../shared/model/kv.ts';
-import type { BulkFailure, BulkOptions } from '../../../../shared/targets/bulk.ts';
-import type { KeyInput } from '../../../../shared/targets/input.ts';
+import type { BulkFailure, BulkOptions } from '../../../../shared/apply/bulk.ts';
+import type { KeyInput } from '../../../../shared/apply/input.ts';
 import {
   actionFor,
   conflictText,
   type Plan,
   type PlanOptions,
   type Step,
-} from '../../../../shared/targets/plan.ts';
-import { statusOf } from '../../../../shared/targets/registry.ts';
+} from '../../../../shared/apply/plan.ts';
+import { statusOf } from '../../../../shared/apply/registry.ts';
+import { valueText } from '../../../../shared/client/kv.ts';
+import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';
 import type { Change } from '../migration/changes.ts';
 import type { Item } from '../migration/contents.ts';

@@ -1,8 +1,8 @@
 /** The flags of `apply` that describe CSV files and workbooks. */
 
-import { COLUMNS, parsePort } from '../../../../shared/targets/row.ts';
-import { IGNORE, META } from '../../../../shared/targets/tables/headers.ts';
-import type { TableOptions } from '../../../../shared/targets/tables/layout.ts';
+import { COLUMNS, parsePort } from '../../../../shared/apply/row.ts';
+import { IGNORE, META } from '../../../../shared/apply/tables/headers.ts';
+import type { TableOptions } from '../../../../shared/apply/tables/layout.ts';
 import { type Call, pairs, text } from '../../command.ts';
 
 export const TABLE_FLAGS = {

@@ -12,7 +12,7 @@ export async function survey(source: Source, contents: Contents): Promise<string
     datacenters = [],
     peers = [],
     sessions = [],
-  } = isFile ? { ...contents, sessions: [] } : await ask(source);
+  } = isFile ? { ...contents, sessions: [] } : await readCluster(source);
   const nodeOf = new Map(sessions.map(({ ID, Node }) => [ID, Node]));
   const locks = contents.keys.filter(({ Session }) => Session);
   const proxies = contents.nodes.flatMap(({ Node, Services }) =>
@@ -35,7 +35,7 @@ export async function survey(source: Source, contents: Contents): Promise<string
   ];
 }
 
-async function ask(
+async function readCluster(
   client: ApiClient,
 ): Promise<Pick<Contents, 'datacenters' | 'peers'> & { sessions: readonly Fields[] }> {
   return {

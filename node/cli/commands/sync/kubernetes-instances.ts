@@ -1,6 +1,7 @@
 /** Derives catalog instances from Kubernetes objects, with the annotations, names and IDs of consul-k8s. */
 
 import { hash } from 'node:crypto';
+import { OWNER_KEY } from '../../../../shared/apply/definition.ts';
 import { MAX_PAIRS, metadataProblem } from '../../../../shared/metadata.ts';
 import {
   BLANK_CHECK,
@@ -9,7 +10,6 @@ import {
   NO_INDEXES,
   type Service,
 } from '../../../../shared/model/catalog.ts';
-import { OWNER_KEY } from '../../../../shared/targets/definition.ts';
 import {
   type DesiredSet,
   type Instance,

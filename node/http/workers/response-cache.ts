@@ -59,10 +59,10 @@ export class ResponseCache {
   }
 
   /** Call before forwarding a request to the main thread. @returns a callback that caches the response */
-  prepareStore(request: string, url: string): (response: CachedResponse, terms: string) => void {
+  prepareStore(request: string, url: string): (response: CachedResponse, stamp: string) => void {
     const taken = this.#validity.capture();
     const expiresAtMs = this.#clock.monotonicMs() + TTL_MS;
-    return (response, terms) => {
+    return (response, stamp) => {
       // Copy a slice so that the entry does not retain a much larger buffer.
       const ownsBuffer = response.body.buffer.byteLength === response.body.length;
       const body = ownsBuffer ? response.body : new Uint8Array(response.body);
@@ -71,7 +71,7 @@ export class ResponseCache {
         body,
         bytes: body.length,
         url,
-        isValid: taken(terms),
+        isValid: taken(stamp),
         expiresAtMs,
       });
     };

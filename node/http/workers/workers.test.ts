@@ -13,8 +13,10 @@ import { COUNTS_BYTES, forgetCounts, sharedCounts } from './shared-counts.ts';
 
 const started: TestServer[] = [];
 
-async function start(...[config, overrides, front]: Parameters<typeof startTestServer>): Promise<TestServer> {
-  const server = await startTestServer(config, overrides, { threads: 2, ...front });
+async function start(
+  ...[config, overrides, listener]: Parameters<typeof startTestServer>
+): Promise<TestServer> {
+  const server = await startTestServer(config, overrides, { threads: 2, ...listener });
   started.push(server);
   return server;
 }
@@ -53,23 +55,23 @@ describe('HTTP worker threads', () => {
     const asked = async (token = '') => {
       const headers = { 'x-consul-token': token };
       const { headers: got, status, text } = await send(server, 'GET', '/v1/catalog/nodes', { headers });
-      expect([status, got['x-consul-index'], got['x-proconsul-terms']]).toEqual([200, '7', undefined]);
+      expect([status, got['x-consul-index'], got['x-proconsul-validity']]).toEqual([200, '7', undefined]);
       return JSON.parse(text)[0];
     };
     const mark = cacheValidity.allocate() ?? 0;
-    backend.terms = cacheValidity.terms(mark);
+    backend.stamp = cacheValidity.stamp(mark);
     expect([await asked(), await asked()]).toEqual([1, 2]);
     cacheValidity.setLease(1e6);
     expect([await asked(), await asked(), await asked('other')]).toEqual([2, 2, 3]);
     cacheValidity.invalidate(mark);
     expect([await asked(), await asked()]).toEqual([4, 5]);
-    backend.terms = cacheValidity.terms(cacheValidity.allocate() ?? 0);
+    backend.stamp = cacheValidity.stamp(cacheValidity.allocate() ?? 0);
     expect([await asked(), await asked()]).toEqual([6, 6]);
     backend.stub('KVS.List', () => 'x'.repeat(300_000));
     const long = await send(server, 'GET', '/v1/kv/?recurse');
-    expect([long.text.length, long.headers['x-proconsul-terms']]).toEqual([300_002, undefined]);
+    expect([long.text.length, long.headers['x-proconsul-validity']]).toEqual([300_002, undefined]);
     const withBody = await send(server, 'GET', '/v1/catalog/nodes', { body: 'x' });
-    expect([withBody.text, withBody.headers['x-proconsul-terms']]).toEqual(['[7]', undefined]);
+    expect([withBody.text, withBody.headers['x-proconsul-validity']]).toEqual(['[7]', undefined]);
     cacheValidity.invalidateAll();
     expect([await asked(), await asked()]).toEqual([8, 8]);
     cacheValidity.setLease(0);

@@ -66,7 +66,7 @@ export async function openWorkerListeners(
   });
   const start = () => {
     const begun = task();
-    const worker = startThread('./front-thread.ts', import.meta.url, begun);
+    const worker = startThread('./http-thread.ts', import.meta.url, begun);
     worker.on('exit', () => forgetCounts(counts, begun.ownCounts));
     return worker;
   };

@@ -124,9 +124,9 @@ function forwardToMain(
       const headers = parseHeaders(text);
       const at = headers.lastIndexOf(VALIDITY_HEADER);
       if (at !== -1) {
-        const [, terms = ''] = headers.splice(at, 2);
+        const [, stamp = ''] = headers.splice(at, 2);
         if (responseBody instanceof Uint8Array)
-          keep?.({ status, headers: [...headers], body: responseBody }, terms);
+          keep?.({ status, headers: [...headers], body: responseBody }, stamp);
       }
       const write = () => writeOut(response, method, status, headers, responseBody);
       if (arriving === undefined) write();
