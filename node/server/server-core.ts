@@ -201,6 +201,7 @@ export class ServerCore {
         datacenter === primaryDatacenter
           ? undefined
           : fromPrimary({ ...acl, fetchToken, authorizers, clock: env.clock, log }),
+      catchUp: () => this.leadership.catchUp(),
       enableKeyListPolicy: acl.enableKeyListPolicy,
     });
   }

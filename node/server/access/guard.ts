@@ -18,6 +18,8 @@ export interface GuardOptions {
   readonly isBootstrapConfigured: boolean;
   /** Resolves tokens stored only in the primary datacenter. Undefined if all tokens are stored locally. */
   readonly resolveRemote: CallerResolver | undefined;
+  /** Applies the leader's latest commits, if this server may lack some. Never rejects. */
+  readonly catchUp: () => Promise<void> | undefined;
   readonly enableKeyListPolicy: boolean;
 }
 
@@ -42,7 +44,12 @@ export class Guard {
 
   constructor(options: GuardOptions) {
     this.#o = options;
-    const { resolveRemote, isBootstrapConfigured, nodeName, recoveryToken, store, tokens } = options;
+    const { catchUp, resolveRemote, isBootstrapConfigured, nodeName, recoveryToken, store, tokens } = options;
+    const required = (secret: string): Caller => {
+      const caller = tokens.callerOf(secret);
+      if (caller === undefined) throw unknownToken(store.tables, isBootstrapConfigured);
+      return caller;
+    };
     this.callers = createCallerResolver({
       nodeName,
       recoveryToken,
@@ -50,7 +57,8 @@ export class Guard {
         const caller = tokens.callerOf(secret);
         if (caller !== undefined) return caller;
         if (resolveRemote !== undefined) return resolveRemote(secret);
-        throw unknownToken(store.tables, isBootstrapConfigured);
+        // The creator of a token can use it before a follower has learned of the commit.
+        return catchUp()?.then(() => required(secret)) ?? required(secret);
       },
     });
   }

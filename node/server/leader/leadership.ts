@@ -9,6 +9,8 @@ import type { CacheValidity } from '../../rpc/cache-validity.ts';
 const CONTACT_CACHE_MS = 10;
 /** How often the last contact is published to worker threads. */
 const CONTACT_PUBLISH_MS = 100;
+/** Below the second within which gateways expect a server to refuse a revoked token. */
+const CATCH_UP_MS = 750;
 
 export interface LastContact {
   /**
@@ -85,6 +87,19 @@ export class Leadership {
     const leftMs = this.#raft.leaseLeftMs();
     if (leftMs > 0) this.#validity?.setLease(leftMs);
     return leftMs > 0;
+  }
+
+  /**
+   * Waits until this server has applied all committed entries, or has failed to in time. Never rejects.
+   *
+   * @returns undefined on a ready leader, and while no leader is known
+   */
+  catchUp(): Promise<void> | undefined {
+    if (this.#isReady || this.#leaderAddress === '') return undefined;
+    return until(this.#env.clock, CATCH_UP_MS, (done) => {
+      this.#raft.readBarrier().then(done, done);
+      return () => undefined;
+    });
   }
 
   contact(): LastContact {

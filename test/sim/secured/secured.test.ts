@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { registerRequest } from '../../../node/agent/anti-entropy/messages.ts';
 import { catalogRegister, floatingGet } from '../../../node/rpc/endpoints.ts';
 import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
-import { agentToken, type Call, CLIENTS, NODES, SecuredCluster } from './cluster.ts';
+import { agentToken, type Call, CLIENTS, NODES, SERVERS, SecuredCluster } from './cluster.ts';
 import { checkHistories } from './history.ts';
 import { createTeams, createToken, deleteToken } from './teams.ts';
 
@@ -299,4 +299,34 @@ describe('after a restore', () => {
       await expectInstances(['client1 passing']);
     },
   );
+});
+
+describe('a follower', () => {
+  const statuses = (cluster: SecuredCluster, token: string) =>
+    Promise.all(
+      SERVERS.flatMap((via) =>
+        ['agent/services', 'catalog/services?stale'].map(
+          async (path) => (await cluster.call('GET', path, { via, token })).status,
+        ),
+      ),
+    );
+
+  scenario('accepts a token as soon as its creation has returned', async ({ cluster }) => {
+    for (let round = 0; round < 30; round++) {
+      const via = SERVERS[round % SERVERS.length];
+      const { SecretID } = await cluster.ok('PUT', 'acl/token', { via, body: {} });
+      expect(new Set(await statuses(cluster, SecretID))).toEqual(new Set([200]));
+    }
+  });
+
+  scenario('refuses a deleted token when it cannot reach the leader', async ({ a, cluster, revokeA }) => {
+    await revokeA();
+    await cluster.sleep(1000);
+    const leader = SERVERS.find((name) => cluster.agent(name).server?.isLeader());
+    const [via, other] = SERVERS.filter((name) => name !== leader);
+    for (const name of [leader, other]) cluster.kill(name);
+    const startMs = cluster.nowMs;
+    expect((await cluster.call('GET', 'agent/services', { ...a, via })).text).toBe('ACL not found');
+    expect(cluster.nowMs - startMs).toBeLessThan(1000);
+  });
 });
