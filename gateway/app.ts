@@ -11,7 +11,7 @@ import { errorHandler } from './middleware/error-handler.ts';
 import { rateLimit } from './middleware/rate-limit.ts';
 import { tracing } from './middleware/tracing.ts';
 import { requireToken, validateAgentToken } from './middleware/validate-token.ts';
-import { dnsOverHttps } from './routes/dns.ts';
+import { dnsOverHttps } from './routes/dns/route.ts';
 import { metrics, ready } from './routes/health.ts';
 import { openApiText } from './routes/openapi.ts';
 import { proxy, route } from './routes/proxy.ts';

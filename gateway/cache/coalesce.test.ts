@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { Cancellation } from '../http/cancellation.ts';
 import { EMPTY, headerOf, type UpstreamResponse } from '../http/message.ts';
-import { Cancellation } from '../upstream/cancellation.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../upstream/request.ts';
 import { BATCH_SIZE, createCoalescer } from './coalesce.ts';
 

@@ -10,9 +10,9 @@
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { SlotMap } from '../../shared/slots.ts';
+import { Cancellation } from '../http/cancellation.ts';
 import { headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { withoutQuery } from '../http/target.ts';
-import { Cancellation } from '../upstream/cancellation.ts';
 import {
   type Dispatch,
   type Layer,

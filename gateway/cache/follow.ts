@@ -3,6 +3,7 @@
 import { collect } from '../../shared/body.ts';
 import type { Clock, Random, Timer } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
+import { Cancellation } from '../http/cancellation.ts';
 import {
   type BufferedResponse,
   type HeaderList,
@@ -10,7 +11,6 @@ import {
   textResponse,
   type UpstreamResponse,
 } from '../http/message.ts';
-import { Cancellation } from '../upstream/cancellation.ts';
 import { type Dispatch, internalRead } from '../upstream/request.ts';
 import { leaderTarget, mayBeStale } from './cache-key.ts';
 

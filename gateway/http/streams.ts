@@ -1,8 +1,8 @@
 /** Streamed bodies: which ones never end, and when the others do. */
 
-import { GATEWAY_OPERATIONS } from '../../shared/model/api/gateway-operations.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
-import type { Cancellation } from '../upstream/cancellation.ts';
+import type { Cancellation } from './cancellation.ts';
+import { GATEWAY_OPERATIONS } from './operations.ts';
 import { splitTarget } from './target.ts';
 
 const ENDLESS_PATHS = new Set(

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { GATEWAY_OPERATIONS } from '../../shared/model/api/gateway-operations.ts';
+import { GATEWAY_OPERATIONS } from '../http/operations.ts';
 import { FakePool } from '../testing/fake-pool.ts';
 import { openTestApp, type TestApp } from '../testing/harness.ts';
 

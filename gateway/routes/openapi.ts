@@ -1,9 +1,9 @@
 /** The gateway's `/openapi.json`: the agents' operations plus its built-in endpoints. */
 
 import { renderJson } from '../../shared/json.ts';
-import { GATEWAY_OPERATIONS } from '../../shared/model/api/gateway-operations.ts';
 import { openApiDocument } from '../../shared/model/api/openapi.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
+import { GATEWAY_OPERATIONS } from '../http/operations.ts';
 
 let rendered: string | undefined;
 

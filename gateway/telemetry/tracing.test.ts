@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { GATEWAY_OPERATIONS } from '../../shared/model/api/gateway-operations.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
+import { GATEWAY_OPERATIONS } from '../http/operations.ts';
 import { spanName } from './tracing.ts';
 
 test('no span name contains a path parameter', () => {

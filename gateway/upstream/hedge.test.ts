@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { TokenBucket } from '../../shared/token-bucket.ts';
+import { Cancellation } from '../http/cancellation.ts';
 import { EMPTY, type UpstreamResponse } from '../http/message.ts';
 import { createCounters } from '../telemetry/metrics.ts';
 import type { Attempt } from './attempt.ts';
-import { Cancellation } from './cancellation.ts';
 import { hedging } from './hedge.ts';
 import { RecentLatencies, SlowAgents } from './latencies.ts';
 import { NodePool } from './node-pool.ts';

@@ -3,9 +3,9 @@
  * success wins. An urgent read that is still pending after twice that time goes to the remaining servers too.
  */
 
+import { Cancellation } from '../http/cancellation.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isQuickRead, type Upstream } from './attempt.ts';
-import { Cancellation } from './cancellation.ts';
 import { isUsable, type PoolNode } from './node-pool.ts';
 import type { Dispatch, Layer } from './request.ts';
 import { isFailure } from './retry-rules.ts';

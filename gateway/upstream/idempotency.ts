@@ -14,6 +14,7 @@ import {
   UNKNOWN_WRITE_SESSION,
   WRITE_SESSION_PATH,
 } from '../../shared/request-id.ts';
+import { Cancellation } from '../http/cancellation.ts';
 import {
   credentials,
   headerOf,
@@ -25,7 +26,6 @@ import {
 } from '../http/message.ts';
 import { queryValue, splitTarget } from '../http/target.ts';
 import type { Upstream } from './attempt.ts';
-import { Cancellation } from './cancellation.ts';
 import { type Dispatch, kindOf, type Layer, type PoolRequest } from './request.ts';
 import { unwrappedError } from './retry-rules.ts';
 

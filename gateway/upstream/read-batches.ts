@@ -13,9 +13,9 @@ import {
   MAX_BATCH_BYTES,
   MAX_BATCH_READS,
 } from '../../shared/model/read-batch.ts';
+import { Cancellation } from '../http/cancellation.ts';
 import { headerOf, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
 import { splitTarget, withoutQuery } from '../http/target.ts';
-import { Cancellation } from './cancellation.ts';
 import { type Dispatch, type PoolRequest, redirected, withoutWait } from './request.ts';
 
 interface Read {

@@ -2,11 +2,11 @@
 
 import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
-import { findOperation } from '../../shared/model/api/find-operation.ts';
 import type { Idempotency } from '../../shared/model/api/operation.ts';
+import { Cancellation } from '../http/cancellation.ts';
+import { findOperation } from '../http/find-operation.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { queryValue, splitTarget, withoutQuery, withQuery } from '../http/target.ts';
-import { Cancellation } from './cancellation.ts';
 import type { Preference } from './node-pool.ts';
 
 export interface PoolRequest {

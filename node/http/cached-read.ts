@@ -1,7 +1,7 @@
 /** Reads through the agent cache. */
 
 import { buffer } from 'node:stream/consumers';
-import type { CacheKind } from '../rpc/agent-cache.ts';
+import type { CacheKind } from '../cache/agent-cache.ts';
 import type { JsonReply, ReadOptions, ReadReply } from '../rpc/backend.ts';
 import { ChunkedBody, piecesOf } from '../rpc/chunked-body.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';

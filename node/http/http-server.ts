@@ -1,6 +1,6 @@
 /** The agent's HTTP server: wires the listeners to the dispatcher and handles graceful shutdown. */
 
-import { AgentCache } from '../rpc/agent-cache.ts';
+import { AgentCache } from '../cache/agent-cache.ts';
 import type { JsonReply } from '../rpc/backend.ts';
 import { BlockingQueryTracker } from './blocking-query-tracker.ts';
 import { createDispatcher, type Dispatcher } from './dispatch.ts';

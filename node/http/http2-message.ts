@@ -1,7 +1,7 @@
 /** Adapts HTTP/2 streams to the request and response interfaces of the routes. */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2';
-import { loadHttp2 } from '../../shared/node/builtin-http.ts';
+import { loadHttp2 } from '../lib/builtin-http.ts';
 import type { Outgoing, WireRequest } from './message.ts';
 
 /** Connection-specific headers, which HTTP/2 forbids (RFC 9113 §8.2.2). */

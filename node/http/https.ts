@@ -5,7 +5,7 @@ import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 
 import type { Socket } from 'node:net';
 import type { TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
-import { loadHttp2 } from '../../shared/node/builtin-http.ts';
+import { loadHttp2 } from '../lib/builtin-http.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 import { Http2Response, http2Request } from './http2-message.ts';
 import type { Incoming, Outgoing } from './message.ts';

@@ -5,10 +5,10 @@ import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { CallerResolver } from '../acl/caller-resolver.ts';
+import type { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';
 import type { Metrics } from '../lib/metrics.ts';
 import type { Backend } from '../rpc/backend.ts';
-import type { CacheValidity } from '../rpc/cache-validity.ts';
 import type { AgentApi } from './agent-api.ts';
 import type { SocketPermissions } from './unix-socket.ts';
 

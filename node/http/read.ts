@@ -4,8 +4,8 @@
 
 import { ConsulError } from '../../shared/errors.ts';
 import { renderJson } from '../../shared/json.ts';
+import type { CacheKind } from '../cache/agent-cache.ts';
 import { emptyJson } from '../lib/go-json.ts';
-import type { CacheKind } from '../rpc/agent-cache.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../rpc/backend.ts';
 import type { AnyEndpoint, ReadEndpoint } from '../rpc/endpoint.ts';
 import type { ListModifiers } from '../rpc/endpoints.ts';

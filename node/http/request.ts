@@ -3,7 +3,7 @@
 import { badRequest, ConsulError } from '../../shared/errors.ts';
 import { plainAddress } from '../../shared/ip.ts';
 import type { TokenEpochs } from '../acl/token-epochs.ts';
-import type { AgentCache } from '../rpc/agent-cache.ts';
+import type { AgentCache } from '../cache/agent-cache.ts';
 import type { JsonReply } from '../rpc/backend.ts';
 import type { BlockingQueryTracker } from './blocking-query-tracker.ts';
 import { bodyChunks, drain, dropRest, readBody } from './body.ts';

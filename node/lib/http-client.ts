@@ -2,8 +2,8 @@
 
 import type * as Undici from 'undici';
 import { type Clock, realEnv } from '../../shared/env.ts';
-import { STATUS_CODES } from '../../shared/node/builtin-http.ts';
 import { trustSystem } from '../../shared/node/system-trust.ts';
+import { STATUS_CODES } from './builtin-http.ts';
 import { proxyFor } from './proxy.ts';
 import { readText } from './response-body.ts';
 

@@ -5,7 +5,7 @@
 
 import type { Env } from '../../shared/env.ts';
 import type { TokenEpochs } from '../acl/token-epochs.ts';
-import { AgentCache } from './agent-cache.ts';
+import { AgentCache } from '../cache/agent-cache.ts';
 import type { Backend, ReadReply } from './backend.ts';
 import type { ReadEndpoint } from './endpoint.ts';
 

@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { GATEWAY_OPERATIONS } from '../../gateway/http/operations.ts';
 import { openApiText } from '../../gateway/routes/openapi.ts';
-import { GATEWAY_OPERATIONS } from '../../shared/model/api/gateway-operations.ts';
 import { code, table } from './markdown.ts';
 
 const { components, paths } = JSON.parse(openApiText());

@@ -3,12 +3,12 @@
  */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { GATEWAY_OPERATIONS } from '../../gateway/http/operations.ts';
 import { ConnectionPool } from '../../node/rpc/connection-pool.ts';
 import { requestOf } from '../../node/rpc/messages.ts';
 import { wholeText } from '../../node/rpc/testing/read-body.ts';
 import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { GATEWAY_OPERATIONS } from '../../shared/model/api/gateway-operations.ts';
 import type { Operation } from '../../shared/model/api/operation.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { Dice } from '../fuzz/dice.ts';

@@ -4,6 +4,7 @@ import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../../shared/env.ts';
 import { writeFieldText } from '../../../shared/wire/http.ts';
+import { Cancellation } from '../../http/cancellation.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   type BufferedResponse,
@@ -14,7 +15,6 @@ import {
   type RequestBody,
   type UpstreamResponse,
 } from '../../http/message.ts';
-import { Cancellation } from '../../upstream/cancellation.ts';
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
 import { copyBody, MAX_WRITE_BYTES } from './node-exchange.ts';
 

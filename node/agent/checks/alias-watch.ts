@@ -3,9 +3,9 @@
 import type { Env, Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import { type Blocking, follow } from '../../lib/follow.ts';
 import type { Backend, ReadOptions } from '../../rpc/backend.ts';
 import { catalogNodeServices, healthNodeChecks } from '../../rpc/endpoints.ts';
-import { type Blocking, follow } from '../../rpc/follow.ts';
 import { type AliasTarget, aliasResult } from './alias.ts';
 import { type CheckResult, critical } from './types.ts';
 

@@ -2,7 +2,7 @@
 
 import type { ClientHttp2Session } from 'node:http2';
 import type { Socket } from 'node:net';
-import { loadHttp2, STATUS_CODES } from '../../../shared/node/builtin-http.ts';
+import { loadHttp2, STATUS_CODES } from '../../lib/builtin-http.ts';
 import { addressOf } from './check-url.ts';
 import { type DialSettings, dial } from './dial.ts';
 import { authorityOf, type CheckRequest, fieldsOf, http1Text, targetOf } from './http-request.ts';

@@ -2,7 +2,7 @@
 
 import type { ClientHttp2Session } from 'node:http2';
 import { dialError, isDialError, joinHostPort, transportError } from '../../../shared/go-errors.ts';
-import { loadHttp2 } from '../../../shared/node/builtin-http.ts';
+import { loadHttp2 } from '../../lib/builtin-http.ts';
 import { type DialTarget, dial } from './dial.ts';
 
 /**

@@ -5,10 +5,10 @@ import { missingLocalityWarning } from '../../../shared/dns/locality.ts';
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { startDnsServer } from '../../../shared/node/dns/dns-server.ts';
+import type { CacheValidity } from '../../cache/cache-validity.ts';
 import type { Config } from '../../config/config.ts';
 import { defineMetric, type Metrics } from '../../lib/metrics.ts';
 import type { Backend } from '../../rpc/backend.ts';
-import type { CacheValidity } from '../../rpc/cache-validity.ts';
 import { createAgentResolver } from './agent-resolver.ts';
 import { type DnsThreads, openDnsThreads } from './threads.ts';
 

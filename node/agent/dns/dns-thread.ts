@@ -7,7 +7,7 @@ import { createLogger, isAtLeast } from '../../../shared/log.ts';
 import { catchMaybe } from '../../../shared/maybe-promise.ts';
 import { DEFAULT_DNS_SERVER_LIMITS } from '../../../shared/node/dns/dns-server.ts';
 import { listenUdp } from '../../../shared/node/dns/udp-listener.ts';
-import { CacheValidityView } from '../../rpc/cache-validity.ts';
+import { CacheValidityView } from '../../cache/cache-validity.ts';
 import { createAgentResolver } from './agent-resolver.ts';
 import type { DnsWorkerData, Failure, FromDns, ReadResult, ToDns, TooLong } from './messages.ts';
 import { ReadCache } from './read-cache.ts';

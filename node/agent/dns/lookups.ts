@@ -7,6 +7,7 @@ import type { Random } from '../../../shared/env.ts';
 import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
 import type { HealthEntry, Node } from '../../../shared/model/catalog.ts';
 import type { Counter } from '../../lib/metrics.ts';
+import { executeQuery } from '../../prepared-query/execution.ts';
 import type { Backend, ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
@@ -16,7 +17,6 @@ import {
   healthServiceNodes,
   NO_MODIFIERS,
 } from '../../rpc/endpoints.ts';
-import { executeQuery } from '../../rpc/query-execution.ts';
 
 export interface DnsLookupOptions {
   readonly datacenter: string;

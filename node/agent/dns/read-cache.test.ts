@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { DelegatedQuery } from '../../../shared/dns/lookups.ts';
 import { realEnv } from '../../../shared/env.ts';
+import { CacheValidity, CacheValidityView } from '../../cache/cache-validity.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
-import { CacheValidity, CacheValidityView } from '../../rpc/cache-validity.ts';
 import { catalogServiceAtAddress } from '../../rpc/endpoints.ts';
 import type { Failure, ReadResult, TooLong } from './messages.ts';
 import { ReadCache } from './read-cache.ts';

@@ -4,8 +4,8 @@ import { DelegatedQuery } from '../../../shared/dns/lookups.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
+import type { CacheValidityView, ValidityCheck } from '../../cache/cache-validity.ts';
 import type { Backend, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
-import type { CacheValidityView, ValidityCheck } from '../../rpc/cache-validity.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import type { Failure, ReadRequest, ReadResult, TooLong } from './messages.ts';
 

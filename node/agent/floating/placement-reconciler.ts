@@ -11,6 +11,7 @@ import {
   type PlacedService,
 } from '../../../shared/model/floating.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
+import { follow } from '../../lib/follow.ts';
 import type { Backend, CallOptions, ReadOptions } from '../../rpc/backend.ts';
 import {
   catalogHolders,
@@ -20,7 +21,6 @@ import {
   floatingOnNode,
   floatingRegister,
 } from '../../rpc/endpoints.ts';
-import { follow } from '../../rpc/follow.ts';
 import {
   isDenied,
   isNameReserved,

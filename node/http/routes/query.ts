@@ -8,6 +8,8 @@ import { PreparedQueryDefinition } from '../../../shared/model/prepared-query.ts
 import { entryAsStored } from '../../lib/as-stored.ts';
 import { emptyJson } from '../../lib/go-json.ts';
 import { parseBool } from '../../lib/parse-bool.ts';
+import type { ExecutedQuery } from '../../prepared-query/execution.ts';
+import { executeQuery } from '../../prepared-query/execution.ts';
 import type { JsonReply, ReadMeta } from '../../rpc/backend.ts';
 import {
   preparedQueryApply,
@@ -15,8 +17,6 @@ import {
   preparedQueryGet,
   preparedQueryList,
 } from '../../rpc/endpoints.ts';
-import type { ExecutedQuery } from '../../rpc/query-execution.ts';
-import { executeQuery } from '../../rpc/query-execution.ts';
 import { isCachedRequest, staleIfErrorMs, throughCache } from '../cached-read.ts';
 import { type ServeStyle, serveRead, serveValue } from '../read.ts';
 import { type ParsedReadOptions, readOptions } from '../read-options.ts';

@@ -12,7 +12,7 @@ import { Connection } from '../../../shared/wire/connection.ts';
 import { MAX_BODY_BYTES } from '../../../shared/wire/frames.ts';
 import { headText, parseHeaders } from '../../../shared/wire/http.ts';
 import type { Stream, StreamListener } from '../../../shared/wire/stream.ts';
-import { CacheValidityView } from '../../rpc/cache-validity.ts';
+import { CacheValidityView } from '../../cache/cache-validity.ts';
 import { dropRest } from '../body.ts';
 import { type Listeners, openListeners } from '../listeners.ts';
 import { findHeader, type Incoming, type Outgoing, type PeerAddress } from '../message.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
-import { CacheValidity, CacheValidityView } from '../../rpc/cache-validity.ts';
+import { CacheValidity, CacheValidityView } from '../../cache/cache-validity.ts';
 import { type CachedResponse, ResponseCache } from './response-cache.ts';
 
 test('cache memory stays bounded regardless of key size and backing buffers', () => {

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../shared/env.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
-import type { CacheValidityView, ValidityCheck } from '../../rpc/cache-validity.ts';
+import type { CacheValidityView, ValidityCheck } from '../../cache/cache-validity.ts';
 import type { CacheHits } from './messages.ts';
 
 /** Entry TTL. The main thread must see that a query is still in use, and may have enabled request logging. */

@@ -4,7 +4,7 @@ import { repeat } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
-import type { CacheValidity } from '../../rpc/cache-validity.ts';
+import type { CacheValidity } from '../../cache/cache-validity.ts';
 import { startThread, superviseWorkers, type WorkerLifecycleMessage } from '../../threads.ts';
 import { type Listeners, type ListenersOptions, openListeners } from '../listeners.ts';
 import { readRequest, WireResponse } from '../message.ts';

@@ -6,9 +6,9 @@
 import { sleep } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import type { AclLink, AclToken, ReplicationStatus } from '../../../shared/model/acl.ts';
+import { type Blocking, follow } from '../../lib/follow.ts';
 import type { ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import { aclPolicyList, aclPolicyRead, aclRoleList, aclRoleRead, aclTokenList } from '../../rpc/endpoints.ts';
-import { type Blocking, follow } from '../../rpc/follow.ts';
 import { type AclObjects, POLICIES, ROLES, type Unindexed, withId } from '../../state/acl.ts';
 import { deleteObjects, setObjects } from '../writes/acl-commands.ts';
 import { isRefused, resultOf } from '../writes/commands.ts';

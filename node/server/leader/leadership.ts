@@ -2,8 +2,8 @@
 
 import { type Env, randomInt, repeat, type Timer, until } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import type { CacheValidity } from '../../cache/cache-validity.ts';
 import type { RaftEvent, RaftNode } from '../../raft/types.ts';
-import type { CacheValidity } from '../../rpc/cache-validity.ts';
 
 /** How long the last-contact time is cached, to avoid computing the Raft status for every stale read. */
 const CONTACT_CACHE_MS = 10;

@@ -6,9 +6,9 @@
 import type { Clock, Env } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
 import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
+import type { CacheValidity } from '../../cache/cache-validity.ts';
 import { materialize } from '../../lib/lazy-list.ts';
 import type { AclView } from '../../rpc/access.ts';
-import type { CacheValidity } from '../../rpc/cache-validity.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { Store } from '../../state/store.ts';
 import type { Topic } from '../../state/topics.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { expectSync } from '../../../shared/testing/expect-sync.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
-import { CacheValidity, CacheValidityView } from '../../rpc/cache-validity.ts';
+import { CacheValidity, CacheValidityView } from '../../cache/cache-validity.ts';
 import {
   catalogDeregister,
   catalogListNodes,

@@ -7,6 +7,7 @@ import { type AgentApiParts, createAgentApi } from '../../../node/agent/agent-ap
 import { type Core, clientCallers } from '../../../node/agent/core.ts';
 import { createAgentResolver } from '../../../node/agent/dns/agent-resolver.ts';
 import type { LocalAgent, LocalAgentOptions } from '../../../node/agent/local/types.ts';
+import { AgentCache } from '../../../node/cache/agent-cache.ts';
 import type { Config } from '../../../node/config/config.ts';
 import type { GossipPool } from '../../../node/gossip/types.ts';
 import { BlockingQueryTracker } from '../../../node/http/blocking-query-tracker.ts';
@@ -16,7 +17,6 @@ import { Metrics } from '../../../node/lib/metrics.ts';
 import { raftTiming } from '../../../node/raft/driver/options.ts';
 import { RaftDriver } from '../../../node/raft/driver/raft-driver.ts';
 import type { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
-import { AgentCache } from '../../../node/rpc/agent-cache.ts';
 import type { JsonReply } from '../../../node/rpc/backend.ts';
 import { createClientBackend } from '../../../node/rpc/client-backend.ts';
 import type { Server } from '../../../node/server/options.ts';

@@ -1,5 +1,6 @@
 /** Real servers and client agents on simulated machines. Each restart begins with fresh memory. */
 
+import { AgentCache } from '../../../node/cache/agent-cache.ts';
 import { DEFAULT_CONFIG } from '../../../node/config/testing/default-config.ts';
 import type { GossipPool } from '../../../node/gossip/types.ts';
 import type { AgentApi, PoolAgent } from '../../../node/http/agent-api.ts';
@@ -12,7 +13,6 @@ import { raftTiming } from '../../../node/raft/driver/options.ts';
 import { RaftDriver } from '../../../node/raft/driver/raft-driver.ts';
 import { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
 import type { RaftNode, StateMachine } from '../../../node/raft/types.ts';
-import { AgentCache } from '../../../node/rpc/agent-cache.ts';
 import type { Backend, JsonReply } from '../../../node/rpc/backend.ts';
 import { createClientBackend } from '../../../node/rpc/client-backend.ts';
 import { statusLeader } from '../../../node/rpc/endpoints.ts';

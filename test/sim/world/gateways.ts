@@ -4,6 +4,7 @@ import type { Hono } from 'hono';
 import { lazyRequest, lazyResponse, partsOf } from '../../../gateway/adapters/node/lazy-messages.ts';
 import { createApp } from '../../../gateway/app.ts';
 import { createMemoryState } from '../../../gateway/cache/store.ts';
+import { Cancellation } from '../../../gateway/http/cancellation.ts';
 import { EXCHANGE, type Exchange } from '../../../gateway/http/exchange.ts';
 import {
   type BufferedResponse,
@@ -15,7 +16,6 @@ import {
 } from '../../../gateway/http/message.ts';
 import { createServices } from '../../../gateway/services.ts';
 import { parseSettings } from '../../../gateway/settings.ts';
-import { Cancellation } from '../../../gateway/upstream/cancellation.ts';
 import { UpstreamError } from '../../../gateway/upstream/transport.ts';
 import { endProcess, logOf, type SimulationContext } from './agents.ts';
 import type { Host } from './host.ts';

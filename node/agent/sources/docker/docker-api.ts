@@ -3,7 +3,7 @@
 import type { IncomingMessage, RequestOptions } from 'node:http';
 import { withTimeout } from '../../../../shared/client/resource.ts';
 import type { Clock } from '../../../../shared/env.ts';
-import { request } from '../../../../shared/node/builtin-http.ts';
+import { request } from '../../../lib/builtin-http.ts';
 import { readJsonLines, readText } from '../../../lib/response-body.ts';
 import { textAt } from '../../cloud-join/cloud-api.ts';
 

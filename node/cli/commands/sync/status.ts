@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { Server } from 'node:http';
 import { listenError, splitHostPort } from '../../../../shared/go-errors.ts';
 import { bindTcp } from '../../../../shared/node/bind-tcp.ts';
-import { createServer } from '../../../../shared/node/builtin-http.ts';
+import { createServer } from '../../../lib/builtin-http.ts';
 import { Metrics } from '../../../lib/metrics.ts';
 
 export type SyncStatus = ReturnType<typeof createStatus>;

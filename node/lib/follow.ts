@@ -1,7 +1,6 @@
 /** Watches a read with a loop of blocking queries, with rate limiting and backoff. */
 
 import { type Env, sleep } from '../../shared/env.ts';
-import type { ReadMeta } from './backend.ts';
 
 /** The parameters of a blocking query. */
 export interface Blocking {
@@ -31,7 +30,7 @@ const INITIAL_BACKOFF_MS = 500;
 const MAX_BACKOFF_MS = 15_000;
 
 /** Runs until aborted. Resets the index after a failure or if it decreases. Never rejects. */
-export async function follow<Reply extends { readonly meta: Pick<ReadMeta, 'index'> }>(
+export async function follow<Reply extends { readonly meta: { readonly index: number } }>(
   { clock, random }: Env,
   signal: AbortSignal,
   { query, onReply, failed, waitMs, gatherMs = 0, minIndex: knownIndex = 0 }: Follower<Reply>,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { findOperation } from './find-operation.ts';
-import { OPERATIONS } from './operations.ts';
 
 test.each(['x', 'a.b*', 'line\nbreak'])('finds every operation with the parameter %j', (value) => {
   for (const operation of Object.values(OPERATIONS))

@@ -1,7 +1,7 @@
 /** The operations that only a gateway serves. */
 
-import { anything, listOf, mapOf, struct, text } from '../schema.ts';
-import { get, PLAIN_TEXT, post } from './operation.ts';
+import { get, PLAIN_TEXT, post } from '../../shared/model/api/operation.ts';
+import { anything, listOf, mapOf, struct, text } from '../../shared/model/schema.ts';
 
 const DNS_MESSAGE = { bytes: 'application/dns-message' };
 const TARGETS = listOf(struct('', { targets: listOf(text()), labels: mapOf(text()) }));

@@ -4,14 +4,13 @@ import { type Env, until } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
 import type { MaybePromise } from '../../shared/maybe-promise.ts';
-import type { ReadMeta } from './backend.ts';
-import { type Blocking, follow } from './follow.ts';
+import { type Blocking, follow } from '../lib/follow.ts';
 
 /** `refresh` entries are updated by a blocking query; `simple` entries hold the last fetched response. */
 export type CacheKind = 'refresh' | 'simple';
 
 interface IndexedReply {
-  readonly meta: ReadMeta;
+  readonly meta: { readonly index: number; readonly isFiltered?: boolean | undefined };
 }
 
 export interface CacheLookup<Reply> {

@@ -1,7 +1,7 @@
 /** The HTTP cache lifetime of a DoH response (RFC 8484 §5.1). */
 
-import { type DnsMessage, FLAG_TC } from './message.ts';
-import { RCODE_NOERROR, RCODE_NXDOMAIN, TYPE_SOA } from './record-types.ts';
+import { type DnsMessage, FLAG_TC } from '../../../shared/dns/message.ts';
+import { RCODE_NOERROR, RCODE_NXDOMAIN, TYPE_SOA } from '../../../shared/dns/record-types.ts';
 
 /**
  * Returns `max-age` in seconds: the smallest answer TTL or, without answers, the negative-caching TTL (RFC

@@ -3,8 +3,8 @@ import { noPathToDatacenter } from '../../shared/errors.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { QueryFailover, QueryMatches } from '../../shared/model/prepared-query.ts';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
-import type { DatacenterReader, QueryExecution } from './query-execution.ts';
-import { executeQuery } from './query-execution.ts';
+import type { DatacenterReader, QueryExecution } from './execution.ts';
+import { executeQuery } from './execution.ts';
 
 const EXECUTION: QueryExecution = {
   query: 'q',

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { silentLogger } from '../log.ts';
-import { simulatedEnv } from '../testing/simulated-env.ts';
-import { hexOf } from './addresses.ts';
-import { DEFAULT_DNS_CONFIG, type DnsConfig } from './config.ts';
+import { hexOf } from '../../../shared/dns/addresses.ts';
+import { DEFAULT_DNS_CONFIG, type DnsConfig } from '../../../shared/dns/config.ts';
+import { decodeMessage } from '../../../shared/dns/message.ts';
+import { createResolver, type DnsResolver } from '../../../shared/dns/resolver.ts';
+import { buildQuery, FakeCatalog } from '../../../shared/dns/testing/fake-catalog.ts';
+import { silentLogger } from '../../../shared/log.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { answerDohRequest } from './doh.ts';
-import { decodeMessage } from './message.ts';
-import { createResolver, type DnsResolver } from './resolver.ts';
-import { buildQuery, FakeCatalog } from './testing/fake-catalog.ts';
 
 const ORIGIN = 'https://gateway.example';
 const VECTOR = 'AAABAAABAAAAAAAAA3dlYgdzZXJ2aWNlBmNvbnN1bAAAAQAB';

@@ -7,8 +7,12 @@ import { type Random, shuffle } from '../../shared/env.ts';
 import { chain, type MaybePromise } from '../../shared/maybe-promise.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { QueryFailover, QueryMatches } from '../../shared/model/prepared-query.ts';
-import type { ReadEndpoint } from './endpoint.ts';
-import { catalogListDatacenters, preparedQueryExecute, preparedQueryExecuteRemote } from './endpoints.ts';
+import type { ReadEndpoint } from '../rpc/endpoint.ts';
+import {
+  catalogListDatacenters,
+  preparedQueryExecute,
+  preparedQueryExecuteRemote,
+} from '../rpc/endpoints.ts';
 
 /** Reads from a datacenter ('' for the local one) with the request's consistency mode and token. */
 export type DatacenterReader = <Args, Result>(

@@ -1,13 +1,18 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { ConsulError } from '../../shared/errors.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { aclNotFound } from '../acl/caller-resolver.ts';
+import type { Blocking } from '../lib/follow.ts';
 import { AgentCache, type CacheLookup } from './agent-cache.ts';
-import type { JsonReply } from './backend.ts';
-import type { Blocking } from './follow.ts';
-import { wholeText } from './testing/read-body.ts';
+
+interface Reply {
+  readonly meta: { readonly index: number; readonly isFiltered?: boolean };
+  readonly body: string;
+}
+
+const aclNotFound = () => new ConsulError('permission-denied', 403, 'ACL not found');
 
 let env: SimulatedEnv;
-let cache: AgentCache<JsonReply>;
+let cache: AgentCache<Reply>;
 let source: Source;
 
 /** A value with an index; blocking fetches wait for the next change. */
@@ -22,7 +27,7 @@ class Source {
     for (const wakeUp of [...this.#waiting]) wakeUp();
   }
 
-  fetch = async ({ minIndex, signal }: Partial<Blocking> = {}): Promise<JsonReply> => {
+  fetch = async ({ minIndex, signal }: Partial<Blocking> = {}): Promise<Reply> => {
     this.fetches++;
     if (this.failing) throw new Error('No cluster leader');
     if (minIndex !== undefined && minIndex >= this.#index)
@@ -31,8 +36,7 @@ class Source {
         signal?.addEventListener('abort', () => reject(signal.reason), { once: true });
       });
     if (this.failing) throw new Error('No cluster leader');
-    const meta = { index: this.#index, knownLeader: true, lastContactMs: 0 };
-    return { meta, body: Buffer.from(String(this.#index)), isEmpty: false };
+    return { meta: { index: this.#index }, body: String(this.#index) };
   };
 }
 
@@ -44,7 +48,7 @@ beforeEach(() => {
 
 afterEach(() => cache.close());
 
-function lookup(changes: Partial<CacheLookup<JsonReply>> = {}): CacheLookup<JsonReply> {
+function lookup(changes: Partial<CacheLookup<Reply>> = {}): CacheLookup<Reply> {
   return {
     key: 'k',
     kind: 'refresh',
@@ -58,9 +62,9 @@ function lookup(changes: Partial<CacheLookup<JsonReply>> = {}): CacheLookup<Json
   };
 }
 
-async function got(changes: Partial<CacheLookup<JsonReply>> = {}): Promise<string> {
+async function got(changes: Partial<CacheLookup<Reply>> = {}): Promise<string> {
   const { reply, isHit, ageMs } = await cache.get(lookup(changes));
-  return `${isHit ? 'hit' : 'miss'} ${await wholeText(reply.body)} ${ageMs}`;
+  return `${isHit ? 'hit' : 'miss'} ${reply.body} ${ageMs}`;
 }
 
 describe('background-refresh entries', () => {
@@ -188,7 +192,7 @@ describe('revocation', () => {
   });
 
   test('a refused background query ends the blocking queries on its entry', async () => {
-    const background = Promise.withResolvers<JsonReply>();
+    const background = Promise.withResolvers<Reply>();
     await got({ fetch: (blocking) => (blocking ? background.promise : source.fetch()) });
     const waiting = got({ fetch: refuse, minIndex: 5, waitMs: 60_000 });
     await env.clock.advanceAsync(10);

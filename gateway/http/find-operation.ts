@@ -1,7 +1,7 @@
 /** Finds the operation that a request calls. */
 
-import type { Operation, Operations } from './operation.ts';
-import { OPERATIONS } from './operations.ts';
+import type { Operation, Operations } from '../../shared/model/api/operation.ts';
+import { OPERATIONS } from '../../shared/model/api/operations.ts';
 
 /** @returns undefined if the table has no such operation */
 export type FindOperation = (method: string, decodedPath: string) => Operation | undefined;

@@ -1,8 +1,6 @@
 /** The JSON format of DNS over HTTPS, as used by public resolvers. */
 
-import { formatIp, parseIp } from '../ip.ts';
-import { DohError } from './doh-error.ts';
-import { type ClientSubnet, clientSubnet } from './edns.ts';
+import { type ClientSubnet, clientSubnet } from '../../../shared/dns/edns.ts';
 import {
   type DnsMessage,
   FLAG_AD,
@@ -11,11 +9,13 @@ import {
   FLAG_RD,
   FLAG_TC,
   type ResourceRecord,
-} from './message.ts';
-import { type Name, nameFromPresentation, presentName } from './name.ts';
-import { presentData } from './presentation.ts';
-import { encodeQuery } from './query.ts';
-import { parseRecordType, TYPE_A } from './record-types.ts';
+} from '../../../shared/dns/message.ts';
+import { type Name, nameFromPresentation, presentName } from '../../../shared/dns/name.ts';
+import { presentData } from '../../../shared/dns/presentation.ts';
+import { encodeQuery } from '../../../shared/dns/query.ts';
+import { parseRecordType, TYPE_A } from '../../../shared/dns/record-types.ts';
+import { formatIp, parseIp } from '../../../shared/ip.ts';
+import { DohError } from './doh-error.ts';
 
 /** HTTP has no UDP payload size, so advertise the value that resolvers commonly use. */
 const UDP_SIZE = 1232;

@@ -1,10 +1,10 @@
 /** DNS over HTTPS on `/dns-query` and `/resolve`, resolved with the caller's token. */
 
 import type { Handler } from 'hono';
-import { answerDohRequest, type DohRequest } from '../../shared/dns/doh.ts';
-import { exchangeOf } from '../http/context.ts';
-import { headerOf } from '../http/message.ts';
-import type { Services } from '../services.ts';
+import { exchangeOf } from '../../http/context.ts';
+import { headerOf } from '../../http/message.ts';
+import type { Services } from '../../services.ts';
+import { answerDohRequest, type DohRequest } from './doh.ts';
 
 export function dnsOverHttps({ resolvers, settings, poller }: Services): Handler {
   const hasOriginPolicy = settings.localOnly || settings.corsOrigins.length > 0;

@@ -3,12 +3,12 @@
  * `/resolve`.
  */
 
+import { padMessage } from '../../../shared/dns/edns.ts';
+import { type DnsMessage, decodeMessage, MAX_MESSAGE_BYTES } from '../../../shared/dns/message.ts';
+import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import { dohMaxAge } from './doh-caching.ts';
 import { DohError } from './doh-error.ts';
 import { messageToJson, queryFromParameters } from './doh-json.ts';
-import { padMessage } from './edns.ts';
-import { type DnsMessage, decodeMessage, MAX_MESSAGE_BYTES } from './message.ts';
-import type { DnsResolver } from './resolver.ts';
 
 /** The parts of a `Request` that are read. */
 export interface DohRequest extends Pick<Request, 'method' | 'url' | 'headers'> {
