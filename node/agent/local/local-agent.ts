@@ -2,7 +2,6 @@
 
 import { NS_PER_MS } from '../../../shared/durations.ts';
 import { ConsulError, messageOf, notFound, refused } from '../../../shared/errors.ts';
-import { CONSUL_API_VERSION } from '../../../shared/model/agent.ts';
 import type { CheckStatus, HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type {
   CheckDefinition,
@@ -11,7 +10,6 @@ import type {
 } from '../../../shared/model/definitions.ts';
 import type { FloatingPart } from '../../../shared/model/floating.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
-import { authorizationError, replacingService, writing } from '../../acl/caller.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import { startCoordinateSender } from '../anti-entropy/coordinates.ts';
 import { type AntiEntropy, createAntiEntropy } from '../anti-entropy/driver.ts';
@@ -20,11 +18,14 @@ import { isDenied } from '../anti-entropy/messages.ts';
 import { FULL_SYNC_INTERVAL_MS } from '../anti-entropy/timing.ts';
 import { FloatingHealth } from '../floating/floating-health.ts';
 import { PlacementReconciler } from '../floating/placement-reconciler.ts';
-import { maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from './maintenance.ts';
+import { serviceMaintenanceId } from './maintenance.ts';
+import { MaintenanceMode } from './maintenance-mode.ts';
+import { nodeEntry } from './node-entry.ts';
 import { ownDefinition, requireVersion } from './own-definition.ts';
 import { type PreparedService, prepareCheck, prepareService } from './prepare.ts';
 import { serviceIdOf } from './registration.ts';
 import { Registry } from './registry.ts';
+import { authorizeReplacement } from './replacement.ts';
 import { ServiceReaper } from './service-reaper.ts';
 import { sidecarIdOf } from './sidecar.ts';
 import type {
@@ -35,9 +36,6 @@ import type {
   LocalAgentStats,
   RegisterServiceOptions,
 } from './types.ts';
-
-/** Node metadata that every agent sets. */
-export const OWN_NODE_META = { 'consul-network-segment': '', 'consul-version': CONSUL_API_VERSION };
 
 /** Delay before the first coordinate update in dev mode. Other agents wait the regular interval. */
 const DEV_COORDINATE_DELAY_MS = 100;
@@ -58,17 +56,14 @@ class LocalServices implements LocalAgent {
   readonly #reconciler: PlacementReconciler;
   readonly #health: FloatingHealth;
   readonly #reaper: ServiceReaper;
+  readonly #maintenance: MaintenanceMode;
   #node: NodeEntry;
-  #hostsFloating: boolean;
-  /** Requests for maintenance mode that wait for the floating services to move away. */
-  #drains = 0;
   #stopCoordinates: (() => void) | undefined;
 
   constructor(options: LocalAgentOptions) {
     const { env, log } = options;
     this.#options = options;
     this.#node = nodeEntry(options, options.nodeMeta);
-    this.#hostsFloating = options.hostFloatingServices;
     this.#health = new FloatingHealth({
       ...options,
       registry: () => this.#registry,
@@ -76,7 +71,13 @@ class LocalServices implements LocalAgent {
       refresh: () => this.#reconciler.refresh(),
     });
     this.#registry = new Registry(options, this.#health);
-    this.#registry.state.onChange(({ id }) => id === NODE_MAINTENANCE_ID && this.#announceDraining());
+    this.#maintenance = new MaintenanceMode({
+      ...options,
+      state: this.#registry.state,
+      addCheck: (caller, check) => this.#addMaintenance(caller, check),
+      removeCheck: (caller, checkId) => this.deregisterCheck(caller, checkId),
+      drain: () => this.#health.drain(),
+    });
     this.#reaper = new ServiceReaper({
       env,
       log,
@@ -156,8 +157,10 @@ class LocalServices implements LocalAgent {
   ): Promise<void> {
     const registry = this.#registry;
     const prepared = prepareService(definition, options.source, registry.prepareContext());
-    this.#authorizeReplacement(
+    authorizeReplacement(
       caller,
+      this.#options.nodeName,
+      registry.state,
       prepared.map(({ service }) => service),
       prepared.flatMap(({ checks }) => checks.map(({ check }) => check)),
     );
@@ -246,7 +249,7 @@ class LocalServices implements LocalAgent {
   ): Promise<void> {
     const registry = this.#registry;
     const built = prepareCheck(definition, options.source, registry.prepareContext());
-    this.#authorizeReplacement(caller, [], [built.check]);
+    authorizeReplacement(caller, this.#options.nodeName, registry.state, [], [built.check]);
     const { CheckID: id } = built.check;
     if (this.isFloating(built.check.ServiceID)) {
       const set = [{ check: built.check, definition: built.definition }];
@@ -301,33 +304,12 @@ class LocalServices implements LocalAgent {
     return this.#health.isIsolated(checkId);
   }
 
-  async setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void> {
-    const isOn = this.#registry.state.check(NODE_MAINTENANCE_ID) !== undefined;
-    if (isOn === enable) return;
-    this.#options.log.info(enable ? 'Node entered maintenance mode' : 'Node left maintenance mode');
-    if (!enable) return this.deregisterCheck(caller, NODE_MAINTENANCE_ID);
-    // The maintenance check would take the floating services out of discovery along with the node's own.
-    this.#drains++;
-    this.#announceDraining();
-    try {
-      await this.#health.drain();
-      await this.#addMaintenance(caller, maintenanceCheck(this.#options.nodeName, undefined, reason));
-    } finally {
-      this.#drains--;
-      this.#announceDraining();
-    }
+  setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void> {
+    return this.#maintenance.setNode(caller, enable, reason);
   }
 
   setHostFloatingServices(hosts: boolean): void {
-    if (hosts === this.#hostsFloating) return;
-    this.#hostsFloating = hosts;
-    this.#announceDraining();
-    if (!hosts) void this.#health.drain();
-  }
-
-  #announceDraining(): void {
-    const isInMaintenance = this.#drains > 0 || this.#registry.state.check(NODE_MAINTENANCE_ID) !== undefined;
-    this.#options.onDraining?.(isInMaintenance || !this.#hostsFloating);
+    this.#maintenance.setHostFloatingServices(hosts);
   }
 
   async setServiceMaintenance(
@@ -337,21 +319,10 @@ class LocalServices implements LocalAgent {
     reason: string,
     isFloating = false,
   ): Promise<void> {
-    const service = this.#registry.state.services().get(serviceId);
-    if (
-      service === undefined &&
-      isFloating &&
-      (await this.#reconciler.setMaintenanceElsewhere(serviceId, enable, reason, caller))
-    )
-      return;
-    if (service === undefined) throw unknownId('service', serviceId);
-    const checkId = serviceMaintenanceId(serviceId);
-    const isOn = this.#registry.state.check(checkId) !== undefined;
-    if (isOn === enable) return;
-    const message = enable ? 'Service entered maintenance mode' : 'Service left maintenance mode';
-    this.#options.log.info(message, { service: serviceId });
-    if (enable) await this.#addMaintenance(caller, maintenanceCheck(this.#options.nodeName, service, reason));
-    else await this.deregisterCheck(caller, checkId);
+    const service = this.services().get(serviceId);
+    if (service !== undefined) return this.#maintenance.setService(caller, service, enable, reason);
+    if (!isFloating || !(await this.#reconciler.setMaintenanceElsewhere(serviceId, enable, reason, caller)))
+      throw unknownId('service', serviceId);
   }
 
   async reloadDefinitions(definitions: Definitions): Promise<void> {
@@ -393,33 +364,6 @@ class LocalServices implements LocalAgent {
       checks: this.#registry.state.checks().size,
       services: this.#registry.state.services().size,
     };
-  }
-
-  /**
-   * Requires write access to whatever a registration replaces under another name.
-   *
-   * @throws ConsulError 403
-   */
-  #authorizeReplacement(
-    caller: AgentCaller,
-    services: readonly Service[],
-    checks: readonly HealthCheck[],
-  ): void {
-    const { state } = this.#registry;
-    const owners = [
-      ...services.flatMap(({ ID, Service: name }) =>
-        state.servicesLike(ID).flatMap((old) => (old.Service === name ? [] : old.Service)),
-      ),
-      ...checks.flatMap(({ CheckID, ServiceName: name }) =>
-        state.checksLike(CheckID).flatMap((old) => (old.ServiceName === name ? [] : old.ServiceName)),
-      ),
-    ];
-    const node = writing('node', this.#options.nodeName);
-    const refusal = authorizationError(
-      caller,
-      owners.map((name) => (name === '' ? node : replacingService(caller, name))),
-    );
-    if (refusal !== undefined) throw refusal;
   }
 
   async #addMaintenance(caller: AgentCaller, check: HealthCheck): Promise<void> {
@@ -486,18 +430,4 @@ function floatingParts(prepared: readonly PreparedService[]): FloatingPart[] {
     isSidecar,
     checks: [...checks],
   }));
-}
-
-function nodeEntry(options: LocalAgentOptions, nodeMeta: Readonly<Record<string, string>>): NodeEntry {
-  const { nodeName, nodeId, advertiseAddress, taggedAddresses, datacenter } = options;
-  const { region, zone } = options.locality;
-  return {
-    nodeName,
-    nodeId,
-    nodeAddress: advertiseAddress,
-    taggedAddresses,
-    nodeMeta: { ...OWN_NODE_META, ...nodeMeta },
-    datacenter,
-    ...((region !== '' || zone !== '') && { locality: { Region: region, Zone: zone } }),
-  };
 }

@@ -153,8 +153,8 @@ export const BUGS: readonly ReachabilityBug[] = [
     'maintenance-before-drain',
     2,
     /healthy \S+ is failing/,
-    'node/agent/local/local-agent.ts',
-    'await this.#health.drain();',
+    'node/agent/local/maintenance-mode.ts',
+    'await drain();',
     ';',
   ),
   bug(

@@ -1,0 +1,73 @@
+/** Enters and leaves maintenance mode, and drains the node's floating services. */
+
+import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
+import type { AgentCaller } from '../../http/agent-api.ts';
+import type { LocalState } from './local-state.ts';
+import { maintenanceCheck, NODE_MAINTENANCE_ID, serviceMaintenanceId } from './maintenance.ts';
+import type { LocalAgentOptions } from './types.ts';
+
+export interface MaintenanceOptions
+  extends Pick<LocalAgentOptions, 'nodeName' | 'log' | 'hostFloatingServices' | 'onDraining'> {
+  readonly state: LocalState;
+  readonly addCheck: (caller: AgentCaller, check: HealthCheck) => Promise<void>;
+  readonly removeCheck: (caller: AgentCaller, checkId: string) => Promise<void>;
+  /** Resolves when the floating services have moved away. */
+  readonly drain: () => Promise<void>;
+}
+
+/** Invariant: `onDraining` has been told whether the node accepts floating services. */
+export class MaintenanceMode {
+  readonly #options: MaintenanceOptions;
+  #hostsFloating: boolean;
+  /** Requests for maintenance mode that wait for the floating services to move away. */
+  #drains = 0;
+
+  constructor(options: MaintenanceOptions) {
+    this.#options = options;
+    this.#hostsFloating = options.hostFloatingServices;
+    options.state.onChange(({ id }) => id === NODE_MAINTENANCE_ID && this.#announceDraining());
+  }
+
+  async setNode(caller: AgentCaller, enable: boolean, reason: string): Promise<void> {
+    const { log, nodeName, addCheck, removeCheck, drain } = this.#options;
+    if (this.#hasCheck(NODE_MAINTENANCE_ID) === enable) return;
+    log.info(enable ? 'Node entered maintenance mode' : 'Node left maintenance mode');
+    if (!enable) return removeCheck(caller, NODE_MAINTENANCE_ID);
+    // The maintenance check would take the floating services out of discovery along with the node's own.
+    this.#drains++;
+    this.#announceDraining();
+    try {
+      await drain();
+      await addCheck(caller, maintenanceCheck(nodeName, undefined, reason));
+    } finally {
+      this.#drains--;
+      this.#announceDraining();
+    }
+  }
+
+  async setService(caller: AgentCaller, service: Service, enable: boolean, reason: string): Promise<void> {
+    const { log, nodeName, addCheck, removeCheck } = this.#options;
+    const checkId = serviceMaintenanceId(service.ID);
+    if (this.#hasCheck(checkId) === enable) return;
+    const message = enable ? 'Service entered maintenance mode' : 'Service left maintenance mode';
+    log.info(message, { service: service.ID });
+    if (enable) await addCheck(caller, maintenanceCheck(nodeName, service, reason));
+    else await removeCheck(caller, checkId);
+  }
+
+  setHostFloatingServices(hosts: boolean): void {
+    if (hosts === this.#hostsFloating) return;
+    this.#hostsFloating = hosts;
+    this.#announceDraining();
+    if (!hosts) void this.#options.drain();
+  }
+
+  #announceDraining(): void {
+    const isInMaintenance = this.#drains > 0 || this.#hasCheck(NODE_MAINTENANCE_ID);
+    this.#options.onDraining?.(isInMaintenance || !this.#hostsFloating);
+  }
+
+  #hasCheck(id: string): boolean {
+    return this.#options.state.check(id) !== undefined;
+  }
+}
