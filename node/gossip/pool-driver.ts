@@ -75,7 +75,7 @@ export class PoolDriver {
     this.#serfLog = log.named('serf').named(config.pool);
     this.security = { keyring, verifyIncoming: encryptVerifyIncoming, verifyOutgoing: encryptVerifyOutgoing };
     this.serf = new Serf({ nodeName, address, port, timers, keyring, clocks }, env.random);
-    const packetBytes = PACKET_BYTES - (keyring.isEmpty ? 0 : ENCRYPTION_OVERHEAD) - COMPOUND_PART_BYTES;
+    const packetBytes = packetBytesOf(keyring);
     this.swim = new Swim({ nodeName, address, port, bindPort, meta, timers, packetBytes }, env.random, {
       takeBroadcasts: (overhead, limit) => this.serf.takeBroadcasts(overhead, limit),
       hasBroadcasts: () => this.serf.hasBroadcasts(),
@@ -269,4 +269,9 @@ export class PoolDriver {
     this.feedSwim({ kind: 'tick' });
     this.feedSerf({ kind: 'tick' });
   }
+}
+
+/** The bytes of messages that fit a datagram. */
+export function packetBytesOf(keyring: Keyring): number {
+  return PACKET_BYTES - (keyring.isEmpty ? 0 : ENCRYPTION_OVERHEAD) - COMPOUND_PART_BYTES;
 }

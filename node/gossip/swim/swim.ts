@@ -37,12 +37,13 @@ export class Swim {
   /** The time of the last gossip round, while rounds are paused because no broadcast is queued. */
   #gossipPausedMs: number | undefined;
 
-  constructor(config: SwimConfig, random: Random, delegate: SwimDelegate) {
+  /** @param nodes the members known from the start, which lets a simulation skip thousands of joins */
+  constructor(config: SwimConfig, random: Random, delegate: SwimDelegate, nodes = new NodeTable(random)) {
     this.#context = {
       config,
       random,
       delegate,
-      nodes: new NodeTable(random),
+      nodes,
       broadcasts: new BroadcastQueue(),
       awareness: new Awareness(),
       deadlines: new DeadlineQueue<Deadline>(),
