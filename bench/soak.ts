@@ -2,15 +2,18 @@
  * Soak test: churns services, tokens, sessions, keys and watchers on a secured cluster at a fixed rate. Fails on an
  * error response, or unless each process ends with flat memory, descriptors and disk use. Linux only.
  *
- * npm run bench:soak -- [--minutes 30] [--samples FILE]
+ * npm run bench:soak -- [--minutes 30] [--samples FILE] [--heap-snapshots DIR]
  *
  * `--samples` saves all samples as JSON lines. Runs under 30 minutes report growth, because caches are still filling.
+ * `--heap-snapshots` saves a client agent's heap when the first window opens and at the end, for comparison in Chrome's
+ * DevTools. Taking a snapshot raises that agent's RSS.
  */
 
 import { once } from 'node:events';
 import {
   appendFileSync,
   existsSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -20,7 +23,7 @@ import {
 } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { whenInterrupted } from '../launch/process.ts';
@@ -58,7 +61,11 @@ interface Monitored {
 }
 
 const { values: flags } = parseArgs({
-  options: { minutes: { type: 'string', default: '30' }, samples: { type: 'string' } },
+  options: {
+    minutes: { type: 'string', default: '30' },
+    samples: { type: 'string' },
+    'heap-snapshots': { type: 'string' },
+  },
 });
 if (!/^[1-9]\d*$/.test(flags.minutes)) throw new Error('--minutes must be a positive integer');
 const rounds = (Number(flags.minutes) * 60_000) / ROUND_MS;
@@ -115,10 +122,13 @@ async function runRounds(): Promise<number> {
     running.add(settled);
   };
   const startMs = performance.now();
+  let isMeasuring = false;
   for (let round = 0; round < rounds; round++) {
     if (failed >= MAX_ERRORS) throw new Error('too many errors');
     if (running.size > MAX_RUNNING) throw new Error('the cluster cannot keep up with the workload');
     const progress = round / rounds;
+    if (!isMeasuring && isInWindow(progress)) await saveHeap('early');
+    isMeasuring ||= isInWindow(progress);
     if (round % (isInWindow(progress) ? 3 : 20) === 0) await sampleAll(progress);
     if (round % 20 === 0) console.error(`  … minute ${(round * ROUND_MS) / 60_000}`);
     for (let i = 0; i < APPLICATIONS_PER_ROUND; i++)
@@ -129,8 +139,20 @@ async function runRounds(): Promise<number> {
     const pauseMs = Math.max(0, startMs + (round + 1) * ROUND_MS - performance.now());
     await sleep(pauseMs, undefined, { signal: interruption.signal });
   }
+  await saveHeap('late');
   await Promise.all(running);
   return failed;
+}
+
+async function saveHeap(name: string): Promise<void> {
+  const client = processes.find((each) => each.name === clients[0]?.name);
+  if (flags['heap-snapshots'] === undefined || client === undefined) return;
+  mkdirSync(flags['heap-snapshots'], { recursive: true });
+  writeFileSync(
+    join(folder, `${client.pid}.snapshot`),
+    resolve(flags['heap-snapshots'], `${name}.heapsnapshot`),
+  );
+  await usageOf(client);
 }
 
 async function sampleAll(progress: number): Promise<void> {
