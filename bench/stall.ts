@@ -6,8 +6,7 @@
  * The `own` columns exclude the time that the agent's main thread or this process waited for a core, which
  * approximates an otherwise idle machine.
  *
- * npm run bench:stall -- [--instances 100000] [--keys 1000000] [--seconds 5] [--consul PROGRAM] [--plot
- * FILE.svg]
+ * npm run bench:stall -- [--instances 100000] [--keys 1000000] [--seconds 5] [--consul PROGRAM]
  */
 
 import { spawn } from 'node:child_process';
@@ -16,7 +15,6 @@ import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
 import { Agent, interceptors, request } from 'undici';
 import { startDevAgent } from '../launch/dev-agent.ts';
-import { writeChart } from './plot.ts';
 import { starvedMs } from './process-usage.ts';
 
 const { values: flags } = parseArgs({
@@ -25,7 +23,6 @@ const { values: flags } = parseArgs({
     keys: { type: 'string', default: '1000000' },
     seconds: { type: 'string', default: '5' },
     consul: { type: 'string' },
-    plot: { type: 'string' },
   },
 });
 const instances = Number(flags.instances);
@@ -53,17 +50,8 @@ const READ_EACH_LINE =
   'while read -r method url; do curl -sf -X "$method" -o /dev/null -w "%{time_total}\\n" "$url" || exit; done';
 const dispatcher = new Agent({ connections: WRITERS }).compose(interceptors.responseError());
 
-/** The p99.9 latency of short reads, by expensive request and product. */
-const tailLatencies = new Map<string, Map<string, number>>();
 await measure('proconsul');
 if (flags.consul !== undefined) await measure('consul', flags.consul);
-if (flags.plot !== undefined)
-  writeChart(flags.plot, {
-    title: `Short-read p99.9 latency: ${instances} instances, ${keys} keys`,
-    unit: 'milliseconds, logarithmic',
-    isLogarithmic: true,
-    groups: [...tailLatencies].map(([name, values]) => ({ name, values })),
-  });
 await dispatcher.destroy();
 
 async function measure(name: string, program?: string): Promise<void> {
@@ -77,7 +65,7 @@ async function measure(name: string, program?: string): Promise<void> {
     console.log(`\n${name}, ${instances} instances, ${keys} keys`);
     console.log('short read: p50, p99, p99.9, longest ms | own p99.9, longest ms | long request: ms each');
     for (const [long, longRequest] of Object.entries(LONG_REQUESTS))
-      await compete(base, agent.pid, long, longRequest, name);
+      await compete(base, agent.pid, long, longRequest);
   } finally {
     await agent.stop('SIGKILL');
   }
@@ -87,13 +75,7 @@ async function measure(name: string, program?: string): Promise<void> {
  * Runs sequential short reads while the expensive request repeats continuously. '' runs the short reads
  * alone.
  */
-async function compete(
-  base: string,
-  pid: number,
-  name: string,
-  longRequest: string,
-  product: string,
-): Promise<void> {
+async function compete(base: string, pid: number, name: string, longRequest: string): Promise<void> {
   const endMs = performance.now() + Number(flags.seconds) * 1000;
   const longMs: number[] = [];
   const long = async () => {
@@ -138,10 +120,6 @@ async function compete(
   for (const times of [shortMs, ownMs]) times.sort((a, b) => a - b);
   const at = (share: number, times = shortMs) =>
     (times[Math.floor(share * (times.length - 1))] ?? 0).toFixed(1);
-  tailLatencies.set(
-    name,
-    (tailLatencies.get(name) ?? new Map<string, number>()).set(product, Number(at(0.999))),
-  );
   const each = longMs.length === 0 ? '' : (longMs.reduce((a, b) => a + b) / longMs.length).toFixed(0);
   console.log(
     `${at(0.5)}, ${at(0.99)}, ${at(0.999)}, ${at(1)} | ${at(0.999, ownMs)}, ${at(1, ownMs)} | ${each} | ${name}`,

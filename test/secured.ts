@@ -1,5 +1,5 @@
 /**
- * Runs a benchmark or chaos run against secured agents: `node test/secured.ts node bench/agent.ts`, after a build.
+ * Runs a benchmark or chaos run against secured agents: `node test/secured.ts node bench/load.ts`, after a build.
  * Load generators send no token, so these agents, unlike those of the e2e suite, have a default token.
  */
 

@@ -1,7 +1,4 @@
-/**
- * Kills and pauses leaders under write load. Gateway clients see no errors and no write is applied twice.
- * `bench/gateway.ts` measures the failover time.
- */
+/** Kills and pauses leaders under write load. Gateway clients see no errors and no write is applied twice. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import {
