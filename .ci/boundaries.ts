@@ -69,14 +69,24 @@ const SPANNING = ['test', 'bench', 'launch', 'packaging', '.ci'];
 /** Transitive imports of these files may use only Web APIs, as may `shared` outside `shared/node`. */
 const RUNTIME_NEUTRAL_ROOTS = ['gateway/index.ts', 'gateway/adapters/workers/worker.ts'];
 
-/** The gateway's layers from the outside in. A layer imports none before it; other files are open to all. */
+/**
+ * Every folder and top-level file of `gateway/`, from the outside in. Each may import only from the rows below its
+ * own. Tests and their helpers are exempt.
+ */
 const GATEWAY_LAYERS = [
-  /^(adapters\/|index\.ts)/,
-  /^app\.ts/,
-  /^(middleware\/|routes\/|services\.ts)/,
-  /^cache\//,
-  /^(upstream|http)\//,
+  ['index.ts'],
+  ['adapters'],
+  ['app.ts', 'api.ts'],
+  ['services.ts'],
+  ['layers.ts', 'middleware', 'routes'],
+  ['telemetry'],
+  ['cache'],
+  ['upstream'],
+  ['settings.ts', 'rate-limits.ts'],
+  ['http', 'counters.ts', 'gauge.ts', 'in-parallel.ts', 'rate-limiter.ts', 'setting-types.ts'],
 ];
+/** The web UI runs in a browser, so it shares no code with the rest of the gateway. */
+const WEB_UI = 'ui';
 
 const FORBIDDEN =
   /\b(?:Date\.now|Math\.random|performance\.now)\b|(?<![.\w])(?:setTimeout|setInterval)\(|new Date\(\)/;
@@ -99,6 +109,7 @@ for (const [file, text] of files) {
     forbid(file, text, WAITING, 'tests must wait with `eventually` (shared/testing)');
   if (!SPANNING.some((dir) => file.startsWith(`${dir}/`))) {
     checkImports(file, text, isTest);
+    if (!isTest) checkGatewayLayer(file);
     if (!isTest && !MAY_USE_CLOCK.includes(file))
       forbid(file, text, FORBIDDEN, 'time and randomness come from Env');
   }
@@ -122,8 +133,6 @@ function checkImports(file: string, text: string, isTest: boolean): void {
     if (specifier.startsWith('.')) {
       const target = normalize(join(dirname(file), specifier));
       if (target === 'package.json') continue;
-      if (!isTest && gatewayLayer(target) < gatewayLayer(file))
-        problems.push(`${file} may not import the outer layer ${target}`);
       const to = moduleOf(target);
       const isAllowed = to === from || (to !== undefined && (MAY_IMPORT[from] ?? []).includes(to));
       if (!isAllowed && !(isTest && target.startsWith('node/') && from === 'node/server'))
@@ -136,6 +145,28 @@ function checkImports(file: string, text: string, isTest: boolean): void {
       problems.push(`${file}: runtime-neutral code may not import ${specifier}`);
     }
   }
+}
+
+function checkGatewayLayer(file: string): void {
+  const from = gatewayEntryOf(file);
+  if (from === undefined) return;
+  if (from !== WEB_UI && Number.isNaN(layerOf(from))) problems.push(`${file}: add ${from} to GATEWAY_LAYERS`);
+  for (const target of importGraph.get(file) ?? []) {
+    const to: string = gatewayEntryOf(target) ?? from;
+    if (to !== from && !(layerOf(to) > layerOf(from)))
+      problems.push(`${file} may not import ${target}, which is not in a layer below it`);
+  }
+}
+
+/** The folder or top-level file of `gateway/` that contains the path. */
+function gatewayEntryOf(path: string): string | undefined {
+  return /^gateway\/([^/]+)/.exec(path)?.[1];
+}
+
+/** NaN outside the layers, so that every comparison is false. */
+function layerOf(entry: string): number {
+  const index = GATEWAY_LAYERS.findIndex((layer) => layer.includes(entry));
+  return index === -1 ? Number.NaN : index;
 }
 
 function checkCycle(file: string): void {
@@ -167,12 +198,6 @@ function forbid(file: string, text: string, pattern: RegExp, rule: string): void
     const code = line.replace(/^\s*(?:\*|\/\/|\/\*).*$/, '').replace(/\/\/ .*$/, '');
     if (pattern.test(code)) problems.push(`${file}:${i + 1}: ${rule}: ${line.trim()}`);
   });
-}
-
-/** NaN outside the layers, so that every comparison is false. */
-function gatewayLayer(path: string): number {
-  const index = GATEWAY_LAYERS.findIndex((layer) => layer.test(path.slice('gateway/'.length)));
-  return path.startsWith('gateway/') && index !== -1 ? index : Number.NaN;
 }
 
 function moduleOf(path: string): string | undefined {

@@ -40,12 +40,12 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
   if (services.checkLimits !== undefined) app.use(rateLimit(services.checkLimits));
   app.on(['PUT', 'POST', 'PATCH', 'DELETE'], '*', bodyLimit(services));
 
-  app.all('/dns-query', dnsOverHttps(services));
-  app.all('/resolve', dnsOverHttps(services));
-  app.all('/v1/watch', agentCors(services), requireToken(services), route(services.watch));
+  app.all('/dns-query', dnsOverHttps(services.resolvers, services));
+  app.all('/resolve', dnsOverHttps(services.resolvers, services));
+  app.all('/v1/watch', agentCors(services), requireToken(services.tokens), route(services.watch));
   app.all('/v1/prometheus/sd', agentCors(services), route(services.prometheusTargets));
   app.all('/v1/prometheus/health', agentCors(services), route(services.prometheusHealth));
-  app.use('/v1/agent/*', validateAgentToken(services));
+  app.use('/v1/agent/*', validateAgentToken(services.tokens));
   app.all('*', proxy(services));
   return app;
 }

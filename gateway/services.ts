@@ -3,13 +3,12 @@
 import { MAX_BATCH_READS } from '../shared/model/read-batch.ts';
 import type { MetricFamily } from '../shared/telemetry-export.ts';
 import type { UiFiles } from '../shared/ui-bundle.ts';
-import { type Coalescer, type CoalescerOptions, createCoalescer } from './cache/coalesce.ts';
 import { createDnsResolvers, type DnsResolvers } from './cache/dns-resolvers.ts';
-import { createReadCaches, type ReadCaches } from './cache/read-caches.ts';
 import type { SharedState } from './cache/store.ts';
 import type { Caller } from './cache/token-validator.ts';
 import { createGauge, type Gauge } from './gauge.ts';
 import type { HeaderList } from './http/message.ts';
+import { createLayers, type Layers } from './layers.ts';
 import type { SharedBuckets } from './rate-limiter.ts';
 import { type CheckLimits, createRateLimits } from './rate-limits.ts';
 import { createHealthMetrics } from './routes/prometheus/health-metrics.ts';
@@ -42,7 +41,7 @@ export interface Runtime extends UpstreamOptions {
   readonly ui?: UiFiles | undefined;
 }
 
-export interface Services extends Runtime, Upstream, ReadCaches {
+export interface Services extends Runtime, Upstream, Layers {
   /** Requests in progress, including open streams. */
   readonly inFlight: Gauge;
   /** Undefined if nothing is limited. HTTP and DNS draw on the same limits. */
@@ -66,24 +65,23 @@ const WATCH_LINGER_MS = 120_000;
 
 /** Starts no timer and no I/O, so it may run in a Worker's global scope. */
 export function createServices(runtime: Runtime): Services {
-  const { upstream, dispatch } = createUpstream(runtime);
+  const upstream = createUpstream(runtime);
   const { sharesWork, clock } = upstream;
-  const coalescer = coalescerOf(upstream);
-  const live = coalescer.layer(dispatch);
-  const caches = createReadCaches(live, upstream, runtime);
-  const changes = changesOf(live, upstream, caches);
+  const layers = createLayers(upstream, runtime);
+  const { live, coalescer } = layers;
+  const changes = changesOf(live, upstream, layers);
   const inFlight = createGauge(upstream);
   let isDraining = false;
   const drain = () => {
     isDraining = true;
     changes.stop();
-    caches.views.stop();
+    layers.views.stop();
     coalescer.completeBlockingQueries();
   };
   return {
     ...runtime,
     ...upstream,
-    ...caches,
+    ...layers,
     inFlight,
     checkLimits: createRateLimits({
       ...upstream.settings,
@@ -92,18 +90,18 @@ export function createServices(runtime: Runtime): Services {
       onRefused: (by) => upstream.counters.limited.add(by),
     }),
     sendTo: sendingTo(live),
-    virtualAgent: virtualAgentOf(live, upstream, caches),
+    virtualAgent: virtualAgentOf(live, upstream, layers),
     watch: (request) =>
-      (sharesWork ? changes : changesOf(invocationReads(live, upstream), upstream, caches)).open(request),
-    prometheusTargets: prometheusRouteOf(live, upstream, caches, (read, concurrency) =>
+      (sharesWork ? changes : changesOf(invocationReads(live, upstream), upstream, layers)).open(request),
+    prometheusTargets: prometheusRouteOf(live, upstream, layers, (read, concurrency) =>
       createServiceDiscovery(read, runtime.logger.named('prometheus'), concurrency),
     ),
-    prometheusHealth: prometheusRouteOf(live, upstream, caches, (read, concurrency) =>
+    prometheusHealth: prometheusRouteOf(live, upstream, layers, (read, concurrency) =>
       createHealthMetrics({ read, concurrency, live, poller: upstream.poller, clock }),
     ),
-    resolvers: createDnsResolvers(caches.discovery, upstream, runtime.logger.named('dns')),
+    resolvers: createDnsResolvers(layers.discovery, upstream, runtime.logger.named('dns')),
     metrics: () =>
-      metricFamilies({ ...upstream, ...caches, changes, inFlight }, runtime.redis, clock.monotonicMs()),
+      metricFamilies({ ...upstream, ...layers, changes, inFlight }, runtime.redis, clock.monotonicMs()),
     drain,
     isDraining: () => isDraining,
     stop: async () => {
@@ -118,21 +116,6 @@ export function createServices(runtime: Runtime): Services {
   };
 }
 
-function coalescerOf({ settings, counters, sharesWork, clock }: Upstream): Coalescer {
-  const options: CoalescerOptions = {
-    isOn: settings.coalesce,
-    maxUpstreamWaitMs: settings.maxUpstreamWaitMs,
-    clock,
-    onShared: (by, callers) => counters.coalesced.add(by, callers),
-  };
-  if (sharesWork) return createCoalescer(options);
-  // A coalescer per request still splits long waits, and is collected with a request that the runtime cancels.
-  return {
-    layer: (next) => (request) => createCoalescer(options).layer(next)(request),
-    completeBlockingQueries: () => undefined,
-  };
-}
-
 /** The dispatcher for one Workers invocation that makes many reads. */
 function invocationReads(live: Dispatch, { transport, poller, clock }: Upstream): Dispatch {
   const limited = withinInvocationLimit(live, transport.maxConcurrency ?? Number.POSITIVE_INFINITY, clock);
@@ -142,15 +125,15 @@ function invocationReads(live: Dispatch, { transport, poller, clock }: Upstream)
 function prometheusRouteOf(
   live: Dispatch,
   upstream: Upstream,
-  caches: ReadCaches,
+  layers: Layers,
   create: (read: ReadFromView, concurrency: number) => PrometheusRoute,
 ): PrometheusRoute {
-  if (upstream.sharesWork) return create(caches.readHeld, CONCURRENCY);
+  if (upstream.sharesWork) return create(layers.readHeld, CONCURRENCY);
   return async (request) => {
     // Workers cannot share a validation in progress, so each read would otherwise spend a subrequest on its own.
     const validatedMs = upstream.clock.monotonicMs();
-    await caches.tokens.since(request);
-    const discover = caches.discoveryFallback(invocationReads(live, upstream));
+    await layers.tokens.since(request);
+    const discover = layers.discoveryFallback.layer(invocationReads(live, upstream));
     const read = (target: string, headers: HeaderList) => {
       const validated: PoolRequest & Caller = { ...internalRead(target, headers), validatedMs };
       return discover(validated);
@@ -159,7 +142,7 @@ function prometheusRouteOf(
   };
 }
 
-function changesOf(live: Dispatch, upstream: Upstream, { tokens }: ReadCaches): Changes {
+function changesOf(live: Dispatch, upstream: Upstream, { tokens }: Layers): Changes {
   return createChanges({
     ...upstream,
     dispatch: live,
@@ -170,7 +153,7 @@ function changesOf(live: Dispatch, upstream: Upstream, { tokens }: ReadCaches): 
   });
 }
 
-function virtualAgentOf(live: Dispatch, upstream: Upstream, { tokens, withFallback }: ReadCaches): Dispatch {
+function virtualAgentOf(live: Dispatch, upstream: Upstream, { tokens, withFallback }: Layers): Dispatch {
   const sendTo = sendingTo(live);
   return createVirtualAgent({
     ...upstream,

@@ -1,11 +1,10 @@
-/** Composes the layers that serve reads from memory, and the token validation that guards them. */
+/** Creates the caches that serve reads from memory, and the token validation that guards them. */
 
 import type { HeaderList, UpstreamResponse } from '../http/message.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { blockingShare } from '../upstream/connection-limits.ts';
 import { settlesWithin } from '../upstream/outage.ts';
-import { compose, type Dispatch, internalRead, type Layer } from '../upstream/request.ts';
-import { enforceMinIndex } from './min-index.ts';
+import { type Dispatch, internalRead, type Layer } from '../upstream/request.ts';
 import { type StaleIfError, staleIfError } from './stale-if-error.ts';
 import { layeredState, type SharedState } from './store.ts';
 import { createTokenValidator, type TokenValidator } from './token-validator.ts';
@@ -14,22 +13,18 @@ import { createViews, type Views } from './views.ts';
 export interface ReadCaches {
   readonly views: Views;
   readonly tokens: TokenValidator;
-  /** Always tries the pool; falls back to a stored response where the caller accepts a stale one. */
-  readonly withFallback: Dispatch;
-  /** Serves from a view where possible, otherwise like `withFallback`. */
-  readonly cached: Dispatch;
-  /** Like `cached`, for DNS. Its stored responses survive a restart, and it does not wait for an outage to end. */
-  readonly discovery: Dispatch;
-  /** The stored responses of `discovery`, in front of another dispatcher. */
-  readonly discoveryFallback: Layer;
-  /** Like `discovery`, through a view that stays open until it has been unused for `idleMs`. */
-  readonly readHeld: (target: string, headers: HeaderList, idleMs: number) => Promise<UpstreamResponse>;
+  readonly fallback: StaleIfError;
+  /** For DNS and Prometheus. Its stored responses survive a restart, and it does not wait for an outage to end. */
+  readonly discoveryFallback: StaleIfError;
 }
 
-interface Stores {
+export interface Stores {
   readonly sharedState: SharedState;
   readonly durableState?: SharedState | undefined;
 }
+
+/** Reads through a view that stays open until it has been unused for `idleMs`. */
+export type ReadHeld = (target: string, headers: HeaderList, idleMs: number) => Promise<UpstreamResponse>;
 
 /** How long a read waits for a new view before it goes ahead without it. */
 const FIRST_RESPONSE_MS = 5000;
@@ -68,36 +63,38 @@ export function createReadCaches(
     tokens,
     clock,
   };
-  const general = staleIfError({ ...options, state: sharedState });
   // Other reads may return the values of keys, which do not belong on a gateway's disk.
   const state = durableState === undefined ? sharedState : layeredState(sharedState, durableState);
-  const forDiscovery = staleIfError({ ...options, state, failsFast: true });
-  const withFallback = general.layer(live);
-  const discover = forDiscovery.layer(live);
   return {
     views,
     tokens,
-    withFallback,
-    cached: compose(withFallback, serveFromViews(views, tokens, general), enforceMinIndex),
-    discovery: compose(discover, serveFromViews(views, tokens, forDiscovery)),
-    discoveryFallback: forDiscovery.layer,
-    readHeld: async (target, headers, idleMs) => {
-      const request = internalRead(target, headers);
-      // Validating first lets a new view start inside the token's epoch.
-      const sinceMs = await tokens.since(request);
-      if (sinceMs === undefined || outage.isOutage()) return discover(request);
-      const holding = views.hold(request, idleMs);
-      const limitMs = outage.isDegraded() ? 0 : FIRST_RESPONSE_MS;
-      const held = (await settlesWithin(holding, limitMs, outage)) ? await holding : undefined;
-      if (held === undefined || held.confirmedMs < sinceMs) return discover(request);
-      forDiscovery.keep(request, held);
-      return held;
-    },
+    fallback: staleIfError({ ...options, state: sharedState }),
+    discoveryFallback: staleIfError({ ...options, state, failsFast: true }),
+  };
+}
+
+/** @param discover serves the read if no view can */
+export function heldReads(
+  discover: Dispatch,
+  { views, tokens, discoveryFallback }: ReadCaches,
+  outage: Upstream['poller'],
+): ReadHeld {
+  return async (target, headers, idleMs) => {
+    const request = internalRead(target, headers);
+    // Validating first lets a new view start inside the token's epoch.
+    const sinceMs = await tokens.since(request);
+    if (sinceMs === undefined || outage.isOutage()) return discover(request);
+    const holding = views.hold(request, idleMs);
+    const limitMs = outage.isDegraded() ? 0 : FIRST_RESPONSE_MS;
+    const held = (await settlesWithin(holding, limitMs, outage)) ? await holding : undefined;
+    if (held === undefined || held.confirmedMs < sinceMs) return discover(request);
+    discoveryFallback.keep(request, held);
+    return held;
   };
 }
 
 /** Skips a view that predates the last change of the caller's permissions. */
-function serveFromViews(views: Views, tokens: TokenValidator, { keep }: StaleIfError): Layer {
+export function serveFromViews({ views, tokens }: ReadCaches, { keep }: StaleIfError): Layer {
   return (next) => (request) => {
     const viewed = views.lookup(request);
     if (viewed === undefined) return next(request);

@@ -4,7 +4,7 @@ import type { MiddlewareHandler } from 'hono';
 import { addressOf } from '../http/caller.ts';
 import { exchangeOf } from '../http/context.ts';
 import { maskedTarget } from '../http/secrets.ts';
-import type { Services } from '../services.ts';
+import type { Upstream } from '../upstream/attempt.ts';
 
 export type AccessFormat = 'json' | 'common';
 
@@ -34,7 +34,11 @@ const MAX_TARGET = 2048;
 
 export function accessLog(
   format: AccessFormat,
-  { settings, clock, accessLines }: Services,
+  {
+    settings,
+    clock,
+    accessLines,
+  }: Upstream & { readonly accessLines?: ((line: string) => void) | undefined },
 ): MiddlewareHandler {
   const log = createAccessLog(format, (line) => accessLines?.(line));
   return async (c, next) => {

@@ -1,9 +1,10 @@
 /** Admits a request once the pool is known and there is capacity, and accounts for it until its response has ended. */
 
 import type { MiddlewareHandler } from 'hono';
+import type { Gauge } from '../gauge.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import { textResponse, toHeaders } from '../http/message.ts';
-import type { Services } from '../services.ts';
+import type { Upstream } from '../upstream/attempt.ts';
 
 const OVERLOADED = textResponse(
   503,
@@ -13,7 +14,18 @@ const OVERLOADED = textResponse(
 const REFUSALS: ReadonlySet<number> = new Set([403, 413, 429, 502, 503, 504]);
 const STATUS_CLASSES = ['0xx', '1xx', '2xx', '3xx', '4xx', '5xx'];
 
-export function admission({ settings, inFlight, poller, counters, isDraining }: Services): MiddlewareHandler {
+interface Dependencies extends Upstream {
+  readonly inFlight: Gauge;
+  isDraining(): boolean;
+}
+
+export function admission({
+  settings,
+  inFlight,
+  poller,
+  counters,
+  isDraining,
+}: Dependencies): MiddlewareHandler {
   return async (c, next) => {
     const exchange = exchangeOf(c);
     const isFull = inFlight.total() >= settings.maxInFlight;

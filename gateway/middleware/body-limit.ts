@@ -10,7 +10,7 @@ import { badRequest } from '../../shared/errors.ts';
 import { createGauge } from '../gauge.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import { type HeaderList, headerOf, type RequestBody, textResponse } from '../http/message.ts';
-import type { Services } from '../services.ts';
+import type { Upstream } from '../upstream/attempt.ts';
 
 /** Longer bodies may fill only this share of the budget, so that uploads cannot starve registrations and heartbeats. */
 const SMALL_BODY_BYTES = 64 * 1024;
@@ -25,7 +25,7 @@ const OVER_BUDGET = textResponse(
   ['Retry-After', '1'],
 );
 
-export function bodyLimit(services: Pick<Services, 'settings' | 'sharesWork' | 'clock'>): MiddlewareHandler {
+export function bodyLimit(services: Pick<Upstream, 'settings' | 'sharesWork' | 'clock'>): MiddlewareHandler {
   const { bodyLimitBytes, uploadBudgetBytes } = services.settings;
   const buffered = createGauge(services);
   return async (c, next) => {

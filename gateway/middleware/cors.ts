@@ -5,7 +5,7 @@ import { cors as honoCors } from 'hono/cors';
 import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/cross-origin.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import { EMPTY, headerOf, textResponse, toHeaders } from '../http/message.ts';
-import type { Services } from '../services.ts';
+import type { Upstream } from '../upstream/attempt.ts';
 
 const ALLOW_ORIGIN = 'access-control-allow-origin';
 const PREFLIGHT_MAX_AGE_SECONDS = 600;
@@ -35,7 +35,7 @@ export function cors(origins: readonly string[]): MiddlewareHandler {
 }
 
 /** Gives the gateway's own `/v1` routes the CORS headers of the agents' `http_config.response_headers`. */
-export function agentCors({ poller }: Services): MiddlewareHandler {
+export function agentCors({ poller }: Upstream): MiddlewareHandler {
   return async (c, next) => {
     const headers = poller.commonHeaders();
     if (headerOf(headers, ALLOW_ORIGIN) === undefined) return next();
@@ -46,7 +46,7 @@ export function agentCors({ poller }: Services): MiddlewareHandler {
 }
 
 /** Refuses requests from foreign web pages, including DNS rebinding, unless CORS allows their origin. */
-export function originGuard({ settings, poller }: Services): MiddlewareHandler {
+export function originGuard({ settings, poller }: Upstream): MiddlewareHandler {
   const isLoopback = isLoopbackHost(settings.listen.host);
   return async (c, next) => {
     const exchange = exchangeOf(c);

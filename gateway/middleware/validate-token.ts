@@ -2,13 +2,13 @@
 
 import type { MiddlewareHandler } from 'hono';
 import { ConsulError } from '../../shared/errors.ts';
+import type { TokenValidator } from '../cache/token-validator.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
-import type { Services } from '../services.ts';
 import { kindOf } from '../upstream/request.ts';
 
 /** For routes that respond from memory. Fails if no agent can validate the token. */
-export function requireToken({ tokens }: Services): MiddlewareHandler {
+export function requireToken(tokens: TokenValidator): MiddlewareHandler {
   return async (c, next) => {
     const exchange = exchangeOf(c);
     const refusal = await tokens.refusal(exchange);
@@ -20,7 +20,7 @@ export function requireToken({ tokens }: Services): MiddlewareHandler {
  * For `/v1/agent/*`, because client agents cache tokens. Heartbeats are exempt: they are frequent and
  * disclose nothing. If validation is unavailable, the agent decides.
  */
-export function validateAgentToken({ tokens }: Services): MiddlewareHandler {
+export function validateAgentToken(tokens: TokenValidator): MiddlewareHandler {
   return async (c, next) => {
     const exchange = exchangeOf(c);
     if (tokens.aclsEnabled() === false || isExempt(exchange)) return next();

@@ -1,12 +1,21 @@
 /** `/ready` and `/metrics`. */
 
 import type { Handler } from 'hono';
+import type { MetricFamily } from '../../shared/telemetry-export.ts';
+import type { TokenValidator } from '../cache/token-validator.ts';
 import { tokenOf } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import { textResponse } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
-import type { Services } from '../services.ts';
 import { renderMetrics } from '../telemetry/metrics.ts';
+import type { Upstream } from '../upstream/attempt.ts';
+
+interface Dependencies extends Upstream {
+  readonly tokens: TokenValidator;
+  readonly totalMetrics?: ((own: readonly MetricFamily[]) => Promise<readonly MetricFamily[]>) | undefined;
+  metrics(): readonly MetricFamily[];
+  isDraining(): boolean;
+}
 
 const DENIED = textResponse(403, "Permission denied: token lacks permission 'operator:read'");
 const UNDECIDED = textResponse(
@@ -14,7 +23,7 @@ const UNDECIDED = textResponse(
   "No server is available to authorize this token. The gateway's own token (GATEWAY_TOKEN) needs none.",
 );
 
-export function ready({ poller, pool, clock, isDraining }: Services): Handler {
+export function ready({ poller, pool, clock, isDraining }: Dependencies): Handler {
   return async (c) => {
     if (isDraining()) return c.text('draining\n', 503);
     await poller.refreshIfStale();
@@ -24,7 +33,7 @@ export function ready({ poller, pool, clock, isDraining }: Services): Handler {
 }
 
 /** Requires the gateway's own token or `operator:read`. */
-export function metrics(services: Services): Handler {
+export function metrics(services: Dependencies): Handler {
   const { token } = services.settings;
   return async (c) => {
     const exchange = exchangeOf(c);

@@ -6,11 +6,18 @@ import { exchangeOf, executionContextOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { CLIENT_ADDRESS_HEADER, requestHeaders } from '../http/headers.ts';
 import { type HeaderList, headerOf, textResponse, type UpstreamResponse } from '../http/message.ts';
-import type { Services } from '../services.ts';
-import { kindOf, type PoolRequest } from '../upstream/request.ts';
+import type { Upstream } from '../upstream/attempt.ts';
+import { type Dispatch, kindOf, type PoolRequest } from '../upstream/request.ts';
+import type { SendToAgent } from './virtual-agent/agents.ts';
 import { FLOATING, NODE_HEADER } from './virtual-agent/virtual-agent.ts';
 
-export function proxy(services: Services): Handler {
+interface Dependencies extends Upstream {
+  readonly cached: Dispatch;
+  readonly virtualAgent: Dispatch;
+  readonly sendTo: SendToAgent;
+}
+
+export function proxy(services: Dependencies): Handler {
   const { cached, sharesWork, settings } = services;
   const toPoolRequest = poolRequests(settings.trustedProxies);
   return (c) => {
@@ -63,7 +70,7 @@ function poolRequests(trustedProxies: AddressBlocks): (exchange: Exchange) => Po
 }
 
 function callAgent(
-  { virtualAgent, pool, sendTo }: Services,
+  { virtualAgent, pool, sendTo }: Dependencies,
   request: PoolRequest,
   name: string | undefined,
 ): Promise<UpstreamResponse> {

@@ -2,72 +2,10 @@
 
 import type { MetricFamily } from '../../shared/telemetry-export.ts';
 import type { Views } from '../cache/views.ts';
+import { type Counters, counterFamilies } from '../counters.ts';
 import type { Gauge } from '../gauge.ts';
-import type { Changes } from '../routes/watch/changes.ts';
 import type { NodePool } from '../upstream/node-pool.ts';
 import type { OutageState } from '../upstream/outage.ts';
-
-/** A counter with one label. Label values come from fixed sets, which bounds its size. */
-export class Counter extends Map<string, number> {
-  add(label: string, by = 1): void {
-    this.set(label, this.get(label) + by);
-  }
-
-  override get(label: string): number {
-    return super.get(label) ?? 0;
-  }
-}
-
-const COUNTERS = {
-  requests: [
-    'proconsul_gateway_requests_total',
-    'code',
-    'requests',
-    'Responses to clients, by status class.',
-  ],
-  upstreamErrors: [
-    'proconsul_gateway_upstream_errors_total',
-    'kind',
-    'attempts',
-    'Failed upstream attempts.',
-  ],
-  retries: ['proconsul_gateway_retries_total', 'after', 'attempts', 'Upstream attempts after the first.'],
-  coalesced: [
-    'proconsul_gateway_collapsed_total',
-    'kind',
-    'requests',
-    'Reads coalesced into another upstream request.',
-  ],
-  hedges: ['proconsul_gateway_hedges_total', 'event', 'requests', 'Hedged reads sent to a second agent.'],
-  ejections: [
-    'proconsul_gateway_ejections_total',
-    'cause',
-    'times',
-    'Agent ejections by the circuit breaker.',
-  ],
-  limited: [
-    'proconsul_gateway_rate_limited_total',
-    'by',
-    'requests',
-    'Requests refused with 429, and DNS queries with REFUSED.',
-  ],
-  stale: [
-    'proconsul_gateway_last_known_good_total',
-    'event',
-    'responses',
-    'Stale-if-error responses served.',
-  ],
-  views: ['proconsul_gateway_views_total', 'event', 'requests', 'Reads served from materialized views.'],
-} as const;
-type CounterName = keyof typeof COUNTERS;
-const NAMES = Object.keys(COUNTERS) as readonly CounterName[];
-
-export type Counters = Readonly<Record<CounterName, Counter>>;
-
-export function createCounters(): Counters {
-  const counters = Object.fromEntries(NAMES.map((name) => [name, new Counter()]));
-  return counters as Counters;
-}
 
 export interface MetricSources {
   readonly counters: Counters;
@@ -75,7 +13,7 @@ export interface MetricSources {
   readonly pool: Pick<NodePool, 'nodes' | 'usable' | 'dead' | 'leader' | 'unreachable'>;
   readonly poller: Pick<OutageState, 'isOutage'>;
   readonly views: Pick<Views, 'size'>;
-  readonly changes: Pick<Changes, 'size'>;
+  readonly changes: { size(): { readonly feeds: number; readonly streams: number; readonly bytes: number } };
 }
 
 /** Collects the current value of every metric. */
@@ -97,10 +35,7 @@ export function metricFamilies(
   const [all, usable] = [pool.nodes().length, pool.usable(nowMs).length];
   const [viewStats, watchStats] = [views.size(), changes.size()];
   const families = [
-    ...NAMES.map((key): MetricFamily => {
-      const [name, label, unit, help] = COUNTERS[key];
-      return { name, unit, help, kind: 'sum', label, values: [...counters[key]] };
-    }),
+    ...counterFamilies(counters),
     gauge('in_flight', 'requests', 'Requests in progress.', { '': inFlight.total() }),
     {
       ...gauge('pool_nodes', 'agents', 'Agents in the pool.', {

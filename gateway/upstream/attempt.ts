@@ -2,10 +2,10 @@
 
 import type { Env } from '../../shared/env.ts';
 import type { TokenBucket } from '../../shared/token-bucket.ts';
+import type { Counters } from '../counters.ts';
 import { isBuffered } from '../http/message.ts';
 import { onStreamEnd } from '../http/streams.ts';
 import type { GatewaySettings } from '../settings.ts';
-import type { Counters } from '../telemetry/metrics.ts';
 import { type RecentLatencies, SlowAgents } from './latencies.ts';
 import type { NodePool, PoolNode } from './node-pool.ts';
 import { awaitsServers } from './outage.ts';

@@ -3,7 +3,8 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { createCounters, metricFamilies } from '../../gateway/telemetry/metrics.ts';
+import { createCounters } from '../../gateway/counters.ts';
+import { metricFamilies } from '../../gateway/telemetry/metrics.ts';
 import type { MetricDefinition } from '../../node/lib/metrics.ts';
 
 const ROOT = join(import.meta.dirname, '../..');

@@ -1,12 +1,13 @@
 /** DNS over HTTPS on `/dns-query` and `/resolve`, resolved with the caller's token. */
 
 import type { Handler } from 'hono';
+import type { DnsResolvers } from '../../cache/dns-resolvers.ts';
 import { exchangeOf } from '../../http/context.ts';
 import { headerOf } from '../../http/message.ts';
-import type { Services } from '../../services.ts';
+import type { Upstream } from '../../upstream/attempt.ts';
 import { answerDohRequest, type DohRequest } from './doh.ts';
 
-export function dnsOverHttps({ resolvers, settings, poller }: Services): Handler {
+export function dnsOverHttps(resolvers: DnsResolvers, { settings, poller }: Upstream): Handler {
   const hasOriginPolicy = settings.localOnly || settings.corsOrigins.length > 0;
   return async (c) => {
     const { method, target, body, clientAddress } = exchangeOf(c);

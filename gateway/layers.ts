@@ -1,0 +1,86 @@
+/** The order of the layers between a route and the agents. */
+
+import { type Coalescer, type CoalescerOptions, createCoalescer } from './cache/coalesce.ts';
+import { enforceMinIndex } from './cache/min-index.ts';
+import {
+  createReadCaches,
+  heldReads,
+  type ReadCaches,
+  type ReadHeld,
+  type Stores,
+  serveFromViews,
+} from './cache/read-caches.ts';
+import { tracingAttempts } from './telemetry/tracing.ts';
+import { overTransport, recordUpstreamHealth, type Upstream } from './upstream/attempt.ts';
+import { withinProcessLimit } from './upstream/connection-limits.ts';
+import { hedging } from './upstream/hedge.ts';
+import { idempotencyKeys } from './upstream/idempotency.ts';
+import { compose, type Dispatch, type Layer } from './upstream/request.ts';
+import { retrying } from './upstream/retry.ts';
+
+/** The entry points into the stack, and the state of its layers. */
+export interface Layers extends ReadCaches {
+  readonly coalescer: Coalescer;
+  /** Never responds from memory. */
+  readonly live: Dispatch;
+  /** Always tries the pool; falls back to a stored response where the caller accepts a stale one. */
+  readonly withFallback: Dispatch;
+  /** Serves from a view where possible, otherwise like `withFallback`. */
+  readonly cached: Dispatch;
+  /** Like `cached`, with `discoveryFallback`. */
+  readonly discovery: Dispatch;
+  /** Like `discovery`, but opens a view. */
+  readonly readHeld: ReadHeld;
+}
+
+/** Lists the layers from the inside out: a request enters at `cached` and leaves through the transport. */
+export function createLayers(upstream: Upstream, stores: Stores): Layers {
+  const { settings } = upstream;
+  const coalescer = coalescerOf(upstream);
+
+  // One attempt on one agent.
+  const attempt = compose(overTransport(upstream), recordUpstreamHealth(upstream));
+  const traced = settings.telemetryEndpoint === '' ? attempt : tracingAttempts(attempt);
+  const hedged = compose(traced, hedging(upstream));
+
+  // One request to the pool.
+  const live = compose(
+    retrying(hedged, upstream),
+    // Opening a write session belongs to no client's request, so it is not traced.
+    idempotencyKeys(retrying(attempt, upstream), { ...upstream, token: settings.token }),
+    processLimit(upstream),
+    coalescer.layer,
+  );
+
+  // Responses from memory.
+  const caches = createReadCaches(live, upstream, stores);
+  const withFallback = compose(live, caches.fallback.layer);
+  const cached = compose(withFallback, serveFromViews(caches, caches.fallback), enforceMinIndex);
+
+  // The same for DNS and Prometheus.
+  const discover = compose(live, caches.discoveryFallback.layer);
+  const discovery = compose(discover, serveFromViews(caches, caches.discoveryFallback));
+  const readHeld = heldReads(discover, caches, upstream.poller);
+
+  return { ...caches, coalescer, live, withFallback, cached, discovery, readHeld };
+}
+
+function coalescerOf({ settings, counters, sharesWork, clock }: Upstream): Coalescer {
+  const options: CoalescerOptions = {
+    isOn: settings.coalesce,
+    maxUpstreamWaitMs: settings.maxUpstreamWaitMs,
+    clock,
+    onShared: (by, callers) => counters.coalesced.add(by, callers),
+  };
+  if (sharesWork) return createCoalescer(options);
+  // A coalescer per request still splits long waits, and is collected with a request that the runtime cancels.
+  return {
+    layer: (next) => (request) => createCoalescer(options).layer(next)(request),
+    completeBlockingQueries: () => undefined,
+  };
+}
+
+function processLimit({ sharesWork, transport, clock }: Upstream): Layer {
+  const limit = sharesWork ? transport.maxConcurrency : undefined;
+  return (next) => (limit === undefined ? next : withinProcessLimit(next, limit, clock));
+}
