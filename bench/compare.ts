@@ -1,183 +1,234 @@
 /**
- * Compares the gateway with Consul behind nginx, each in front of three durable servers and two client agents.
- * Prints medians of alternating rounds. CPU time is that of the agents and the front end. Linux only.
- * KV reads are also compared with the minimal program in floor-server.ts.
+ * Compares the gateway with Consul, both behind nginx and by its fastest route. Each cluster has three durable
+ * servers and two client agents, with default-deny ACLs, mutual TLS, gossip encryption, and default timeouts and log
+ * level. registry-workload.ts defines the data and the status changes that run during every round. Linux only.
  *
- * npm run bench:compare -- --consul PROGRAM [--rounds 21] [--seconds 1] [--fresh-clusters 3] [--only kv-put]
+ * npm run bench:compare -- --consul PROGRAM [--only ROW] [--rounds 7] [--seconds 1] [--cold-rounds 3] [--idle 15]
+ *
+ * Ratios are relative to Consul's fastest route. A cold round is the first two seconds after `--idle` seconds without
+ * requests. CPU time is that of the agents and the front end. Any error response fails the run.
  */
 
-import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { fetchJson } from '../launch/pool.ts';
 import { startProcess } from '../launch/process.ts';
 import { eventually } from '../shared/testing/eventually.ts';
-import { freePorts } from '../shared/testing/ports.ts';
-import { type HttpLoad, httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
+import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
 import { isNginxInstalled } from './nginx.ts';
 import { cpuUs } from './process-usage.ts';
-import { startTargetsCluster } from './targets-cluster.ts';
-import { fillCatalog, httpWorkloads, median, putKeys } from './workloads.ts';
+import { HEALTH_PATHS, INSTANCES, KEY_PATHS, populate, type Registry } from './registry-workload.ts';
+import { findLeader, startTargetsCluster } from './targets-cluster.ts';
+import { median, randomIndex, VALUE } from './workloads.ts';
 
-interface Cluster {
+interface Subject {
+  readonly name: string;
   readonly url: URL;
   readonly pids: readonly number[];
+  readonly registry: Registry;
+  /** Appended to each path. */
+  readonly query?: string;
 }
 
-interface Product {
+interface Row {
   readonly name: string;
-  readonly start: (cleanup: AsyncDisposableStack) => Promise<Cluster>;
+  readonly paths: readonly string[];
+  readonly body?: Buffer;
+  readonly own: Subject;
+  readonly peers: readonly Subject[];
+  readonly floor?: Subject;
 }
 
 interface Sample extends LoadResult {
   readonly cpuUsPerRequest: number;
 }
 
-const KEYS = 5000;
+type Series = ReadonlyMap<Subject, readonly Sample[]>;
+
 const CONNECTIONS = 64;
-const SERVICES = 700;
-const REGISTRATION_CONNECTIONS = 16;
-const WARM_UP_MS = 4000;
-const ROWS = ['register', 'health', 'kv-get', 'kv-put'];
+const WARM_UP_MS = 3000;
+const COLD_MS = 2000;
+/** Stale reads come last, because the views that they open would add work to the other rows. */
+const ROWS = ['health', 'kv-get', 'kv-put', 'health-stale'];
 
 const { values: flags } = parseArgs({
   options: {
     consul: { type: 'string' },
-    rounds: { type: 'string', default: '21' },
-    seconds: { type: 'string', default: '1' },
-    'fresh-clusters': { type: 'string', default: '3' },
     only: { type: 'string', multiple: true, default: ROWS },
+    rounds: { type: 'string', default: '7' },
+    seconds: { type: 'string', default: '1' },
+    'cold-rounds': { type: 'string', default: '3' },
+    idle: { type: 'string', default: '15' },
   },
 });
 if (flags.consul === undefined) throw new Error('--consul must name the Consul binary');
 if (!isNginxInstalled()) throw new Error('nginx is not installed (set NGINX to its path)');
 if (!flags.only.every((row) => ROWS.includes(row)))
   throw new Error(`--only must be one of ${ROWS.join(', ')}`);
-for (const flag of ['rounds', 'seconds', 'fresh-clusters'] as const)
+for (const flag of ['rounds', 'seconds', 'idle'] as const)
   if (!/^[1-9]\d*$/.test(flags[flag])) throw new Error(`--${flag} must be a positive integer`);
+if (!/^\d+$/.test(flags['cold-rounds'])) throw new Error('--cold-rounds must be an integer');
 
-/** Ratios are relative to the first. */
-const products: readonly Product[] = [
-  { name: 'Consul', start: (cleanup) => startCluster(flags.consul, cleanup) },
-  { name: 'Proconsul', start: (cleanup) => startCluster(undefined, cleanup) },
-];
-
-printRow(['workload', 'product', 'req/s', 'p99 ms', 'CPU µs/req', 'ratio', 'range']);
-if (flags.only.includes('register'))
-  await compare('register', products, Number(flags['fresh-clusters']), registerOnFreshCluster);
-if (flags.only.some((row) => row !== 'register')) await compareWarmClusters();
-
-async function startCluster(consul: string | undefined, cleanup: AsyncDisposableStack): Promise<Cluster> {
-  const { urls, pids } = await startTargetsCluster(
-    { consul, isSecured: false, maxConnections: 1000 },
-    cleanup,
-  );
-  const [url] = urls;
-  if (url === undefined) throw new Error('the cluster has no front end');
-  return { url, pids };
+{
+  await using cleanup = new AsyncDisposableStack();
+  const rows = await startRows(cleanup);
+  printRow(['workload', 'subject', 'req/s', 'range', 'p99 ms', 'CPU µs/req', 'ratio', 'range']);
+  for (const row of rows) if (flags.only.includes(row.name)) await compare(row);
 }
 
-async function startFloor(cleanup: AsyncDisposableStack): Promise<Cluster> {
+async function startRows(cleanup: AsyncDisposableStack): Promise<Row[]> {
+  const proconsul = await startCluster(undefined, cleanup);
+  const consul = await startCluster(flags.consul, cleanup);
+  const own = { ...proconsul.frontEnd, name: 'Proconsul gateway' };
+  const nginx = { ...consul.frontEnd, name: 'Consul nginx' };
+  const leader = { ...consul.leader, name: 'Consul leader' };
+  const client = { ...consul.client, name: 'Consul client' };
+  const peers = [nginx, leader];
+  return [
+    { name: 'health', paths: HEALTH_PATHS, own, peers, floor: await startFloor(own, cleanup) },
+    { name: 'kv-get', paths: KEY_PATHS, own, peers },
+    { name: 'kv-put', paths: KEY_PATHS, body: VALUE, own, peers },
+    {
+      name: 'health-stale',
+      paths: HEALTH_PATHS,
+      own: withFlag(own, 'stale'),
+      peers: [
+        withFlag(nginx, 'stale'),
+        withFlag(leader, 'stale'),
+        withFlag(leader, 'cached'),
+        withFlag(client, 'cached'),
+      ],
+    },
+  ];
+}
+
+function withFlag(subject: Subject, flag: string): Subject {
+  return { ...subject, name: `${subject.name} ?${flag}`, query: `&${flag}` };
+}
+
+async function startCluster(
+  consul: string | undefined,
+  cleanup: AsyncDisposableStack,
+): Promise<Record<'frontEnd' | 'leader' | 'client', Omit<Subject, 'name'>>> {
+  const cluster = await startTargetsCluster({ consul, isSecured: true, maxConnections: 1000 }, cleanup);
+  const [frontEnd] = cluster.urls;
+  const [client] = cluster.clients;
+  if (frontEnd === undefined || client === undefined) throw new Error('the cluster is incomplete');
+  const leader = new URL((await findLeader(cluster)).url);
+  const registry = await populate(cluster, consul === undefined ? frontEnd : leader);
+  const at = (url: URL) => ({ url, pids: cluster.pids, registry });
+  return { frontEnd: at(frontEnd), leader: at(leader), client: at(new URL(client.url)) };
+}
+
+/** The floor serves copies of the gateway's responses. Status changes still go to Proconsul, and count as its CPU time. */
+async function startFloor(own: Subject, cleanup: AsyncDisposableStack): Promise<Subject> {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-bench-floor-'));
+  cleanup.defer(() => rmSync(folder, { recursive: true, force: true }));
+  const responses: Record<string, string> = {};
+  for (const path of HEALTH_PATHS) {
+    const response = await read(own, path);
+    const headers = [...response.headers].map(([name, value]) => `${name}: ${value}`);
+    responses[path] = ['HTTP/1.1 200 OK', ...headers, '', await response.text()].join('\r\n');
+  }
+  const file = join(folder, 'responses.json');
+  writeFileSync(file, JSON.stringify(responses));
   const program = fileURLToPath(new URL('floor-server.ts', import.meta.url));
-  const start = async (name: string, argument: number) => {
-    const child = startProcess({ name, args: [program, name, String(argument)] });
+  const start = async (name: string, ...args: string[]) => {
+    const child = startProcess({ name, args: [program, name, ...args] });
     cleanup.defer(() => child.stop('SIGKILL'));
     const port = await eventually(async () => /^\d+$/m.exec(child.output())?.[0], `the ${name} to listen`);
-    return { pid: child.pid, port: Number(port) };
+    return { pid: child.pid, port };
   };
-  const store = await start('store', KEYS);
-  const gateway = await start('gateway', store.port);
-  return { url: new URL(`http://127.0.0.1:${gateway.port}`), pids: [store.pid, gateway.pid] };
+  const store = await start('store');
+  const gateway = await start('gateway', store.port, file);
+  const url = new URL(`http://127.0.0.1:${gateway.port}`);
+  return { ...own, name: 'Node.js floor', url, pids: [...own.pids, store.pid, gateway.pid] };
 }
 
-/** Only one cluster runs at a time, because its checks would take CPU time from the next. */
-async function registerOnFreshCluster(product: Product): Promise<Sample> {
-  await using cleanup = new AsyncDisposableStack();
-  const [port = 0] = await freePorts(1);
-  const exporter = createServer((_, response) => response.end('ok\n')).listen(port, '127.0.0.1');
-  cleanup.defer(() => exporter.close().closeAllConnections());
-  await once(exporter, 'listening');
-  const cluster = await product.start(cleanup);
-  const request = (n: number) => {
-    const body = JSON.stringify({
-      Name: `host-${n}`,
-      Tags: ['node-exporter'],
-      Address: '127.0.0.1',
-      Port: port,
-      Meta: { rack: `rack-${n % 40}` },
-      Check: { HTTP: `http://127.0.0.1:${port}/`, Interval: '15s' },
-    });
-    return httpRequestBytes('PUT', cluster.url, '/v1/agent/service/register', Buffer.from(body));
-  };
-  const sample = await measure(cluster, {
-    connections: REGISTRATION_CONNECTIONS,
-    requests: SERVICES,
-    request,
-  });
-  await eventually(async () => {
-    const names = Object.keys((await fetchJson<object>(`${cluster.url}v1/catalog/services`)) ?? {});
-    return names.filter((name) => name.startsWith('host-')).length === SERVICES;
-  }, 'the catalog to list all services');
-  return sample;
-}
-
-async function compareWarmClusters(): Promise<void> {
-  await using cleanup = new AsyncDisposableStack();
-  const clusters = [];
-  for (const { name, start } of products) {
-    const cluster = await start(cleanup);
-    await fillCatalog(cluster.url);
-    await putKeys(cluster.url, KEYS);
-    clusters.push({ name, ...cluster });
+async function compare(row: Row): Promise<void> {
+  const { name, own, peers, floor } = row;
+  const subjects = [own, ...peers, ...(floor === undefined ? [] : [floor])];
+  for (const subject of subjects) {
+    if (row.paths === HEALTH_PATHS) await requireInstances(subject);
+    await measure(row, subject, WARM_UP_MS);
   }
-  for (const { name, requests } of httpWorkloads(KEYS)) {
-    if (!flags.only.includes(name)) continue;
-    const subjects =
-      name === 'kv-get' ? [...clusters, { name: 'Node floor', ...(await startFloor(cleanup)) }] : clusters;
-    const run = (cluster: Cluster, durationMs: number) =>
-      measure(cluster, { connections: CONNECTIONS, durationMs, request: requests(cluster.url) });
-    for (const cluster of subjects) await run(cluster, WARM_UP_MS);
-    await compare(name, subjects, Number(flags.rounds), (cluster) =>
-      run(cluster, Number(flags.seconds) * 1000),
-    );
-  }
+  const warm = await alternate(row, subjects, Number(flags.rounds), Number(flags.seconds) * 1000, 0);
+  const rate = (subject: Subject) => median(warm.get(subject)?.map(({ perSecond }) => perSecond) ?? []);
+  const fastest = peers.reduce((best, peer) => (rate(peer) > rate(best) ? peer : best));
+  printSeries(name, warm, fastest);
+  const coldRounds = Number(flags['cold-rounds']);
+  if (coldRounds === 0) return;
+  const cold = await alternate(row, [own, fastest], coldRounds, COLD_MS, Number(flags.idle) * 1000);
+  printSeries(`${name}, cold`, cold, fastest);
 }
 
-async function measure({ url, pids }: Cluster, load: Omit<HttpLoad, 'url'>): Promise<Sample> {
+/** A list that ACLs have emptied also has status 200. */
+async function requireInstances(subject: Subject): Promise<void> {
+  const instances = (await (await read(subject, `${HEALTH_PATHS[0]}`)).json()) as unknown[];
+  if (instances.length < INSTANCES / 2)
+    throw new Error(`${subject.name} lists ${instances.length} instances`);
+}
+
+async function read({ url, registry, query = '' }: Subject, path: string): Promise<Response> {
+  const headers = { 'X-Consul-Token': registry.token, 'Accept-Encoding': 'identity' };
+  const response = await fetch(new URL(path + query, url), { headers });
+  if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
+  return response;
+}
+
+/** Reverses the order every round, so that drifting machine speed cancels out. */
+async function alternate(
+  row: Row,
+  subjects: readonly Subject[],
+  rounds: number,
+  durationMs: number,
+  idleMs: number,
+): Promise<Series> {
+  const series = new Map(subjects.map((subject) => [subject, [] as Sample[]]));
+  for (let round = 0; round < rounds; round++) {
+    await sleep(idleMs);
+    for (const subject of round % 2 === 0 ? subjects : subjects.toReversed())
+      series.get(subject)?.push(await measure(row, subject, durationMs));
+  }
+  return series;
+}
+
+async function measure({ paths, body }: Row, subject: Subject, durationMs: number): Promise<Sample> {
+  const { url, pids, registry, query = '' } = subject;
+  const method = body === undefined ? 'GET' : 'PUT';
+  const requests = paths.map((path) => httpRequestBytes(method, url, path + query, body, registry.token));
+  const request = (n: number) => requests[randomIndex(n) % requests.length] as Buffer;
   const startUs = cpuUs(pids);
-  const result = await runHttpLoad({ url, ...load });
+  const [result] = await Promise.all([
+    runHttpLoad({ url, connections: CONNECTIONS, durationMs, request }),
+    registry.changeStatuses(durationMs),
+  ]);
   return { ...result, cpuUsPerRequest: (cpuUs(pids) - startUs) / result.requests };
 }
 
-/** Reverses the order every round and computes ratios per round, so that drifting machine speed cancels out. */
-async function compare<T extends { readonly name: string }>(
-  workload: string,
-  subjects: readonly T[],
-  rounds: number,
-  run: (subject: T) => Promise<Sample>,
-): Promise<void> {
-  const series = subjects.map((subject) => ({ subject, samples: [] as Sample[] }));
-  for (let round = 0; round < rounds; round++)
-    for (const { subject, samples } of round % 2 === 0 ? series : series.toReversed())
-      samples.push(await run(subject));
-  for (const { subject, samples } of series) {
-    const of = (key: keyof Sample) => median(samples.map((sample) => sample[key]));
-    const ratios = samples.map(
-      ({ perSecond }, round) => perSecond / (series[0]?.samples[round]?.perSecond ?? 0),
-    );
+/** Prints medians. A ratio is the median of the ratios within each round. */
+function printSeries(workload: string, series: Series, base: Subject): void {
+  const range = (values: number[], digits: number) =>
+    `${Math.min(...values).toFixed(digits)}–${Math.max(...values).toFixed(digits)}`;
+  for (const [{ name }, samples] of series) {
+    const all = (key: keyof Sample) => samples.map((sample) => sample[key]);
+    const ratios = all('perSecond').map((rate, round) => rate / (series.get(base)?.[round]?.perSecond ?? 0));
     printRow([
       workload,
-      subject.name,
-      of('perSecond').toFixed(0),
-      of('p99').toFixed(1),
-      of('cpuUsPerRequest').toFixed(0),
+      name,
+      median(all('perSecond')).toFixed(0),
+      range(all('perSecond'), 0),
+      median(all('p99')).toFixed(1),
+      median(all('cpuUsPerRequest')).toFixed(0),
       median(ratios).toFixed(2),
-      `${Math.min(...ratios).toFixed(2)}–${Math.max(...ratios).toFixed(2)}`,
+      range(ratios, 2),
     ]);
   }
 }
 
-function printRow(cells: readonly string[]): void {
-  console.log(cells.map((cell, i) => (i < 2 ? cell.padEnd(11) : cell.padStart(13))).join(''));
+function printRow([workload = '', subject = '', ...figures]: readonly string[]): void {
+  console.log(workload.padEnd(20) + subject.padEnd(25) + figures.map((cell) => cell.padStart(13)).join(''));
 }

@@ -1,76 +1,46 @@
 /**
- * The least that Node.js must do for a KV read through a gateway: two processes, one connection between them
- * with one write per event loop turn, and a response with an agent's headers and body. There is no routing,
- * validation, retry or consistency check, and a request must arrive in one piece. Prints its port.
+ * The least that Node.js must do for a linearizable read through a gateway: two processes, and one connection between
+ * them with one write per event loop turn. The gateway holds every response, and the store confirms each read with
+ * one byte. There is no TLS, routing, authorization, retry or consistency check, and a request must arrive in one
+ * piece. Prints its port.
  *
- * node bench/floor-server.ts store KEYS
- * node bench/floor-server.ts gateway STORE_PORT
+ * node bench/floor-server.ts store
+ * node bench/floor-server.ts gateway STORE_PORT RESPONSES.json
  */
 
+import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 
-/** Terminates each message between the two processes. */
-const END = '\0';
-
-const [role, argument] = process.argv.slice(2);
-const server = createServer({ noDelay: true }, (role === 'store' ? store : gateway)(Number(argument)));
+const [role, storePort, file = ''] = process.argv.slice(2);
+const server = createServer({ noDelay: true }, role === 'store' ? store : gateway());
 server.listen(0, '127.0.0.1', () => console.log(`${(server.address() as AddressInfo).port}`));
 
-function store(keys: number): (socket: Socket) => void {
-  const responses = new Map(
-    Array.from({ length: keys }, (_, n) => [`/v1/kv/bench/${n}`, responseFor(n) + END]),
-  );
-  return (socket) =>
-    onMessages(socket, (paths) => socket.write(paths.map((path) => responses.get(path)).join(''), 'latin1'));
+function store(socket: Socket): void {
+  socket.on('data', (paths: Buffer) => socket.write(paths.toString('latin1').replaceAll(/[^\n]+/g, '')));
 }
 
-function gateway(storePort: number): (socket: Socket) => void {
-  const upstream = connect({ host: '127.0.0.1', port: storePort, noDelay: true });
-  const waiting: Socket[] = [];
+function gateway(): (socket: Socket) => void {
+  const texts: Record<string, string> = JSON.parse(readFileSync(file, 'utf8'));
+  const responses = new Map(Object.entries(texts).map(([path, text]) => [path, Buffer.from(text)]));
+  const upstream = connect({ host: '127.0.0.1', port: Number(storePort), noDelay: true });
+  const waiting: { readonly socket: Socket; readonly path: string }[] = [];
   let batch = '';
   const flush = () => {
     upstream.write(batch, 'latin1');
     batch = '';
   };
-  onMessages(upstream, (responses) => {
-    for (const response of responses) waiting.shift()?.write(response, 'latin1');
+  upstream.on('data', (confirmations: Buffer) => {
+    for (const { socket, path } of waiting.splice(0, confirmations.length))
+      socket.write(responses.get(path) ?? 'HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n');
   });
   return (socket) => {
     socket.on('error', () => socket.destroy());
     socket.on('data', (bytes: Buffer) => {
       if (batch === '') setImmediate(flush);
       const request = bytes.toString('latin1');
-      batch += request.slice('GET '.length, request.indexOf(' HTTP/')) + END;
-      waiting.push(socket);
+      const path = request.slice('GET '.length, request.indexOf(' HTTP/'));
+      batch += `${path}\n`;
+      waiting.push({ socket, path });
     });
   };
-}
-
-function onMessages(socket: Socket, receive: (messages: string[]) => void): void {
-  let partial = '';
-  socket.on('data', (bytes: Buffer) => {
-    const messages = (partial + bytes.toString('latin1')).split(END);
-    partial = messages.pop() ?? '';
-    receive(messages);
-  });
-}
-
-function responseFor(n: number): string {
-  const Value = Buffer.alloc(128, 'x').toString('base64');
-  const body = JSON.stringify([
-    { LockIndex: 0, Key: `bench/${n}`, Flags: 0, Value, CreateIndex: n, ModifyIndex: n },
-  ]);
-  return [
-    'HTTP/1.1 200 OK',
-    'Content-Type: application/json',
-    `X-Consul-Index: ${n}`,
-    'X-Consul-Knownleader: true',
-    'X-Consul-Lastcontact: 0',
-    'X-Consul-Query-Backend: blocking-query',
-    'Vary: Accept-Encoding',
-    `Date: ${new Date().toUTCString()}`,
-    `Content-Length: ${body.length}`,
-    '',
-    body,
-  ].join('\r\n');
 }

@@ -6,12 +6,12 @@
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
-import { join } from 'node:path';
+import { join, resolve as resolvePath } from 'node:path';
 import { childrenOf } from './process-usage.ts';
 
 const PROGRAM = process.env.NGINX ?? '/usr/sbin/nginx';
-/** Debian ships the stream module separately. Elsewhere it is usually compiled in. */
-const MODULE = '/usr/lib/nginx/modules/ngx_stream_module.so';
+/** Debian and conda-forge ship the stream module separately. Elsewhere it is usually compiled in. */
+const MODULE = resolvePath(PROGRAM, '../../lib/nginx/modules/ngx_stream_module.so');
 const READY_WITHIN_MS = 10_000;
 
 export interface Nginx {
@@ -42,6 +42,8 @@ export async function startNginx(options: NginxOptions): Promise<Nginx> {
   const file = join(folder, 'nginx.conf');
   writeFileSync(file, configuration(options));
   const child = spawn(PROGRAM, ['-c', file, '-p', folder, '-e', join(folder, 'error.log')], {
+    // nginx reads inherited sockets from a variable of this name.
+    env: { ...process.env, NGINX: undefined },
     stdio: ['ignore', 'ignore', 'pipe'],
   });
   let stderr = '';

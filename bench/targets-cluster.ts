@@ -9,10 +9,12 @@ import {
   AGENT_PROGRAM,
   freePorts,
   type LocalAgentProcess,
+  operatorHeaders,
   portFlags,
   waitUntilReady,
 } from '../launch/pool.ts';
 import { startProcess } from '../launch/process.ts';
+import { eventually } from '../shared/testing/eventually.ts';
 import { startTestGateway } from '../test/e2e/gateway-process.ts';
 import type { ReleaseBuild } from '../test/releases.ts';
 import { isNginxInstalled, startNginx } from './nginx.ts';
@@ -132,6 +134,38 @@ export async function startTargetsCluster(
   });
   cleanup.defer(() => nginx.stop());
   return { urls: [nginx.url], servers, clients, pids: [...pids, ...nginx.pids()] };
+}
+
+export async function findLeader(cluster: TargetsCluster): Promise<LocalAgentProcess> {
+  const address = await call<string>(cluster, 'status/leader');
+  const leader = cluster.servers.find(({ ports }) => address.endsWith(`:${ports.server}`));
+  if (leader === undefined) throw new Error('the cluster has no leader');
+  return leader;
+}
+
+/** Uses a policy, so that requests are authorized by rules as they are in production. @returns the secret */
+export async function createToken(cluster: TargetsCluster, Name: string, Rules: string): Promise<string> {
+  // Older Consul servers refuse policies until they have left legacy ACL mode.
+  await eventually(() => call(cluster, 'acl/policy', { Name, Rules }), 'ACLs to be ready');
+  const { SecretID } = await call<{ SecretID: string }>(cluster, 'acl/token', { Policies: [{ Name }] });
+  // Consul's client agents may resolve the token at a follower that has not applied it yet.
+  const headers = { 'X-Consul-Token': SecretID };
+  for (const { name, url } of cluster.servers)
+    await eventually(
+      async () => (await fetch(`${url}/v1/acl/token/self?stale`, { headers })).ok,
+      `${name} to know the token`,
+    );
+  return SecretID;
+}
+
+/** GET, or PUT when there is a body. @throws Error on an error response */
+export async function call<T>({ urls }: TargetsCluster, path: string, body?: object): Promise<T> {
+  const response = await fetch(new URL(`/v1/${path}`, urls[0]), {
+    headers: operatorHeaders(),
+    ...(body !== undefined && { method: 'PUT', body: JSON.stringify(body) }),
+  });
+  if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
+  return (await response.json()) as T;
 }
 
 /** Reads the settings that `proconsul init` wrote. Consul gets them under the names that predate its 1.11. */

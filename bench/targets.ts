@@ -17,9 +17,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { operatorHeaders } from '../launch/pool.ts';
 import type { HealthCheck } from '../shared/model/catalog.ts';
-import { eventually } from '../shared/testing/eventually.ts';
 import { freePorts } from '../shared/testing/ports.ts';
 import { type Prometheus, startPrometheusWith } from '../test/e2e/prometheus.ts';
 import { findPrometheus } from '../test/e2e/tools.ts';
@@ -28,9 +26,18 @@ import { measureScrapes } from './health-scrapes.ts';
 import { httpRequestBytes, runHttpLoad } from './http-load.ts';
 import { isNginxInstalled } from './nginx.ts';
 import { cpuUs, residentKib } from './process-usage.ts';
-import { type ClusterOptions, startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
+import {
+  type ClusterOptions,
+  call,
+  createToken,
+  startTargetsCluster,
+  type TargetsCluster,
+} from './targets-cluster.ts';
 
 const TAG = 'node-exporter';
+const RULES = `service_prefix "" { policy = "write" }
+node_prefix "" { policy = "read" }
+agent_prefix "" { policy = "read" }`;
 const SETTLE_MS = 30_000;
 const POLL_MS = 250;
 const TIMEOUT_MS = 600_000;
@@ -118,7 +125,7 @@ async function measure(
     { consul, release, isSecured, maxConnections: 2 * targets + 1000 },
     cleanup,
   );
-  const token = isSecured ? await createToken(cluster) : '';
+  const token = isSecured ? await createToken(cluster, 'targets', RULES) : '';
   const [exporterPort = 0, prometheusPort = 0] = await freePorts(2);
   const exporter = createServer((_, response) => response.end('ok\n')).listen(exporterPort, '127.0.0.1');
   cleanup.defer(() => exporter.close().closeAllConnections());
@@ -180,26 +187,6 @@ async function steadyUsage(
     cpuMsPerSecond: (cpuUs(pids) - startUs) / (performance.now() - startMs),
     residentMib: totalKib / samples / 1024,
   };
-}
-
-/** Uses a policy, so that requests are authorized by rules as they are in production. */
-async function createToken(cluster: TargetsCluster): Promise<string> {
-  const Rules = `service_prefix "" { policy = "write" }
-node_prefix "" { policy = "read" }
-agent_prefix "" { policy = "read" }`;
-  // Older Consul servers refuse policies until they have left legacy ACL mode.
-  await eventually(() => call(cluster, 'acl/policy', { Name: 'targets', Rules }), 'ACLs to be ready');
-  const { SecretID } = await call<{ SecretID: string }>(cluster, 'acl/token', {
-    Policies: [{ Name: 'targets' }],
-  });
-  // Consul's client agents may resolve the token at a follower that has not applied it yet.
-  const headers = { 'X-Consul-Token': SecretID };
-  for (const { name, url } of cluster.servers)
-    await eventually(
-      async () => (await fetch(`${url}/v1/acl/token/self?stale`, { headers })).ok,
-      `${name} to know the token`,
-    );
-  return SecretID;
 }
 
 /** @returns registrations per second */
@@ -268,16 +255,6 @@ async function passingChecks(cluster: TargetsCluster): Promise<HealthCheck[]> {
   return (await call<HealthCheck[]>(cluster, 'health/state/passing')).filter(
     ({ ServiceID }) => ServiceID !== '',
   );
-}
-
-/** GET, or PUT when there is a body. @throws Error on an error response */
-async function call<T>({ urls }: TargetsCluster, path: string, body?: object): Promise<T> {
-  const response = await fetch(new URL(`/v1/${path}`, urls[0]), {
-    headers: operatorHeaders(),
-    ...(body !== undefined && { method: 'PUT', body: JSON.stringify(body) }),
-  });
-  if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
-  return (await response.json()) as T;
 }
 
 /** Unlike `eventually`, fails on the first error, and polls slowly enough to leave the CPU to the cluster. */

@@ -22,7 +22,7 @@ export interface Workload {
 
 const INSTANCES = 10;
 const KEYS = 1000;
-const VALUE = Buffer.alloc(128, 'x');
+export const VALUE = Buffer.alloc(128, 'x');
 
 const dns =
   (type: number): Workload['run'] =>
@@ -44,16 +44,12 @@ export interface HttpWorkload {
   readonly requests: (url: URL) => (n: number) => Buffer;
 }
 
-export const HTTP_WORKLOADS = httpWorkloads(KEYS);
-
-export function httpWorkloads(keys: number): readonly HttpWorkload[] {
-  return [
-    { name: 'catalog', requests: always('GET', '/v1/catalog/service/bench') },
-    { name: 'health', requests: always('GET', '/v1/health/service/bench?passing') },
-    { name: 'kv-get', requests: onKeys('GET', keys, randomKey) },
-    { name: 'kv-put', requests: onKeys('PUT', keys, (n) => n, VALUE) },
-  ];
-}
+export const HTTP_WORKLOADS: readonly HttpWorkload[] = [
+  { name: 'catalog', requests: always('GET', '/v1/catalog/service/bench') },
+  { name: 'health', requests: always('GET', '/v1/health/service/bench?passing') },
+  { name: 'kv-get', requests: onKeys('GET', randomIndex) },
+  { name: 'kv-put', requests: onKeys('PUT', (n) => n, VALUE) },
+];
 
 export const WORKLOADS: readonly Workload[] = [
   ...HTTP_WORKLOADS.map(({ name, requests }) => ({
@@ -71,22 +67,17 @@ export function always(method: string, path: string): HttpWorkload['requests'] {
   };
 }
 
-function onKeys(
-  method: string,
-  keys: number,
-  keyOf: (n: number) => number,
-  body?: Buffer,
-): HttpWorkload['requests'] {
+function onKeys(method: string, keyOf: (n: number) => number, body?: Buffer): HttpWorkload['requests'] {
   return (url) => {
-    const all = Array.from({ length: keys }, (_, key) =>
+    const all = Array.from({ length: KEYS }, (_, key) =>
       httpRequestBytes(method, url, `/v1/kv/bench/${key}`, body),
     );
-    return (n) => all[keyOf(n) % keys] as Buffer;
+    return (n) => all[keyOf(n) % KEYS] as Buffer;
   };
 }
 
-/** A deterministic pseudo-random key order (multiplicative hashing; Knuth, TAOCP 3, §6.4). */
-function randomKey(n: number): number {
+/** A deterministic pseudo-random sequence (multiplicative hashing; Knuth, TAOCP 3, §6.4). */
+export function randomIndex(n: number): number {
   const mixed = Math.imul(n ^ (n >>> 7), 2654435761);
   return (mixed ^ (mixed >>> 15)) >>> 0;
 }
@@ -94,19 +85,19 @@ function randomKey(n: number): number {
 /** Writes the data that the workloads read. */
 export async function fill(base: URL): Promise<void> {
   await fillCatalog(base);
-  await putKeys(base, KEYS);
+  await putKeys(base);
 }
 
-export async function putKeys(url: URL, keys: number): Promise<void> {
+async function putKeys(url: URL): Promise<void> {
   await runHttpLoad({
     url,
     connections: 64,
-    requests: keys,
-    request: onKeys('PUT', keys, (n) => n, VALUE)(url),
+    requests: KEYS,
+    request: onKeys('PUT', (n) => n, VALUE)(url),
   });
 }
 
-export async function fillCatalog(base: URL): Promise<void> {
+async function fillCatalog(base: URL): Promise<void> {
   for (let i = 0; i < INSTANCES; i++) {
     await put(base, '/v1/catalog/register', {
       Node: `bench-${i}`,
