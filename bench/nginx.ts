@@ -79,7 +79,9 @@ export async function startNginx(options: NginxOptions): Promise<Nginx> {
 function configuration({ port, upstreamPorts, folder, maxClients }: NginxOptions): string {
   const servers = upstreamPorts.map((upstream) => `    server 127.0.0.1:${upstream};`).join('\n');
   const load = existsSync(MODULE) ? `load_module ${MODULE};\n` : '';
-  return `${load}daemon off;
+  // Started by root, conda-forge's build switches to the group `nobody`, which Debian lacks.
+  const user = process.getuid?.() === 0 ? 'user daemon;\n' : '';
+  return `${load}${user}daemon off;
 pid ${join(folder, 'nginx.pid')};
 worker_processes auto;
 events { worker_connections ${2 * maxClients + 512}; }
