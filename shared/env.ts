@@ -137,8 +137,8 @@ export function repeat(clock: Clock, pauseMs: number, work: () => unknown): Time
   };
 }
 
-/** Resolves after `ms`, or as soon as the signal is aborted. Keeps the process alive, unlike `sleep`. */
-export function pause(clock: Clock, ms: number, signal?: AbortSignal): Promise<void> {
+/** Resolves after `ms`, or as soon as the signal is aborted. By default it keeps the process alive, unlike `sleep`. */
+export function pause(clock: Clock, ms: number, signal?: AbortSignal, keepsAlive = true): Promise<void> {
   return new Promise((resolve) => {
     if (ms <= 0 || signal?.aborted) {
       resolve();
@@ -149,7 +149,7 @@ export function pause(clock: Clock, ms: number, signal?: AbortSignal): Promise<v
       signal?.removeEventListener('abort', end);
       resolve();
     };
-    const timer = clock.setTimer(ms, end, true);
+    const timer = clock.setTimer(ms, end, keepsAlive);
     signal?.addEventListener('abort', end, { once: true });
   });
 }

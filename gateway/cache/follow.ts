@@ -1,7 +1,9 @@
 /** Watches a read with a blocking-query loop, reports each response and retries failures with backoff. */
 
+import type { Backoff } from '../../shared/backoff.ts';
+import { type Round, runBlockingLoop } from '../../shared/blocking-loop.ts';
 import { collect } from '../../shared/body.ts';
-import type { Clock, Random, Timer } from '../../shared/env.ts';
+import type { Clock, Random } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { Cancellation } from '../http/cancellation.ts';
 import {
@@ -38,8 +40,13 @@ export interface FollowOptions {
   readonly random: Random;
 }
 
-const INITIAL_BACKOFF_MS = 250;
-const MAX_BACKOFF_MS = 10_000;
+interface Reply {
+  readonly response: BufferedResponse;
+  readonly waitMs: number;
+  readonly tookMs: number;
+}
+
+const BACKOFF: Backoff = { initialMs: 250, maxMs: 10_000, jitter: [0.8, 1.2] };
 /** Minimum interval between requests for rapidly changing data. */
 const MIN_ROUND_MS = 20;
 /** After more early, unchanged responses than this, the endpoint is considered non-blocking. */
@@ -48,74 +55,63 @@ const MAX_EARLY_RETURNS = 3;
 /** @returns a stop function, after which no callback runs */
 export function follow(options: FollowOptions): () => void {
   const { clock, random, headers, limitBytes } = options;
+  const stopped = new AbortController();
   let cancel = new Cancellation();
-  let timer: Timer | undefined;
-  let isStopped = false;
-  /** At 0 the next request does not block. */
+  /** The index of the last reported response. */
   let index = 0;
   let needsLeader = false;
-  /** Consecutive failures. A retry does not block, because the last response may have become stale. */
-  let failures = 0;
   let earlyReturns = 0;
   /** The last pause for `maxBytesPerSecond`. It shortens the next wait, so that responses stay as frequent. */
   let pacedMs = 0;
 
   const stop = () => {
-    isStopped = true;
-    timer?.cancel();
+    stopped.abort();
     cancel.cancel();
   };
-  const refuse = (response: BufferedResponse) => {
+  const refuse = (response: BufferedResponse): Round<number> => {
     stop();
     options.onRefusal(response);
-    return 0;
+    return { index: undefined };
   };
-  /** @returns milliseconds until the next request */
-  const round = async (): Promise<number> => {
+  const query = async (minIndex = 0): Promise<Reply> => {
     const startMs = clock.monotonicMs();
     const waitMs = Math.max(1, options.waitMs() - pacedMs);
     const target = needsLeader ? leaderTarget(options.target) : options.target;
-    const isBlockingQuery = index > 0 && failures === 0 && !needsLeader;
-    const wait = isBlockingQuery ? `${target.includes('?') ? '&' : '?'}index=${index}&wait=${waitMs}ms` : '';
+    const wait = minIndex > 0 ? `${target.includes('?') ? '&' : '?'}index=${minIndex}&wait=${waitMs}ms` : '';
     cancel = new Cancellation();
     const response = await bufferResponse(
       await options.dispatch(internalRead(target + wait, headers, cancel)),
       limitBytes,
     );
-    if (isStopped) return 0;
+    return { response, waitMs, tookMs: clock.monotonicMs() - startMs };
+  };
+  const onReply = ({ response, waitMs, tookMs }: Reply, minIndex = 0): Round<number> => {
     const found = indexOf(response);
     if (response.status >= 500 || response.status === 429) throw failed(response);
     if (found === undefined || (response.status !== 200 && response.status !== 404)) return refuse(response);
-    const tookMs = clock.monotonicMs() - startMs;
-    earlyReturns = isBlockingQuery && found === index && tookMs <= waitMs / 2 ? earlyReturns + 1 : 0;
+    earlyReturns = minIndex > 0 && found === index && tookMs <= waitMs / 2 ? earlyReturns + 1 : 0;
     if (earlyReturns > MAX_EARLY_RETURNS) return refuse(response);
-    failures = 0;
     // A lower index means a lagging agent or a restore. A read from the leader settles which.
-    needsLeader = found < index && !needsLeader && mayBeStale(target);
-    if (needsLeader) return 0;
+    needsLeader = found < index && !needsLeader && mayBeStale(options.target);
+    if (needsLeader) return { index: undefined };
     index = found;
     options.onResponse(response, index);
     const transferMs =
       (1000 * response.body.length) / (options.maxBytesPerSecond ?? Number.POSITIVE_INFINITY);
     pacedMs = Math.floor(Math.min(transferMs, options.waitMs() / 2));
-    return Math.max(pacedMs, earlyReturns > 0 ? INITIAL_BACKOFF_MS : MIN_ROUND_MS - tookMs);
+    return {
+      index,
+      pauseMs: Math.max(pacedMs, earlyReturns > 0 ? BACKOFF.initialMs : MIN_ROUND_MS - tookMs),
+    };
   };
-  const run = async (): Promise<void> => {
-    while (!isStopped) {
-      const pauseMs = await round().catch((error: unknown) => {
-        if (isStopped) return 0;
-        options.onFailure(
-          error instanceof ConsulError ? error : new ConsulError('no-servers', 503, String(error)),
-        );
-        return Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** failures++) * (0.8 + 0.4 * random.next());
-      });
-      if (pauseMs > 0 && !isStopped)
-        await new Promise<void>((resolve) => {
-          timer = clock.setTimer(pauseMs, resolve);
-        });
-    }
-  };
-  void run();
+  const onFailure = (error: unknown) =>
+    options.onFailure(
+      error instanceof ConsulError ? error : new ConsulError('no-servers', 503, String(error)),
+    );
+  void runBlockingLoop(
+    { clock, random },
+    { query, onReply, onFailure, backoff: BACKOFF, signal: stopped.signal },
+  );
   return stop;
 }
 

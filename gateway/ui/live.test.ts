@@ -94,6 +94,43 @@ describe('a watch', () => {
     expect(live.error).toBeUndefined();
   });
 
+  test('resets an index that went backwards', async () => {
+    watch();
+    await last().respond('one', 70);
+    await env.clock.advanceAsync(1000);
+    await last().respond('restored', 3);
+    await env.clock.advanceAsync(1000);
+    expect([requests.length, last().request.query]).toEqual([3, { dc: 'dc1' }]);
+  });
+
+  test.each([
+    ['a small response', 'x', 7, 250],
+    ['a large response', 'x'.repeat(1_000_000), 7, 2250],
+    ['a response without an index', 'x', undefined, 10_000],
+  ])('delays the next request after %s', async (_name, text, index, delayMs) => {
+    watch();
+    await last().respond(text, index);
+    await env.clock.advanceAsync(delayMs - 1);
+    expect(requests).toHaveLength(1);
+    await env.clock.advanceAsync(2);
+    expect(requests).toHaveLength(2);
+  });
+
+  test('doubles the retry delay up to 30 s, less up to half as jitter, until a request succeeds', async () => {
+    const live = watch();
+    const expectRetryAfter = async (fullMs: number) => {
+      await last().fail(new ApiError(0, 'Failed to fetch'));
+      const delayMs = (live.retryAtMs ?? 0) - env.clock.monotonicMs();
+      expect(delayMs).toBeGreaterThan(fullMs / 2);
+      expect(delayMs).toBeLessThan(fullMs);
+      await env.clock.advanceAsync(fullMs);
+    };
+    for (const fullMs of [1000, 2000, 4000, 8000, 16_000, 30_000, 30_000]) await expectRetryAfter(fullMs);
+    await last().respond('one', 7);
+    await env.clock.advanceAsync(1000);
+    await expectRetryAfter(1000);
+  });
+
   test('pauses while the tab is hidden and refreshes when it becomes visible', async () => {
     watch();
     await last().respond('one', 7);

@@ -1,8 +1,9 @@
 /** Keeps a value current with blocking queries or polling. Pauses while the tab is hidden. */
 
-import type { Env, Timer } from '../../shared/env.ts';
+import type { Backoff } from '../../shared/backoff.ts';
+import { runBlockingLoop } from '../../shared/blocking-loop.ts';
+import { type Env, pause } from '../../shared/env.ts';
 import { ApiError, type ApiRequest, type ApiResponse, type CallApi } from './api.ts';
-import { nextStep, type Outcome, START } from './pace.ts';
 
 export interface Live<T> {
   /** The latest result, retained while requests fail. Undefined before the first response. */
@@ -35,11 +36,15 @@ export interface LiveOptions<T> {
 }
 
 const WAIT = '55s';
+/** Polling interval when a blocking query is not possible. */
+export const POLL_MS = 10_000;
+/** The minimum delay between requests, which limits the render rate. Larger responses add to it proportionally. */
+const GAP_MS = 250;
+const CHARACTERS_PER_MS = 500;
+const BACKOFF: Backoff = { initialMs: 1000, maxMs: 30_000, jitter: [1, 0.5] };
 
 export function watchLive<T>(options: LiveOptions<T>): Live<T> {
   const { env, call, onChange } = options;
-  let pace = START;
-  let timer: Timer | undefined;
   let current: AbortController | undefined;
   let isClosed = false;
   const state: { -readonly [K in 'value' | 'error' | 'retryAtMs' | 'isLeaderKnown']: Live<T>[K] } = {
@@ -49,61 +54,51 @@ export function watchLive<T>(options: LiveOptions<T>): Live<T> {
     isLeaderKnown: true,
   };
 
-  const pause = () => {
-    timer?.cancel();
-    current?.abort();
-    current = undefined;
-  };
   const restart = () => {
-    pause();
-    pace = START;
-    if (!isClosed && options.isVisible()) void send();
+    current?.abort();
+    current = new AbortController();
+    if (!isClosed && options.isVisible()) void follow(current.signal);
   };
-  const send = async () => {
-    const pollMs = pace.index > 0 ? options.pollMs() : undefined;
-    if (pollMs !== undefined) {
-      pace = START;
-      timer = env.clock.setTimer(pollMs, () => void send());
-      return;
-    }
-    const attempt = new AbortController();
-    current = attempt;
-    const { request } = options;
-    const waiting = pace.index === 0 ? {} : { index: pace.index, wait: WAIT };
-    let outcome: Outcome;
-    try {
-      const response = await call({
-        ...request,
-        query: { ...request.query, ...waiting },
-        signal: attempt.signal,
-      });
-      if (current !== attempt) return;
-      // An unchanged index means that the blocking query timed out, so there is nothing new to render.
-      if (pace.index === 0 || response.index !== pace.index || state.error !== undefined) {
-        state.value = options.read(response);
-        state.isLeaderKnown = response.isLeaderKnown;
-      }
-      state.error = undefined;
-      outcome = { kind: 'answer', index: response.index, length: response.text.length };
-    } catch (error) {
-      if (current !== attempt) return;
-      state.error = error instanceof ApiError ? error : new ApiError(0, String(error));
-      outcome = { kind: 'failure' };
-    }
-    const step = nextStep(pace, outcome, env.random.next(), options.request.everyMs);
-    pace = step.pace;
-    state.retryAtMs = outcome.kind === 'failure' ? env.clock.monotonicMs() + step.delayMs : undefined;
-    timer = env.clock.setTimer(step.delayMs, () => void send());
-    onChange();
-  };
+  const follow = (signal: AbortSignal) =>
+    runBlockingLoop<[ApiResponse, sentIndex: number], number>(env, {
+      signal,
+      backoff: { ...BACKOFF, maxMs: options.request.everyMs ?? BACKOFF.maxMs },
+      async query(lastIndex = 0) {
+        const pollMs = lastIndex > 0 ? options.pollMs() : undefined;
+        if (pollMs !== undefined) await pause(env.clock, pollMs, signal, false);
+        signal.throwIfAborted();
+        const index = pollMs === undefined ? lastIndex : 0;
+        const query = { ...options.request.query, ...(index > 0 && { index, wait: WAIT }) };
+        return [await call({ ...options.request, query, signal }), index];
+      },
+      onReply([response, sentIndex]) {
+        const { index, text } = response;
+        // An unchanged index means that the blocking query timed out, so there is nothing new to render.
+        if (index !== sentIndex) {
+          state.value = options.read(response);
+          state.isLeaderKnown = response.isLeaderKnown;
+        }
+        state.error = undefined;
+        state.retryAtMs = undefined;
+        onChange();
+        if (index === undefined) return { index, pauseMs: options.request.everyMs ?? POLL_MS };
+        // An index goes backwards after a restore, or with another cluster.
+        return { index: index < sentIndex ? 0 : index, pauseMs: GAP_MS + text.length / CHARACTERS_PER_MS };
+      },
+      onFailure(error, delayMs) {
+        state.error = error instanceof ApiError ? error : new ApiError(0, String(error));
+        state.retryAtMs = env.clock.monotonicMs() + delayMs;
+        onChange();
+      },
+    });
 
-  const unsubscribe = options.onVisibility(() => (options.isVisible() ? restart() : pause()));
+  const unsubscribe = options.onVisibility(restart);
   restart();
   return Object.assign(state, {
     refresh: restart,
     close: () => {
       isClosed = true;
-      pause();
+      current?.abort();
       unsubscribe();
     },
   });

@@ -2,8 +2,7 @@
 
 import type { Env } from '../../shared/env.ts';
 import { type ApiResponse, type CallApi, queryText } from './api.ts';
-import { type Live, watchLive } from './live.ts';
-import { POLL_MS } from './pace.ts';
+import { type Live, POLL_MS, watchLive } from './live.ts';
 import type { Scope } from './scope.ts';
 import { watchWindows } from './windows.ts';
 

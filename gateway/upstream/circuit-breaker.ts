@@ -1,5 +1,7 @@
 /** The per-agent circuit breaker, as a pure state machine. */
 
+import { type Backoff, backoffMs } from '../../shared/backoff.ts';
+
 /**
  * - `closed`: receives requests, with slow start after a recovery.
  * - `open`: receives none until the backoff elapses.
@@ -34,8 +36,7 @@ export type CircuitEvent = 'answered' | 'broken' | 'silent' | 'slow' | 'trial' |
 
 export const CLOSED: Circuit = { state: 'closed', timeouts: 0, recoveredAtMs: undefined };
 
-const OPEN_BASE_MS = 500;
-const OPEN_MAX_MS = 30_000;
+const OPEN_PERIOD: Backoff = { initialMs: 500, maxMs: 30_000, jitter: [0.8, 1.2] };
 const SLOW_START_MS = 10_000;
 /** A single timeout does not eject an agent. */
 const MAX_TIMEOUTS = 3;
@@ -76,8 +77,7 @@ function onResponse(circuit: Circuit, nowMs: number): Circuit {
 function opened(circuit: Circuit, nowMs: number, jitter: number, isSlow: boolean): Circuit {
   if (circuit.state === 'open' && !circuit.isSlow && nowMs < circuit.untilMs) return circuit;
   const trips = circuit.state === 'closed' ? 1 : circuit.trips + 1;
-  const backoffMs = Math.min(OPEN_MAX_MS, OPEN_BASE_MS * 2 ** Math.min(trips - 1, 16));
-  return { state: 'open', trips, untilMs: nowMs + backoffMs * (0.8 + 0.4 * jitter), isSlow };
+  return { state: 'open', trips, untilMs: nowMs + backoffMs(OPEN_PERIOD, trips - 1, jitter), isSlow };
 }
 
 /** Whether a request may be sent: any, one as a trial, or none. */

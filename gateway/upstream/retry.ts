@@ -1,5 +1,6 @@
 /** Selects an agent for a request and retries on others until the deadline. */
 
+import { type Backoff, backoffMs } from '../../shared/backoff.ts';
 import { sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { UNKNOWN_WRITE_SESSION } from '../../shared/request-id.ts';
@@ -21,8 +22,7 @@ interface Outcome {
 const MAX_WORKERS_ATTEMPTS = 20;
 /** Retry budget added by each request. */
 const RETRY_RATIO = 0.2;
-const MIN_BACKOFF_MS = 20;
-const MAX_BACKOFF_MS = 500;
+const BACKOFF: Backoff = { initialMs: 20, maxMs: 500, jitter: [0.5, 1.5] };
 /** A blocking query that ran this long before failing resets the retry deadline. */
 const SETTLED_MS = 1000;
 
@@ -31,7 +31,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
   const maxAttempts = upstream.sharesWork ? Number.POSITIVE_INFINITY : MAX_WORKERS_ATTEMPTS;
 
   const pause = async (pauses: number, deadlineMs: number): Promise<void> => {
-    const fullMs = Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** pauses) * (0.5 + random.next());
+    const fullMs = backoffMs(BACKOFF, pauses, random.next());
     const leftMs = Math.max(0, deadlineMs - clock.monotonicMs());
     await Promise.all([poller.refresh(), sleep(clock, Math.min(fullMs, leftMs))]);
   };

@@ -5,6 +5,7 @@
 
 import { generateKeyPair, X509Certificate } from 'node:crypto';
 import { promisify } from 'node:util';
+import { type Backoff, backoffMs } from '../../shared/backoff.ts';
 import { type Env, sleep } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
@@ -43,8 +44,7 @@ export interface AutoEncrypt {
 
 /** A single failure is usually a server that restarts. */
 const FAILURES_PER_RENEWAL = 2;
-const INITIAL_BACKOFF_MS = 1000;
-const MAX_BACKOFF_MS = 30_000;
+const BACKOFF: Backoff = { initialMs: 1000, maxMs: 30_000, jitter: [0.5, 1.5] };
 
 export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
   const { env, tls } = options;
@@ -79,7 +79,7 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
         log.error('No servers successfully responded to the auto-encrypt request', {
           error: messageOf(error),
         });
-        pauseMs = Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** failures++) * (0.5 + env.random.next());
+        pauseMs = backoffMs(BACKOFF, failures++, env.random.next());
       }
       await sleep(env.clock, pauseMs, AbortSignal.any([controller.signal, wait.signal])).catch(
         () => undefined,
@@ -115,7 +115,7 @@ async function untilServerKnown({ env, lan }: AutoEncryptOptions, signal: AbortS
   const unsubscribe = lan.subscribe(() => {
     if (lan.members().some(({ tags }) => tags.role === 'consul')) isKnown.resolve();
   });
-  await Promise.race([isKnown.promise, sleep(env.clock, INITIAL_BACKOFF_MS, signal).catch(() => undefined)]);
+  await Promise.race([isKnown.promise, sleep(env.clock, BACKOFF.initialMs, signal).catch(() => undefined)]);
   unsubscribe();
 }
 

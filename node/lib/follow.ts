@@ -1,6 +1,8 @@
-/** Watches a read with a loop of blocking queries, with rate limiting and backoff. */
+/** An agent's watch of an RPC read. */
 
-import { type Env, sleep } from '../../shared/env.ts';
+import type { Backoff } from '../../shared/backoff.ts';
+import { runBlockingLoop } from '../../shared/blocking-loop.ts';
+import type { Env } from '../../shared/env.ts';
 
 /** The parameters of a blocking query. */
 export interface Blocking {
@@ -26,34 +28,29 @@ export interface Follower<Reply> {
 
 /** The minimum polling interval if a server returns without blocking. */
 const MIN_INTERVAL_MS = 1000;
-const INITIAL_BACKOFF_MS = 500;
-const MAX_BACKOFF_MS = 15_000;
+const BACKOFF: Backoff = { initialMs: 500, maxMs: 15_000, jitter: [0.5, 1.5] };
 
 /** Runs until aborted. Resets the index after a failure or if it decreases. Never rejects. */
-export async function follow<Reply extends { readonly meta: { readonly index: number } }>(
-  { clock, random }: Env,
+export function follow<Reply extends { readonly meta: { readonly index: number } }>(
+  env: Env,
   signal: AbortSignal,
-  { query, onReply, failed, waitMs, gatherMs = 0, minIndex: knownIndex = 0 }: Follower<Reply>,
+  { query, onReply, failed, waitMs, gatherMs = 0, minIndex: knownIndex }: Follower<Reply>,
 ): Promise<void> {
-  let minIndex = knownIndex;
-  let failures = 0;
-  while (!signal.aborted) {
-    const startedMs = clock.monotonicMs();
-    let pauseMs = gatherMs;
-    try {
-      const reply = await query({ minIndex, waitMs, signal });
-      if (signal.aborted) return;
+  let startedMs = 0;
+  return runBlockingLoop<Reply, number>(env, {
+    signal,
+    backoff: BACKOFF,
+    index: knownIndex,
+    query(minIndex = 0) {
+      startedMs = env.clock.monotonicMs();
+      return query({ minIndex, waitMs, signal });
+    },
+    async onReply(reply, minIndex = 0) {
       await onReply(reply);
-      failures = 0;
       const { index } = reply.meta;
-      if (index === minIndex) pauseMs = Math.max(gatherMs, startedMs + MIN_INTERVAL_MS - clock.monotonicMs());
-      minIndex = index < minIndex ? 0 : index;
-    } catch (error) {
-      if (signal.aborted) return;
-      minIndex = 0;
-      pauseMs = Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** failures++) * (0.5 + random.next());
-      failed?.(error, failures);
-    }
-    if (pauseMs > 0) await sleep(clock, pauseMs, signal).catch(() => undefined);
-  }
+      const earlyMs = index === minIndex ? startedMs + MIN_INTERVAL_MS - env.clock.monotonicMs() : 0;
+      return { index: index < minIndex ? 0 : index, pauseMs: Math.max(gatherMs, earlyMs) };
+    },
+    onFailure: (error, _delayMs, failures) => failed?.(error, failures),
+  });
 }

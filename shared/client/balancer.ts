@@ -1,5 +1,7 @@
 /** Smooth weighted round-robin over a service's healthy instances, with passive ejection. */
 
+import { type Backoff, backoffMs } from '../backoff.ts';
+
 export type Outcome = 'success' | 'server-error' | 'no-response';
 
 interface OriginState {
@@ -12,8 +14,7 @@ interface OriginState {
 }
 
 const ERRORS_TO_EJECT = 3;
-const FIRST_EJECTION_MS = 5000;
-const MAX_EJECTION_MS = 60_000;
+const EJECTION: Backoff = { initialMs: 5000, maxMs: 60_000 };
 
 /** Invariant: `#origins` has an entry for exactly the URLs of the last update. */
 export class Balancer {
@@ -48,6 +49,6 @@ export class Balancer {
       state.ejectedUntilMs <= nowMs &&
       (outcome === 'no-response' || ++state.errors >= ERRORS_TO_EJECT)
     )
-      state.ejectedUntilMs = nowMs + Math.min(FIRST_EJECTION_MS * 2 ** state.ejections++, MAX_EJECTION_MS);
+      state.ejectedUntilMs = nowMs + backoffMs(EJECTION, state.ejections++);
   }
 }

@@ -1,5 +1,6 @@
 /** The backoff of retries and the rate limit of blocking queries. */
 
+import { type Backoff, backoffMs } from '../backoff.ts';
 import { type Env, pause } from '../env.ts';
 import { TokenBucket } from '../token-bucket.ts';
 import { requirePositive } from './resource.ts';
@@ -20,14 +21,23 @@ export interface BackoffOptions {
 const BURST = 5;
 
 /** @throws RangeError unless both options are positive */
+export function backoffOf({
+  initialMs = 250,
+  maxMs = Math.max(initialMs, 30_000),
+}: BackoffOptions = {}): Backoff {
+  requirePositive({ initialMs, maxMs });
+  return { initialMs, maxMs, jitter: [0.8, 1.2] };
+}
+
+/** Counts the failures of a retry loop. Throws like `backoffOf`. */
 export function createBackoff(
   { random }: Env,
-  { initialMs = 250, maxMs = Math.max(initialMs, 30_000) }: BackoffOptions = {},
+  options?: BackoffOptions,
 ): { nextDelayMs(): number; reset(): void } {
-  requirePositive({ initialMs, maxMs });
+  const backoff = backoffOf(options);
   let failures = 0;
   return {
-    nextDelayMs: () => Math.min(initialMs * 2 ** failures++, maxMs) * (0.8 + 0.4 * random.next()),
+    nextDelayMs: () => backoffMs(backoff, failures++, random.next()),
     reset() {
       failures = 0;
     },

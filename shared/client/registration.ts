@@ -1,5 +1,6 @@
 /** Keeps a service instance registered and healthy with TTL heartbeats. */
 
+import { backoffMs } from '../backoff.ts';
 import { pause, randomUuid } from '../env.ts';
 import type { HealthCheck, HealthEntry, Node } from '../model/catalog.ts';
 import type { ServiceRegistration } from '../model/requests.ts';
@@ -164,8 +165,8 @@ function isUnknown(error: unknown): boolean {
 
 async function untilPassing(calls: Calls, name: string, id: string, signal: AbortSignal): Promise<void> {
   let problem = 'it is not in the catalog';
-  for (let delayMs = 5; !signal.aborted; delayMs = Math.min(2 * delayMs, RETRY_MS)) {
-    await pause(calls.env.clock, delayMs, signal);
+  for (let polls = 0; !signal.aborted; polls++) {
+    await pause(calls.env.clock, backoffMs({ initialMs: 5, maxMs: RETRY_MS }, polls), signal);
     try {
       const checks = await readChecks(calls, name, id, signal);
       const failing = checks.find(({ Status }) => Status !== 'passing');

@@ -1,7 +1,8 @@
 /** Turns repeated blocking queries into an async generator. */
 
-import { type Env, pause } from '../env.ts';
-import { type BackoffOptions, createBackoff, rateLimiter } from './pacing.ts';
+import { blockingLoop } from '../blocking-loop.ts';
+import type { Env } from '../env.ts';
+import { type BackoffOptions, backoffOf, rateLimiter } from './pacing.ts';
 import { type Answer, type ReadOptions, RequestError } from './transport.ts';
 
 export interface WatchOptions extends Omit<ReadOptions, 'index'> {
@@ -31,33 +32,38 @@ export async function* watch<T>(
   env: Env,
   mayRetry: (error: unknown) => boolean = isRetryable,
 ): AsyncGenerator<Answer<T>, void, void> {
-  const isEnded = () => options.signal?.aborted === true;
-  const backoff = createBackoff(env, delays);
-  const nextTurn = rateLimiter(env, minIntervalMs, options.signal);
-  let index: bigint | undefined;
-  let failure: unknown;
-  for (await nextTurn(); !isEnded(); await nextTurn()) {
-    let response: Answer<T>;
-    try {
-      // After a failure the server may have an older state, and would block on the index.
-      response = await read({ ...options, index: failure === undefined ? index : undefined });
-    } catch (error) {
-      if (isEnded()) return;
+  const { signal } = options;
+  const backoff = backoffOf(delays);
+  const nextTurn = rateLimiter(env, minIntervalMs, signal);
+  let yieldedIndex: bigint | undefined;
+  let wasRefused = false;
+  const responses = blockingLoop<Answer<T>, bigint, Answer<T>>(env, {
+    signal,
+    backoff,
+    keepsAlive: true,
+    async query(index) {
+      await nextTurn();
+      signal?.throwIfAborted();
+      return read({ ...options, index });
+    },
+    onReply(response) {
+      const isNew = response.index !== yieldedIndex;
+      // An overloaded server may refuse only the queries that block.
+      const keepsBackoff = wasRefused && !isNew;
+      wasRefused = false;
+      // Also adopt a lower index, which means that the servers' state was replaced.
+      yieldedIndex = response.index;
+      return { index: response.index, item: isNew ? response : undefined, keepsBackoff };
+    },
+    onFailure(error, delayMs) {
       if (!mayRetry(error)) throw error;
-      failure = error;
-      const delayMs = backoff.nextDelayMs();
+      wasRefused = error instanceof RequestError;
       onRetry?.(error, delayMs);
-      await pause(env.clock, delayMs, options.signal);
-      continue;
-    }
+    },
+  });
+  for await (const response of responses) {
     if (response.index === 0n) throw new Error('this endpoint gives no index, so it cannot be watched');
-    const isNew = response.index !== index;
-    // An overloaded server may refuse only the queries that block.
-    if (isNew || !(failure instanceof RequestError)) backoff.reset();
-    failure = undefined;
-    // Also adopt a lower index, which means that the servers' state was replaced.
-    index = response.index;
-    if (isNew) yield response;
+    yield response;
   }
 }
 

@@ -1,5 +1,6 @@
 /** Retries a whole operation of the virtual agent, so that each attempt looks up the owner again. */
 
+import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
 import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { UpstreamResponse } from '../../http/message.ts';
@@ -10,8 +11,7 @@ export interface OperationRetryOptions extends Env {
   readonly retryDeadlineMs: number;
 }
 
-const FIRST_BACKOFF_MS = 100;
-const MAX_BACKOFF_MS = 800;
+const BACKOFF: Backoff = { initialMs: 100, maxMs: 800, jitter: [0.5, 1.5] };
 
 /**
  * Retries if the attempt was definitely not applied, or if the request is idempotent or has an idempotency
@@ -29,7 +29,7 @@ export async function retryOperation(
   const deadlineMs = clock.monotonicMs() + retryDeadlineMs;
   const hasKey = request.requestId !== undefined;
   let uncertain: Promise<UpstreamResponse> | undefined;
-  for (let backoffMs = FIRST_BACKOFF_MS; ; backoffMs = Math.min(MAX_BACKOFF_MS, 2 * backoffMs)) {
+  for (let retries = 0; ; retries++) {
     const outcome = attempt(uncertain !== undefined);
     try {
       const response = await outcome;
@@ -46,6 +46,6 @@ export async function retryOperation(
       }
     }
     if (clock.monotonicMs() >= deadlineMs || request.cancel.isCancelled) return uncertain ?? outcome;
-    await sleep(clock, backoffMs * (0.5 + random.next()));
+    await sleep(clock, backoffMs(BACKOFF, retries, random.next()));
   }
 }

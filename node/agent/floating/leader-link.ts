@@ -1,5 +1,6 @@
 /** Keeps one long poll open at the leader, and replaces it whenever this agent has messages to send. */
 
+import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
 import { type ConsulError, type ErrorCode, toConsulError } from '../../../shared/errors.ts';
 import {
@@ -23,9 +24,8 @@ export interface LeaderLinkOptions {
   readonly run: (task: Task) => Observation | undefined | Promise<Observation | undefined>;
 }
 
-const FIRST_BACKOFF_MS = 100;
-const MAX_BACKOFF_MS = 2000;
-const UNSUPPORTED_RETRY_MS = 10_000;
+const BACKOFF: Backoff = { initialMs: 100, maxMs: 2000, jitter: [0.5, 1.5] };
+const UNSUPPORTED_BACKOFF: Backoff = { ...BACKOFF, initialMs: 10_000, maxMs: 10_000 };
 /** Each exchange ends its predecessor, so more are in flight only while a server hangs. */
 const MAX_IN_FLIGHT = 4;
 /** The servers understood the request and will not serve it. */
@@ -112,8 +112,8 @@ export class LeaderLink {
     // Another exchange in flight may be waiting on the same broken path.
     this.#isPolling = false;
     this.#o.onContact(isRefused ? 'unsupported' : 'lost', error);
-    const backoffMs = Math.min(MAX_BACKOFF_MS, FIRST_BACKOFF_MS * 2 ** this.#failures++);
-    this.#schedule((isRefused ? UNSUPPORTED_RETRY_MS : backoffMs) * (0.5 + this.#o.env.random.next()));
+    const backoff = isRefused ? UNSUPPORTED_BACKOFF : BACKOFF;
+    this.#schedule(backoffMs(backoff, this.#failures++, this.#o.env.random.next()));
   }
 
   /** The leader ignores the results of an earlier epoch. */

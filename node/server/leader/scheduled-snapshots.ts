@@ -3,6 +3,7 @@
  * them.
  */
 
+import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
 import { sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { defineMetric } from '../../lib/metrics.ts';
@@ -16,8 +17,7 @@ const FAILED = defineMetric(
   'attempts',
   'Failed attempts to save a scheduled snapshot. Each is retried.',
 );
-const FIRST_RETRY_MS = 10_000;
-const MAX_RETRY_MS = 3_600_000;
+const BACKOFF: Backoff = { initialMs: 10_000, maxMs: 3_600_000 };
 
 interface Destination {
   readonly open: () => Promise<SnapshotStore>;
@@ -70,7 +70,7 @@ export class ScheduledSnapshots {
     } catch (error) {
       if (this.#stopped.signal.aborted) return 0;
       metrics.counter(FAILED).add();
-      const retryMs = Math.min(intervalMs, MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** destination.failures++);
+      const retryMs = Math.min(intervalMs, backoffMs(BACKOFF, destination.failures++));
       log.error('failed to save snapshot', { error: messageOf(error), retry_in: `${retryMs / 1000}s` });
       return retryMs;
     }

@@ -1,5 +1,6 @@
 /** Expires sessions that are not renewed. Runs only on the leader; a new leader resets every TTL. */
 
+import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
 import { DurationSyntaxError, NS_PER_MS, parseDurationNs } from '../../../shared/durations.ts';
 import type { Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
@@ -11,7 +12,7 @@ import type { LeaderContext } from './leader-context.ts';
 /** A session lives at least this many TTLs after its last renewal: covers clock skew, slow networks, elections. */
 const TTL_MULTIPLIER = 2;
 const MAX_ATTEMPTS = 6;
-const RETRY_BASE_MS = 10_000;
+const BACKOFF: Backoff = { initialMs: 10_000, maxMs: Number.POSITIVE_INFINITY };
 
 /** Invariant: at most one timer per session; none after `stop`. */
 export class SessionTimers {
@@ -72,7 +73,7 @@ export class SessionTimers {
     } catch (error) {
       if (this.#isStopped || this.#timers.has(id)) return;
       log.error('Invalidation failed', { error: toConsulError(error).message });
-      if (attempt + 1 < MAX_ATTEMPTS) this.#set(id, RETRY_BASE_MS * 2 ** attempt, attempt + 1);
+      if (attempt + 1 < MAX_ATTEMPTS) this.#set(id, backoffMs(BACKOFF, attempt), attempt + 1);
       else log.error('maximum revoke attempts reached for session', { error: id });
     }
   }

@@ -66,7 +66,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     5,
     /flapping \S+ moved/,
     `${LEADER}/move-backoff.ts`,
-    'untilMs: nowMs + backoffMs',
+    'untilMs: nowMs + backoffMs(BACKOFF, repeats)',
     'untilMs: nowMs',
   ),
   bug(

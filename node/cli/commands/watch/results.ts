@@ -1,8 +1,9 @@
 /** Streams watch results from blocking queries with retries, and runs handler programs. */
 
-import { decodeJsonResponse } from '../../../../shared/client/transport.ts';
+import type { Backoff } from '../../../../shared/backoff.ts';
+import { blockingLoop } from '../../../../shared/blocking-loop.ts';
+import { decodeJsonResponse, type RawResponse } from '../../../../shared/client/transport.ts';
 import { formatDurationMs } from '../../../../shared/durations.ts';
-import { pause } from '../../../../shared/env.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { renderJson } from '../../../../shared/json.ts';
 import type { Logger } from '../../../../shared/log.ts';
@@ -11,8 +12,8 @@ import { type ChildSpec, startChild } from '../../child-process.ts';
 import type { CliIo } from '../../command.ts';
 import type { WatchPlan } from './plans.ts';
 
-const RETRY_MS = 5000;
-const MAX_RETRY_MS = 180_000;
+/** Quadratic, as in Consul. */
+const BACKOFF: Backoff = { initialMs: 5000, maxMs: 180_000, growth: (retries) => (retries + 1) ** 2 };
 
 export interface WatchResult {
   /** `X-Consul-Index` of the response. */
@@ -23,40 +24,37 @@ export interface WatchResult {
 /**
  * Yields until the caller stops iterating or the user interrupts. Errors are logged and retried with backoff.
  */
-export async function* watchResults(
+export function watchResults(
   client: ApiClient,
   { hasUnorderedIndex, path, query = {}, result, type }: WatchPlan,
-  { clock, interrupted }: CliIo,
+  { interrupted: signal }: CliIo,
   log: Logger,
 ): AsyncGenerator<WatchResult> {
-  let index: bigint | undefined;
+  let lastIndex: bigint | undefined;
   let shown: string | undefined;
-  for (let failures = 0; !interrupted.aborted; ) {
-    try {
-      const options = { index, signal: interrupted };
-      const raw = await client.send({ method: 'GET', path, query, options, accept: [404] });
-      failures = 0;
+  return blockingLoop<RawResponse, bigint, WatchResult>(client.env, {
+    signal,
+    backoff: BACKOFF,
+    keepsAlive: true,
+    query: (index) => client.send({ method: 'GET', path, query, options: { index, signal }, accept: [404] }),
+    onReply(raw) {
       const response = decodeJsonResponse<unknown>(
         raw.status === 404 ? { ...raw, bytes: new Uint8Array() } : raw,
       );
       // A query blocks only with an index above 0.
-      const newIndex = response.index || 1n;
-      if (newIndex === index) continue;
-      const isRestart = !hasUnorderedIndex && index !== undefined && newIndex < index;
-      index = isRestart ? undefined : newIndex;
+      const index = response.index || 1n;
+      if (index === lastIndex) return { index };
+      const isRestart = !hasUnorderedIndex && lastIndex !== undefined && index < lastIndex;
+      lastIndex = isRestart ? undefined : index;
       const value = result(response.value);
       const rendered = renderJson(value, false);
-      if (rendered === shown) continue;
+      const isNew = rendered !== shown;
       shown = rendered;
-      yield { index: newIndex, value };
-    } catch (error) {
-      if (interrupted.aborted) return;
-      failures++;
-      const waitMs = Math.min(RETRY_MS * failures ** 2, MAX_RETRY_MS);
-      log.error('Watch errored', { type, error: messageOf(error), retry: formatDurationMs(waitMs) });
-      await pause(clock, waitMs, interrupted);
-    }
-  }
+      return { index: lastIndex, item: isNew ? { index, value } : undefined };
+    },
+    onFailure: (error, delayMs) =>
+      log.error('Watch errored', { type, error: messageOf(error), retry: formatDurationMs(delayMs) }),
+  });
 }
 
 /**
