@@ -11,6 +11,7 @@ import { type Calls, createCalls } from '../../shared/client/calls.ts';
 import { createKvClient, type KvClient } from '../../shared/client/kv.ts';
 import { createSessionClient, type SessionClient } from '../../shared/client/session.ts';
 import { parametersOf, type Query, RequestError, type RequestInput } from '../../shared/client/transport.ts';
+import { ConnectionError } from '../../shared/client/watch.ts';
 import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { dialError, isDialError, systemText, transportError } from '../../shared/go-errors.ts';
@@ -46,7 +47,8 @@ export const SERVER_FLAGS = {
 };
 
 /**
- * Failures are `RequestError`s: `Unexpected response code: 500 (text)`, or status 0 for a transport error.
+ * Failures are `RequestError`s: `Unexpected response code: 500 (text)`, or a `ConnectionError` with
+ * status 0.
  */
 export interface ApiClient extends Calls {
   readonly kv: KvClient;
@@ -140,7 +142,8 @@ export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io:
 }
 
 function requestError(status: number, message: string, reason = message): RequestError {
-  return Object.assign(new RequestError('', status, reason), { message });
+  const error = new (status === 0 ? ConnectionError : RequestError)('', status, reason);
+  return Object.assign(error, { message });
 }
 
 async function readBody(response: http.IncomingMessage): Promise<Buffer> {

@@ -24,13 +24,12 @@ export const LIVE_WATCH = { waitMs: 30_000, backoff: { maxMs: 5000 } } as const;
  * Yields the first response and each later one with a different index, until the caller leaves the loop or
  * aborts `signal`.
  *
- * @param mayRetry selects the errors that are retried with backoff; the others are thrown
+ * @throws an error that `isRetryable` rejects; the others are retried with backoff
  */
 export async function* watch<T>(
   read: (options: ReadOptions) => Promise<Answer<T>>,
   { onRetry, backoff: delays, minIntervalMs = 100, ...options }: WatchOptions,
   env: Env,
-  mayRetry: (error: unknown) => boolean = isRetryable,
 ): AsyncGenerator<Answer<T>, void, void> {
   const { signal } = options;
   const backoff = backoffOf(delays);
@@ -56,7 +55,7 @@ export async function* watch<T>(
       return { index: response.index, item: isNew ? response : undefined, keepsBackoff };
     },
     onFailure(error, delayMs) {
-      if (!mayRetry(error)) throw error;
+      if (!isRetryable(error)) throw error;
       wasRefused = error instanceof RequestError;
       onRetry?.(error, delayMs);
     },
@@ -67,7 +66,11 @@ export async function* watch<T>(
   }
 }
 
+/** A failed connection, for a transport that reports it as a `RequestError` with status 0, as the CLI's does. */
+export class ConnectionError extends RequestError {}
+
 /** Whether a retry may succeed: after a connection failure, 429 or 5xx. */
 export function isRetryable(error: unknown): boolean {
-  return !(error instanceof RequestError) || error.status === 429 || error.status >= 500;
+  if (!(error instanceof RequestError) || error instanceof ConnectionError) return true;
+  return error.status === 429 || error.status >= 500;
 }

@@ -2,6 +2,7 @@
 
 import { afterEach, expect, test } from 'vitest';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
+import { eventually } from '../../../shared/testing/eventually.ts';
 import { type FakeAgent, startFakeAgent } from '../testing/fake-agent.ts';
 import { runCli } from '../testing/run-cli.ts';
 
@@ -72,4 +73,35 @@ test('history -follow appends new entries until interrupted', async () => {
       .split('\n')
       .map((line) => line.split(/ {2,}/)[1]),
   ).toEqual(['a', 'b']);
+});
+
+test('history -follow reports a broken connection and resumes without repeating entries', async () => {
+  const [first, second] = [entry({ Kind: 'key', Key: 'a' }), entry({ Kind: 'key', Key: 'b', Index: 2 })];
+  const newestFirst = [first];
+  agent = await startFakeAgent({
+    'GET /v1/history': ({ query }) =>
+      query.has('index')
+        ? { staysOpen: true }
+        : { headers: { 'X-Consul-Index': String(newestFirst.length) }, body: newestFirst },
+  });
+  const { address, open, requests } = agent;
+  const interrupt = new AbortController();
+  const running = runCli(['history', '-follow'], {
+    address,
+    interrupted: interrupt.signal,
+    onOut: (text) => text.includes(' b ') && interrupt.abort('SIGINT'),
+  });
+  await eventually(() => requests.length === 2 && open.size === 1);
+  newestFirst.unshift(second);
+  for (const response of open) response.destroy();
+  const { code, out, err } = await running;
+  expect([code, out.match(/ [ab] /g)]).toEqual([0, [' a ', ' b ']]);
+  expect(err).toContain('Watch errored');
+});
+
+test('history -follow fails if the agent is unreachable from the start', async () => {
+  agent = await startFakeAgent({});
+  await agent.close();
+  const { code, err } = await runCli(['history', '-follow'], { address: agent.address });
+  expect([code, err]).toEqual([1, expect.stringContaining('connection refused')]);
 });

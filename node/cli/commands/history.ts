@@ -1,9 +1,13 @@
 /** `history`: lists recent changes and their authors. */
 
+import { ConnectionError } from '../../../shared/client/watch.ts';
+import { formatDurationMs } from '../../../shared/durations.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import { describeHistoryEntry } from '../../../shared/history-description.ts';
 import { HISTORY_KINDS, type HistoryEntry } from '../../../shared/model/history.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, int, list, text } from '../command.ts';
+import { stderrLog } from '../stderr-log.ts';
 import { printable } from '../table.ts';
 
 export const command = clientCommand({
@@ -32,17 +36,24 @@ export const command = clientCommand({
   async run({ args: [service = ''], client, flags: { follow, ...filters }, io }) {
     const query = { ...filters, service };
     if (!follow) return linesOf(await client.get<HistoryEntry[]>('/v1/history', query), io.clock.nowMs());
-    let shown = 0;
+    const log = stderrLog('history', io);
+    let shown: number | undefined;
+    const onRetry = (error: unknown, delayMs: number) => {
+      // Before the first response, a failed connection usually means a wrong address.
+      if (shown === undefined && error instanceof ConnectionError) throw error;
+      log.warn('Watch errored', { error: messageOf(error), retry: formatDurationMs(Math.round(delayMs)) });
+    };
     for await (const { value } of client.watch<HistoryEntry[]>('/v1/history', query, {
       signal: io.interrupted,
+      onRetry,
     })) {
       io.out(
         linesOf(
-          value.filter(({ Index }) => Index > shown),
+          value.filter(({ Index }) => Index > (shown ?? 0)),
           io.clock.nowMs(),
         ),
       );
-      shown = value[0]?.Index ?? shown;
+      shown = value[0]?.Index ?? shown ?? 0;
     }
     return 0;
   },

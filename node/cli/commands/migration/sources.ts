@@ -2,7 +2,7 @@
 
 import { readEntries } from '../../../../shared/client/kv.ts';
 import { type ReadOptions, RequestError } from '../../../../shared/client/transport.ts';
-import { isRetryable, watch } from '../../../../shared/client/watch.ts';
+import { watch } from '../../../../shared/client/watch.ts';
 import { CONFIG_ENTRY_FIELDS } from '../../../../shared/model/config-entry-fields.ts';
 import { INTENTIONS_KIND } from '../../../../shared/model/intention.ts';
 import { type ApiClient, createApiClient } from '../../api-client.ts';
@@ -156,7 +156,7 @@ export function watchKeys(
 ): AsyncGenerator<unknown> {
   // Listing top-level prefixes gives a small response whose index covers all keys.
   const keys = (each: ReadOptions) => readEntries(client, '/v1/kv/', { keys: true, separator: '/' }, each);
-  return watch(keys, { signal: io.interrupted, onRetry }, client.env, isTransient);
+  return watch(keys, { signal: io.interrupted, onRetry }, client.env);
 }
 
 /** Yields whenever a node, service or check may have changed. */
@@ -166,12 +166,7 @@ export function watchCatalog(
   onRetry: (error: unknown) => void,
 ): AsyncGenerator<unknown> {
   const nodes = (each: ReadOptions) => client.read('/v1/internal/ui/nodes', {}, each);
-  return watch(nodes, { signal: io.interrupted, onRetry }, client.env, isTransient);
-}
-
-/** An `ApiClient` reports a connection failure as status 0. */
-function isTransient(error: unknown): boolean {
-  return isRetryable(error) || (error instanceof RequestError && error.status === 0);
+  return watch(nodes, { signal: io.interrupted, onRetry }, client.env);
 }
 
 function hasNoAcls(error: unknown): boolean {

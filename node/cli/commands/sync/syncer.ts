@@ -1,10 +1,8 @@
 /** One replica of the Kubernetes syncer: a standby until it holds the lock, and then the writer. */
 
 import { hostname } from 'node:os';
-import { type Calls, createCalls } from '../../../../shared/client/calls.ts';
 import { acquireLock, type Lock } from '../../../../shared/client/lock.ts';
 import { withTimeout } from '../../../../shared/client/resource.ts';
-import { RequestError } from '../../../../shared/client/transport.ts';
 import { pause, sleep } from '../../../../shared/env.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { failureLog, Reconciler } from '../../../agent/sources/reconciler.ts';
@@ -72,7 +70,7 @@ async function standBy(syncer: Syncer, stopped: AbortSignal): Promise<Lock | und
         signal,
         onError: () => status.registryErrors.add(),
       };
-      return await acquireLock(retryingConnections(client), lockKey, options);
+      return await acquireLock(client, lockKey, options);
     } catch (error) {
       if (stopped.aborted) break;
       status.obstacle = () => messageOf(error);
@@ -83,19 +81,6 @@ async function standBy(syncer: Syncer, stopped: AbortSignal): Promise<Lock | und
     await pause(env.clock, RETRY_MS, stopped);
   }
   return undefined;
-}
-
-/**
- * The CLI's client reports a failed connection as status 0, which the lock takes for a final response. It would end the
- * term and abandon the release, so that no replica could write until the session has expired.
- */
-function retryingConnections({ send, stream, env }: ApiClient): Calls {
-  const rethrow = (error: unknown): never => {
-    throw error instanceof RequestError && error.status === 0
-      ? new Error(error.message, { cause: error })
-      : error;
-  };
-  return createCalls({ send: (input) => send(input).catch(rethrow), stream }, env);
 }
 
 /** @throws Error unless both APIs respond */
