@@ -24,12 +24,13 @@ export const LIVE_WATCH = { waitMs: 30_000, backoff: { maxMs: 5000 } } as const;
  * Yields the first response and each later one with a different index, until the caller leaves the loop or
  * aborts `signal`.
  *
- * @throws an error that `isRetryable` rejects; the others are retried with backoff
+ * @param mayRetry selects the errors that are retried with backoff; the others are thrown
  */
 export async function* watch<T>(
   read: (options: ReadOptions) => Promise<Answer<T>>,
   { onRetry, backoff: delays, minIntervalMs = 100, ...options }: WatchOptions,
   env: Env,
+  mayRetry: (error: unknown) => boolean = isRetryable,
 ): AsyncGenerator<Answer<T>, void, void> {
   const { signal } = options;
   const backoff = backoffOf(delays);
@@ -55,7 +56,7 @@ export async function* watch<T>(
       return { index: response.index, item: isNew ? response : undefined, keepsBackoff };
     },
     onFailure(error, delayMs) {
-      if (!isRetryable(error)) throw error;
+      if (!mayRetry(error)) throw error;
       wasRefused = error instanceof RequestError;
       onRetry?.(error, delayMs);
     },
