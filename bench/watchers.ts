@@ -7,6 +7,9 @@
  * `--consul` adds Consul, alone and behind nginx if that is installed. Linux only.
  *
  * npm run bench:watchers -- [--watchers 5000] [--rounds 3] [--consul PROGRAM] [--gateway-env NAME=VALUE]
+ * npm run bench:watchers -- --streams [--rounds 3] [--baseline RELEASE]
+ *
+ * `--streams` measures change streams instead; see watcher-streams.ts.
  *
  * Each target and this process need one file descriptor per watcher (`ulimit -n`).
  */
@@ -19,15 +22,19 @@ import { parseArgs } from 'node:util';
 import { startDevAgent } from '../launch/dev-agent.ts';
 import { freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
 import { startProcess } from '../launch/process.ts';
+import { baselineBuild } from '../test/releases.ts';
 import { isNginxInstalled, startNginx } from './nginx.ts';
 import { childrenOf, cpuUs, residentKib } from './process-usage.ts';
 import { maxWatchers, quantileOf, WatcherGroup } from './watcher-group.ts';
+import { measureStreams } from './watcher-streams.ts';
 import { changeWatched, WATCHED_PATH } from './workloads.ts';
 
 const { values: flags } = parseArgs({
   options: {
     watchers: { type: 'string', default: '5000' },
     rounds: { type: 'string', default: '3' },
+    streams: { type: 'boolean', default: false },
+    baseline: { type: 'string' },
     consul: { type: 'string' },
     'gateway-env': { type: 'string', multiple: true, default: [] },
   },
@@ -41,13 +48,22 @@ const SETTLE_MS = 2000;
 const settled = () => new Promise<void>((resolve) => setTimeout(resolve, SETTLE_MS));
 const BASELINE_SERVER = fileURLToPath(new URL('./baseline-server.ts', import.meta.url));
 
-await measureAgent('one agent');
-if (flags.consul !== undefined) {
-  await measureAgent('Consul', flags.consul);
-  if (isNginxInstalled()) await measureAgent('Consul behind nginx', flags.consul, true);
+if (flags.streams)
+  await measureStreams(
+    Number(flags.rounds),
+    flags.baseline === undefined ? undefined : baselineBuild(flags.baseline),
+  );
+else await measureBlockingQueries();
+
+async function measureBlockingQueries(): Promise<void> {
+  await measureAgent('one agent');
+  if (flags.consul !== undefined) {
+    await measureAgent('Consul', flags.consul);
+    if (isNginxInstalled()) await measureAgent('Consul behind nginx', flags.consul, true);
+  }
+  await measureGateway();
+  await measureSystem();
 }
-await measureGateway();
-await measureSystem();
 
 async function measureAgent(name: string, program?: string, isBehindNginx = false): Promise<void> {
   const limit = `-hcl=limits { http_max_conns_per_client = ${watchers + 100} }`;

@@ -57,8 +57,8 @@ const BLOCKABLE =
 const CACHEABLE =
   /^\/v1\/(?:catalog\/(?:services|service\/.+|connect\/.+)|health\/(?:service|connect|ingress)\/.+)$/;
 
-/** Parameters that an agent might reject, or whose result depends on the agent. */
-const UNVIEWABLE = ['near', 'index', 'wait', 'consistent', 'leader'];
+/** Parameters that an agent might reject, or whose result depends on the agent or on `index`. */
+const UNVIEWABLE = ['near', 'changes', 'index', 'wait', 'consistent', 'leader'];
 
 /**
  * Maximum key length in characters; longer reads bypass views. Keys are also retained for access counting.

@@ -153,7 +153,8 @@ function newKindOf(method: string, target: string): RequestKind {
       : writePreference(path),
     replay,
     idempotency,
-    isStorable: operation?.storage === 'storable',
+    // A response to `?changes` is valid only for its `index`.
+    isStorable: operation?.storage === 'storable' && queryValue(query, 'changes') === undefined,
     delivery,
     blocking,
     isShareable: isSameForAllCallers && !isAgentCall,

@@ -103,6 +103,11 @@ export class AclFilter {
     return this.#authorizer.allows(resource, 'read', name);
   }
 
+  /** See `Authorizer.visibilityKey`. */
+  visibilityKey(resource: Resource): string {
+    return this.#authorizer.visibilityKey(resource);
+  }
+
   writes(resource: Resource, name: string): boolean {
     return this.#authorizer.allows(resource, 'write', name);
   }

@@ -7,6 +7,8 @@ import {
   DeregisterRequest,
   HealthCheck,
   HealthEntry,
+  type InstanceChanges,
+  InstanceName,
   Node,
   NodeWithServiceList,
   NodeWithServices,
@@ -101,6 +103,11 @@ const nodeArgs = {
   filter: modifiers.filter,
 };
 
+const changesArgs = { kind: choice('', 'service'), since: int() };
+/** The result of a list endpoint as the changes after the index `since`, or in full if they are unknown. */
+const changesOf = <Entry>(entry: Schema<Entry>): Schema<InstanceChanges<Entry>> =>
+  struct('', { Since: int(), Visibility: text(), Changed: listOf(InstanceName), Nodes: listOf(entry) });
+
 export const catalogListNodes = readEndpoint('Catalog.ListNodes', ListModifiers, listOf(Node));
 export const catalogListServices = readEndpoint(
   'Catalog.ListServices',
@@ -111,6 +118,12 @@ export const catalogListServices = readEndpoint(
   mapOf(listOf(text())),
 );
 export const catalogServiceNodes = readEndpoint('Catalog.ServiceNodes', ServiceArgs, listOf(ServiceNode));
+export const catalogServiceChanges = readEndpoint(
+  'Catalog.ServiceChanges',
+  { ...ServiceArgs.fields, ...changesArgs },
+  changesOf(ServiceNode),
+  4,
+);
 /** null when the node is unknown. */
 export const catalogNodeServices = readEndpoint('Catalog.NodeServices', nodeArgs, orNull(NodeWithServices));
 export const catalogNodeServiceList = readEndpoint('Catalog.NodeServiceList', nodeArgs, NodeWithServiceList);
@@ -131,6 +144,12 @@ export const healthChecksInState = readEndpoint(
   listOf(HealthCheck),
 );
 export const healthServiceNodes = readEndpoint('Health.ServiceNodes', HealthServiceArgs, listOf(HealthEntry));
+export const healthServiceChanges = readEndpoint(
+  'Health.ServiceChanges',
+  { ...HealthServiceArgs.fields, ...changesArgs },
+  changesOf(HealthEntry),
+  4,
+);
 
 /** `[]` when the key is missing, else one entry. */
 export const kvGet = readEndpoint('KVS.Get', { key: text() }, listOf(KvEntry));

@@ -34,10 +34,12 @@ import {
 import {
   canReadInstance,
   isNamed,
+  visibleChanges,
   visibleChecks,
   visibleDefinitions,
   visibleEntries,
   visibleHistory,
+  visibleInstances,
   visibleMatches,
   visibleMethod,
   visibleNodes,
@@ -183,6 +185,12 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
         ),
     },
   },
+  catalogServiceChanges: {
+    filter: {
+      by: ['node', 'service'],
+      keep: (changes, aclFilter) => visibleChanges(changes, aclFilter, visibleInstances),
+    },
+  },
   catalogNodeServices: {
     filter: {
       by: ['node', 'service'],
@@ -273,6 +281,12 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     needs: ({ kind, service }) =>
       kind === 'service' ? [] : [withGenericDenial(reading('service', service))],
     filter: { by: ['node', 'service'], keep: visibleEntries },
+  },
+  healthServiceChanges: {
+    filter: {
+      by: ['node', 'service'],
+      keep: (changes, aclFilter) => visibleChanges(changes, aclFilter, visibleEntries),
+    },
   },
 
   kvGet: { needs: ({ key }) => [reading('key', key)] },

@@ -3,7 +3,7 @@
 import { redacted } from '../../shared/apply/stored.ts';
 import { permissionDenied } from '../../shared/errors.ts';
 import type { AclToken, AuthMethod } from '../../shared/model/acl.ts';
-import type { HealthCheck, HealthEntry } from '../../shared/model/catalog.ts';
+import type { HealthCheck, HealthEntry, InstanceChanges, InstanceName } from '../../shared/model/catalog.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import type { KvVersions } from '../../shared/model/kv-versions.ts';
@@ -20,6 +20,23 @@ export function canReadInstance(filter: AclFilter, node: string, service: string
 
 export function visibleEntries(entries: HealthEntry[], filter: AclFilter): HealthEntry[] {
   return filter.list(entries, ({ Node, Service }) => canReadInstance(filter, Node.Node, Service.Service));
+}
+
+export function visibleChanges<Entry>(
+  { Since, Changed, Nodes }: InstanceChanges<Entry>,
+  filter: AclFilter,
+  visible: (entries: Entry[], filter: AclFilter) => Entry[],
+): InstanceChanges<Entry> {
+  return {
+    Since,
+    Visibility: `${filter.visibilityKey('node')} ${filter.visibilityKey('service')}`,
+    Changed: visibleInstances(Changed, filter),
+    Nodes: visible(Nodes, filter),
+  };
+}
+
+export function visibleInstances<T extends InstanceName>(instances: T[], filter: AclFilter): T[] {
+  return filter.list(instances, ({ Node, ServiceName }) => canReadInstance(filter, Node, ServiceName));
 }
 
 export function visibleChecks(checks: HealthCheck[], filter: AclFilter): HealthCheck[] {

@@ -27,6 +27,7 @@ import {
   withoutService,
 } from './floating-records.ts';
 import { changedFields, record } from './history.ts';
+import { raiseInstance } from './instance-changes.ts';
 import { removeInstance, storeInstance, touchInstance } from './instances.ts';
 import { isSameData } from './interning.ts';
 import type { NodeRecord } from './records.ts';
@@ -37,7 +38,7 @@ import {
   isBulkInvalidation,
   sessionsOfCheck,
 } from './sessions.ts';
-import { markRemoved, raiseNode, raiseService, raiseTable } from './table-indexes.ts';
+import { markRemoved, raiseNode, raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
@@ -179,6 +180,8 @@ export function* ensureNode(change: Change, request: RegisterRequest): Steps<voi
   const existing = (yield* claimName(change, request)) ?? byName;
   const node = nodeRecord(request, { CreateIndex: existing?.node.CreateIndex ?? index, ModifyIndex: index });
   if (byName !== undefined && byName.node.ID !== '') tables.nodesById.delete(byName.node.ID.toLowerCase());
+  // Watchers know the instances under the previous spelling.
+  if (byName !== undefined && byName.node.Node !== node.Node) yield* touchNode(change, byName.node.Node);
   storeNode(tables, { key: nameKey(node.Node), node, checks: byName?.checks ?? [] });
   raiseTable(tables, 'nodes', index);
   yield* touchNode(change, node.Node);
@@ -257,9 +260,9 @@ function* touchNode(change: Change, name: string): Steps<void> {
   raiseNode(tables, nameKey(name), index);
   watches.touch(topic.nodes);
   watches.touch(topic.node(name));
-  yield* tables.instances.scanInSteps(keysUnder(nameKey(name)), ({ service }) => {
-    raiseService(tables, service.Service, index);
-    touchInstance(change, service);
+  yield* tables.instances.scanInSteps(keysUnder(nameKey(name)), (instance) => {
+    raiseInstance(change, instance);
+    touchInstance(change, instance.service);
   });
 }
 

@@ -13,6 +13,7 @@ import type { Change } from './change.ts';
 import { MISSING_NODE, MISSING_SERVICE, Refusal } from './change.ts';
 import { clusterLevel } from './cluster-level.ts';
 import { firstLineOf, record } from './history.ts';
+import { raiseInstance } from './instance-changes.ts';
 import { replaceInstance, touchHealth } from './instances.ts';
 import { isSameData } from './interning.ts';
 import type { InstanceRecord } from './records.ts';
@@ -23,7 +24,7 @@ import {
   type NewSession,
   sessionsOfCheck,
 } from './sessions.ts';
-import { raiseService, raiseTable } from './table-indexes.ts';
+import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
@@ -220,20 +221,20 @@ function instanceOf(tables: Tables, nodeKey: string, serviceId: string): Instanc
  * node.
  */
 function* touchCheck(change: Change, nodeKey: string, check: HealthCheck): Steps<void> {
-  const { tables, watches, index } = change;
+  const { tables, watches } = change;
   watches.touch(topic.nodeChecks(check.Node));
   watches.touch(topic.checksInState('any'));
   watches.touch(topic.checksInState(check.Status));
   if (check.ServiceID === '') {
-    yield* tables.instances.scanInSteps(keysUnder(nodeKey), ({ service }) => {
-      raiseService(tables, service.Service, index);
-      touchHealth(change, service);
+    yield* tables.instances.scanInSteps(keysUnder(nodeKey), (instance) => {
+      raiseInstance(change, instance);
+      touchHealth(change, instance.service);
     });
     return;
   }
   watches.touch(topic.serviceChecks(check.ServiceName));
   const instance = tables.instances.get(compoundKey(nodeKey, nameKey(check.ServiceID)));
   if (instance === undefined) return;
-  raiseService(tables, instance.service.Service, index);
+  raiseInstance(change, instance);
   touchHealth(change, instance.service);
 }

@@ -4,8 +4,9 @@ import type { Service } from '../../shared/model/catalog.ts';
 import { compoundKey, exactKey, keysUnder, nameKey } from './byte-text.ts';
 import { connectName } from './catalog-records.ts';
 import type { Change } from './change.ts';
+import { raiseInstance } from './instance-changes.ts';
 import type { InstanceRecord } from './records.ts';
-import { markExtinct, raiseNode, raiseService, raiseTable } from './table-indexes.ts';
+import { markExtinct, raiseNode, raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
@@ -33,10 +34,8 @@ export function storeInstance(
   replaceInstance(tables, instance);
   countTags(tables, instance.service, 1);
   raiseTable(tables, 'services', index);
-  raiseService(tables, instance.service.Service, index);
-  if (existing !== undefined && !isSameName(existing.service, instance.service)) {
-    leaveName(change, existing.service);
-  }
+  raiseInstance(change, instance);
+  if (existing !== undefined && isRenamed(existing.service, instance.service)) leaveName(change, existing);
   if (existing !== undefined) touchInstance(change, existing.service);
   touchInstance(change, instance.service);
   touchServices(change, nodeName);
@@ -47,7 +46,7 @@ export function removeInstance(change: Change, instance: InstanceRecord, nodeNam
   unindex(tables, instance);
   tables.instances.delete(compoundKey(instance.nodeKey, nameKey(instance.service.ID)));
   raiseTable(tables, 'services', index);
-  leaveName(change, instance.service);
+  leaveName(change, instance);
   touchInstance(change, instance.service);
   touchServices(change, nodeName);
 }
@@ -77,10 +76,11 @@ function touchServices(change: Change, nodeName: string): void {
 }
 
 /** Updates a service's index after it loses an instance, and marks it extinct if that was the last. */
-function leaveName(change: Change, service: Service): void {
+function leaveName(change: Change, instance: InstanceRecord): void {
   const { tables, index } = change;
-  if (hasInstances(tables, service.Service)) raiseService(tables, service.Service, index);
-  else markExtinct(tables, service.Service, index);
+  const name = instance.service.Service;
+  raiseInstance(change, instance);
+  if (!hasInstances(tables, name)) markExtinct(tables, name, index);
 }
 
 function hasInstances(tables: Tables, serviceName: string): boolean {
@@ -100,8 +100,9 @@ function unindex(tables: Tables, { nodeKey, service }: InstanceRecord): void {
   countTags(tables, service, -1);
 }
 
-function isSameName(a: Service, b: Service): boolean {
-  return nameKey(a.Service) === nameKey(b.Service);
+/** Case-sensitive, like the keys under which watchers know an instance. */
+function isRenamed(a: Service, b: Service): boolean {
+  return a.Service !== b.Service || a.ID !== b.ID;
 }
 
 /** Maintains the instance count per service name and tag. */

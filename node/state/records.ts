@@ -1,6 +1,6 @@
 /** The record types of the state tables. Records and their lists are immutable; a change replaces them. */
 
-import type { HealthCheck, Node, Service } from '../../shared/model/catalog.ts';
+import type { HealthCheck, InstanceName, Node, Service } from '../../shared/model/catalog.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
 import type { FloatingPart, FloatingPlace } from '../../shared/model/floating.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
@@ -21,6 +21,12 @@ export interface InstanceRecord {
   readonly nodeKey: string;
   readonly service: Service;
   readonly checks: HealthCheck[];
+}
+
+/** Invariant: `changes` has every change to the service after `sinceIndex`, oldest first. */
+export interface InstanceChangesRecord {
+  readonly sinceIndex: number;
+  readonly changes: readonly { readonly index: number; readonly name: InstanceName }[];
 }
 
 /** `modifyIndex` never decreases. `session` is '' if the key is not locked. */

@@ -13,6 +13,7 @@ import type {
   CoordinateRecord,
   FloatingRecord,
   HistoryRecord,
+  InstanceChangesRecord,
   InstanceRecord,
   KvRecord,
   KvVersionRecord,
@@ -47,6 +48,8 @@ export class Tables {
   readonly instancesByName = new OrderedMap<InstanceRecord>();
   /** (destination service name, node, service ID), for proxies and Connect-native instances. */
   readonly instancesByConnect = new OrderedMap<InstanceRecord>();
+  /** (service name), see `instance-changes`. */
+  readonly instanceChanges = new OrderedMap<InstanceChangesRecord>();
   /** (exact service name) counts its instances; (exact service name, exact tag) those with the tag. */
   readonly serviceTags = new OrderedMap<TagRecord>(recordSize);
 

@@ -467,3 +467,17 @@ export const DeregisterRequest = struct('', {
   ),
 });
 export type DeregisterRequest = Static<typeof DeregisterRequest>;
+
+export const InstanceName = struct('', { Node: text(), ServiceID: text(), ServiceName: text() });
+export type InstanceName = Static<typeof InstanceName>;
+
+/** The response to a gateway's `?changes`: the difference between two versions of an instance list. */
+export interface InstanceChanges<Entry> {
+  /** The index of the earlier version; 0 if `Nodes` is the whole list. */
+  Since: number;
+  /** Identifies the caller's read permissions. The difference applies only to a list read with the same ones. */
+  Visibility: string;
+  /** The instances to remove from the earlier version before adding `Nodes`. */
+  Changed: InstanceName[];
+  Nodes: Entry[];
+}

@@ -7,7 +7,7 @@ import { type BufferedResponse, type HeaderList, textResponse } from '../../http
 import type { Dispatch } from '../../upstream/request.ts';
 import { isOverLimit } from '../../upstream/transport.ts';
 import { History } from './history.ts';
-import { entriesOf, type Topic } from './topics.ts';
+import { type Topic, updateOf, upstreamTarget } from './topics.ts';
 
 export interface FeedOptions {
   readonly dispatch: Dispatch;
@@ -35,7 +35,7 @@ export class Feed {
   idleSinceMs = 0;
   /** Called after each upstream response, in batches. */
   readonly listeners = new Set<() => void>();
-  readonly close: () => void;
+  #stop: () => void;
   readonly #clock: Clock;
 
   constructor(topic: Topic, headers: HeaderList, options: FeedOptions) {
@@ -51,27 +51,41 @@ export class Feed {
       this.isRefused = true;
       notify(response);
     };
-    this.close = follow({
-      ...options,
-      target: topic.target,
-      headers,
-      waitMs: () => WAIT_MS,
-      onResponse: ({ body }, index) => {
-        const entries = entriesOf(topic.kind, body);
-        if (entries === undefined) {
-          this.close();
-          return refuse(textResponse(502, `The agent's response for ${topic.name} is not valid JSON.`));
-        }
-        this.history.apply(index, entries);
-        notify(undefined);
-      },
-      onFailure: (error) => {
-        this.isExhausted = isOverLimit(error);
-        if (this.isExhausted) this.close();
-        notify(textResponse(error.status, error.message));
-      },
-      onRefusal: refuse,
-    });
+    const start = () =>
+      follow({
+        ...options,
+        target: upstreamTarget(topic),
+        headers,
+        waitMs: () => WAIT_MS,
+        onResponse,
+        onFailure: (error) => {
+          this.isExhausted = isOverLimit(error);
+          if (this.isExhausted) this.close();
+          notify(textResponse(error.status, error.message));
+        },
+        onRefusal: refuse,
+      });
+    const onResponse = ({ body }: BufferedResponse, index: number) => {
+      const update = updateOf(topic.kind, body);
+      const isUsable = update !== undefined && this.history.canApply(update);
+      if (isUsable) {
+        this.history.apply(index, update);
+        needsWhole = false;
+        return notify(undefined);
+      }
+      this.close();
+      if (update === undefined || needsWhole)
+        return refuse(textResponse(502, `The agent's response for ${topic.name} is not valid.`));
+      // The permissions have changed. A new loop starts with a read of the whole topic.
+      needsWhole = true;
+      this.#stop = start();
+    };
+    let needsWhole = true;
+    this.#stop = start();
+  }
+
+  close(): void {
+    this.#stop();
   }
 
   /** Whether the last upstream request succeeded. */

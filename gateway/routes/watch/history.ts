@@ -2,7 +2,7 @@
 
 import { changedAt } from '../../../shared/changed-at.ts';
 import { renderJson } from '../../../shared/json.ts';
-import type { Entry } from './topics.ts';
+import type { Update } from './topics.ts';
 
 /** The changes derived from one upstream response. */
 export interface Batch {
@@ -31,7 +31,8 @@ export interface HistoryBounds {
 export class History {
   readonly #topic: string;
   readonly #bounds: HistoryBounds;
-  #state = new Map<string, string>();
+  readonly #state = new Map<string, string>();
+  #visibility: string | undefined;
   #batches: Batch[] = [];
   #seq = 0;
   #historyBytes = 0;
@@ -56,35 +57,34 @@ export class History {
     return this.#stateBytes + this.#historyBytes;
   }
 
-  /**
-   * Applies an upstream response.
-   * @returns whether it produced events
-   */
-  apply(index: number, entries: readonly Entry[]): boolean {
-    const next = new Map<string, string>();
+  /** Whether the update is complete, or a delta from the current state. */
+  canApply({ delta, visibility }: Update): boolean {
+    return delta === undefined || (delta.sinceIndex === this.index && visibility === this.#visibility);
+  }
+
+  /** Applies an update for which `canApply` is true. */
+  apply(index: number, { entries, delta, visibility }: Update): void {
+    const removed = new Set(delta?.keys ?? this.#state.keys());
     const puts: { at: number; text: string }[] = [];
-    for (const { key, value } of entries) {
+    for (const [key, value] of new Map(entries.map((entry) => [entry.key, entry.value]))) {
       const json = renderJson(value, false);
-      next.set(key, json);
-      if (this.#seq > 0 && this.#state.get(key) !== json)
+      removed.delete(key);
+      if (this.#store(key, json) && this.#seq > 0)
         puts.push({ at: changedAt(value), text: event('put', this.#topic, index, key, json) });
     }
     const events = puts.sort((a, b) => a.at - b.at).map(({ text }) => text);
-    for (const key of this.#state.keys())
-      if (!next.has(key)) events.push(event('delete', this.#topic, index, key, undefined));
+    for (const key of removed)
+      if (this.#store(key, undefined)) events.push(event('delete', this.#topic, index, key, undefined));
+    this.#visibility = visibility;
     const present = this.#batches.at(-1);
     // A lower index means a restore, after which earlier indexes no longer identify a state.
     const isReplaced = present !== undefined && index < present.toIndex;
     if (events.length === 0 && present !== undefined && !isReplaced) {
       present.toIndex = index;
-      return false;
+      return;
     }
-    this.#state = next;
-    this.#stateBytes = 0;
-    for (const [key, json] of next) this.#stateBytes += key.length + json.length + 64;
     if (isReplaced) for (const batch of this.#batches) batch.toIndex = batch.fromIndex - 1;
     this.#push(index, events);
-    return events.length > 0;
   }
 
   /** @returns the sequence number of the state at this index, or undefined if it is not in the history */
@@ -107,6 +107,16 @@ export class History {
     return `event: snapshot\ndata: ${head}${entries.join(',')}]}\n\n`;
   }
 
+  /** Sets or removes an entry. @returns whether that changed it */
+  #store(key: string, json: string | undefined): boolean {
+    const before = this.#state.get(key);
+    if (json === before) return false;
+    if (json === undefined) this.#state.delete(key);
+    else this.#state.set(key, json);
+    this.#stateBytes += entryBytes(key, json) - entryBytes(key, before);
+    return true;
+  }
+
   #push(index: number, events: readonly string[]): void {
     const last = events.at(-1) ?? '';
     const head = events.slice(0, -1).join('');
@@ -121,6 +131,10 @@ export class History {
       this.#historyBytes -= (evicted?.head.length ?? 0) + (evicted?.last.length ?? 0);
     }
   }
+}
+
+function entryBytes(key: string, json: string | undefined): number {
+  return json === undefined ? 0 : key.length + json.length + 64;
 }
 
 function event(

@@ -23,6 +23,15 @@ export interface Entry {
   readonly value: unknown;
 }
 
+/** An upstream response. */
+export interface Update {
+  readonly entries: readonly Entry[];
+  /** Identifies the permissions under which the entries were read, if the agent reports them. */
+  readonly visibility?: string;
+  /** If set, the entries replace only these keys of the state at that index, and not the whole state. */
+  readonly delta?: { readonly sinceIndex: number; readonly keys: readonly string[] };
+}
+
 const MAX_TOPICS = 100;
 /** In characters. Bounds the topic names that feeds retain. */
 const MAX_QUERY = 16_384;
@@ -88,19 +97,35 @@ function isSet(value: string | null): boolean {
   return value !== null && !/^(?:0|f|false)$/i.test(value);
 }
 
-/** Parses a response into entries, skipping malformed ones. Returns undefined if it is not JSON. */
-export function entriesOf(kind: TopicKind, body: Uint8Array): Entry[] | undefined {
-  if (body.length === 0) return [];
+/** The topic's upstream read. Agents that do not know `changes` ignore it and send the whole list. */
+export function upstreamTarget({ kind, target }: Topic): string {
+  if (kind !== 'service' && kind !== 'health') return target;
+  return `${target}${target.includes('?') ? '&' : '?'}changes`;
+}
+
+/** Parses a response, skipping malformed entries. Returns undefined if it is not JSON. */
+export function updateOf(kind: TopicKind, body: Uint8Array): Update | undefined {
   let parsed: unknown;
   try {
-    parsed = parseUint64Json(new TextDecoder().decode(body));
+    parsed = body.length === 0 ? [] : parseUint64Json(new TextDecoder().decode(body));
   } catch {
     return undefined;
   }
-  if (kind === 'services')
-    return isRecord(parsed) ? Object.entries(parsed).map(([key, value]) => ({ key, value })) : [];
-  if (!Array.isArray(parsed)) return [];
-  return parsed.flatMap((value: unknown) => {
+  if (!isRecord(parsed)) return { entries: entriesOf(kind, parsed) };
+  if (kind === 'services') return { entries: Object.entries(parsed).map(([key, value]) => ({ key, value })) };
+  // The other form is `InstanceChanges`.
+  const { Since, Visibility, Changed, Nodes } = parsed;
+  const whole = { entries: entriesOf(kind, Nodes), visibility: String(Visibility) };
+  if (typeof Since !== 'number' || Since === 0) return whole;
+  return {
+    ...whole,
+    delta: { sinceIndex: Since, keys: entriesOf('service', Changed).map(({ key }) => key) },
+  };
+}
+
+function entriesOf(kind: TopicKind, list: unknown): Entry[] {
+  if (!Array.isArray(list)) return [];
+  return list.flatMap((value: unknown) => {
     const key = isRecord(value) ? keyOf(kind, value) : undefined;
     return key === undefined ? [] : [{ key, value }];
   });

@@ -11,6 +11,7 @@ import {
   catalogNodeServiceList,
   catalogNodeServices,
   catalogRegister,
+  catalogServiceChanges,
   catalogServiceNodes,
   configEntryList,
 } from '../../rpc/endpoints.ts';
@@ -26,6 +27,7 @@ import {
 } from '../read.ts';
 import { booleanReply, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
+import { serveInstances } from './instance-changes.ts';
 import { callOptions, decodeCatalogBody, requiredPathParameter, withoutNamespaces } from './parts.ts';
 
 export const catalogHandlers = {
@@ -68,7 +70,7 @@ function emptyList(request: HttpRequest): Promise<Reply> {
 function serviceNodes(request: HttpRequest, kind: 'service' | 'connect'): Promise<Reply> {
   const service = requiredPathParameter(request, 'Missing service name', DISCOVERY);
   const args = { ...listModifiers(request), service, tags: tagsOf(request, kind), kind };
-  return serveRead(request, catalogServiceNodes, args, CACHED_DISCOVERY);
+  return serveInstances(request, catalogServiceNodes, catalogServiceChanges, args);
 }
 
 const NO_TAGS: string[] = [];

@@ -5,14 +5,16 @@ import { parseBool } from '../../lib/parse-bool.ts';
 import {
   healthChecksInState,
   healthNodeChecks,
+  healthServiceChanges,
   healthServiceChecks,
   healthServiceNodes,
 } from '../../rpc/endpoints.ts';
-import { CACHED_DISCOVERY, DISCOVERY, listModifiers, serveRead } from '../read.ts';
+import { DISCOVERY, listModifiers, serveRead } from '../read.ts';
 import { readOptions } from '../read-options.ts';
 import type { Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { tagsOf } from './catalog.ts';
+import { serveInstances } from './instance-changes.ts';
 import { requiredPathParameter, withoutNamespaces } from './parts.ts';
 
 export const healthHandlers = withoutNamespaces({
@@ -41,7 +43,7 @@ function instances(request: HttpRequest, kind: 'service' | 'connect' | 'ingress'
     kind,
     passingOnly: passingOnly(request),
   };
-  return serveRead(request, healthServiceNodes, args, CACHED_DISCOVERY);
+  return serveInstances(request, healthServiceNodes, healthServiceChanges, args);
 }
 
 /** `?passing`: an empty value is true. */

@@ -18,14 +18,18 @@ import {
   catalogNodeServiceList,
   catalogNodeServices,
   catalogRegister,
+  catalogServiceChanges,
   catalogServiceNodes,
+  type ServiceArgs,
 } from '../../rpc/endpoints.ts';
 import { listNodes, listServices, nodeServices, serviceNodes } from '../../state/catalog-queries.ts';
 import { withoutEmptyFields } from '../../state/catalog-records.ts';
 import { deregister, isBulkChange, isBulkRemoval, register } from '../../state/catalog-writes.ts';
+import type { QueryResult } from '../../state/query-result.ts';
+import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../writes/commands.ts';
 import { checkTypeOf } from './check-type.ts';
-import { filteredAndSorted, readFromTables, writeByCommand } from './define.ts';
+import { changesOf, filteredAndSorted, readFromTables, writeByCommand } from './define.ts';
 
 const registered = logCommand(
   'register',
@@ -57,10 +61,8 @@ export const catalogHandlers = [
   readFromTables(catalogListServices, (tables, { nodeMeta, filter }) =>
     listServices(tables, nodeMeta, filter ? compileFilter(ServiceNode, filter) : undefined),
   ),
-  readFromTables(catalogServiceNodes, (tables, args) => {
-    const result = serviceNodes(tables, args.service, args.kind, args.tags, args.nodeMeta);
-    return filteredAndSorted(tables, result, ServiceNode, args, (instance) => instance.Node);
-  }),
+  readFromTables(catalogServiceNodes, listInstances),
+  changesOf(catalogServiceChanges, listInstances),
   readFromTables(catalogNodeServices, (tables, args) => {
     const result = nodeServices(tables, args.node);
     const found = result.value;
@@ -97,6 +99,11 @@ export const catalogHandlers = [
     });
   }),
 ];
+
+function listInstances(tables: Tables, args: ServiceArgs): Steps<QueryResult<ServiceNode[]>> {
+  const result = serviceNodes(tables, args.service, args.kind, args.tags, args.nodeMeta);
+  return filteredAndSorted(tables, result, ServiceNode, args, (instance) => instance.Node);
+}
 
 /**
  * Validates a request in Consul's order and fills in its defaults.

@@ -1,11 +1,13 @@
 /** Builders for read and write handlers. */
 
+import type { InstanceChanges } from '../../../shared/model/catalog.ts';
 import type { Schema } from '../../../shared/model/schema.ts';
 import { filterInSteps } from '../../lib/filter/apply.ts';
 import { isSteps, type Steps } from '../../lib/steps.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import type { ListModifiers } from '../../rpc/endpoints.ts';
 import { sortedByDistance } from '../../state/coordinates.ts';
+import { changedInstances, withOnlyInstances } from '../../state/instance-changes.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
@@ -37,6 +39,19 @@ export function aggregated<Args, Result, PartArgs, Parts>(
       return source && { handler: parts, args: source, sum: (found) => sum(found as Parts, args) };
     },
   };
+}
+
+/** Serves the changes to an instance list by running its query on the changed instances only. */
+export function changesOf<Args extends { readonly service: string; readonly since: number }, Entry>(
+  endpoint: ReadEndpoint<Args, InstanceChanges<Entry>>,
+  list: (tables: Tables, args: NoInfer<Args>) => Steps<QueryResult<Entry[]>>,
+): ReadHandler<Args, InstanceChanges<Entry>> {
+  return readFromTables(endpoint, function* (tables, args) {
+    const changed = changedInstances(tables, args.service, args.since);
+    const found = yield* list(changed === undefined ? tables : withOnlyInstances(tables, changed), args);
+    const Since = changed === undefined ? 0 : args.since;
+    return { ...found, value: { Since, Visibility: '', Changed: changed ?? [], Nodes: found.value } };
+  });
 }
 
 /** @param logs every log command that `command` can return */

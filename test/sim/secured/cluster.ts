@@ -12,7 +12,7 @@ import { VERSION_TAG } from '../../../node/rpc/server-members.ts';
 import type { Server } from '../../../node/server/options.ts';
 import { clientTags, serverTags } from '../../../node/server/testing/fake-gossip.ts';
 import { sendQuery } from '../../../shared/dns/testing/fake-catalog.ts';
-import { randomUuid, sleep } from '../../../shared/env.ts';
+import { type Clock, randomUuid, sleep } from '../../../shared/env.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { SeededRandom, SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { announceRestart, endProcess, type SimulationContext, USUAL_DISK_MS } from '../world/agents.ts';
@@ -119,6 +119,10 @@ export class SecuredCluster {
     };
     this.#user = this.#newHost('user');
     this.#user.boot();
+  }
+
+  get clock(): Clock {
+    return this.#clock;
   }
 
   get nowMs(): number {

@@ -1,0 +1,25 @@
+/** `?changes` on the instance lists, with which a gateway's change streams avoid reading a whole service again. */
+
+import type { InstanceChanges } from '../../../shared/model/catalog.ts';
+import { isUpgradeRequired } from '../../rpc/call-level.ts';
+import type { ReadEndpoint } from '../../rpc/endpoint.ts';
+import { CACHED_DISCOVERY, DISCOVERY, serveRead } from '../read.ts';
+import { readOptions } from '../read-options.ts';
+import type { Reply } from '../reply.ts';
+import type { HttpRequest } from '../request.ts';
+
+/** Responds with the changes after `?index` if the request asks for them and the servers can tell, or else with the list. */
+export function serveInstances<Args extends { readonly kind: string }, Entry>(
+  request: HttpRequest,
+  list: ReadEndpoint<Args, Entry[]>,
+  changes: ReadEndpoint<NoInfer<Args> & { kind: 'service'; since: number }, InstanceChanges<Entry>>,
+  args: Args,
+): Promise<Reply> {
+  const { query } = request;
+  const serveList = () => serveRead(request, list, args, CACHED_DISCOVERY);
+  if (!query.has('changes') || args.kind !== 'service' || query.text('peer') !== '') return serveList();
+  const since = Math.min(readOptions(request, DISCOVERY).options.minIndex ?? 0, Number.MAX_SAFE_INTEGER);
+  return serveRead(request, changes, { ...args, kind: 'service', since }, DISCOVERY).then((reply) =>
+    isUpgradeRequired(reply.error) ? serveList() : reply,
+  );
+}
