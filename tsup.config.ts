@@ -25,6 +25,8 @@ const ui = {
   minify: true,
   sourcemap: false,
 } satisfies Options;
+/** The description that a schema constructor takes as its first argument. */
+const SCHEMA_DESCRIPTION = /\b(bool|duration|durationText|int|struct|text)\(\s*(?:'[^'\\\n]*'|"[^"\\\n]*")/g;
 // The web UI is built first, because the gateway library and the worker embed it.
 await build({
   ...ui,
@@ -37,6 +39,15 @@ await build({
       name: 'separate-readers',
       setup: ({ onResolve }) =>
         onResolve({ filter: /readers\.ts$/ }, () => ({ path: './readers.js', external: true })),
+    },
+    {
+      // Only the API reference shows these descriptions, which would add 2 kB to the compressed bundle.
+      name: 'drop-schema-descriptions',
+      setup: ({ onLoad }) =>
+        onLoad({ filter: /shared[\\/]model[\\/](catalog|definitions)\.ts$/ }, ({ path }) => ({
+          contents: readFileSync(path, 'utf8').replace(SCHEMA_DESCRIPTION, "$1(''"),
+          loader: 'ts',
+        })),
     },
   ],
 });

@@ -1,8 +1,9 @@
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { queryText } from '../../shared/client/transport.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { ApiError, createApi, explain, parseJson, queryText } from './api.ts';
+import { ApiError, createApi, explain, parseJson } from './api.ts';
 
 let server: Server;
 let base: string;

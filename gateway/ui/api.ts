@@ -1,6 +1,8 @@
-/** The UI's HTTP API client, and user-facing explanations of its errors. */
+/** The UI's calls through the client's transport, and user-facing explanations of its errors. */
 
+import { exchange, type Query, RequestError } from '../../shared/client/transport.ts';
 import type { Clock } from '../../shared/env.ts';
+import { messageOf } from '../../shared/errors.ts';
 
 /** A response with status 200 or 404. Both describe the state of the requested resource. */
 export interface ApiResponse {
@@ -25,18 +27,11 @@ export class ApiError extends Error {
   }
 }
 
-export type Query = Readonly<Record<string, string | number | true | readonly string[] | undefined>>;
-
 export interface ApiRequest {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE';
   /** Absolute and percent-encoded: `/v1/kv/a%20b`. */
   readonly path: string;
-  /**
-   * Values are percent-encoded. `true` produces a parameter without a value, and an array repeats the
-   * parameter.
-   */
   readonly query?: Query;
-  readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array<ArrayBuffer>;
   readonly signal?: AbortSignal;
   /** Polling interval for endpoints without blocking queries. Default: 10 s. */
@@ -57,52 +52,47 @@ const DEFAULT_TIMEOUT_MS = 90_000;
 
 /** @param prefix the path that precedes `/v1/` */
 export function createApi(token: () => string, clock: Clock, prefix = ''): CallApi {
-  return async (request) => {
-    const {
-      acceptedStatus,
-      method = 'GET',
-      path,
-      query = {},
-      body,
-      timeoutMs = DEFAULT_TIMEOUT_MS,
-      signal,
-    } = request;
-    const controller = new AbortController();
-    const timer = clock.setTimer(timeoutMs, () => controller.abort());
-    const stop = () => controller.abort();
-    signal?.addEventListener('abort', stop);
-    try {
-      const response = await fetch(prefix + path + queryText(query), {
-        method,
-        headers: { ...request.headers, ...(token() !== '' && { 'X-Consul-Token': token() }) },
-        body: body ?? null,
-        cache: 'no-store',
-        // Following a redirect would address a different resource than the requested one.
-        redirect: 'error',
-        signal: controller.signal,
-      });
-      const text = await textOf(response, request.maxBytes);
-      if (!response.ok && response.status !== 404 && response.status !== acceptedStatus)
-        throw new ApiError(response.status, text.trim());
+  return async ({
+    method = 'GET',
+    timeoutMs = DEFAULT_TIMEOUT_MS,
+    acceptedStatus = 404,
+    signal,
+    maxBytes,
+    ...input
+  }) => {
+    const secret = token() || undefined;
+    const read = async (response: Response): Promise<ApiResponse> => {
+      const { headers, status } = response;
       return {
-        isFound: response.status !== 404,
-        text,
-        index: indexOf(response.headers.get('X-Consul-Index')),
-        isLeaderKnown: response.headers.get('X-Consul-KnownLeader') !== 'false',
+        isFound: status !== 404,
+        text: await textOf(response, maxBytes),
+        index: indexOf(headers.get('X-Consul-Index')),
+        isLeaderKnown: headers.get('X-Consul-KnownLeader') !== 'false',
         isPartial:
-          response.headers.get('X-Consul-Results-Filtered-By-ACLs') === 'true' ||
+          headers.get('X-Consul-Results-Filtered-By-ACLs') === 'true' ||
           // The server omits the filtered-results header for anonymous requests.
-          (token() === '' && response.headers.get('X-Consul-Default-ACL-Policy') === 'deny'),
+          (secret === undefined && headers.get('X-Consul-Default-ACL-Policy') === 'deny'),
       };
+    };
+    try {
+      return await exchange(
+        { fetch: fetchUncached, token: secret, clock, timeoutMs, datacenter: undefined },
+        prefix,
+        { ...input, method, accept: [404, acceptedStatus], options: { signal } },
+        read,
+      );
     } catch (error) {
-      if (error instanceof ApiError || signal?.aborted === true) throw error;
-      throw new ApiError(0, error instanceof Error ? error.message : String(error));
-    } finally {
-      timer.cancel();
-      signal?.removeEventListener('abort', stop);
+      if (signal?.aborted === true) throw error;
+      if (error instanceof RequestError) throw new ApiError(error.status, error.reason.trim());
+      const cause: unknown = Object(error).cause ?? error;
+      throw cause instanceof ApiError ? cause : new ApiError(0, messageOf(cause));
     }
   };
 }
+
+/** A browser hides a redirect's status, so a redirect is reported as a failed request. */
+const fetchUncached: typeof fetch = (url, init) =>
+  fetch(url, { ...init, cache: 'no-store', redirect: 'error' });
 
 /** @throws ApiError 413 as soon as the body exceeds `maxBytes` */
 async function textOf(response: Response, maxBytes = Number.POSITIVE_INFINITY): Promise<string> {
@@ -115,16 +105,6 @@ async function textOf(response: Response, maxBytes = Number.POSITIVE_INFINITY): 
     text += decoder.decode(chunk, { stream: true });
   }
   return text + decoder.decode();
-}
-
-/** Formats a query string such as `?dc=dc1&keys`. Returns '' if there are no parameters. */
-export function queryText(query: Query): string {
-  const parts = Object.entries(query).flatMap(([name, value]) => {
-    if (value === undefined) return [];
-    if (value === true) return [name];
-    return [value].flat().map((each) => `${name}=${encodeURIComponent(String(each))}`);
-  });
-  return parts.length === 0 ? '' : `?${parts.join('&')}`;
 }
 
 /** @throws ApiError if the body is not JSON, for example a proxy's error page */

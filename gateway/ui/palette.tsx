@@ -2,9 +2,10 @@
 
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { idOf } from '../../shared/apply/definition.ts';
+import { queryText } from '../../shared/client/transport.ts';
 import { defaultPort } from '../../shared/service-ports.ts';
 import { useHasAcls } from './acl.ts';
-import { ApiError, parseJson, queryText } from './api.ts';
+import { ApiError, parseJson } from './api.ts';
 import { bestMatches } from './filter.ts';
 import { hostPort } from './format.ts';
 import { useCatalogInstances } from './instance-editing/registry.ts';

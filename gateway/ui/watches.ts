@@ -1,7 +1,8 @@
 /** Starts a window's watches, and divides the browser's connections between them. */
 
+import { queryText } from '../../shared/client/transport.ts';
 import type { Env } from '../../shared/env.ts';
-import { type ApiResponse, type CallApi, queryText } from './api.ts';
+import type { ApiResponse, CallApi } from './api.ts';
 import { type Live, POLL_MS, watchLive } from './live.ts';
 import type { Scope } from './scope.ts';
 import { watchWindows } from './windows.ts';

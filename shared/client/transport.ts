@@ -161,15 +161,18 @@ async function readWhole(response: Response): Promise<RawResponse> {
   return { status, headers, bytes: new Uint8Array(await response.arrayBuffer()) };
 }
 
-/** Sends the request to one address, and once more if the token was refused and has been replaced meanwhile. */
-function exchange<T>(
-  { fetch, token, clock, timeoutMs, datacenter }: TransportOptions,
+/**
+ * Sends the request to one address, and once more if the token was refused and has been replaced meanwhile. Throws
+ * like `Transport.send`.
+ */
+export function exchange<T>(
+  { fetch, token, clock, timeoutMs, datacenter }: Omit<TransportOptions, 'addresses'>,
   address: string,
   input: RequestInput,
   readBody: ReadBody<T>,
 ): Promise<T> {
   const { method, path, body, options = {}, accept = [] } = input;
-  const url = urlOf(address, datacenter, input);
+  const url = address + path + queryText(parametersOf(datacenter, input));
 
   async function attempt(secret: string | undefined, signal: AbortSignal): Promise<T | RequestError> {
     const headers = secret == null ? {} : { 'X-Consul-Token': secret };
@@ -231,11 +234,10 @@ export function textOf(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);
 }
 
-function urlOf(address: string, datacenter: string | undefined, input: RequestInput): string {
-  const pairs = Object.entries(parametersOf(datacenter, input)).flatMap(([name, value]) =>
-    pairsOf(name, value),
-  );
-  return `${address}${input.path}${pairs.length === 0 ? '' : `?${pairs.join('&')}`}`;
+/** Formats a query string such as `?dc=dc1&keys`. Returns '' if there are no parameters. */
+export function queryText(query: Query): string {
+  const pairs = Object.entries(query).flatMap(([name, value]) => pairsOf(name, value));
+  return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
 }
 
 /** Merges a request's query with the parameters derived from its options. */

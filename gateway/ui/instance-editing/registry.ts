@@ -10,8 +10,9 @@ import {
   type Send,
   UNSUPPORTED,
 } from '../../../shared/apply/registry.ts';
+import type { Query } from '../../../shared/client/transport.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
-import { ApiError, type ApiResponse, parseJson, type Query } from '../api.ts';
+import { ApiError, type ApiResponse, parseJson } from '../api.ts';
 import type { Live } from '../live.ts';
 import { stringList } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
