@@ -1,17 +1,14 @@
 /** The composition root: one agent, server or client, built from its configuration. */
 
-import { availableParallelism } from 'node:os';
 import { type Env, until } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
-import { otlpEndpoint } from '../../shared/otlp-endpoint.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';
 import { withReloaded } from '../config/reloadable.ts';
-import { type HttpServer, startHttpServer } from '../http/http-server.ts';
-import type { BoundAddress, ListenAddress } from '../http/options.ts';
-import { type Metrics, metricsDump } from '../lib/metrics.ts';
+import type { HttpServer } from '../http/http-server.ts';
+import { metricsDump } from '../lib/metrics.ts';
 import { DRAIN_TAG, ISOLATED_TAG, SYNC_REFUSED_TAG } from '../rpc/server-members.ts';
 import { AgentTls } from '../tls/agent-tls.ts';
 import { createAgentApi } from './agent-api.ts';
@@ -40,12 +37,14 @@ import { recordLastSeen, refuseOldServer } from './rejoin-age.ts';
 import { createRemoteExec } from './remote-exec/remote-exec.ts';
 import { createRpcSecurity, warnIfUnauthenticated } from './rpc-security.ts';
 import { connectServiceManager, type ServiceManager } from './service-manager.ts';
+import { listenerFields, startHttp, threadsFor } from './start-http.ts';
 import { startTelemetrySinks } from './telemetry/sinks.ts';
 import { createAgentTokens, persistedTokens } from './token-file.ts';
-import { loadUiAssets, uiFolder } from './ui-assets.ts';
 
 /** How long shutdown waits for in-flight HTTP requests. */
 const HTTP_DRAIN_MS = 1000;
+/** Enough for about 250,000 queries per second. */
+const MAX_DNS_THREADS = 4;
 
 export interface AgentOptions {
   readonly config: Config;
@@ -352,49 +351,6 @@ export function createLocal(
   return local;
 }
 
-async function startHttp(
-  options: AgentOptions,
-  { backend, callers }: Core,
-  tokens: AgentTokens,
-  api: ReturnType<typeof createAgentApi>,
-  metrics: Metrics,
-  tls: AgentTls,
-  audit: AuditLog | undefined,
-  cacheValidity: CacheValidity | undefined,
-): Promise<HttpServer | undefined> {
-  const { config, env, log } = options;
-  const listen = listenAddresses(config);
-  if (listen.length === 0) return undefined;
-  const builtIn = () => loadUiAssets(config.uiContentPath, log);
-  const uiAssets = config.uiDir === '' ? builtIn : () => uiFolder(config.uiDir);
-  const server = await startHttpServer({
-    listen,
-    threads: threadsFor(config),
-    cacheValidity: observesEveryRequest(config) ? undefined : cacheValidity,
-    tls: () => tls.https,
-    dependencies: {
-      backend,
-      callers,
-      tokens,
-      agent: api,
-      env,
-      metrics,
-      audit: audit?.write,
-      log: log.named('http'),
-    },
-    config: {
-      ...config,
-      isTracing: isTracing(),
-      uiAssets: config.uiEnabled ? uiAssets() : undefined,
-    },
-  });
-  for (const address of server.addresses) {
-    const { protocol, ...where } = listenerFields(address);
-    log.info(`Started ${protocol} server`, where);
-  }
-  return server;
-}
-
 /** The limits that a reload does not apply, by their keys under `limits`. */
 const FIXED_LIMITS = {
   request_limits: 'requestLimits',
@@ -411,49 +367,6 @@ function warnOfFixedLimits(running: Config, next: Config, log: Logger): void {
     .map(([key]) => `limits.${key}`);
   if (changed.length > 0)
     log.warn('changed limits take effect only after a restart', { settings: changed.join(', ') });
-}
-
-/** Auditing, tracing and rate limiting must observe every request, which rules out worker caching. */
-function observesEveryRequest({ audit, requestLimits }: Config): boolean {
-  return audit.enabled || isTracing() || requestLimits.mode !== 'disabled';
-}
-
-function isTracing(): boolean {
-  return otlpEndpoint(process.env, 'TRACES') !== '';
-}
-
-/** Enough for about 250,000 queries per second. */
-const MAX_DNS_THREADS = 4;
-/** Cap on the automatic thread count. Each thread uses about 15 MB. */
-const MAX_AUTO_HTTP_THREADS = 8;
-
-function threadsFor({ httpThreads, isServer }: Config): number {
-  if (httpThreads >= 0) return httpThreads;
-  // SO_REUSEPORT load balancing is not available on every platform.
-  if (!isServer || process.platform !== 'linux') return 0;
-  // Reserve two cores for the main thread, disk syncs and garbage collection.
-  return Math.min(MAX_AUTO_HTTP_THREADS, Math.max(0, availableParallelism() - 2));
-}
-
-function listenerFields({ host, port, url }: BoundAddress) {
-  const isPath = url.startsWith('unix:');
-  return {
-    protocol: url.startsWith('https:') ? 'HTTPS' : 'HTTP',
-    address: isPath ? host : `${host}:${port}`,
-    network: isPath ? 'unix' : 'tcp',
-  };
-}
-
-function listenAddresses({ httpAddresses, httpsAddresses, ports, unixSockets }: Config): ListenAddress[] {
-  const at = (addresses: readonly string[], port: number, isSecure: boolean) =>
-    port <= 0
-      ? []
-      : addresses.map((address) =>
-          address.startsWith('unix://')
-            ? { path: address.slice('unix://'.length), rights: unixSockets, isSecure }
-            : { host: address.replace(/^\[|\]$/g, ''), port, isSecure },
-        );
-  return [...at(httpAddresses, ports.http, false), ...at(httpsAddresses, ports.https, true)];
 }
 
 /**

@@ -13,7 +13,8 @@ import {
 import { ENDPOINTS, levelOfValue } from '../rpc/call-level.ts';
 import { LEVEL_TAG } from '../rpc/server-members.ts';
 import { clusterLevel } from '../state/cluster-level.ts';
-import { levelOfSnapshot, SECTIONS } from '../state/snapshot.ts';
+import { levelOfSnapshot } from '../state/snapshot.ts';
+import { SECTIONS } from '../state/snapshot-sections.ts';
 import { RaftMembership } from './leader/raft-membership.ts';
 import { LevelGate, levelRaised } from './level-gate.ts';
 import { FakeLan, fakeMember, serverTags } from './testing/fake-gossip.ts';

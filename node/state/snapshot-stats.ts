@@ -1,6 +1,7 @@
 /** Snapshot statistics: rows and bytes by table and by KV prefix. */
 
-import { checkedSection, checkRow, SnapshotReader } from './snapshot.ts';
+import { SnapshotReader } from './snapshot.ts';
+import { checkedSection, checkRow } from './snapshot-sections.ts';
 
 /** A row count and its encoded size. */
 export interface RowStats {

@@ -1,0 +1,100 @@
+/** Starts an agent's HTTP listeners and worker threads from its configuration. */
+
+import { availableParallelism } from 'node:os';
+import type { Env } from '../../shared/env.ts';
+import type { Logger } from '../../shared/log.ts';
+import { otlpEndpoint } from '../../shared/otlp-endpoint.ts';
+import type { AgentTokens } from '../acl/agent-tokens.ts';
+import type { CacheValidity } from '../cache/cache-validity.ts';
+import type { Config } from '../config/config.ts';
+import { type HttpServer, startHttpServer } from '../http/http-server.ts';
+import type { BoundAddress, ListenAddress } from '../http/options.ts';
+import type { Metrics } from '../lib/metrics.ts';
+import type { AgentTls } from '../tls/agent-tls.ts';
+import type { createAgentApi } from './agent-api.ts';
+import type { Core } from './core.ts';
+import type { AuditLog } from './logging/audit-log.ts';
+import { loadUiAssets, uiFolder } from './ui-assets.ts';
+
+export async function startHttp(
+  { config, env, log }: { readonly config: Config; readonly env: Env; readonly log: Logger },
+  { backend, callers }: Core,
+  tokens: AgentTokens,
+  api: ReturnType<typeof createAgentApi>,
+  metrics: Metrics,
+  tls: AgentTls,
+  audit: AuditLog | undefined,
+  cacheValidity: CacheValidity | undefined,
+): Promise<HttpServer | undefined> {
+  const listen = listenAddresses(config);
+  if (listen.length === 0) return undefined;
+  const builtIn = () => loadUiAssets(config.uiContentPath, log);
+  const uiAssets = config.uiDir === '' ? builtIn : () => uiFolder(config.uiDir);
+  const server = await startHttpServer({
+    listen,
+    threads: threadsFor(config),
+    cacheValidity: observesEveryRequest(config) ? undefined : cacheValidity,
+    tls: () => tls.https,
+    dependencies: {
+      backend,
+      callers,
+      tokens,
+      agent: api,
+      env,
+      metrics,
+      audit: audit?.write,
+      log: log.named('http'),
+    },
+    config: {
+      ...config,
+      isTracing: isTracing(),
+      uiAssets: config.uiEnabled ? uiAssets() : undefined,
+    },
+  });
+  for (const address of server.addresses) {
+    const { protocol, ...where } = listenerFields(address);
+    log.info(`Started ${protocol} server`, where);
+  }
+  return server;
+}
+
+/** Auditing, tracing and rate limiting must observe every request, which rules out worker caching. */
+function observesEveryRequest({ audit, requestLimits }: Config): boolean {
+  return audit.enabled || isTracing() || requestLimits.mode !== 'disabled';
+}
+
+function isTracing(): boolean {
+  return otlpEndpoint(process.env, 'TRACES') !== '';
+}
+
+/** Cap on the automatic thread count. Each thread uses about 15 MB. */
+const MAX_AUTO_HTTP_THREADS = 8;
+
+export function threadsFor({ httpThreads, isServer }: Config): number {
+  if (httpThreads >= 0) return httpThreads;
+  // SO_REUSEPORT load balancing is not available on every platform.
+  if (!isServer || process.platform !== 'linux') return 0;
+  // Reserve two cores for the main thread, disk syncs and garbage collection.
+  return Math.min(MAX_AUTO_HTTP_THREADS, Math.max(0, availableParallelism() - 2));
+}
+
+export function listenerFields({ host, port, url }: BoundAddress) {
+  const isPath = url.startsWith('unix:');
+  return {
+    protocol: url.startsWith('https:') ? 'HTTPS' : 'HTTP',
+    address: isPath ? host : `${host}:${port}`,
+    network: isPath ? 'unix' : 'tcp',
+  };
+}
+
+function listenAddresses({ httpAddresses, httpsAddresses, ports, unixSockets }: Config): ListenAddress[] {
+  const at = (addresses: readonly string[], port: number, isSecure: boolean) =>
+    port <= 0
+      ? []
+      : addresses.map((address) =>
+          address.startsWith('unix://')
+            ? { path: address.slice('unix://'.length), rights: unixSockets, isSecure }
+            : { host: address.replace(/^\[|\]$/g, ''), port, isSecure },
+        );
+  return [...at(httpAddresses, ports.http, false), ...at(httpsAddresses, ports.https, true)];
+}
