@@ -1,6 +1,15 @@
 /**
  * A `Request` and a `Response` that create their native counterparts on first use, as @hono/node-server's do. Creating
  * them eagerly costs about as much as the rest of a proxied read, and `Headers` loses the case of names.
+ *
+ * Only the standalone gateway uses them, so third-party middleware never meets these limits:
+ *
+ * - They lack the native internal state, so `new Request(request)` and `fetch(request)` throw. Pass `request.clone()`.
+ * - Routes forward the `Exchange`, so a change to the request's headers does not reach the agent.
+ * - An invalid method or status throws on first use, not on creation.
+ * - `clone` and `blob` see the response's headers as they were when the native one was created. `partsOf` sees all
+ *   changes.
+ * - `partsOf` returns a buffered body even after it has been read.
  */
 
 import type { Exchange } from '../../http/exchange.ts';
