@@ -2,7 +2,7 @@
 
 import type { InstanceState } from '../../shared/model/instance-state.ts';
 
-/** What a colour or icon conveys. `none` is neutral. */
+/** The meaning of a colour or icon. `none` is neutral. */
 export type Status = InstanceState | 'none';
 
 export const numbers = new Intl.NumberFormat('en');

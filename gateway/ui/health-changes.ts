@@ -13,7 +13,7 @@ export interface Onset {
   readonly timeMs: number;
   /** The status predates the retained history, so it began at an unknown time before `timeMs`. */
   readonly isBefore: boolean;
-  /** Who started a maintenance, if the history says so and the token may see it. */
+  /** The author of a maintenance, if the history records it and the token may see it. */
   readonly by?: string | undefined;
 }
 

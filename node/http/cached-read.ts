@@ -3,7 +3,7 @@
 import { buffer } from 'node:stream/consumers';
 import type { CacheKind } from '../cache/agent-cache.ts';
 import type { JsonReply, ReadOptions, ReadReply } from '../rpc/backend.ts';
-import { ChunkedBody, piecesOf } from '../rpc/chunked-body.ts';
+import { ChunkedBody, chunksOf } from '../rpc/chunked-body.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
 import { type ParsedReadOptions, readOptions } from './read-options.ts';
 import type { HttpRequest } from './request.ts';
@@ -84,7 +84,7 @@ async function toCacheable(reply: JsonReply): Promise<JsonReply> {
   const { body } = reply;
   if (!(body instanceof ChunkedBody)) return reply;
   const reusable =
-    body.leave === undefined ? body.addReaders(Number.POSITIVE_INFINITY) : await buffer(piecesOf(body));
+    body.leave === undefined ? body.addReaders(Number.POSITIVE_INFINITY) : await buffer(chunksOf(body));
   return { ...reply, body: reusable };
 }
 

@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { createGzip, gzip, gzipSync } from 'node:zlib';
 import { compactBytes } from '../../shared/body.ts';
 import type { MaybePromise } from '../../shared/maybe-promise.ts';
-import { bodyFrom, ChunkedBody, type JsonBody, piecesOf } from '../rpc/chunked-body.ts';
+import { bodyFrom, ChunkedBody, chunksOf, type JsonBody } from '../rpc/chunked-body.ts';
 
 /** Compressing smaller bodies costs more than it saves. */
 const MIN_GZIP_BYTES = 1400;
@@ -56,7 +56,7 @@ export function gzipBody(body: JsonBody | string): MaybePromise<JsonBody> | unde
 }
 
 function gzipText(text: ChunkedBody): Promise<ChunkedBody> {
-  const packed = pipeline(piecesOf(text), createGzip(OPTIONS), () => undefined);
+  const packed = pipeline(chunksOf(text), createGzip(OPTIONS), () => undefined);
   return bodyFrom(packed, text.leave !== undefined);
 }
 

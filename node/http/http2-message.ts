@@ -72,9 +72,9 @@ export class Http2Response implements Outgoing {
       this.#stream.respond(this.#headers, { endStream: this.#isHead });
   }
 
-  write(piece: string | Uint8Array): boolean {
+  write(chunk: string | Uint8Array): boolean {
     this.flushHeaders();
-    return this.#isHead || this.destroyed || this.#stream.write(piece);
+    return this.#isHead || this.destroyed || this.#stream.write(chunk);
   }
 
   end(body?: Uint8Array | string, encoding?: 'latin1'): void {

@@ -33,7 +33,7 @@ export interface StreamReply {
 
 export interface StreamSink {
   /** Returns false on backpressure; wait for `onDrain`. */
-  write(piece: string | Uint8Array): boolean;
+  write(chunk: string | Uint8Array): boolean;
   onDrain(drained: () => void): void;
   onClose(closed: () => void): void;
   end(): void;

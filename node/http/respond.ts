@@ -1,6 +1,6 @@
 /** Writes a reply with one flat header list and one body write. */
 
-import { ChunkedBody, type JsonBody, piecesOf } from '../rpc/chunked-body.ts';
+import { ChunkedBody, chunksOf, type JsonBody } from '../rpc/chunked-body.ts';
 import { acceptsGzip, gzipBody } from './compression.ts';
 import { findHeader, type Incoming, type Outgoing, WireResponse } from './message.ts';
 import type { Reply, StreamReply, StreamSink } from './reply.ts';
@@ -48,7 +48,7 @@ function write(response: Outgoing, reply: Reply, body: JsonBody | string, extra:
   if (reply.closes === true && (isDirect || response.isForClient)) headers.push('Connection', 'close');
   if (body instanceof ChunkedBody) {
     response.writeHead(reply.status, headers);
-    void writeAll(response, piecesOf(body));
+    void writeAll(response, chunksOf(body));
     return;
   }
   const length = typeof body === 'string' ? Buffer.byteLength(body, 'utf8') : body.length;
@@ -76,14 +76,14 @@ export function writeResponse(
 }
 
 /** Streams with backpressure. On error, aborts the response, which is the only way to signal truncation. */
-export async function writeAll(response: Outgoing, pieces: AsyncIterable<Uint8Array>): Promise<void> {
+export async function writeAll(response: Outgoing, chunks: AsyncIterable<Uint8Array>): Promise<void> {
   let proceed: () => void = () => undefined;
   response.on('drain', () => proceed());
   response.on('close', () => proceed());
   try {
-    for await (const piece of pieces) {
+    for await (const chunk of chunks) {
       if (response.destroyed) return;
-      if (!response.write(piece))
+      if (!response.write(chunk))
         await new Promise<void>((resolve) => {
           proceed = resolve;
         });
@@ -99,13 +99,13 @@ function writeChunks(response: Outgoing, body: Uint8Array): void {
   let at = 0;
   const next = () => {
     while (!response.destroyed) {
-      const piece = body.subarray(at, at + CHUNK_BYTES);
-      at += piece.length;
+      const chunk = body.subarray(at, at + CHUNK_BYTES);
+      at += chunk.length;
       if (at >= body.length) {
-        response.end(piece);
+        response.end(chunk);
         return;
       }
-      if (!response.write(piece)) return;
+      if (!response.write(chunk)) return;
     }
   };
   response.on('drain', next);
@@ -137,7 +137,7 @@ export function sendStream(response: Outgoing, reply: StreamReply, extra: readon
     return;
   }
   const sink: StreamSink = {
-    write: (piece) => !response.destroyed && response.write(piece),
+    write: (chunk) => !response.destroyed && response.write(chunk),
     onDrain: (drained) => response.on('drain', drained),
     onClose: (closed) => response.on('close', closed),
     end: () => response.end(),

@@ -30,7 +30,7 @@ export function* inSteps<T>(result: T | Steps<T>): Steps<T> {
  */
 export function* mapInChunks<T, U>(
   items: Sliceable<T>,
-  make: (piece: readonly T[]) => readonly U[],
+  make: (chunk: readonly T[]) => readonly U[],
 ): Steps<U[]> {
   const result: U[] = [];
   for (let at = 0; at < items.length; at += ITEMS_PER_STEP) {

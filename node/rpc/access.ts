@@ -97,7 +97,7 @@ export function* filterResult(
   const aclFilter = new AclFilter(authorizer);
   const visible =
     Array.isArray(value) || value instanceof LazyList
-      ? yield* mapInChunks(value, (piece) => keep(piece, aclFilter, args) as unknown[])
+      ? yield* mapInChunks(value, (chunk) => keep(chunk, aclFilter, args) as unknown[])
       : keep(value, aclFilter, args);
   return { value: visible, isFiltered: aclFilter.hasDropped };
 }

@@ -55,7 +55,7 @@ export class ChunkedBody {
 }
 
 /** Iterates over a body's chunks. Throws if the source fails. */
-export async function* piecesOf(text: JsonBody | undefined): AsyncGenerator<Uint8Array> {
+export async function* chunksOf(text: JsonBody | undefined): AsyncGenerator<Uint8Array> {
   // Reassign the parameter, so that consumed chunks can be collected.
   try {
     while (text !== undefined) {
@@ -76,24 +76,24 @@ export async function bodyFrom(
   source: AsyncIterable<Uint8Array>,
   hasSingleReader: boolean,
 ): Promise<ChunkedBody> {
-  const pieces = source[Symbol.asyncIterator]();
-  const next = async (): Promise<Uint8Array | undefined> => (await pieces.next()).value;
+  const chunks = source[Symbol.asyncIterator]();
+  const next = async (): Promise<Uint8Array | undefined> => (await chunks.next()).value;
   const first = (await next()) ?? NO_BYTES;
   return hasSingleReader
-    ? new ChunkedBody(first, next, 1, () => void pieces.return?.())
+    ? new ChunkedBody(first, next, 1, () => void chunks.return?.())
     : new ChunkedBody(first, next);
 }
 
 /** Renders a large value lazily, as it is read. */
 export function renderedBody(value: unknown, pretty: boolean): Promise<ChunkedBody> {
-  return bodyFrom(renderedPieces(value, pretty), false);
+  return bodyFrom(renderedChunks(value, pretty), false);
 }
 
-async function* renderedPieces(value: unknown, pretty: boolean): AsyncGenerator<Uint8Array> {
+async function* renderedChunks(value: unknown, pretty: boolean): AsyncGenerator<Uint8Array> {
   let text = '';
   for (const part of renderInParts(value, pretty)) {
     text += part.text;
-    if (text.length < PIECE_LENGTH && part.lengthLeft > 0) continue;
+    if (text.length < CHUNK_LENGTH && part.lengthLeft > 0) continue;
     yield Buffer.from(text);
     text = '';
     // Yield explicitly, because the socket may accept many chunks without backpressure.
@@ -102,6 +102,6 @@ async function* renderedPieces(value: unknown, pretty: boolean): AsyncGenerator<
 }
 
 /** The approximate chunk size. */
-export const PIECE_LENGTH = 128 << 10;
+export const CHUNK_LENGTH = 128 << 10;
 
 const NO_BYTES = new Uint8Array(0);

@@ -8,7 +8,7 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { SeededRandom, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { Connection } from '../../shared/wire/connection.ts';
 import { FrameWriter, KIND } from '../../shared/wire/frames.ts';
-import { bodyFrom, piecesOf } from './chunked-body.ts';
+import { bodyFrom, chunksOf } from './chunked-body.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import { listenForRpc, PeerRefused, type RpcListener, type RpcListenerOptions } from './listener.ts';
 import type { RpcReply, RpcRequest } from './messages.ts';
@@ -138,7 +138,7 @@ describe('calls', () => {
     const json = await newPool().call(addressOf(listener), request('json', {}));
     if (json.kind !== 'json') throw new Error('no text');
     let bytes = 0;
-    for await (const piece of piecesOf(json.reply.body)) {
+    for await (const piece of chunksOf(json.reply.body)) {
       expect(piece.every((byte) => byte === bytes >> 20)).toBe(true);
       bytes += piece.length;
       if (bytes === 5 << 20) break;

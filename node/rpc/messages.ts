@@ -7,7 +7,7 @@ import { badRequest, ConsulError, ERROR_CODES } from '../../shared/errors.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
 import { createPackr } from '../lib/packr.ts';
 import type { CallOptions, Consistency, JsonReply, ReadMeta, ReadOptions, ReadReply } from './backend.ts';
-import { type JsonBody, piecesOf } from './chunked-body.ts';
+import { chunksOf, type JsonBody } from './chunked-body.ts';
 
 /** The requested response format: a value, rendered JSON or a write result. */
 export type CallKind = 'read' | 'json' | 'write';
@@ -162,7 +162,7 @@ export function sendReply(stream: Stream, reply: RpcReply): void {
     if (body instanceof Uint8Array) stream.send(200, head, body);
     else {
       stream.send(200, head, '', false);
-      stream.writeAll(piecesOf(body)).catch(() => stream.cancel());
+      stream.writeAll(chunksOf(body)).catch(() => stream.cancel());
     }
   }
   // Forwarding servers relay the value, so it stays msgpack.

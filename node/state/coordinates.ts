@@ -76,8 +76,8 @@ export function* distancesFrom<T>(
 ): Steps<number[] | undefined> {
   const from = tables.coordinates.get(nameKey(near));
   if (from === undefined) return undefined;
-  return yield* mapInChunks(list, (piece) =>
-    piece.map((item) => {
+  return yield* mapInChunks(list, (chunk) =>
+    chunk.map((item) => {
       const to = tables.coordinates.get(nameKey(nodeOf(item)));
       return to === undefined ? Number.POSITIVE_INFINITY : distanceSeconds(from.Coord, to.Coord);
     }),

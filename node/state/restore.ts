@@ -64,7 +64,7 @@ export class Restore {
   }
 
   /**
-   * @param pieces the expected number of chunks
+   * @param pieces the expected number of pieces
    * @param snapshotIndex the snapshot's state index
    * @param logIndex the log index of this command
    * @returns the new tables, whose `restoredIndex` exceeds every index in the old state and the snapshot

@@ -1,4 +1,4 @@
-/** What the Prometheus routes share: their parameters, the services that these select, and all-or-nothing responses. */
+/** Parameters, service selection and all-or-nothing responses of the Prometheus routes. */
 
 import { ConsulError } from '../../../shared/errors.ts';
 import {

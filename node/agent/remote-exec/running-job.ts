@@ -100,10 +100,10 @@ function collectOutput(child: ChildProcess): Pick<RunningJob, 'next'> {
       await until(clock, silenceMs, () => unread.length > 0 || hasEnded);
       if (unread.length > 0) await until(clock, FLUSH_MS, () => unread.length >= CHUNK_BYTES || hasEnded);
       if (unread.length === 0 && hasEnded) return 'ended';
-      const piece = unread.subarray(0, CHUNK_BYTES);
-      unread = unread.subarray(piece.length);
+      const chunk = unread.subarray(0, CHUNK_BYTES);
+      unread = unread.subarray(chunk.length);
       if (unread.length <= MAX_UNREAD_BYTES) for (const stream of streams) stream.resume();
-      return piece;
+      return chunk;
     },
   };
 }

@@ -35,9 +35,9 @@ export function* filterInSteps<T, List extends Sliceable<T>>(
   if (expression === '') return items;
   const predicate = compileFilter(schema, expression);
   let leftMs = TIME_LIMIT_MS;
-  return yield* mapInChunks(items, (piece) => {
+  return yield* mapInChunks(items, (chunk) => {
     let beforeMs = monotonicMs();
-    return piece.filter((item) => {
+    return chunk.filter((item) => {
       const nowMs = monotonicMs();
       leftMs -= nowMs - beforeMs;
       beforeMs = nowMs;

@@ -1,8 +1,8 @@
 /** Buffers a response body, for tests. */
 
 import { buffer } from 'node:stream/consumers';
-import { type JsonBody, piecesOf } from '../chunked-body.ts';
+import { chunksOf, type JsonBody } from '../chunked-body.ts';
 
 export function wholeText(text: JsonBody): Promise<Buffer> {
-  return buffer(piecesOf(text));
+  return buffer(chunksOf(text));
 }

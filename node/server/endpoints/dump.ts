@@ -37,7 +37,7 @@ export const dumpHandlers = [
   ),
   readFromTables(operatorUsage, function* (tables) {
     const result = yield* serviceDump(tables);
-    const services = yield* mapInChunks(result.value, (piece) => piece.map((entry) => entry.Service));
+    const services = yield* mapInChunks(result.value, (chunk) => chunk.map((entry) => entry.Service));
     return { ...result, value: { ...usageOf(services), Nodes: tables.nodes.size } };
   }),
   readFromTables(internalNodeDump, (tables, args) => filtered(NodeInfo, args.filter, nodeDump(tables))),

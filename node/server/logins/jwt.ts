@@ -57,7 +57,7 @@ export function jwtValidator(given: Readonly<Record<string, unknown>>, clock: Cl
   };
 }
 
-/** What binding rules can refer to. */
+/** The values that binding rules can refer to. */
 export function claimBindings({ ClaimMappings }: JwtConfig): Pick<Validator, 'selectable' | 'variables'> {
   return { selectable: SELECTABLE, variables: Object.values(ClaimMappings).map((name) => `value.${name}`) };
 }

@@ -14,7 +14,7 @@ export interface PendingLogin {
   readonly expiresMs: number;
 }
 
-/** What a state is bound to. */
+/** The values that a state is bound to. */
 export interface StateKey {
   readonly method: string;
   readonly clientSecret: string;

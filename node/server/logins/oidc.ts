@@ -163,7 +163,7 @@ export class OidcValidator implements Validator {
   }
 }
 
-/** What OpenID Connect Core 1.0, §2 and §3.1.3.7, requires beyond a valid JWT. */
+/** The checks that OpenID Connect Core 1.0, §2 and §3.1.3.7, requires beyond a valid JWT. */
 function idTokenProblem({ aud, azp, exp, sub }: JwtClaims, { OIDCClientID }: OidcConfig): string | undefined {
   if (![aud].flat().includes(OIDCClientID) || (azp ?? OIDCClientID) !== OIDCClientID)
     return `the ID token was not issued to the client ${JSON.stringify(OIDCClientID)}`;

@@ -6,7 +6,7 @@ import { type RenderedPart, renderInParts } from '../../lib/json-parts.ts';
 import { LazyList, materialize } from '../../lib/lazy-list.ts';
 import { runToCompletion, type Steps } from '../../lib/steps.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../../rpc/backend.ts';
-import { ChunkedBody, type JsonBody, PIECE_LENGTH } from '../../rpc/chunked-body.ts';
+import { CHUNK_LENGTH, ChunkedBody, type JsonBody } from '../../rpc/chunked-body.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { TimeSlicer } from './time-slicer.ts';
 
@@ -117,18 +117,18 @@ export class CachedResult {
     const steps = renderInto(partial, parts, Number.POSITIVE_INFINITY);
     let isWhole = slices.tryOnce(steps) !== undefined;
     // A short body exceeds its time slice only under CPU starvation, so finish it anyway.
-    if (!isWhole && partial.text.length + partial.lengthLeft <= PIECE_LENGTH) {
+    if (!isWhole && partial.text.length + partial.lengthLeft <= CHUNK_LENGTH) {
       runToCompletion(steps);
       isWhole = true;
     }
     const bytes = compactBytes(Buffer.from(partial.text));
     const length = bytes.length + partial.lengthLeft;
-    const isCached = length <= (texts.wasRendered ? MAX_CACHED_BYTES : PIECE_LENGTH);
+    const isCached = length <= (texts.wasRendered ? MAX_CACHED_BYTES : CHUNK_LENGTH);
     texts.wasRendered = true;
     const renderNext = () => {
       // Only readers that started together share the stream. Later ones render their own.
       if (!isCached) texts[form] = undefined;
-      return nextPiece(parts, slices);
+      return nextChunk(parts, slices);
     };
     const text = isWhole ? bytes : new ChunkedBody(bytes, renderNext, isCached ? undefined : 1);
     if (isCached || !isWhole) texts[form] = text;
@@ -145,10 +145,10 @@ interface PartialBody {
   lengthLeft: number;
 }
 
-async function nextPiece(parts: Parts, slices: TimeSlicer): Promise<Uint8Array | undefined> {
-  const piece: PartialBody = { text: '', lengthLeft: 0 };
-  await slices.resume(renderInto(piece, parts, PIECE_LENGTH));
-  return piece.text === '' ? undefined : Buffer.from(piece.text);
+async function nextChunk(parts: Parts, slices: TimeSlicer): Promise<Uint8Array | undefined> {
+  const chunk: PartialBody = { text: '', lengthLeft: 0 };
+  await slices.resume(renderInto(chunk, parts, CHUNK_LENGTH));
+  return chunk.text === '' ? undefined : Buffer.from(chunk.text);
 }
 
 function* renderInto(partial: PartialBody, parts: Parts, length: number): Steps<void> {

@@ -40,9 +40,9 @@ export async function* writeArchive(source: ArchiveSource): AsyncGenerator<Uint8
 
 /** Waits for each write, because the next chunk may reuse the buffer. */
 async function packAll(source: ArchiveSource, gzip: Gzip): Promise<void> {
-  for await (const piece of filesOf(source))
+  for await (const chunk of filesOf(source))
     await new Promise<void>((resolve, reject) => {
-      gzip.write(piece, (error) => (error ? reject(error) : resolve()));
+      gzip.write(chunk, (error) => (error ? reject(error) : resolve()));
     });
   gzip.end();
 }

@@ -26,7 +26,7 @@ export interface AgentServicesOptions {
   readonly clock: Clock;
 }
 
-/** What this process has written for an instance. */
+/** The state that this process last wrote for an instance. */
 interface Written {
   /** Undefined until it has been registered. A persisted service may have an earlier token. */
   token?: string;

@@ -1,4 +1,4 @@
-/** What `doctor` collects from agents, and derives its findings from. */
+/** The facts that `doctor` collects from agents to derive its findings. */
 
 import type { Member } from '../../../../shared/model/agent.ts';
 import type { HostBoundService, LinkFinding } from '../../../../shared/model/floating.ts';

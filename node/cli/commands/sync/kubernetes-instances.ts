@@ -52,7 +52,7 @@ export interface SyncScope {
   readonly all: boolean;
 }
 
-/** What the instances of one Service have in common. */
+/** The properties that all instances of one Service share. */
 interface Template {
   readonly origin: string;
   readonly namespace: string;

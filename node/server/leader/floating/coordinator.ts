@@ -189,7 +189,7 @@ export class FloatingCoordinator {
     const ordered = preferring((name) => this.#mailboxes.isResponsive(name), able);
     const opinion = new SecondOpinion(doubt, ordered, this.#nowMs(), this.#reconnectedMs);
     let timer: Timer | undefined;
-    const ask = async (witness: string) => {
+    const probeFrom = async (witness: string) => {
       const onStarted = () => step({ kind: 'started', witness });
       const task = probeTask(definition, doubt.isUrgent);
       const result = await this.#mailboxes.ask(witness, task, probeLimitMs(definition), onStarted);
@@ -197,7 +197,7 @@ export class FloatingCoordinator {
     };
     const step = (input: OpinionInput) => {
       for (const effect of opinion.step(input, this.#nowMs()))
-        if (effect.kind === 'ask') void ask(effect.witness);
+        if (effect.kind === 'ask') void probeFrom(effect.witness);
         else this.#announce(record, definition, effect.verdict);
       timer?.cancel();
       const dueMs = opinion.nextDueMs;
