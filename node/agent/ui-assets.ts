@@ -1,11 +1,11 @@
 /** Loads web UI files: the built-in bundle, or a custom `ui_dir` that is read on each request. */
 
 import { readFileSync, statSync } from 'node:fs';
-import { basename, extname, join } from 'node:path';
-import { getAsset, isSea } from 'node:sea';
+import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Logger } from '../../shared/log.ts';
-import { assembleUi, missingUi, type UiFiles } from '../../shared/ui-bundle.ts';
+import { readUiFiles } from '../../shared/node/ui-files.ts';
+import { missingUi, type UiFiles } from '../../shared/ui-bundle.ts';
 import type { UiAsset } from '../http/options.ts';
 
 /** Bundle locations for a built program and for a run from source. */
@@ -17,24 +17,12 @@ const FOLDERS = ['../ui/', '../../dist/ui/'].map((path) => new URL(path, import.
  * @param root `ui_content_path`, with leading and trailing slashes
  */
 export function loadUiAssets(root: string, log: Logger, folders: readonly URL[] = FOLDERS): UiFiles {
-  for (const folder of folders) {
-    const files = assembleUi((name) => readIfExists(new URL(name, folder)), root);
-    if (files !== undefined) return files;
-  }
+  const files = readUiFiles(folders, root);
+  if (files !== undefined) return files;
   log.warn('The web UI is enabled but not built; run `npm run build`', {
     folders: folders.map((folder) => fileURLToPath(folder)).join(','),
   });
   return missingUi();
-}
-
-function readIfExists(file: URL): Uint8Array | undefined {
-  try {
-    // The single executable embeds the bundle.
-    return isSea() ? new Uint8Array(getAsset(basename(file.pathname))) : readFileSync(file);
-  } catch {
-    // The caller logs the directories that were tried.
-    return undefined;
-  }
 }
 
 /** Larger files are not web assets, and reading them would block the event loop. */
