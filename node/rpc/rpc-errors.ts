@@ -21,6 +21,11 @@ export function isTransportFailure(error: ConsulError): boolean {
   return error.code === 'outcome-unknown' || error.code === 'shutting-down';
 }
 
+/** Whether a write was interrupted, by a lost connection or lost leadership, and may or may not have been applied. */
+export function wasInterrupted(error: unknown): boolean {
+  return error instanceof ConsulError && isTransportFailure(error) && error.applied !== 'no';
+}
+
 /**
  * Whether to retry after a leadership or transport error. Reads are always retried, and writes only if they
  * were certainly not applied.

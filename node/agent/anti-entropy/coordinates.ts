@@ -9,6 +9,7 @@ import type { Logger } from '../../../shared/log.ts';
 import type { Coordinate } from '../../../shared/model/coordinate.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import { coordinateUpdate } from '../../rpc/endpoints.ts';
+import { wasInterrupted } from '../../rpc/rpc-errors.ts';
 import { COORDINATE_INTERVAL_MIN_MS, coordinateDelayMs } from './timing.ts';
 
 export interface CoordinateSenderOptions {
@@ -40,8 +41,9 @@ export function startCoordinateSender(options: CoordinateSenderOptions): () => v
     const coordinate = options.coordinate();
     if (coordinate !== null) {
       const call = { datacenter: options.datacenter, token: options.agentToken() };
+      const update = () => backend.write(coordinateUpdate, { node: options.nodeName, coordinate }, call);
       try {
-        await backend.write(coordinateUpdate, { node: options.nodeName, coordinate }, call);
+        await update().catch((error: unknown) => (wasInterrupted(error) ? update() : Promise.reject(error)));
       } catch (thrown) {
         const error = toConsulError(thrown);
         if (error.code === 'permission-denied') log.warn('Coordinate update blocked by ACLs');

@@ -4,6 +4,7 @@ import { noClusterLeader, permissionDenied, refused } from '../../../shared/erro
 import { createLogger, formatLogLine, type Logger, type LogRecord } from '../../../shared/log.ts';
 import { BLANK_CHECK, BLANK_SERVICE, NO_INDEXES, type Service } from '../../../shared/model/catalog.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
+import { connectionLost } from '../../rpc/rpc-errors.ts';
 import { LocalState } from '../local/local-state.ts';
 import { FakeBackend } from '../testing/fake-backend.ts';
 import { type AntiEntropy, createAntiEntropy } from './driver.ts';
@@ -347,6 +348,27 @@ describe('changes', () => {
     backend.failure = undefined;
     await env.clock.advanceAsync(30_000);
     expect([...backend.services.keys()].sort()).toEqual(['a', 'b', 'c']);
+  });
+
+  it('interrupted by a server failure are repeated at once, and verified by an early full sync', async () => {
+    const failures = [connectionLost('EOF')];
+    backend.refuse = () => failures.pop();
+    setService('a');
+    await sync.pushed(['a'], []);
+    expect([...backend.services.keys()]).toEqual(['a']);
+    expect(lines.join()).not.toContain('ERROR');
+    backend.services.clear();
+    await env.clock.advanceAsync(30_000);
+    expect([...backend.services.keys()]).toEqual(['a']);
+  });
+
+  it('are repeated only once', async () => {
+    backend.failure = connectionLost('EOF');
+    backend.writes.length = 0;
+    setService('a');
+    await sync.pushed(['a'], []);
+    expect(backend.log()).toEqual(['register a', 'register a']);
+    expect(lines.at(-1)).toContain('failed to sync changes');
   });
 
   it('denied by ACLs are logged once and not retried', async () => {

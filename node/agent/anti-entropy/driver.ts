@@ -5,6 +5,7 @@
 import type { Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { wasInterrupted } from '../../rpc/rpc-errors.ts';
 import type { LocalChange } from '../local/local-state.ts';
 import { type CatalogRequestOptions, CatalogRequests } from './catalog-requests.ts';
 import { isRegistration, type Operation, type Outcome, SyncCore } from './core.ts';
@@ -221,7 +222,7 @@ class SyncDriver implements AntiEntropy {
     let outcome: Outcome = 'done';
     let failure: unknown;
     try {
-      await this.#requests.send(operation, nodeVersion !== 0);
+      await this.#send(operation, nodeVersion !== 0);
     } catch (error) {
       failure = error;
       outcome = outcomeOf(error);
@@ -243,6 +244,18 @@ class SyncDriver implements AntiEntropy {
     else if (!isMisplaced && !isMissingService(failure)) this.#refusals.add(subjectOf(operation));
     if (outcome === 'refused') this.#onRefused(operation, failure);
     this.#flush();
+  }
+
+  /** Operations are idempotent, so one that a server failure interrupted is repeated once. */
+  async #send(operation: Operation, withNode: boolean): Promise<void> {
+    try {
+      await this.#requests.send(operation, withNode);
+    } catch (error) {
+      if (!wasInterrupted(error) || !this.#mayRun()) throw error;
+      // The first attempt may still arrive, and overwrite a later change.
+      this.#scheduleFullSync(retryDelayMs(this.#options.env.random));
+      await this.#requests.send(operation, withNode);
+    }
   }
 
   /** Pending items are retried after a delay, or earlier if a probe triggered by the next change succeeds. */

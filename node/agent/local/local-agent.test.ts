@@ -4,6 +4,7 @@ import { createLogger, formatLogLine } from '../../../shared/log.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
+import { connectionLost } from '../../rpc/rpc-errors.ts';
 import { CALLER, FakeBackend } from '../testing/fake-backend.ts';
 import { createLocalAgent } from './local-agent.ts';
 import type { LocalAgent, LocalAgentOptions } from './types.ts';
@@ -682,6 +683,16 @@ it('sends its coordinate at the rate of the cluster', async () => {
   const before = backend.writes.length;
   await env.clock.advanceAsync(300_000);
   expect(backend.writes).toHaveLength(before);
+});
+
+it('repeats a coordinate update that a server failure interrupted', async () => {
+  const coordinate = { Vec: [1, 0, 0, 0, 0, 0, 0, 0], Error: 1, Adjustment: 0, Height: 0.1 };
+  agent = createAgent({ coordinate: () => coordinate });
+  await agent.start({ services: [], checks: [] });
+  await env.clock.advanceAsync(14_999);
+  backend.refuse = () => connectionLost('EOF');
+  await env.clock.advanceAsync(15_001);
+  expect(backend.log().filter((line) => line === 'Coordinate.Update')).toHaveLength(2);
 });
 
 it('sends only the first coordinate early in dev mode', async () => {
