@@ -37,6 +37,16 @@ const LOOKUP_INTERVAL_MS = 1000;
 const LOOKUP_BURST = 3;
 const CHECK_TTL_NS = 24 * 3600e9;
 
+/** Rebalancing, the RPC client's only timer of two minutes or more, would move agents off the leader before the kill. */
+const WITHOUT_REBALANCING: Env = {
+  ...realEnv,
+  clock: {
+    ...realEnv.clock,
+    setTimer: (delayMs, callback) =>
+      realEnv.clock.setTimer(delayMs < 120_000 ? delayMs : 3_600_000, callback),
+  },
+};
+
 /** The configuration and state that all simulated agents share. */
 export interface Fleet {
   readonly size: number;
@@ -44,6 +54,8 @@ export interface Fleet {
   /** Undefined in an open cluster. */
   readonly secureContext: SecureContext | undefined;
   readonly lan: MemberView;
+  /** The name of the server that every agent uses first. */
+  readonly firstServer: string;
   readonly metrics: Metrics;
   readonly log: Logger;
 }
@@ -73,11 +85,12 @@ export class SimulatedAgent {
 
   /** @param token used by the applications on this host */
   constructor(fleet: Fleet, n: number, agentToken: string, token: string) {
-    const { lan, log, metrics } = fleet;
+    const { firstServer, log, metrics } = fleet;
     // Servers limit the connections per source address.
     const advertiseAddress = `127.1.${Math.floor(n / 250)}.${1 + (n % 250)}`;
     const config = { ...fleet.config, nodeName: nodeNameOf(n), advertiseAddress, dataDir: undefined };
     const env = withRandomPhase(() => this.#isStarting);
+    const lan = startingWith(firstServer, fleet.lan);
     this.#fleet = fleet;
     this.#services = serviceNamesOf(n);
     this.#token = token;
@@ -85,7 +98,7 @@ export class SimulatedAgent {
       datacenter: config.datacenter,
       lan,
       clusterSize: () => fleet.size,
-      env,
+      env: WITHOUT_REBALANCING,
       log,
       metrics,
       network: { ...tcpNetwork, connect: (host, port) => this.#dial(host, port, advertiseAddress) },
@@ -147,6 +160,11 @@ export class SimulatedAgent {
     return this.local.updateTtl({ ...TRUSTED, token: this.#token }, id, status, '');
   }
 
+  /** The number of established connections. */
+  get connections(): number {
+    return [...this.#sockets].filter((socket) => socket.bytesRead > 0).length;
+  }
+
   dropConnections(): void {
     for (const socket of this.#sockets) socket.destroy();
   }
@@ -199,8 +217,21 @@ export class SimulatedAgent {
   }
 }
 
+/** An agent stays with the first server that gossip reports, so this view reports the others afterwards. */
+function startingWith(server: string, lan: MemberView): MemberView {
+  let isSubscribed = false;
+  return {
+    members: () => lan.members().filter(({ name }) => isSubscribed || name === server),
+    subscribe(listener) {
+      isSubscribed = true;
+      listener({ kind: 'member-join' });
+      return lan.subscribe(listener);
+    },
+  };
+}
+
 /**
- * Shortens the first interval of full syncs, coordinate updates and rebalancing at random. They take minutes in a large
+ * Shortens the first interval of full syncs and coordinate updates at random. They take minutes in a large
  * cluster, and would otherwise not occur during the measurement. Timeouts are shorter and TTLs longer than these.
  */
 function withRandomPhase(isStarting: () => boolean): Env {

@@ -1,10 +1,11 @@
 /**
- * Drives three real servers with the RPC traffic of simulated client agents, then kills the leader and makes every agent
- * reconnect. Fails on a failed request before the kill, on any election but the one that replaces the leader, or if a larger
- * fleet costs more per agent than the smallest. Linux only.
+ * Drives three real servers with the RPC traffic of simulated client agents, then kills the leader. All agents are
+ * connected to the leader, which is the worst case. Fails on a failed request, on any election but the one that replaces
+ * the leader, or if a larger fleet costs more per agent than the smallest. Linux only.
  *
- * npm run bench:fleet -- [--agents 500] [--mode open] [--seconds 30]
+ * npm run bench:fleet -- [--agents 500] [--mode open] [--seconds 30] [--drop-connections]
  *
+ * `--drop-connections` also closes every connection to the followers, as a network outage would.
  * By default it runs 500 and 5,000 agents, `open` and `secured`. An agent opens up to three connections (`ulimit -n`).
  * The npm script's V8 flags keep the simulator's garbage collection from starving the servers.
  */
@@ -58,6 +59,7 @@ const { values: flags } = parseArgs({
     agents: { type: 'string', multiple: true, default: ['500', '5000'] },
     mode: { type: 'string', multiple: true, default: ['open', 'secured'] },
     seconds: { type: 'string', default: '30' },
+    'drop-connections': { type: 'boolean', default: false },
   },
 });
 if ([...flags.agents, flags.seconds].some((text) => !/^[1-9]\d{0,3}$/.test(text)))
@@ -113,11 +115,10 @@ async function measure(size: number, isSecured: boolean, report: Report): Promis
   const log = createLogger('agent', [{ wants: (level) => isAtLeast(level, 'WARN'), write }], Date.now);
   const [client] = clients;
   if (client === undefined) throw new Error('the cluster has no client agent');
-  const fleet = await fleetLike(client, size, log, cleanup);
+  const fleet = await fleetLike(client, leader, size, log, cleanup);
   const agents = await startAgents(fleet, url, cleanup);
   const run = { servers, url, agents, errors, report };
   startChanges(fleet, run, cleanup);
-  await sleep(SETTLE_MS);
 
   const ownUs = cpuUs([process.pid]);
   const [usage, ofLeader] = await Promise.all([usageOf(servers, steadyMs), usageOf([leader], steadyMs)]);
@@ -131,13 +132,15 @@ async function measure(size: number, isSecured: boolean, report: Report): Promis
   await broadcast(run);
   report.set('a write reaches all agents, ms', performance.now() - startMs);
   if ((await leadership(servers)).term !== term) fail('the load caused an election');
-  if (reportErrors(run, '') > 0) fail('requests failed before the leader was killed');
+  const { attempts, requests } = reportErrors(run, '');
+  if (attempts + requests > 0) fail('requests failed before the leader was killed');
   await failOver(run);
 }
 
 /** Takes the configuration and the gossip view of a real client agent. */
 async function fleetLike(
   client: LocalAgentProcess,
+  leader: LocalAgentProcess,
   size: number,
   log: Logger,
   cleanup: AsyncDisposableStack,
@@ -156,6 +159,7 @@ async function fleetLike(
     config,
     secureContext,
     lan: await mirrorMembers(client.url, log, cleanup),
+    firstServer: leader.name,
     metrics: new Metrics(),
     log,
   };
@@ -218,6 +222,8 @@ async function startAgents(
   const agents = tokens.map((pair, n) => new SimulatedAgent(fleet, n, ...pair));
   for (const agent of agents) cleanup.defer(() => agent.stop());
   await mapConcurrently(fleet.size, async (n) => agents[n]?.start());
+  console.error('  … waiting for standby connections');
+  await poll('standby connections', async () => agents.every((agent) => agent.connections > 1) || undefined);
   console.error('  … measuring');
   return agents;
 }
@@ -236,7 +242,6 @@ function startChanges(
   if (config.acl.enabled) perAgent(NEW_TOKEN_INTERVAL_MS, () => call(url, 'acl/token', {}));
 }
 
-/** Also drops the connections to the followers, because the kill alone disconnects only a third of the agents. */
 async function failOver(run: Run): Promise<void> {
   const { agents, report, servers } = run;
   const { leader, term } = await leadership(servers);
@@ -246,7 +251,7 @@ async function failOver(run: Run): Promise<void> {
   const start = { ms: performance.now(), cpuUs: cpuUs(pids), dials: dials() };
   console.error('  … killing the leader');
   leader.process.kill('SIGKILL');
-  for (const agent of agents) agent.dropConnections();
+  if (flags['drop-connections']) for (const agent of agents) agent.dropConnections();
   await leadership(survivors);
   // Real agents do this when gossip announces the new leader.
   for (const agent of agents) agent.local.serverJoined();
@@ -260,12 +265,12 @@ async function failOver(run: Run): Promise<void> {
   report.set('failover: new leader RSS, MiB', rssMib);
   report.set('failover: new leader descriptors', descriptors);
   report.set('failover: elections', after.term - term);
-  reportErrors(run, 'failover: ');
+  if (reportErrors(run, 'failover: ').requests > 0) fail('requests failed after the leader was killed');
   if (after.term !== term + 1) fail('the reconnecting agents caused a further election');
 }
 
-/** Ends a phase. @returns the number of failures, including attempts that were retried */
-function reportErrors({ errors, report }: Run, prefix: string): number {
+/** Ends a phase. @returns the failed attempts, which may have been retried, and the failed requests */
+function reportErrors({ errors, report }: Run, prefix: string): { attempts: number; requests: number } {
   let attempts = 0;
   let requests = 0;
   for (const [message, count] of errors) {
@@ -276,7 +281,7 @@ function reportErrors({ errors, report }: Run, prefix: string): number {
   errors.clear();
   report.set(`${prefix}failed RPC attempts`, attempts);
   report.set(`${prefix}failed requests`, requests);
-  return attempts + requests;
+  return { attempts, requests };
 }
 
 /** Writes the shared key and waits until every agent's watch has returned it. */

@@ -32,6 +32,8 @@ const REBALANCE_SPREAD_MS = 60_000;
 /** Approximate server CPU time for one agent's TLS handshake and first requests. */
 const HANDSHAKE_COST_MS = 3;
 const AGENTS_WITHOUT_BACKOFF = 128;
+/** The shortest interval between checks of the standby connection. */
+const STANDBY_CHECK_MS = 15_000;
 const FAILURE_LOG_INTERVAL_MS = 1000;
 
 const calls = (name: string, help: string) => defineMetric('counter', name, 'calls', help);
@@ -54,14 +56,13 @@ class RemoteBackend implements ClientBackend {
   readonly #rate: RateLimiter;
   readonly #followed: FollowedReads;
   #unsubscribe: (() => void) | undefined;
-  #timer: Timer | undefined;
+  #rebalanceTimer: Timer | undefined;
+  #standbyTimer: Timer | undefined;
   #quietUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ClientBackendOptions) {
     this.#o = options;
-    const { clusterSize = () => options.lan.members().length } = options;
-    const backlogMs = () => Math.max(0, clusterSize() - AGENTS_WITHOUT_BACKOFF) * HANDSHAKE_COST_MS;
-    this.#pool = new ConnectionPool(options.env, options.network, options.lan, backlogMs);
+    this.#pool = new ConnectionPool(options.env, options.network, options.lan, () => this.#backlogMs());
     this.#servers = new ServerRotation(options.env);
     this.#holdMs = options.rpcHoldTimeoutMs ?? DEFAULT_HOLD_MS;
     const metrics = options.metrics ?? new Metrics();
@@ -82,11 +83,14 @@ class RemoteBackend implements ClientBackend {
       if (kind !== 'user') this.#refresh();
     });
     this.#armRebalance();
+    this.#armStandby();
   }
 
   stop(): void {
     this.#unsubscribe?.();
-    this.#timer?.cancel();
+    this.#rebalanceTimer?.cancel();
+    this.#standbyTimer?.cancel();
+    this.#standbyTimer = undefined;
     this.#followed.stop();
     this.#pool.close();
   }
@@ -220,6 +224,8 @@ class RemoteBackend implements ClientBackend {
     const nowMs = this.#o.env.clock.monotonicMs();
     if (nowMs < this.#quietUntilMs) return;
     this.#quietUntilMs = nowMs + FAILURE_LOG_INTERVAL_MS;
+    // The remaining servers are busy with the failed one's agents, so the next standby connection waits.
+    if (this.#standbyTimer !== undefined) this.#armStandby();
     this.#o.log.error('RPC failed to server', { method, server: address, error: error.message });
   }
 
@@ -241,10 +247,28 @@ class RemoteBackend implements ClientBackend {
 
   #armRebalance(): void {
     const delayMs = REBALANCE_MIN_MS + this.#o.env.random.next() * REBALANCE_SPREAD_MS;
-    this.#timer = this.#o.env.clock.setTimer(delayMs, () => {
+    this.#rebalanceTimer = this.#o.env.clock.setTimer(delayMs, () => {
       this.#servers.rebalance();
       this.#armRebalance();
     });
+  }
+
+  /** Keeps a connection to the next server open, so that a server failure causes no burst of TLS handshakes. */
+  #armStandby(): void {
+    const { clock, random } = this.#o.env;
+    const delayMs = STANDBY_CHECK_MS + random.next() * (STANDBY_CHECK_MS + this.#backlogMs());
+    this.#standbyTimer?.cancel();
+    this.#standbyTimer = clock.setTimer(delayMs, () => {
+      const standby = this.#servers.standby();
+      if (standby !== undefined) this.#pool.connect(standby.address);
+      this.#armStandby();
+    });
+  }
+
+  /** The time that a server needs to accept connections from all agents. */
+  #backlogMs(): number {
+    const agents = this.#o.clusterSize?.() ?? this.#o.lan.members().length;
+    return Math.max(0, agents - AGENTS_WITHOUT_BACKOFF) * HANDSHAKE_COST_MS;
   }
 }
 

@@ -25,6 +25,11 @@ export class ServerRotation {
     return this.#order[0];
   }
 
+  /** The server that takes over if the current one fails. */
+  standby(): ServerMember | undefined {
+    return this.#order[1];
+  }
+
   /**
    * Updates the list from gossip. Known servers keep their order. New ones are inserted at random positions,
    * so that agents spread across them.

@@ -1,0 +1,84 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { realEnv } from '../../shared/env.ts';
+import { silentLogger } from '../../shared/log.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { createClientBackend } from './client-backend.ts';
+import { kvApply } from './endpoints.ts';
+import { listenForRpc } from './listener.ts';
+import { sendReply } from './messages.ts';
+import { tcpNetwork } from './network.ts';
+
+async function startServer(name: string) {
+  const listener = await listenForRpc({
+    bindAddress: '127.0.0.1',
+    port: 0,
+    env: realEnv,
+    log: silentLogger,
+    admit: () => ({ request: (stream) => sendReply(stream, { kind: 'write', result: listener.port }) }),
+  });
+  onTestFinished(() => listener.stop());
+  const port = String(listener.port);
+  const tags = { role: 'consul', dc: 'dc1', id: name, vsn: '2', raft_vsn: '3', build: '1.16.4:', port };
+  return { listener, member: { name, address: '127.0.0.1', tags, status: 'alive' } };
+}
+
+async function startClient() {
+  const servers = await Promise.all(['a', 'b', 'c'].map(startServer));
+  const env = simulatedEnv(1);
+  const dials = [];
+  const client = createClientBackend({
+    datacenter: 'dc1',
+    lan: { members: () => servers.map(({ member }) => member), subscribe: () => () => undefined },
+    env,
+    log: silentLogger,
+    network: {
+      connect(host, port) {
+        const socket = tcpNetwork.connect(host, port);
+        dials.push({ port, socket });
+        return socket;
+      },
+    },
+  });
+  client.start();
+  onTestFinished(() => client.stop());
+  return {
+    client,
+    clock: env.clock,
+    dials,
+    /** Resolves to the port of the server that responded. */
+    put: () => client.write(kvApply, { key: 'k' }, { datacenter: '', token: '' }),
+    async untilDialed(count: number) {
+      while (dials.length < count && env.clock.monotonicMs() < 100_000) env.clock.fireNext();
+      await eventually(() => dials[count - 1].socket.bytesRead > 0, 'the handshake');
+    },
+    async kill(port: number) {
+      await servers.find(({ listener }) => listener.port === port).listener.stop();
+      await eventually(() => dials.find((dial) => dial.port === port).socket.destroyed, 'the disconnect');
+    },
+  };
+}
+
+test('fails over to a standby connection, and opens the next one only after a pause', async () => {
+  const { clock, dials, kill, put, untilDialed } = await startClient();
+  const first = await put();
+  await untilDialed(2);
+  const standby = dials[1].port;
+  clock.advance(14_000);
+  await kill(first);
+  expect(await put()).toBe(standby);
+  expect(dials.filter(({ port }) => port !== first)).toHaveLength(1);
+  const failedMs = clock.monotonicMs();
+  await untilDialed(dials.length + 1);
+  expect([first, standby]).not.toContain(dials.at(-1).port);
+  expect(clock.monotonicMs() - failedMs).toBeGreaterThanOrEqual(15_000);
+});
+
+test('leaves no timer behind when a request fails after the stop', async () => {
+  const { client, clock, put } = await startClient();
+  client.stop();
+  const failed = expect(put()).rejects.toThrow('connection pool closed');
+  await clock.advanceAsync(10_000);
+  await failed;
+  expect(clock.nextDueMs()).toBeUndefined();
+});
