@@ -38,6 +38,8 @@ export interface BenchSettings {
   readonly snapshotThreshold: number;
   readonly snapshotInterval: string;
   readonly raftMultiplier: number;
+  /** Further configuration keys. */
+  readonly extra?: object;
 }
 
 export async function startProconsul(dataRoot: string, settings: BenchSettings): Promise<BenchPool> {
@@ -196,6 +198,7 @@ function settingsFile(dataRoot: string, settings: BenchSettings, extra: object =
   const path = join(dataRoot, 'settings.json');
   const content = {
     ...extra,
+    ...settings.extra,
     raft_snapshot_threshold: settings.snapshotThreshold,
     raft_snapshot_interval: settings.snapshotInterval,
     performance: { raft_multiplier: settings.raftMultiplier },

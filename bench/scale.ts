@@ -1,142 +1,263 @@
 /**
- * Measures one server with a large catalog. Registers many instances with checks, lists them, opens one
- * blocking query per watcher on distinct services, and changes each service once. Prints throughput and
- * memory per instance and per watcher.
+ * Loads a large catalog into three durable servers, and measures load time, memory, the propagation of changes to
+ * watchers and a server's restart. Fails on any error response. Linux only.
  *
- * npm run bench:scale -- [--instances 100000] [--nodes 1000] [--watchers 10000]
+ * npm run bench:scale -- [--nodes 10000] [--consul PROGRAM] [--only proconsul|consul]
+ *
+ * Each node has 17 instances with one check each, and one watcher (`ulimit -n`). A service has ten instances.
  */
 
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Agent, interceptors, request } from 'undici';
-import { startDevAgent } from '../launch/dev-agent.ts';
-import { residentKib } from './process-usage.ts';
+import { fetchJson } from '../launch/pool.ts';
+import { cpuUs, residentKib } from './process-usage.ts';
+import { type BenchPool, type BenchServer, startConsul, startProconsul } from './raft-pool.ts';
+
+const INSTANCES_PER_NODE = 17;
+const INSTANCES_PER_SERVICE = 10;
+const WATCHERS_PER_SERVICE = 100;
+/** Three nodes take 105 of the 128 operations that a transaction may have. */
+const NODES_PER_TRANSACTION = 3;
+const WRITERS = 16;
+/** The query parameters of each read mode. */
+const READ_MODES = { default: '', stale: '&stale', cached: '&cached' };
+/** Servers count as idle below this CPU time, in ms/s. */
+const IDLE_CPU = 150;
+const TIMEOUT_MS = 120_000;
+/** Consul's defaults, apart from the connection limit. */
+const SETTINGS = {
+  snapshotThreshold: 16_384,
+  snapshotInterval: '30s',
+  raftMultiplier: 5,
+  extra: { limits: { http_max_conns_per_client: 20_000 } },
+};
+/** The write-ahead log is Consul's faster log store. */
+const CONSUL_SETTINGS = { ...SETTINGS, extra: { ...SETTINGS.extra, raft_logstore: { backend: 'wal' } } };
+
+type Report = Map<string, number>;
 
 const { values: flags } = parseArgs({
   options: {
-    instances: { type: 'string', default: '100000' },
-    nodes: { type: 'string', default: '1000' },
-    watchers: { type: 'string', default: '10000' },
+    nodes: { type: 'string', default: '10000' },
+    consul: { type: 'string' },
+    only: { type: 'string' },
   },
 });
-const instances = Number(flags.instances);
+if (!/^[1-9]\d{0,2}00$/.test(flags.nodes))
+  throw new Error('--nodes must be a multiple of 100, below 100,000');
 const nodes = Number(flags.nodes);
-const watchers = Number(flags.watchers);
-/** Ten instances per service. */
-const services = Math.max(1, Math.floor(instances / 10));
-const WRITERS = 64;
+const services = (nodes * INSTANCES_PER_NODE) / INSTANCES_PER_SERVICE;
+const dispatcher = new Agent().compose(interceptors.responseError());
 
-const { process: agent, url: base } = await startDevAgent({}, [
-  '-log-level=err',
-  '-hcl=limits { http_max_conns_per_client = 100000 }',
-]);
-const writers = new Agent({ connections: WRITERS }).compose(interceptors.responseError());
-const listeners = new Agent({ connections: watchers, headersTimeout: 0, bodyTimeout: 0 }).compose(
-  interceptors.responseError(),
+const { consul } = flags;
+const products = Object.entries({
+  proconsul: (folder: string) => startProconsul(folder, SETTINGS),
+  ...(consul !== undefined && { consul: (folder: string) => startConsul(consul, folder, CONSUL_SETTINGS) }),
+}).filter(([name]) => name === (flags.only ?? name));
+if (products.length === 0) throw new Error('--only must be proconsul, or consul together with --consul');
+
+const reports: Report[] = [];
+for (const [name, start] of products) {
+  console.error(`  … ${name}`);
+  await using cleanup = new AsyncDisposableStack();
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-bench-scale-'));
+  cleanup.defer(() => rmSync(folder, { recursive: true, force: true }));
+  const pool = await start(folder);
+  cleanup.defer(() => pool.stop());
+  reports.push(await measure(pool));
+}
+await dispatcher.destroy();
+
+const printRow = (name: string, cells: readonly string[]) =>
+  console.log(name.padEnd(56) + cells.map((cell) => cell.padStart(11)).join(''));
+printRow(
+  `${nodes * INSTANCES_PER_NODE} instances on ${nodes} nodes`,
+  products.map(([name]) => name),
 );
-
-try {
-  const empty = residentMib();
-  await registerAll();
-  const filled = residentMib();
-  console.log(
-    `memory: ${empty} MiB empty, ${filled} MiB filled: ${kib(filled - empty, instances)} KiB per instance`,
+for (const row of reports[0]?.keys() ?? [])
+  printRow(
+    row,
+    reports.map((report) => Number(report.get(row)).toFixed(1)),
   );
-  await listAll();
-  await watchAll(filled);
-} finally {
-  await agent.stop('SIGKILL');
-  await writers.destroy();
-  await listeners.destroy();
+
+async function measure(pool: BenchPool): Promise<Report> {
+  const { servers } = pool;
+  const report: Report = new Map();
+  const leader = await pool.leader();
+  const largestMib = (kibOf: (pid: number) => number) =>
+    Math.max(...servers.map((server) => kibOf(server.pid()))) / 1024;
+  const startUs = cpuUs(pidsOf(servers));
+  report.set('largest RSS, empty, MiB', largestMib(residentKib));
+  report.set('load, s', await secondsOf(() => load(leader)));
+  await untilIdle(servers);
+  report.set('load: CPU time of servers, s', (cpuUs(pidsOf(servers)) - startUs) / 1e6);
+  report.set('largest RSS, loaded, MiB', largestMib(residentKib));
+
+  for (const [round, [mode, query]] of Object.entries(READ_MODES).entries()) {
+    console.error(`  … ${mode} watchers`);
+    const delaysMs = await propagate(servers, leader, query, `round ${round}`);
+    const label = `change reaches ${WATCHERS_PER_SERVICE} ${mode} watchers`;
+    report.set(`${label}, median, ms`, Number(delaysMs[Math.floor(delaysMs.length / 2)]));
+    report.set(`${label}, maximum, ms`, Number(delaysMs.at(-1)));
+  }
+  report.set('peak RSS with watchers, MiB', largestMib(peakResidentKib));
+
+  const follower = servers.find((server) => server !== leader);
+  if (follower === undefined) throw new Error('the cluster has no follower');
+  report.set('list all checks, s', await secondsOf(() => download(`${leader.url}/v1/health/state/any`)));
+  // This makes Consul store a snapshot, so that it restarts from one as a long-running server would.
+  report.set('save a snapshot, s', await secondsOf(() => download(`${follower.url}/v1/snapshot?stale`)));
+  report.set('peak RSS, MiB', largestMib(peakResidentKib));
+  await follower.crash();
+  await setOutput(leader, 0, 'restart');
+  report.set('restart a follower until it is current, s', await secondsOf(() => restart(follower)));
+  report.set('peak RSS of the restarted follower, MiB', peakResidentKib(follower.pid()) / 1024);
+  await requireAllChecks(follower);
+  return report;
 }
 
-async function registerAll(): Promise<void> {
-  const started = performance.now();
+/** Registers every node with transactions, the fastest route into both products. */
+async function load(leader: BenchServer): Promise<void> {
   let next = 0;
   const writer = async () => {
-    for (let i = next++; i < instances; i = next++) {
-      await register(i);
-      if (i > 0 && i % 10_000 === 0) console.log(`  ${i} registered`);
+    while (next < nodes) {
+      const batch = Array.from({ length: Math.min(NODES_PER_TRANSACTION, nodes - next) }, () => next++);
+      await transact(leader, batch.flatMap(registrationOf));
     }
   };
   await Promise.all(Array.from({ length: WRITERS }, writer));
-  const seconds = (performance.now() - started) / 1000;
-  console.log(
-    `registered ${instances} instances with checks on ${nodes} nodes: ${(instances / seconds).toFixed(0)}/s`,
-  );
 }
 
-async function register(i: number, port = 8000): Promise<void> {
-  const id = `s${i % services}-${Math.floor(i / services)}`;
-  const body = {
-    Node: `node-${i % nodes}`,
-    Address: `10.${(i % nodes) >> 8}.${(i % nodes) & 255}.1`,
-    SkipNodeUpdate: false,
-    Service: { ID: id, Service: `service-${i % services}`, Tags: ['v1'], Port: port },
-    Check: { CheckID: `check-${id}`, Name: 'alive', Status: 'passing', ServiceID: id },
-  };
-  const response = await request(`${base}/v1/catalog/register`, {
+function registrationOf(node: number): object[] {
+  const Node = `node-${node}`;
+  const instances = Array.from({ length: INSTANCES_PER_NODE }, (_, i) => node * INSTANCES_PER_NODE + i);
+  return [
+    { Node: { Verb: 'set', Node: { Node, Address: `10.${node >> 16}.${(node >> 8) & 255}.${node & 255}` } } },
+    ...instances.flatMap((instance) => {
+      const Service = {
+        ID: `i-${instance}`,
+        Service: `service-${instance % services}`,
+        Tags: ['v1'],
+        Port: 80,
+      };
+      return [{ Service: { Verb: 'set', Node, Service } }, checkOperation(instance, 'passing', '')];
+    }),
+  ];
+}
+
+function checkOperation(instance: number, Status: string, Output: string): object {
+  const Node = `node-${Math.floor(instance / INSTANCES_PER_NODE)}`;
+  const ServiceID = `i-${instance}`;
+  const Check = { Node, CheckID: `service:${ServiceID}`, Name: 'alive', ServiceID, Status, Output };
+  return { Check: { Verb: 'set', Check } };
+}
+
+/** Changes a check of the service with this number. */
+function setOutput(leader: BenchServer, service: number, output: string): Promise<void> {
+  return transact(leader, [checkOperation(service, 'warning', output)]);
+}
+
+async function transact({ url }: BenchServer, operations: readonly object[]): Promise<void> {
+  const { body } = await request(`${url}/v1/txn`, {
     method: 'PUT',
-    body: JSON.stringify(body),
-    dispatcher: writers,
+    body: JSON.stringify(operations),
+    dispatcher,
   });
-  await response.body.dump();
+  await body.arrayBuffer();
 }
 
-async function listAll(): Promise<void> {
-  for (const path of [
-    '/v1/catalog/services',
-    '/v1/catalog/nodes',
-    '/v1/health/state/any',
-    '/v1/health/service/service-1',
-  ]) {
-    const started = performance.now();
-    const response = await request(`${base}${path}`, { dispatcher: writers });
-    const { byteLength } = await response.body.arrayBuffer();
-    console.log(
-      `${path}: ${(byteLength / 1024).toFixed(0)} KiB in ${(performance.now() - started).toFixed(0)} ms`,
+/**
+ * Opens one blocking query per node, spread over the servers, and then changes the watched services one at a time.
+ *
+ * @returns the milliseconds from sending each change until its last watcher has it, sorted
+ */
+async function propagate(
+  servers: readonly BenchServer[],
+  leader: BenchServer,
+  query: string,
+  output: string,
+): Promise<number[]> {
+  const watched: Promise<unknown>[] = [];
+  for (let service = 0; service < nodes / WATCHERS_PER_SERVICE; service++) {
+    const urls = servers.map(({ url }) => `${url}/v1/health/service/service-${service}?wait=5m${query}`);
+    const indexes = await Promise.all(urls.map(async (url) => (await read(url)).index));
+    const watchers = Array.from({ length: WATCHERS_PER_SERVICE }, (_, i) =>
+      watchFor(output, `${urls[i % urls.length]}`, `${indexes[i % urls.length]}`),
     );
+    const all = Promise.all(watchers);
+    // A failure is reported when the service's turn comes.
+    all.catch(() => undefined);
+    watched.push(all);
   }
-}
-
-/** Each watcher waits for its own service; then each service changes once. */
-async function watchAll(filledMib: number): Promise<void> {
-  const watched = Math.min(watchers, services);
-  const woken: number[] = [];
-  const waits: Promise<void>[] = [];
-  for (let i = 0; i < watched; i++) {
-    const path = `${base}/v1/health/service/service-${i}`;
-    const first = await request(path, { dispatcher: writers });
-    await first.body.dump();
-    const index = String(first.headers['x-consul-index']);
-    const waiting = request(`${path}?index=${index}&wait=10m`, { dispatcher: listeners });
-    waits.push(
-      waiting.then(async (response) => {
-        await response.body.dump();
-        woken.push(performance.now());
-      }),
+  await untilIdle(servers);
+  const delaysMs: number[] = [];
+  for (const [service, watchers] of watched.entries())
+    delaysMs.push(
+      1000 * (await secondsOf(() => Promise.all([setOutput(leader, service, output), watchers]))),
     );
-  }
-  const waitingMib = residentMib();
-  console.log(
-    `${watched} watchers on different services: ${kib(waitingMib - filledMib, watched)} KiB per watcher`,
-  );
-  const started = performance.now();
-  let next = 0;
-  const writer = async () => {
-    for (let i = next++; i < watched; i = next++) await register(i, 9000);
-  };
-  await Promise.all(Array.from({ length: WRITERS }, writer));
-  await Promise.all(waits);
-  const seconds = (performance.now() - started) / 1000;
-  console.log(
-    `one change for each: all ${woken.length} woken, ${(watched / seconds).toFixed(0)} changes and wake-ups/s`,
-  );
+  return delaysMs.sort((a, b) => a - b);
 }
 
-function kib(mib: number, count: number): string {
-  return ((mib * 1024) / count).toFixed(2);
+async function watchFor(output: string, url: string, index: string): Promise<void> {
+  for (let last = { index, text: '' }; !last.text.includes(output); )
+    last = await read(`${url}&index=${last.index}`);
 }
 
-function residentMib(): number {
-  return Math.round(residentKib(agent.pid) / 1024);
+async function read(url: string): Promise<{ index: string; text: string }> {
+  const { body, headers } = await request(url, { dispatcher });
+  return { index: String(headers['x-consul-index']), text: await body.text() };
+}
+
+async function download(url: string): Promise<void> {
+  await (await request(url, { dispatcher })).body.arrayBuffer();
+}
+
+/** Resolves when the server returns, from its own state, the change that was made while it was down. */
+async function restart(server: BenchServer): Promise<void> {
+  server.restart();
+  await until('the restarted server', async () => {
+    await sleep(50);
+    const checks = await fetchJson<{ Output: string }[]>(`${server.url}/v1/health/checks/service-0?stale`);
+    // Consul forwards stale reads until it has heard from a leader.
+    if (!checks?.some(({ Output }) => Output === 'restart')) return false;
+    const self = await fetchJson<{ Stats: { raft: Record<string, string> } }>(`${server.url}/v1/agent/self`);
+    return self !== undefined && self.Stats.raft.last_contact !== 'never';
+  });
+}
+
+async function requireAllChecks({ url }: BenchServer): Promise<void> {
+  const { text } = await read(`${url}/v1/health/state/any?stale`);
+  const count = text.split('"service:i-').length - 1;
+  if (count !== nodes * INSTANCES_PER_NODE) throw new Error(`the restarted server has ${count} checks`);
+}
+
+function untilIdle(servers: readonly BenchServer[]): Promise<void> {
+  return until('the servers to be idle', async () => {
+    const startUs = cpuUs(pidsOf(servers));
+    await sleep(1000);
+    return (cpuUs(pidsOf(servers)) - startUs) / 1000 < IDLE_CPU;
+  });
+}
+
+async function until(what: string, isDone: () => Promise<boolean>): Promise<void> {
+  const endMs = performance.now() + TIMEOUT_MS;
+  while (!(await isDone())) if (performance.now() > endMs) throw new Error(`timed out waiting for ${what}`);
+}
+
+async function secondsOf(work: () => Promise<unknown>): Promise<number> {
+  const startMs = performance.now();
+  await work();
+  return (performance.now() - startMs) / 1000;
+}
+
+function pidsOf(servers: readonly BenchServer[]): number[] {
+  return servers.map((server) => server.pid());
+}
+
+function peakResidentKib(pid: number): number {
+  return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
 }
