@@ -3,7 +3,7 @@
 import { type Env, until } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
-import type { MaybePromise } from '../../shared/maybe-promise.ts';
+import { chain, type MaybePromise } from '../../shared/maybe-promise.ts';
 import { type Blocking, follow } from '../lib/follow.ts';
 
 /** `refresh` entries are updated by a blocking query; `simple` entries hold the last fetched response. */
@@ -95,13 +95,16 @@ export class AgentCache<Reply extends IndexedReply> {
   }
 
   /** Returns the cached response if its blocking query is alive and it belongs to the caller's permission epoch. */
-  followed(key: string, epochStartMs: () => MaybePromise<number>): Reply | undefined {
+  followed(key: string, epochStartMs: () => MaybePromise<number>): MaybePromise<Reply | undefined> {
     const entry = this.#entries.get(key);
     if (entry === undefined || entry.sinceMs !== undefined) return undefined;
-    const startMs = epochStartMs();
-    if (typeof startMs !== 'number' || !this.#authorized(key, entry, startMs)) return undefined;
-    this.#used(key, entry);
-    return entry.reply;
+    return chain(epochStartMs(), (startMs) => {
+      // The entry may have failed or been evicted while the token was revalidated.
+      const isAlive = entry.sinceMs === undefined && !entry.stop.signal.aborted;
+      if (!isAlive || !this.#authorized(key, entry, startMs)) return undefined;
+      this.#used(key, entry);
+      return entry.reply;
+    });
   }
 
   /** Stops all background queries. Later reads are not cached. */

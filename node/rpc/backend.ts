@@ -1,5 +1,6 @@
 /** How HTTP, DNS and the agent reach the servers, whether they are in this process or across the network. */
 
+import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import type { JsonBody } from './chunked-body.ts';
 import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
 
@@ -70,14 +71,15 @@ export interface Backend {
   ): Promise<JsonReply>;
 
   /**
-   * A synchronous stale read of the local datacenter. Servers serve it after their first leader contact, and
-   * clients from their cache of frequent reads. If it returns undefined, use `read`.
+   * A stale read of the local datacenter, from memory. Servers serve it after their first leader contact, and
+   * clients from their cache of frequent reads. It is synchronous unless a client must revalidate the token.
+   * If it returns undefined, use `read`.
    */
   readLocal<Args, Result>(
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
     token: string,
-  ): ReadReply<Result> | undefined;
+  ): MaybePromise<ReadReply<Result> | undefined>;
 
   /**
    * Like `readLocal`, for a worker thread, which may cache the value while its validity stamp holds. Servers

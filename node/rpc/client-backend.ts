@@ -2,6 +2,7 @@
 
 import { sleep, type Timer } from '../../shared/env.ts';
 import { ConsulError, noKnownServers, toConsulError } from '../../shared/errors.ts';
+import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import { ALLOW_ALL_RESOLVER } from '../acl/caller-resolver.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
 import { type Counter, defineMetric, Metrics } from '../lib/metrics.ts';
@@ -130,7 +131,7 @@ class RemoteBackend implements ClientBackend {
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
     token: string,
-  ): ReadReply<Result> | undefined {
+  ): MaybePromise<ReadReply<Result> | undefined> {
     return this.#followed.get(endpoint, args, token);
   }
 

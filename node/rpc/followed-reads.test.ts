@@ -34,10 +34,10 @@ function fakeServer() {
   return { read, pending, latest };
 }
 
-function setUp(limit = 2) {
+function setUp(limit = 2, epochs = () => Number.NEGATIVE_INFINITY) {
   const env = simulatedEnv(1);
   const server = fakeServer();
-  const reads = new FollowedReads(env, server.read, () => Number.NEGATIVE_INFINITY, limit);
+  const reads = new FollowedReads(env, server.read, epochs, limit);
   const readOnce = (name: string) => reads.get(services, { name }, '')?.value;
   const readOften = (name: string) => [readOnce(name), readOnce(name), readOnce(name)];
   return { clock: env.clock, server, reads, ask: readOnce, askOften: readOften };
@@ -76,6 +76,25 @@ describe('a frequent read', () => {
     server.latest().answer(6, ['b']);
     await clock.advanceAsync(0);
     expect(ask('web')).toEqual(['b']);
+  });
+
+  test.each([
+    ['is served after its token is revalidated', Number.NEGATIVE_INFINITY, false, ['a']],
+    ['is not served if the revalidation rejects its token', Number.POSITIVE_INFINITY, false, undefined],
+    ['is not served if its query fails during the revalidation', Number.NEGATIVE_INFINITY, true, undefined],
+  ])('%s', async (_, epochStartMs, doesFail, expected) => {
+    let epoch = Number.NEGATIVE_INFINITY;
+    const { clock, server, reads, askOften } = setUp(2, () => epoch);
+    askOften('web');
+    server.latest().answer(5, ['a']);
+    await clock.advanceAsync(0);
+    const revalidation = Promise.withResolvers();
+    epoch = revalidation.promise;
+    const reply = reads.get(services, { name: 'web' }, '');
+    if (doesFail) server.latest().fail();
+    await clock.advanceAsync(0);
+    revalidation.resolve(epochStartMs);
+    expect((await reply)?.value).toEqual(expected);
   });
 
   test('is evicted when idle', async () => {

@@ -4,6 +4,7 @@
  */
 
 import type { Env } from '../../shared/env.ts';
+import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import type { TokenEpochs } from '../acl/token-epochs.ts';
 import { AgentCache } from '../cache/agent-cache.ts';
 import type { Backend, ReadReply } from './backend.ts';
@@ -38,7 +39,7 @@ export class FollowedReads {
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
     token: string,
-  ): ReadReply<Result> | undefined {
+  ): MaybePromise<ReadReply<Result> | undefined> {
     const key = `${endpoint.name} ${JSON.stringify([args, token])}`;
     const epochStartMs = () => this.#epochs(token);
     const followed = this.#cache.followed(key, epochStartMs);
@@ -52,7 +53,7 @@ export class FollowedReads {
         });
     }
     // The key holds the endpoint's name, which fixes the type of its result.
-    return followed as ReadReply<Result> | undefined;
+    return followed as MaybePromise<ReadReply<Result> | undefined>;
   }
 
   stop(): void {

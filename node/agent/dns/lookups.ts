@@ -54,19 +54,14 @@ export function createDnsLookups(
   ): MaybePromise<Result> {
     const isLocal = datacenter === '' || datacenter === options.datacenter;
     const { allowStale, maxStaleMs } = options.staleness();
-    if (isLocal && allowStale) {
-      const reply: ReadReply<Result> | undefined = backend.readLocal(endpoint, args, options.token());
+    const token = options.token();
+    return chain(isLocal && allowStale ? backend.readLocal(endpoint, args, token) : undefined, (reply) => {
       if (reply !== undefined && reply.meta.lastContactMs <= maxStaleMs) return countIfStale(reply);
-    }
-    const consistency = allowStale ? 'stale' : 'default';
-    return backend
-      .read(endpoint, args, {
-        datacenter: isLocal ? '' : datacenter,
-        token: options.token(),
-        consistency,
-        maxStaleMs,
-      })
-      .then(countIfStale);
+      const consistency = allowStale ? 'stale' : 'default';
+      return backend
+        .read(endpoint, args, { datacenter: isLocal ? '' : datacenter, token, consistency, maxStaleMs })
+        .then(countIfStale);
+    });
   }
 
   function countIfStale<Result>({ meta, value }: ReadReply<Result>): Result {
