@@ -129,15 +129,12 @@ export class SimulatedAgent {
   async start(): Promise<void> {
     this.#backend.start();
     await this.local.start({ services: [], checks: [] });
-    await Promise.all(
-      this.#services.map((Name) =>
-        this.local.registerService(
-          { ...TRUSTED, token: this.#token },
-          { Name, Port: 8080, Check: { CheckID: Name, TTL: CHECK_TTL_NS, Status: 'passing' } },
-          { source: 'api', replaceExistingChecks: false },
-        ),
-      ),
-    );
+    for (const Name of this.#services)
+      await this.local.registerService(
+        { ...TRUSTED, token: this.#token },
+        { Name, Port: 8080, Check: { CheckID: Name, TTL: CHECK_TTL_NS, Status: 'passing' } },
+        { source: 'api', replaceExistingChecks: false },
+      );
     this.#isStarting = false;
     this.#watch(healthServiceNodes, this.#healthQuery(0), 'default');
     this.#watch(healthServiceNodes, this.#healthQuery(1), 'stale');
@@ -210,7 +207,7 @@ export class SimulatedAgent {
   async #lookUp(): Promise<void> {
     const query = this.#healthQuery(2);
     for (let i = 0; i < LOOKUP_BURST; i++)
-      if (this.#backend.readLocal(healthServiceNodes, query, this.#token) !== undefined) return;
+      if ((await this.#backend.readLocal(healthServiceNodes, query, this.#token)) !== undefined) return;
     await this.#backend
       .read(healthServiceNodes, query, { datacenter: '', token: this.#token, consistency: 'stale' })
       .catch((error: unknown) => this.#fleet.log.error('lookup failed', { error: messageOf(error) }));

@@ -15,6 +15,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { parseArgs } from 'node:util';
+import { request } from 'undici';
 import { type LocalAgentProcess, operatorHeaders } from '../launch/pool.ts';
 import { buildConfig } from '../node/config/config.ts';
 import { Metrics } from '../node/lib/metrics.ts';
@@ -116,7 +117,7 @@ async function measure(size: number, isSecured: boolean, report: Report): Promis
   const [client] = clients;
   if (client === undefined) throw new Error('the cluster has no client agent');
   const fleet = await fleetLike(client, leader, size, log, cleanup);
-  const agents = await startAgents(fleet, url, cleanup);
+  const agents = await startAgents(fleet, leader.url, cleanup);
   const run = { servers, url, agents, errors, report };
   startChanges(fleet, run, cleanup);
 
@@ -342,10 +343,11 @@ async function mapConcurrently<T>(count: number, work: (n: number) => Promise<T>
 
 /** GET, or PUT when there is a body. @throws Error on an error response */
 async function call<T>(url: string, path: string, body?: object): Promise<T> {
-  const response = await fetch(`${url}/v1/${path}`, {
+  const response = await request(`${url}/v1/${path}`, {
     headers: operatorHeaders(),
     ...(body !== undefined && { method: 'PUT', body: JSON.stringify(body) }),
   });
-  if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
-  return (await response.json()) as T;
+  if (response.statusCode !== 200)
+    throw new Error(`${path}: ${response.statusCode} ${await response.body.text()}`);
+  return (await response.body.json()) as T;
 }
