@@ -28,12 +28,12 @@ const READ_MODES = { default: '', stale: '&stale', cached: '&cached' };
 /** Servers count as idle below this CPU time, in ms/s. */
 const IDLE_CPU = 150;
 const TIMEOUT_MS = 120_000;
-/** Consul's defaults, apart from the connection limit. */
+/** Consul's defaults, without the connection limit. */
 const SETTINGS = {
   snapshotThreshold: 16_384,
   snapshotInterval: '30s',
   raftMultiplier: 5,
-  extra: { limits: { http_max_conns_per_client: 20_000 } },
+  extra: { limits: { http_max_conns_per_client: 0 } },
 };
 /** The write-ahead log is Consul's faster log store. */
 const CONSUL_SETTINGS = { ...SETTINGS, extra: { ...SETTINGS.extra, raft_logstore: { backend: 'wal' } } };
