@@ -15,7 +15,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { parseArgs } from 'node:util';
-import { request } from 'undici';
+import { Agent, request } from 'undici';
 import { type LocalAgentProcess, operatorHeaders } from '../launch/pool.ts';
 import { buildConfig } from '../node/config/config.ts';
 import { Metrics } from '../node/lib/metrics.ts';
@@ -67,6 +67,8 @@ if ([...flags.agents, flags.seconds].some((text) => !/^[1-9]\d{0,3}$/.test(text)
   throw new Error('--agents and --seconds must be between 1 and 9999');
 if (flags.mode.some((mode) => mode !== 'open' && mode !== 'secured'))
   throw new Error('--mode must be open or secured');
+// Servers limit the HTTP connections per client.
+const dispatcher = new Agent({ connections: STARTING_AT_ONCE });
 const steadyMs = Number(flags.seconds) * 1000;
 
 for (const mode of flags.mode) {
@@ -344,6 +346,7 @@ async function mapConcurrently<T>(count: number, work: (n: number) => Promise<T>
 /** GET, or PUT when there is a body. @throws Error on an error response */
 async function call<T>(url: string, path: string, body?: object): Promise<T> {
   const response = await request(`${url}/v1/${path}`, {
+    dispatcher,
     headers: operatorHeaders(),
     ...(body !== undefined && { method: 'PUT', body: JSON.stringify(body) }),
   });
