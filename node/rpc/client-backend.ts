@@ -257,7 +257,7 @@ class RemoteBackend implements ClientBackend {
   /** Keeps a connection to the next server open, so that a server failure causes no burst of TLS handshakes. */
   #armStandby(): void {
     const { clock, random } = this.#o.env;
-    const delayMs = STANDBY_CHECK_MS + random.next() * (STANDBY_CHECK_MS + this.#backlogMs());
+    const delayMs = (STANDBY_CHECK_MS + this.#backlogMs()) * (1 + random.next());
     this.#standbyTimer?.cancel();
     this.#standbyTimer = clock.setTimer(delayMs, () => {
       const standby = this.#servers.standby();
