@@ -68,7 +68,12 @@ for (const [name, start] of products) {
   cleanup.defer(() => rmSync(folder, { recursive: true, force: true }));
   const pool = await start(folder);
   cleanup.defer(() => pool.stop());
-  reports.push(await measure(pool));
+  const report: Report = new Map();
+  reports.push(report);
+  await measure(pool, (row, value) => {
+    console.error(`  … ${row}: ${value.toFixed(1)}`);
+    report.set(row, value);
+  });
 }
 await dispatcher.destroy();
 
@@ -84,40 +89,37 @@ for (const row of reports[0]?.keys() ?? [])
     reports.map((report) => Number(report.get(row)).toFixed(1)),
   );
 
-async function measure(pool: BenchPool): Promise<Report> {
+async function measure(pool: BenchPool, record: (row: string, value: number) => void): Promise<void> {
   const { servers } = pool;
-  const report: Report = new Map();
   const leader = await pool.leader();
   const largestMib = (kibOf: (pid: number) => number) =>
     Math.max(...servers.map((server) => kibOf(server.pid()))) / 1024;
   const startUs = cpuUs(pidsOf(servers));
-  report.set('largest RSS, empty, MiB', largestMib(residentKib));
-  report.set('load, s', await secondsOf(() => load(leader)));
+  record('largest RSS, empty, MiB', largestMib(residentKib));
+  record('load, s', await secondsOf(() => load(leader)));
   await untilIdle(servers);
-  report.set('load: CPU time of servers, s', (cpuUs(pidsOf(servers)) - startUs) / 1e6);
-  report.set('largest RSS, loaded, MiB', largestMib(residentKib));
+  record('load: CPU time of servers, s', (cpuUs(pidsOf(servers)) - startUs) / 1e6);
+  record('largest RSS, loaded, MiB', largestMib(residentKib));
 
   for (const [round, [mode, query]] of Object.entries(READ_MODES).entries()) {
-    console.error(`  … ${mode} watchers`);
     const delaysMs = await propagate(servers, leader, query, `round ${round}`);
     const label = `change reaches ${WATCHERS_PER_SERVICE} ${mode} watchers`;
-    report.set(`${label}, median, ms`, Number(delaysMs[Math.floor(delaysMs.length / 2)]));
-    report.set(`${label}, maximum, ms`, Number(delaysMs.at(-1)));
+    record(`${label}, median, ms`, Number(delaysMs[Math.floor(delaysMs.length / 2)]));
+    record(`${label}, maximum, ms`, Number(delaysMs.at(-1)));
   }
-  report.set('peak RSS with watchers, MiB', largestMib(peakResidentKib));
+  record('peak RSS with watchers, MiB', largestMib(peakResidentKib));
 
   const follower = servers.find((server) => server !== leader);
   if (follower === undefined) throw new Error('the cluster has no follower');
-  report.set('list all checks, s', await secondsOf(() => download(`${leader.url}/v1/health/state/any`)));
+  record('list all checks, s', await secondsOf(() => download(`${leader.url}/v1/health/state/any`)));
   // This makes Consul store a snapshot, so that it restarts from one as a long-running server would.
-  report.set('save a snapshot, s', await secondsOf(() => download(`${follower.url}/v1/snapshot?stale`)));
-  report.set('peak RSS, MiB', largestMib(peakResidentKib));
+  record('save a snapshot, s', await secondsOf(() => download(`${follower.url}/v1/snapshot?stale`)));
+  record('peak RSS, MiB', largestMib(peakResidentKib));
   await follower.crash();
   await setOutput(leader, 0, 'restart');
-  report.set('restart a follower until it is current, s', await secondsOf(() => restart(follower)));
-  report.set('peak RSS of the restarted follower, MiB', peakResidentKib(follower.pid()) / 1024);
+  record('restart a follower until it is current, s', await secondsOf(() => restart(follower)));
+  record('peak RSS of the restarted follower, MiB', peakResidentKib(follower.pid()) / 1024);
   await requireAllChecks(follower);
-  return report;
 }
 
 /** Registers every node with transactions, the fastest route into both products. */
