@@ -10,6 +10,7 @@ import {
   type Stores,
   serveFromViews,
 } from './cache/read-caches.ts';
+import { revalidating } from './cache/revalidate.ts';
 import { tracingAttempts } from './telemetry/tracing.ts';
 import { overTransport, recordUpstreamHealth, type Upstream } from './upstream/attempt.ts';
 import { withinProcessLimit } from './upstream/connection-limits.ts';
@@ -49,11 +50,13 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
     // Opening a write session belongs to no client's request, so it is not traced.
     idempotencyKeys(retrying(attempt, upstream), { ...upstream, token: settings.token }),
     processLimit(upstream),
+    // Views refresh through this stack, so they are created after it.
+    revalidating(() => caches.views),
     coalescer.layer,
   );
 
   // Responses from memory.
-  const caches = createReadCaches(live, upstream, stores);
+  const caches: ReadCaches = createReadCaches(live, upstream, stores);
   const withFallback = compose(live, caches.fallback.layer);
   const cached = compose(withFallback, serveFromViews(caches, caches.fallback), enforceMinIndex);
 

@@ -217,7 +217,7 @@ const SETTINGS = {
     alias: 'GATEWAY_COLLAPSE',
   }),
   maxViews: setting('GATEWAY_VIEWS', {
-    help: 'Maximum number of materialized views; 0 disables them. Each holds one blocking query.',
+    help: 'Maximum number of materialized views; 0 disables them. A view of a stale read holds one blocking query.',
     type: integer(0, 1e6),
     default: '4096',
   }),

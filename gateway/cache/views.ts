@@ -1,6 +1,6 @@
 /**
  * Materialized views: serves stale-tolerant reads from memory, with one blocking query keeping each view
- * current.
+ * current. A view of a default read has no blocking query; it is only served after the leader has confirmed it.
  */
 
 import { compactBytes } from '../../shared/body.ts';
@@ -14,6 +14,12 @@ import { follow } from './follow.ts';
 export interface ViewResponse extends BufferedResponse {
   /** Monotonic time at which an agent last confirmed the response. */
   readonly confirmedMs: number;
+}
+
+/** The last response to a default read, which may be outdated or meant for another token. */
+export interface RetainedResponse {
+  readonly digest: string;
+  readonly response: BufferedResponse | undefined;
 }
 
 export interface Views {
@@ -30,6 +36,9 @@ export interface Views {
   hold(request: PoolRequest, idleMs: number): Promise<ViewResponse | undefined>;
   /** Returns the view's last response, however old, and keeps the view open. */
   lastKnown(request: PoolRequest): ViewResponse | undefined;
+  retained(target: string): RetainedResponse | undefined;
+  /** Keeps the response only while half of the views and three quarters of the bytes stay free. */
+  retain(target: string, retained: RetainedResponse): void;
   /** The number of open views and their total size. */
   size(): { readonly count: number; readonly bytes: number };
   /** Closes all views and prevents new ones. */
@@ -86,6 +95,7 @@ interface View {
   /** The last response. Not served while `isBroken`. */
   state: State | undefined;
   isBroken: boolean;
+  retained: RetainedResponse | undefined;
   /** Resolves on the first response or failure. */
   readonly ready: PromiseWithResolvers<void>;
   stop: () => void;
@@ -121,7 +131,7 @@ export function createViews(options: ViewsOptions): Views {
     const nowMs = clock.monotonicMs();
     for (const [key, view] of views) {
       if (views.size <= count && bytes <= maxBytes) return true;
-      if (views.size > count && nowMs - view.usedMs < HOT_MS) return false;
+      if (views.size > count && view.retained === undefined && nowMs - view.usedMs < HOT_MS) return false;
       close(key, view);
     }
     return views.size <= count;
@@ -138,9 +148,7 @@ export function createViews(options: ViewsOptions): Views {
     if (bytes > maxBytes) evictTo(maxViews());
   };
 
-  const open = (query: ViewQuery, idleMs: number, waitMs: number): View | undefined => {
-    const { key, isCached } = query;
-    if (isStopped || maxViews() < 1 || !evictTo(maxViews() - 1)) return undefined;
+  const add = (key: string, isCached: boolean, idleMs: number, waitMs: number): View => {
     const view: View = {
       isCached,
       usedMs: clock.monotonicMs(),
@@ -149,15 +157,23 @@ export function createViews(options: ViewsOptions): Views {
       bytes: 0,
       state: undefined,
       isBroken: false,
+      retained: undefined,
       ready: Promise.withResolvers(),
       stop: () => undefined,
     };
+    views.set(key, view);
+    newest = view;
+    sweeper ??= clock.setTimer(SWEEP_MS, sweep);
+    return view;
+  };
+  const open = (query: ViewQuery, idleMs: number, waitMs: number): View | undefined => {
+    const { key, isCached } = query;
+    if (isStopped || maxViews() < 1 || !evictTo(maxViews() - 1)) return undefined;
+    const view = add(key, isCached, idleMs, waitMs);
     const refuse = () => {
       close(key, view);
       tallies.set(key, { count: 0, sinceMs: 0, refusedUntilMs: clock.monotonicMs() + REFUSED_MS });
     };
-    views.set(key, view);
-    newest = view;
     view.stop = follow({
       ...options,
       target: query.target,
@@ -180,7 +196,6 @@ export function createViews(options: ViewsOptions): Views {
       },
       onRefusal: refuse,
     });
-    sweeper ??= clock.setTimer(SWEEP_MS, sweep);
     grow(view, OVERHEAD_BYTES);
     return view;
   };
@@ -241,6 +256,22 @@ export function createViews(options: ViewsOptions): Views {
       const view = key === undefined ? undefined : views.get(key);
       if (key !== undefined && view !== undefined) use(key, view);
       return view?.state;
+    },
+    // Unlike the keys of other views, a target has no line feed.
+    retained: (target) => {
+      const view = views.get(target);
+      if (view !== undefined) use(target, view);
+      return view?.retained;
+    },
+    retain: (target, retained) => {
+      const known = views.get(target);
+      if (known?.retained === retained) return;
+      if (known !== undefined) close(target, known);
+      const size = OVERHEAD_BYTES + target.length + (retained.response?.body.length ?? 0);
+      if (isStopped || views.size >= maxViews() / 2 || bytes + size > maxBytes / 4) return;
+      const view = add(target, false, IDLE_MS, 0);
+      view.retained = retained;
+      grow(view, size);
     },
     size: () => ({ count: views.size, bytes }),
     stop: () => {

@@ -65,6 +65,7 @@ function poolRequests(trustedProxies: AddressBlocks): (exchange: Exchange) => Po
       cancel: gone,
       // Copies that add a property are much slower than those that replace one.
       requestId: undefined,
+      digest: undefined,
     };
   };
 }

@@ -56,7 +56,7 @@ function limitMs({ kind, body, limitMs: givenMs }: PoolRequest, settings: Gatewa
 /** The innermost dispatcher. Aborts when the client disconnects or the agent is reported dead. */
 export function overTransport({ transport, poller, settings, sharesWork }: Upstream): Dispatch<Attempt> {
   return async (request) => {
-    const { node, kind, cancel, method, target, headers, requestId, body } = request;
+    const { node, kind, cancel, method, target, headers, requestId, digest, body } = request;
     const isBlocking = isBlockingQuery(request);
     // Workers cancel a request without running `finally`, so there it leaves no count or callback in the pool.
     const load = sharesWork ? 1 : 0;
@@ -92,6 +92,7 @@ export function overTransport({ transport, poller, settings, sharesWork }: Upstr
         target,
         headers,
         requestId,
+        digest,
         body,
         delivery: kind.delivery,
         isBlockingQuery: isBlocking,

@@ -20,6 +20,8 @@ export interface PoolRequest {
   readonly cancel: Cancellation;
   /** The idempotency key of a write. */
   readonly requestId?: string | undefined;
+  /** Makes a read conditional. See `DIGEST_HEADER`. */
+  readonly digest?: string | undefined;
   /** Overrides the configured retry deadline; 0 allows one attempt. */
   readonly retryForMs?: number | undefined;
   /** Overrides the first-byte timeout of each attempt. */

@@ -95,8 +95,22 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
 
 /** Lists the fields, because a spread that adds one is several times slower. */
 function attemptOn(node: PoolNode, request: PoolRequest): Required<Attempt> {
-  const { method, target, headers, body, kind, cancel, requestId, retryForMs, limitMs, isUrgent } = request;
-  return { method, target, headers, body, kind, cancel, requestId, retryForMs, limitMs, isUrgent, node };
+  const { method, target, headers, body, kind, cancel, requestId, digest, retryForMs, limitMs, isUrgent } =
+    request;
+  return {
+    method,
+    target,
+    headers,
+    body,
+    kind,
+    cancel,
+    requestId,
+    digest,
+    retryForMs,
+    limitMs,
+    isUrgent,
+    node,
+  };
 }
 
 function mayBeFailure({ requestId }: PoolRequest, response: UpstreamResponse): boolean {

@@ -13,6 +13,8 @@ export interface UpstreamRequest {
    * Sent as a header (see `allHeaders`). It is separate so that the other headers' encoding can be cached.
    */
   readonly requestId?: string | undefined;
+  /** See `DIGEST_HEADER`. A transport may ignore it. */
+  readonly digest?: string | undefined;
   readonly body: RequestBody;
   /** 'whole' buffers the response up to the transport's limit; 'stream' forwards it immediately. */
   readonly delivery: 'whole' | 'stream';

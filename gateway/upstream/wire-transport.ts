@@ -8,7 +8,13 @@ import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
 import { Slots } from '../../shared/slots.ts';
 import { Connection, MAX_STREAMS } from '../../shared/wire/connection.ts';
 import type { WireError } from '../../shared/wire/frames.ts';
-import { headText, parseHeaders, UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../shared/wire/http.ts';
+import {
+  DIGEST_HEADER,
+  headText,
+  parseHeaders,
+  UPGRADE_PATH,
+  UPGRADE_PROTOCOL,
+} from '../../shared/wire/http.ts';
 import type { StreamListener } from '../../shared/wire/stream.ts';
 import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
@@ -99,11 +105,12 @@ export function createWireTransport(options: WireTransportOptions): Transport {
     request: UpstreamRequest,
   ): Promise<UpstreamResponse> =>
     new Promise((resolve, reject) => {
-      const { body, delivery, headers, method, requestId, target, timeoutMs } = request;
+      const { body, delivery, digest, headers, method, requestId, target, timeoutMs } = request;
       const idHeader = requestId === undefined ? '' : `\n${REQUEST_ID_HEADER}\n${requestId}`;
+      const condition = digest === undefined ? '' : `\n${DIGEST_HEADER}\n${digest}`;
       let head: string;
       try {
-        head = headText([method, target]) + headersText(headers) + idHeader + framing(body);
+        head = headText([method, target]) + headersText(headers) + idHeader + condition + framing(body);
       } catch (error) {
         reject(upstreamError(error as WireError));
         return;

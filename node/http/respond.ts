@@ -1,5 +1,7 @@
 /** Writes a reply with one flat header list and one body write. */
 
+import { createHash } from 'node:crypto';
+import { DIGEST_HEADER } from '../../shared/wire/http.ts';
 import { ChunkedBody, chunksOf, type JsonBody } from '../rpc/chunked-body.ts';
 import { acceptsGzip, gzipBody } from './compression.ts';
 import { findHeader, type Incoming, type Outgoing, WireResponse } from './message.ts';
@@ -28,20 +30,28 @@ export function sendReply(
   if (response.destroyed || response.headersSent) return;
   const compresses = mayCompress && acceptsGzip(findHeader(incoming, 'accept-encoding'));
   const compressed = compresses ? gzipBody(reply.body) : undefined;
+  const known = findHeader(incoming, 'x-proconsul-digest');
   if (compressed === undefined) {
-    write(response, reply, reply.body, extra);
+    write(response, reply, reply.body, extra, known);
     return;
   }
   const headers = ['Content-Encoding', 'gzip', ...extra];
   if (compressed instanceof Promise)
     compressed.then(
-      (bytes) => write(response, reply, bytes, headers),
+      (bytes) => write(response, reply, bytes, headers, known),
       () => response.destroy(),
     );
-  else write(response, reply, compressed, headers);
+  else write(response, reply, compressed, headers, known);
 }
 
-function write(response: Outgoing, reply: Reply, body: JsonBody | string, extra: readonly string[]): void {
+/** @param known the digest of the response that a gateway holds */
+function write(
+  response: Outgoing,
+  reply: Reply,
+  body: JsonBody | string,
+  extra: readonly string[],
+  known: string | undefined,
+): void {
   if (response.destroyed) return;
   const headers = [...reply.headers, ...extra];
   const isDirect = !(response instanceof WireResponse);
@@ -53,10 +63,26 @@ function write(response: Outgoing, reply: Reply, body: JsonBody | string, extra:
   }
   const length = typeof body === 'string' ? Buffer.byteLength(body, 'utf8') : body.length;
   if (isDirect) writeResponse(response, reply.status, headers, body, length);
-  else {
+  else if (known !== undefined && !response.isForClient && reply.status === 200 && typeof body !== 'string') {
+    const digest = digestOf(headers, body);
+    if (digest === known) response.respond(304, [], NO_BYTES, 0);
+    else response.respond(200, [...headers, DIGEST_HEADER, digest], body, length);
+  } else {
     if (reply.stamp !== undefined && response.isForClient) headers.push(VALIDITY_HEADER, reply.stamp);
     response.respond(reply.status, headers, body, length);
   }
+}
+
+/** Memoized by the identity of the body, which the read cache shares among requests. */
+const digests = new WeakMap<Uint8Array, { readonly headers: readonly string[]; readonly digest: string }>();
+
+function digestOf(headers: readonly string[], body: Uint8Array): string {
+  const last = digests.get(body);
+  if (last?.headers.length === headers.length && last.headers.every((part, i) => part === headers[i]))
+    return last.digest;
+  const digest = createHash('sha256').update(JSON.stringify(headers)).update(body).digest('base64url');
+  digests.set(body, { headers, digest });
+  return digest;
 }
 
 /** @param length body length in bytes */

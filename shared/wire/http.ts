@@ -11,6 +11,11 @@ import { violation, WireError } from './frames.ts';
 
 export const UPGRADE_PATH = '/v1/internal/proconsul/mux';
 export const UPGRADE_PROTOCOL = 'proconsul/1';
+/**
+ * In a request, names the response that the gateway holds. The agent sends an empty 304 if its own is the same, and
+ * otherwise adds the header to it.
+ */
+export const DIGEST_HEADER = 'X-Proconsul-Digest';
 
 const TAB = 0x09;
 const LINE_FEED = 0x0a;

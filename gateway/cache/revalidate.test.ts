@@ -1,0 +1,55 @@
+import { expect, test } from 'vitest';
+import { fakeRead } from '../testing/fake-read.ts';
+import { internalRead } from '../upstream/request.ts';
+import { revalidating } from './revalidate.ts';
+import { createViews } from './views.ts';
+
+const TARGET = '/v1/health/service/web';
+const LARGE = { status: 200, headers: ['X-Consul-Index', '5'], body: new Uint8Array(5000) };
+
+function setUp({ sendsDigests = true, maxViews = 10 } = {}) {
+  const { dispatch, env } = fakeRead();
+  const views = createViews({ dispatch, maxViews: () => maxViews, maxBytes: 1e6, onHit: () => {}, ...env });
+  const statuses: number[] = [];
+  const layer = revalidating(() => views)(async ({ digest }) => {
+    const tagged = { ...LARGE, headers: [...LARGE.headers, 'X-Proconsul-Digest', 'abc'] };
+    const conditional = digest === 'abc' ? { status: 304, headers: [], body: new Uint8Array() } : tagged;
+    const response = digest === undefined || !sendsDigests ? LARGE : conditional;
+    statuses.push(response.status);
+    return response;
+  });
+  /** @returns the upstream statuses */
+  const readThrice = async (target = TARGET) => {
+    for (let i = 0; i < 3; i++) expect(await layer(internalRead(target, []))).toEqual(LARGE);
+    return statuses.splice(0);
+  };
+  return { views, readThrice, clock: env.clock };
+}
+
+test('a repeated read is confirmed instead of resent, until its view expires', async () => {
+  const { views, readThrice, clock } = setUp();
+  expect(await readThrice()).toEqual([200, 200, 304]);
+  await clock.advanceAsync(70_000);
+  expect(views.size()).toEqual({ count: 0, bytes: 0 });
+});
+
+test('the responses of an agent without digests are not retained', async () => {
+  const { views, readThrice } = setUp({ sendsDigests: false });
+  expect(await readThrice()).toEqual([200, 200, 200]);
+  expect(views.size().bytes).toBeLessThan(LARGE.body.length);
+});
+
+test('retained responses leave half of the views to stale reads', async () => {
+  const { readThrice } = setUp({ maxViews: 2 });
+  expect(await readThrice()).toContain(304);
+  expect(await readThrice(`${TARGET}2`)).not.toContain(304);
+});
+
+test.each(['/v1/acl/tokens', `${TARGET}?token=secret`, `${TARGET}?index=5`, `${TARGET}?stale`])(
+  '%s is not retained',
+  async (target) => {
+    const { views, readThrice } = setUp();
+    await readThrice(target);
+    expect(views.size().count).toBe(0);
+  },
+);
