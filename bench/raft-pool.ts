@@ -1,163 +1,125 @@
-/** Starts a three-server cluster of Proconsul or Consul with the same flags. */
+/** Starts three durable servers of Proconsul or Consul with the same flags, or the minimal program that stands in for them. */
 
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
-  type AgentPorts,
+  AGENT_PROGRAM,
   fetchJson,
   freePorts,
+  type LocalAgentProcess,
   portFlags,
-  startPool,
   waitUntilReady,
 } from '../launch/pool.ts';
+import { startProcess } from '../launch/process.ts';
+import { eventually } from '../shared/testing/eventually.ts';
+import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
 
-export interface BenchServer {
-  readonly name: string;
-  readonly url: string;
-  readonly dataDir: string;
-  pid(): number;
-  output(): string;
-  /** Kills the server with SIGKILL. */
-  crash(): Promise<void>;
-  /** Starts it again after a crash. */
-  restart(): void;
+/** Each of 1,000 keys alternates between two values, because Proconsul and Consul skip a put that changes nothing. */
+export const PUTS = ['x', 'y'].flatMap((fill) =>
+  Array.from({ length: 1000 }, (_, n) => ({ key: `bench/${n}`, value: Buffer.alloc(128, fill) })),
+);
+
+export interface RaftPool {
+  readonly servers: readonly LocalAgentProcess[];
+  leader(): Promise<LocalAgentProcess>;
 }
 
-export interface BenchPool {
-  readonly name: string;
-  readonly servers: readonly BenchServer[];
-  leader(): Promise<BenchServer>;
-  /** Starts a fourth server with an empty data directory. */
-  addServer(): Promise<BenchServer>;
-  stop(): Promise<void>;
+export interface PutTarget {
+  readonly pids: readonly number[];
+  /** Cycles through `PUTS`. @throws Error if a put fails */
+  put(connections: number, durationMs: number): Promise<LoadResult>;
 }
 
-/** The settings that all servers get beside the usual flags. */
-export interface BenchSettings {
-  readonly snapshotThreshold: number;
-  readonly snapshotInterval: string;
-  readonly raftMultiplier: number;
-  /** Further configuration keys. */
-  readonly extra?: object;
-}
-
-export async function startProconsul(dataRoot: string, settings: BenchSettings): Promise<BenchPool> {
-  const portsOf = await freePorts(4);
-  const file = settingsFile(dataRoot, settings);
-  const extraAgentArgs = [
-    '-log-level=info',
-    `-config-file=${file}`,
-    ...(process.env.BENCH_AGENT_ARGS?.split(' ') ?? []),
-  ];
-  const output = new Map<string, string>();
-  const onOutput = (name: string, text: string) =>
-    output.set(name, ((output.get(name) ?? '') + text).slice(-256 * 1024));
-  const options = { clients: 0, dataRoot, portsOf, gatewayPort: undefined, extraAgentArgs, onOutput };
-  const pool = startPool({ ...options, servers: 3 });
-  const more: { stop(): Promise<void> }[] = [];
-  const serverOf = (agent: (typeof pool.agents)[number]): BenchServer => ({
-    name: agent.name,
-    url: agent.url,
-    dataDir: agent.dataDir,
-    pid: () => agent.process.pid,
-    output: () => output.get(agent.name) ?? '',
-    crash: () => agent.process.stop('SIGKILL'),
-    restart: () => agent.restart(),
-  });
-  const servers = pool.agents.map(serverOf);
-  await waitUntilReady(pool);
-  return {
-    name: 'proconsul',
-    servers,
-    leader: () => findLeader(servers, (i) => portsOf(i)),
-    async addServer() {
-      // The fourth server uses the next port set and joins the first.
-      const joiner = startPool({
-        ...options,
-        servers: 1,
-        portsOf: () => portsOf(3),
-        dataRoot: join(dataRoot, 'more'),
-        extraAgentArgs: [
-          ...extraAgentArgs,
-          '-node=server4',
-          '-bootstrap-expect=0',
-          `-retry-join=127.0.0.1:${portsOf(0).serfLan}`,
-        ],
-      });
-      more.push(joiner);
-      const [agent] = joiner.agents;
-      if (agent === undefined) throw new Error('the new server did not start');
-      return serverOf(agent);
-    },
-    async stop() {
-      for (const joiner of more) await joiner.stop();
-      await pool.stop();
-    },
+/** @param consul the Consul binary; undefined starts Proconsul */
+export async function startRaftPool(
+  { consul, raftMultiplier }: { readonly consul?: string; readonly raftMultiplier?: number },
+  cleanup: AsyncDisposableStack,
+): Promise<RaftPool> {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-bench-raft-'));
+  cleanup.defer(() => rmSync(folder, { recursive: true, force: true }));
+  const portsOf = await freePorts(3);
+  const file = join(folder, 'settings.json');
+  const settings = {
+    ...(consul !== undefined && consulSettings(consul)),
+    server: true,
+    bootstrap_expect: 3,
+    retry_join: [`127.0.0.1:${portsOf(0).serfLan}`],
+    retry_interval: '1s',
+    performance: { raft_multiplier: raftMultiplier },
+    limits: { http_max_conns_per_client: 10_000 },
   };
-}
-
-/** @param program path of the `consul` binary */
-export async function startConsul(
-  program: string,
-  dataRoot: string,
-  settings: BenchSettings,
-): Promise<BenchPool> {
-  const portsOf = await freePorts(4);
-  const file = settingsFile(dataRoot, settings, consulSettings(program));
-  const children: ChildProcess[] = [];
-  const launch = (index: number, extra: readonly string[]): BenchServer => {
+  writeFileSync(file, JSON.stringify(settings));
+  const servers = [0, 1, 2].map((index) => {
+    const name = `server${index + 1}`;
     const ports = portsOf(index);
-    const name = `consul${index + 1}`;
-    const dataDir = join(dataRoot, name);
-    mkdirSync(dataDir, { recursive: true });
+    const dataDir = join(folder, name);
     const args = [
       'agent',
-      '-server',
-      ...extra,
+      `-config-file=${file}`,
       `-node=${name}`,
       `-data-dir=${dataDir}`,
-      `-config-file=${file}`,
+      ...portFlags(ports),
     ];
-    args.push('-client=127.0.0.1', `-retry-join=127.0.0.1:${portsOf(0).serfLan}`);
-    args.push('-retry-interval=1s', '-log-level=info', ...portFlags(ports));
-    let recentOutput = '';
-    const start = () => {
-      const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] });
-      child.stdout.on('data', (text: Buffer) => {
-        recentOutput = (recentOutput + text.toString()).slice(-256 * 1024);
-      });
-      child.stderr.resume();
-      children.push(child);
-      return child;
-    };
-    let child = start();
-    return {
+    const start = () =>
+      startProcess(
+        consul === undefined ? { name, args: [AGENT_PROGRAM, ...args] } : { name, program: consul, args },
+      );
+    const server: LocalAgentProcess = {
       name,
+      role: 'server',
+      ports,
       url: `http://127.0.0.1:${ports.http}`,
       dataDir,
-      pid: () => child.pid ?? 0,
-      output: () => recentOutput,
-      crash: () => killAndWait(child),
+      process: start(),
       restart() {
-        child = start();
+        server.process = start();
       },
     };
+    cleanup.defer(() => server.process.stop('SIGKILL'));
+    return server;
+  });
+  await waitUntilReady({ agents: servers, gateway: undefined, stop: () => cleanup.disposeAsync() });
+  const leader = () =>
+    eventually(async () => {
+      const address = await fetchJson<string>(`${servers[0]?.url}/v1/status/leader`);
+      return servers.find(({ ports }) => address?.endsWith(`:${ports.server}`));
+    }, 'a leader');
+  return { servers, leader };
+}
+
+export async function putsAtLeader(pool: RaftPool): Promise<PutTarget> {
+  const pids = pool.servers.map((server) => server.process.pid);
+  return httpPuts(new URL((await pool.leader()).url), pids);
+}
+
+/** Starts the three processes of `raft-floor.ts`. */
+export async function startFloor(cleanup: AsyncDisposableStack): Promise<PutTarget> {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-bench-floor-'));
+  cleanup.defer(() => rmSync(folder, { recursive: true, force: true }));
+  const portsOf = await freePorts(3);
+  const start = async (...indexes: number[]) => {
+    const name = `floor${indexes[0]}`;
+    const ports = indexes.map((index) => String(portsOf(index).http));
+    const child = startProcess({
+      name,
+      args: [join(import.meta.dirname, 'raft-floor.ts'), join(folder, name), ...ports],
+    });
+    cleanup.defer(() => child.stop('SIGKILL'));
+    await eventually(() => child.output().includes('listening'), `${name} to listen`);
+    return child.pid;
   };
-  const servers = [0, 1, 2].map((i) => launch(i, ['-bootstrap-expect=3']));
-  const until = performance.now() + 60_000;
-  while ((await fetchJson<unknown[]>(`${servers[0]?.url}/v1/catalog/nodes`))?.length !== 3) {
-    if (performance.now() > until) throw new Error(`consul is not ready: ${servers[0]?.output()}`);
-    await new Promise((resolve) => setTimeout(resolve, 200));
-  }
+  const pids = [await start(1), await start(2), await start(0, 1, 2)];
+  return httpPuts(new URL(`http://127.0.0.1:${portsOf(0).http}`), pids);
+}
+
+function httpPuts(url: URL, pids: readonly number[]): PutTarget {
+  const requests = PUTS.map(({ key, value }) => httpRequestBytes('PUT', url, `/v1/kv/${key}`, value));
+  const request = (n: number) => requests[n % requests.length] as Buffer;
   return {
-    name: 'consul',
-    servers,
-    leader: () => findLeader(servers, (i) => portsOf(i)),
-    addServer: async () => launch(3, []),
-    async stop() {
-      await Promise.all(children.map(killAndWait));
-    },
+    pids,
+    put: (connections, durationMs) => runHttpLoad({ url, connections, durationMs, request }),
   };
 }
 
@@ -167,42 +129,4 @@ export function consulSettings(program: string): object {
   const minor = Number(/^Consul v?1\.(\d+)/.exec(version)?.[1] ?? Number.POSITIVE_INFINITY);
   // Since 1.14 all servers default to the same gRPC port. Earlier releases reject the setting.
   return { disable_update_check: true, ...(minor >= 14 && { ports: { grpc_tls: -1 } }) };
-}
-
-async function killAndWait(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return;
-  const exited = new Promise((resolve) => child.once('exit', resolve));
-  child.kill('SIGKILL');
-  await exited;
-}
-
-/** Queries each server in turn, because any of them may be down. */
-async function findLeader(
-  servers: readonly BenchServer[],
-  portsOf: (index: number) => AgentPorts,
-): Promise<BenchServer> {
-  const until = performance.now() + 30_000;
-  while (performance.now() < until) {
-    for (const server of servers) {
-      const address = await fetchJson<string>(`${server.url}/v1/status/leader`);
-      const found = servers.find((_, i) => address?.endsWith(`:${portsOf(i).server}`) === true);
-      if (found !== undefined) return found;
-    }
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
-  throw new Error('the servers have no leader');
-}
-
-function settingsFile(dataRoot: string, settings: BenchSettings, extra: object = {}): string {
-  mkdirSync(dataRoot, { recursive: true });
-  const path = join(dataRoot, 'settings.json');
-  const content = {
-    ...extra,
-    ...settings.extra,
-    raft_snapshot_threshold: settings.snapshotThreshold,
-    raft_snapshot_interval: settings.snapshotInterval,
-    performance: { raft_multiplier: settings.raftMultiplier },
-  };
-  writeFileSync(path, JSON.stringify(content));
-  return path;
 }

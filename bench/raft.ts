@@ -1,113 +1,126 @@
 /**
- * The Raft benchmark, which runs three durable servers as local processes.
+ * Writes and failover of three durable servers, which run as local processes.
  *
- * npm run bench:raft -- [--seconds 3] [--connections 64] [--keys 1000000] [--only puts] [--peer consul]
+ * npm run bench:raft -- [--only puts] [--peer etcd] [--peer consul] [--rounds 7] [--seconds 3] [--connections 64]
  *
  * `--only` selects parts:
- * - `puts`: throughput, latency and CPU time per write at the leader, with many connections and with one
- * - `failover`: time from killing the leader to the next successful write
- * - `snapshot`: writes `--keys` keys, then measures the longest serving pause during snapshots
- * - `restart`: restart time with that state plus 100,000 log entries
- * - `follower`: a new server catches up while the leader serves writes
+ * - `puts`: throughput, latency and CPU time per write at the leader, in alternating rounds
+ * - `failover`: time from killing the leader to the next successful write, once per round
  *
- * `--peer consul` repeats the run with three Consul servers. PROCONSUL_CONSUL names the binary.
- * `--peer etcd` repeats `puts` with three etcd members, over gRPC. PROCONSUL_ETCD names the binary.
+ * `--peer consul` adds Consul to both parts. PROCONSUL_CONSUL names the binary.
+ * `--peer etcd` adds etcd to `puts`, over gRPC. PROCONSUL_ETCD names the binary.
+ * `--peer floor` adds the minimal program in `raft-floor.ts` to `puts`.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { measureEtcd } from './etcd.ts';
-import {
-  measureFailover,
-  measureFollower,
-  measurePuts,
-  measureRestart,
-  measureSnapshot,
-  type Report,
-} from './raft-parts.ts';
-import { type BenchPool, startConsul, startProconsul } from './raft-pool.ts';
+import { eventually } from '../shared/testing/eventually.ts';
+import { startEtcd } from './etcd.ts';
+import { cpuUs } from './process-usage.ts';
+import { putsAtLeader, type RaftPool, startFloor, startRaftPool } from './raft-pool.ts';
+import { alternate, printRounds } from './rounds.ts';
 
-const PARTS = ['puts', 'failover', 'snapshot', 'restart', 'follower'];
-
-/** Matches the measurements for which a ratio is meaningful. */
-const COMPARABLE = /^(?!fdatasync|put p50, one connection, less|automatic snapshots)/;
+const WARM_UP_MS = 5000;
+/** A server holds a write and retries it at its own pace, so new writes are sent without waiting for it. */
+const FAILOVER_POLL_MS = 50;
+/** Lets a restarted server rejoin gossip, so that the next kill finds a healthy cluster. */
+const SETTLE_MS = 2000;
 
 const { values: flags } = parseArgs({
   options: {
+    only: { type: 'string', multiple: true, default: ['puts', 'failover'] },
+    peer: { type: 'string', multiple: true, default: [] },
+    rounds: { type: 'string', default: '7' },
     seconds: { type: 'string', default: '3' },
     connections: { type: 'string', default: '64' },
-    keys: { type: 'string', default: '1000000' },
-    only: { type: 'string', multiple: true, default: [] },
-    peer: { type: 'string', multiple: true, default: [] },
   },
 });
-const parts = flags.only.length === 0 ? PARTS : flags.only;
-const options = {
-  seconds: Number(flags.seconds),
-  connections: Number(flags.connections),
-  keys: Number(flags.keys),
-  progress: (line: string) => console.error(`  … ${line}`),
-};
-// With this threshold, log size triggers snapshots during the fill, while later entries stay in the log for
-// the restart.
-const SETTINGS = { snapshotThreshold: 150_000, snapshotInterval: '5s', raftMultiplier: 5 };
+if (flags.only.some((part) => part !== 'puts' && part !== 'failover'))
+  throw new Error('--only must be puts or failover');
+if (flags.peer.some((name) => !['consul', 'etcd', 'floor'].includes(name)))
+  throw new Error('--peer must be consul, etcd or floor');
+const rounds = Number(flags.rounds);
+const connections = Number(flags.connections);
+const consul = programOf('consul');
+const etcd = programOf('etcd');
 
-const peers = flags.peer.map((name) => {
-  if (name !== 'consul' && name !== 'etcd') throw new Error('--peer must be consul or etcd');
-  const variable = `PROCONSUL_${name.toUpperCase()}`;
+if (flags.only.includes('puts')) await comparePuts();
+if (flags.only.includes('failover')) await compareFailover();
+
+function programOf(peer: string): string | undefined {
+  if (!flags.peer.includes(peer)) return undefined;
+  const variable = `PROCONSUL_${peer.toUpperCase()}`;
   const program = process.env[variable];
-  if (program === undefined) throw new Error(`set ${variable} to the ${name} binary`);
-  return { name, program };
-});
-
-const own = await run('proconsul', (dataRoot) => startProconsul(dataRoot, SETTINGS));
-print(own);
-for (const { name, program } of peers) {
-  if (name === 'etcd')
-    console.log(`\netcd: three durable members, ${options.connections} concurrent gRPC calls at the leader`);
-  const peer =
-    name === 'etcd'
-      ? await measureEtcd(program, options)
-      : await run(name, (dataRoot) => startConsul(program, dataRoot, { ...SETTINGS, raftMultiplier: 1 }));
-  print(peer);
-  compare(own, peer, name);
+  if (program === undefined) throw new Error(`set ${variable} to the ${peer} binary`);
+  return program;
 }
 
-async function run(name: string, start: (dataRoot: string) => Promise<BenchPool>): Promise<Report> {
-  const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-bench-raft-'));
-  const report: Report = new Map();
-  const pool = await start(dataRoot);
-  try {
-    console.log(`\n${name}: three durable servers, ${options.connections} connections at the leader`);
-    if (parts.includes('puts')) await measurePuts(pool, dataRoot, options, report);
-    if (parts.includes('failover')) await measureFailover(pool, options, report);
-    if (parts.some((part) => part !== 'puts' && part !== 'failover'))
-      await measureSnapshot(pool, options, report);
-    if (parts.includes('restart')) await measureRestart(pool, options, report);
-    if (parts.includes('follower')) await measureFollower(pool, options, report);
-  } finally {
-    await pool.stop();
-    rmSync(dataRoot, { recursive: true, force: true });
+async function comparePuts(): Promise<void> {
+  await using cleanup = new AsyncDisposableStack();
+  const targets = new Map([['Proconsul', await putsAtLeader(await startRaftPool({}, cleanup))]]);
+  if (etcd !== undefined) targets.set('etcd', await startEtcd(etcd, cleanup));
+  if (consul !== undefined)
+    targets.set('Consul', await putsAtLeader(await startRaftPool({ consul }, cleanup)));
+  if (flags.peer.includes('floor')) targets.set('Minimal Node.js program', await startFloor(cleanup));
+  for (const { put } of targets.values()) await put(connections, WARM_UP_MS);
+  const results = await alternate(targets, rounds, async ({ pids, put }) => {
+    const [serversUs, ownUs] = [cpuUs(pids), cpuUs([process.pid])];
+    const { requests, perSecond, p50, p99 } = await put(connections, Number(flags.seconds) * 1000);
+    return {
+      'puts per second': perSecond,
+      'p50 latency, ms': p50,
+      'p99 latency, ms': p99,
+      'server CPU per put, µs': (cpuUs(pids) - serversUs) / requests,
+      'client CPU per put, µs': (cpuUs([process.pid]) - ownUs) / requests,
+    };
+  });
+  printRounds(`${connections} concurrent puts at the leader`, results);
+}
+
+/** The clusters run at the same time, because failover waits for timeouts rather than for the CPU. */
+async function compareFailover(): Promise<void> {
+  await using cleanup = new AsyncDisposableStack();
+  const pools = new Map([['Proconsul', await startRaftPool({}, cleanup)]]);
+  if (consul !== undefined) {
+    pools.set('Consul', await startRaftPool({ consul }, cleanup));
+    pools.set('Consul, multiplier 1', await startRaftPool({ consul, raftMultiplier: 1 }, cleanup));
   }
-  return report;
+  const results = await Promise.all(
+    [...pools].map(async ([name, pool]) => {
+      const samples = [];
+      for (let round = 0; round < rounds; round++) samples.push({ 'failover, ms': await failoverMs(pool) });
+      return [name, samples] as const;
+    }),
+  );
+  printRounds('From killing the leader to the next write', new Map(results));
 }
 
-function print(report: Report): void {
-  for (const [name, { value, unit }] of report)
-    console.log(`${name.padEnd(52)} ${format(value).padStart(10)} ${unit}`);
-}
-
-function compare(ours: Report, theirs: Report, peer: string): void {
-  console.log(`\nratio, proconsul to ${peer}`);
-  for (const [name, { value }] of ours) {
-    const other = theirs.get(name)?.value;
-    if (COMPARABLE.test(name) && other !== undefined && other > 0)
-      console.log(`${name.padEnd(52)} ${(value / other).toFixed(2).padStart(10)} ×`);
+async function failoverMs(pool: RaftPool): Promise<number> {
+  await sleep(SETTLE_MS);
+  const leader = await pool.leader();
+  const survivor = pool.servers.find((server) => server !== leader)?.url;
+  const put = (value: string) =>
+    fetch(`${survivor}/v1/kv/failover`, { method: 'PUT', body: value }).then(
+      async (response) => (await response.text()).trim() === 'true',
+    );
+  if (!(await put('before'))) throw new Error('the cluster accepts no writes');
+  const startMs = performance.now();
+  await leader.process.stop('SIGKILL');
+  const attempts: Promise<void>[] = [];
+  let endMs: number | undefined;
+  const attempt = async () => {
+    if (await put('after').catch(() => false)) endMs ??= performance.now();
+  };
+  while (endMs === undefined) {
+    if (performance.now() - startMs > 60_000) throw new Error('no write succeeded after the kill');
+    attempts.push(attempt());
+    await sleep(FAILOVER_POLL_MS);
   }
-}
-
-function format(value: number): string {
-  return value >= 100 ? value.toFixed(0) : value.toFixed(2);
+  await Promise.all(attempts);
+  leader.restart();
+  await eventually(
+    async () => (await (await fetch(`${leader.url}/v1/kv/failover?stale&raw`)).text()) === 'after',
+    `${leader.name} to catch up`,
+  );
+  return endMs - startMs;
 }
