@@ -32,9 +32,12 @@ export interface PutTarget {
   put(connections: number, durationMs: number): Promise<LoadResult>;
 }
 
-/** @param consul the Consul binary; undefined starts Proconsul */
+/**
+ * @param consul the Consul binary; undefined starts Proconsul
+ * @param extra further configuration keys
+ */
 export async function startRaftPool(
-  { consul, raftMultiplier }: { readonly consul?: string; readonly raftMultiplier?: number },
+  { consul, extra }: { readonly consul?: string; readonly extra?: object },
   cleanup: AsyncDisposableStack,
 ): Promise<RaftPool> {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-bench-raft-'));
@@ -47,8 +50,8 @@ export async function startRaftPool(
     bootstrap_expect: 3,
     retry_join: [`127.0.0.1:${portsOf(0).serfLan}`],
     retry_interval: '1s',
-    performance: { raft_multiplier: raftMultiplier },
     limits: { http_max_conns_per_client: 10_000 },
+    ...extra,
   };
   writeFileSync(file, JSON.stringify(settings));
   const servers = [0, 1, 2].map((index) => {

@@ -83,7 +83,8 @@ async function compareFailover(): Promise<void> {
   const pools = new Map([['Proconsul', await startRaftPool({}, cleanup)]]);
   if (consul !== undefined) {
     pools.set('Consul', await startRaftPool({ consul }, cleanup));
-    pools.set('Consul, multiplier 1', await startRaftPool({ consul, raftMultiplier: 1 }, cleanup));
+    const extra = { performance: { raft_multiplier: 1 } };
+    pools.set('Consul, multiplier 1', await startRaftPool({ consul, extra }, cleanup));
   }
   const results = await Promise.all(
     [...pools].map(async ([name, pool]) => {

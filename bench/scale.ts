@@ -7,15 +7,13 @@
  * Each node has 17 instances with one check each, and one watcher (`ulimit -n`). A service has ten instances.
  */
 
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Agent, interceptors, request } from 'undici';
-import { fetchJson } from '../launch/pool.ts';
+import { fetchJson, type LocalAgentProcess } from '../launch/pool.ts';
 import { cpuUs, residentKib } from './process-usage.ts';
-import { type BenchPool, type BenchServer, startConsul, startProconsul } from './raft-pool.ts';
+import { type RaftPool, startRaftPool } from './raft-pool.ts';
 
 const INSTANCES_PER_NODE = 17;
 const INSTANCES_PER_SERVICE = 10;
@@ -29,14 +27,9 @@ const READ_MODES = { default: '', stale: '&stale', cached: '&cached' };
 const IDLE_CPU = 150;
 const TIMEOUT_MS = 120_000;
 /** Consul's defaults, without the connection limit. */
-const SETTINGS = {
-  snapshotThreshold: 16_384,
-  snapshotInterval: '30s',
-  raftMultiplier: 5,
-  extra: { limits: { http_max_conns_per_client: 0 } },
-};
+const SETTINGS = { limits: { http_max_conns_per_client: 0 } };
 /** The write-ahead log is Consul's faster log store. */
-const CONSUL_SETTINGS = { ...SETTINGS, extra: { ...SETTINGS.extra, raft_logstore: { backend: 'wal' } } };
+const CONSUL_SETTINGS = { ...SETTINGS, raft_logstore: { backend: 'wal' } };
 
 type Report = Map<string, number>;
 
@@ -55,19 +48,16 @@ const dispatcher = new Agent().compose(interceptors.responseError());
 
 const { consul } = flags;
 const products = Object.entries({
-  proconsul: (folder: string) => startProconsul(folder, SETTINGS),
-  ...(consul !== undefined && { consul: (folder: string) => startConsul(consul, folder, CONSUL_SETTINGS) }),
+  proconsul: { extra: SETTINGS },
+  ...(consul !== undefined && { consul: { consul, extra: CONSUL_SETTINGS } }),
 }).filter(([name]) => name === (flags.only ?? name));
 if (products.length === 0) throw new Error('--only must be proconsul, or consul together with --consul');
 
 const reports: Report[] = [];
-for (const [name, start] of products) {
+for (const [name, options] of products) {
   console.error(`  … ${name}`);
   await using cleanup = new AsyncDisposableStack();
-  const folder = mkdtempSync(join(tmpdir(), 'proconsul-bench-scale-'));
-  cleanup.defer(() => rmSync(folder, { recursive: true, force: true }));
-  const pool = await start(folder);
-  cleanup.defer(() => pool.stop());
+  const pool = await startRaftPool(options, cleanup);
   const report: Report = new Map();
   reports.push(report);
   await measure(pool, (row, value) => {
@@ -89,11 +79,11 @@ for (const row of reports[0]?.keys() ?? [])
     reports.map((report) => Number(report.get(row)).toFixed(1)),
   );
 
-async function measure(pool: BenchPool, record: (row: string, value: number) => void): Promise<void> {
+async function measure(pool: RaftPool, record: (row: string, value: number) => void): Promise<void> {
   const { servers } = pool;
   const leader = await pool.leader();
   const largestMib = (kibOf: (pid: number) => number) =>
-    Math.max(...servers.map((server) => kibOf(server.pid()))) / 1024;
+    Math.max(...servers.map((server) => kibOf(server.process.pid))) / 1024;
   const startUs = cpuUs(pidsOf(servers));
   record('largest RSS, empty, MiB', largestMib(residentKib));
   record('load, s', await secondsOf(() => load(leader)));
@@ -115,15 +105,15 @@ async function measure(pool: BenchPool, record: (row: string, value: number) => 
   // This makes Consul store a snapshot, so that it restarts from one as a long-running server would.
   record('save a snapshot, s', await secondsOf(() => download(`${follower.url}/v1/snapshot?stale`)));
   record('peak RSS, MiB', largestMib(peakResidentKib));
-  await follower.crash();
+  await follower.process.stop('SIGKILL');
   await setOutput(leader, 0, 'restart');
   record('restart a follower until it is current, s', await secondsOf(() => restart(follower)));
-  record('peak RSS of the restarted follower, MiB', peakResidentKib(follower.pid()) / 1024);
+  record('peak RSS of the restarted follower, MiB', peakResidentKib(follower.process.pid) / 1024);
   await requireAllChecks(follower);
 }
 
 /** Registers every node with transactions, the fastest route into both products. */
-async function load(leader: BenchServer): Promise<void> {
+async function load(leader: LocalAgentProcess): Promise<void> {
   let next = 0;
   const writer = async () => {
     while (next < nodes) {
@@ -159,11 +149,11 @@ function checkOperation(instance: number, Status: string, Output: string): objec
 }
 
 /** Changes a check of the service with this number. */
-function setOutput(leader: BenchServer, service: number, output: string): Promise<void> {
+function setOutput(leader: LocalAgentProcess, service: number, output: string): Promise<void> {
   return transact(leader, [checkOperation(service, 'warning', output)]);
 }
 
-async function transact({ url }: BenchServer, operations: readonly object[]): Promise<void> {
+async function transact({ url }: LocalAgentProcess, operations: readonly object[]): Promise<void> {
   const { body } = await request(`${url}/v1/txn`, {
     method: 'PUT',
     body: JSON.stringify(operations),
@@ -178,8 +168,8 @@ async function transact({ url }: BenchServer, operations: readonly object[]): Pr
  * @returns the milliseconds from sending each change until its last watcher has it, sorted
  */
 async function propagate(
-  servers: readonly BenchServer[],
-  leader: BenchServer,
+  servers: readonly LocalAgentProcess[],
+  leader: LocalAgentProcess,
   query: string,
   output: string,
 ): Promise<number[]> {
@@ -219,7 +209,7 @@ async function download(url: string): Promise<void> {
 }
 
 /** Resolves when the server returns, from its own state, the change that was made while it was down. */
-async function restart(server: BenchServer): Promise<void> {
+async function restart(server: LocalAgentProcess): Promise<void> {
   server.restart();
   await until('the restarted server', async () => {
     await sleep(50);
@@ -231,13 +221,13 @@ async function restart(server: BenchServer): Promise<void> {
   });
 }
 
-async function requireAllChecks({ url }: BenchServer): Promise<void> {
+async function requireAllChecks({ url }: LocalAgentProcess): Promise<void> {
   const { text } = await read(`${url}/v1/health/state/any?stale`);
   const count = text.split('"service:i-').length - 1;
   if (count !== nodes * INSTANCES_PER_NODE) throw new Error(`the restarted server has ${count} checks`);
 }
 
-function untilIdle(servers: readonly BenchServer[]): Promise<void> {
+function untilIdle(servers: readonly LocalAgentProcess[]): Promise<void> {
   return until('the servers to be idle', async () => {
     const startUs = cpuUs(pidsOf(servers));
     await sleep(1000);
@@ -256,8 +246,8 @@ async function secondsOf(work: () => Promise<unknown>): Promise<number> {
   return (performance.now() - startMs) / 1000;
 }
 
-function pidsOf(servers: readonly BenchServer[]): number[] {
-  return servers.map((server) => server.pid());
+function pidsOf(servers: readonly LocalAgentProcess[]): number[] {
+  return servers.map((server) => server.process.pid);
 }
 
 function peakResidentKib(pid: number): number {
