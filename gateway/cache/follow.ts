@@ -27,8 +27,8 @@ export interface FollowOptions {
   readonly limitBytes: number;
   /** Pauses after each response in proportion to its size, for at most half the wait. Default: no pause. */
   readonly maxBytesPerSecond?: number | undefined;
-  /** Called for every successful response, including unchanged ones. */
-  readonly onResponse: (response: BufferedResponse, index: number) => void;
+  /** Called for every successful response, including unchanged ones. It may return `REREAD`. */
+  readonly onResponse: (response: BufferedResponse, index: number) => unknown;
   /** Called for a transient error, which is retried. */
   readonly onFailure: (error: ConsulError) => void;
   /**
@@ -39,6 +39,9 @@ export interface FollowOptions {
   readonly clock: Clock;
   readonly random: Random;
 }
+
+/** Requests a read without `?index`, whose response is still checked against the last index. */
+export const REREAD = Symbol('reread');
 
 interface Reply {
   readonly response: BufferedResponse;
@@ -95,7 +98,7 @@ export function follow(options: FollowOptions): () => void {
     needsLeader = found < index && !needsLeader && mayBeStale(options.target);
     if (needsLeader) return { index: undefined };
     index = found;
-    options.onResponse(response, index);
+    if (options.onResponse(response, index) === REREAD) return { index: undefined };
     const transferMs =
       (1000 * response.body.length) / (options.maxBytesPerSecond ?? Number.POSITIVE_INFINITY);
     pacedMs = Math.floor(Math.min(transferMs, options.waitMs() / 2));

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { isBuffered, type UpstreamResponse } from '../../http/message.ts';
 import { fakeRead } from '../../testing/fake-read.ts';
@@ -291,4 +292,38 @@ test('a stream does not join a feed from an earlier permission epoch', async () 
   await stream('kv=');
   await stream('kv=');
   expect(changes.size()).toMatchObject({ feeds: 2, streams: 3 });
+});
+
+test('a lagging server does not take a stream back when new permissions require the whole list', async () => {
+  const { env } = fakeRead();
+  const instance = (ServicePort: number) => ({ Node: 'n1', ServiceID: 'web', ServicePort });
+  const responses = [
+    [10, { Since: 0, Visibility: 'before', Nodes: [instance(2)] }],
+    [11, { Since: 10, Visibility: 'after', Nodes: [instance(3)] }],
+    [9, { Since: 0, Visibility: 'before', Nodes: [instance(1)] }],
+    [11, { Since: 0, Visibility: 'after', Nodes: [instance(3)] }],
+  ] as const;
+  const targets: string[] = [];
+  const changes = createChanges({
+    dispatch: async ({ target }) => {
+      const [index, body] = responses[targets.push(target) - 1] ?? (await new Promise<never>(() => {}));
+      await sleep(env.clock, 100);
+      return {
+        status: 200,
+        headers: ['X-Consul-Index', `${index}`],
+        body: Buffer.from(JSON.stringify(body)),
+      };
+    },
+    tokens: { since: () => Number.NEGATIVE_INFINITY },
+    maxFeeds: 1,
+    maxBytes: 4e6,
+    lingerMs: 0,
+    ...env,
+  });
+  const opened = changes
+    .open({ method: 'GET', target: '/v1/watch?service=web&stale', headers: [] })
+    .then(reader);
+  await env.clock.advanceAsync(1000);
+  expect((await opened).events.map(({ data }) => data.index)).toEqual([10, 11]);
+  expect(targets[3]).toBe('/v1/catalog/service/web?changes');
 });

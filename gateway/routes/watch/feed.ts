@@ -2,7 +2,7 @@
 
 import type { Clock, Random } from '../../../shared/env.ts';
 import { inBatches } from '../../cache/coalesce.ts';
-import { follow } from '../../cache/follow.ts';
+import { follow, REREAD } from '../../cache/follow.ts';
 import { type BufferedResponse, type HeaderList, textResponse } from '../../http/message.ts';
 import type { Dispatch } from '../../upstream/request.ts';
 import { isOverLimit } from '../../upstream/transport.ts';
@@ -35,7 +35,7 @@ export class Feed {
   idleSinceMs = 0;
   /** Called after each upstream response, in batches. */
   readonly listeners = new Set<() => void>();
-  #stop: () => void;
+  readonly close: () => void;
   readonly #clock: Clock;
 
   constructor(topic: Topic, headers: HeaderList, options: FeedOptions) {
@@ -51,41 +51,34 @@ export class Feed {
       this.isRefused = true;
       notify(response);
     };
-    const start = () =>
-      follow({
-        ...options,
-        target: upstreamTarget(topic),
-        headers,
-        waitMs: () => WAIT_MS,
-        onResponse,
-        onFailure: (error) => {
-          this.isExhausted = isOverLimit(error);
-          if (this.isExhausted) this.close();
-          notify(textResponse(error.status, error.message));
-        },
-        onRefusal: refuse,
-      });
-    const onResponse = ({ body }: BufferedResponse, index: number) => {
-      const update = updateOf(topic.kind, body);
-      const isUsable = update !== undefined && this.history.canApply(update);
-      if (isUsable) {
-        this.history.apply(index, update);
-        needsWhole = false;
-        return notify(undefined);
-      }
-      this.close();
-      if (update === undefined || needsWhole)
-        return refuse(textResponse(502, `The agent's response for ${topic.name} is not valid.`));
-      // The permissions have changed. A new loop starts with a read of the whole topic.
-      needsWhole = true;
-      this.#stop = start();
-    };
     let needsWhole = true;
-    this.#stop = start();
-  }
-
-  close(): void {
-    this.#stop();
+    this.close = follow({
+      ...options,
+      target: upstreamTarget(topic),
+      headers,
+      waitMs: () => WAIT_MS,
+      onResponse: ({ body }, index) => {
+        const update = updateOf(topic.kind, body);
+        if (update !== undefined && this.history.canApply(update)) {
+          this.history.apply(index, update);
+          needsWhole = false;
+          return notify(undefined);
+        }
+        if (update === undefined || needsWhole) {
+          this.close();
+          return refuse(textResponse(502, `The agent's response for ${topic.name} is not valid.`));
+        }
+        // The permissions have changed, so the delta does not apply.
+        needsWhole = true;
+        return REREAD;
+      },
+      onFailure: (error) => {
+        this.isExhausted = isOverLimit(error);
+        if (this.isExhausted) this.close();
+        notify(textResponse(error.status, error.message));
+      },
+      onRefusal: refuse,
+    });
   }
 
   /** Whether the last upstream request succeeded. */
