@@ -45,6 +45,20 @@ test('retained responses leave half of the views to stale reads', async () => {
   expect(await readThrice(`${TARGET}2`)).not.toContain(304);
 });
 
+test.each(['hold', 'lookup'] as const)(
+  'a retained response yields its place to a view opened by %s',
+  async (by) => {
+    const { views, readThrice, clock } = setUp({ maxViews: 2 });
+    const staleRead = (name: string) => internalRead(`/v1/health/service/${name}?stale`, []);
+    await readThrice();
+    await views.hold(staleRead('a'), 60_000);
+    await readThrice();
+    for (let i = 0; i < 3; i++) await views[by](staleRead('b'), 60_000);
+    await clock.advanceAsync(100);
+    for (const name of ['a', 'b']) expect(views.lastKnown(staleRead(name)), name).toBeDefined();
+  },
+);
+
 test.each(['/v1/acl/tokens', `${TARGET}?token=secret`, `${TARGET}?index=5`, `${TARGET}?stale`])(
   '%s is not retained',
   async (target) => {

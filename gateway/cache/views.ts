@@ -111,10 +111,14 @@ interface State extends BufferedResponse {
   rendered: { readonly response: ViewResponse; readonly contactMs: number } | undefined;
 }
 
-/** Invariant: `views` is ordered from least to most recently used; `bytes` is the sum over them. */
+/**
+ * Invariant: `views` is ordered from least to most recently used; `bytes` is the sum over them; `retainedViews` is the
+ * subset with a retained response.
+ */
 export function createViews(options: ViewsOptions): Views {
   const { clock, maxBytes, maxViews } = options;
   const views = new Map<string, View>();
+  const retainedViews = new Map<string, View>();
   const tallies = new LruCache<string, Tally>(MAX_COUNTED);
   let bytes = 0;
   let newest: View | undefined;
@@ -125,13 +129,22 @@ export function createViews(options: ViewsOptions): Views {
     view.stop();
     if (view === newest) newest = undefined;
     view.ready.resolve();
+    retainedViews.delete(key);
     if (views.delete(key)) bytes -= view.bytes;
   };
+  /** Retained responses go first, because losing one costs only a transfer. */
+  const evictRetainedTo = (count: number): void => {
+    for (const [key, view] of retainedViews) {
+      if (views.size <= count && bytes < maxBytes) return;
+      close(key, view);
+    }
+  };
   const evictTo = (count: number): boolean => {
+    evictRetainedTo(count);
     const nowMs = clock.monotonicMs();
     for (const [key, view] of views) {
       if (views.size <= count && bytes <= maxBytes) return true;
-      if (views.size > count && view.retained === undefined && nowMs - view.usedMs < HOT_MS) return false;
+      if (views.size > count && nowMs - view.usedMs < HOT_MS) return false;
       close(key, view);
     }
     return views.size <= count;
@@ -208,10 +221,12 @@ export function createViews(options: ViewsOptions): Views {
     if (++tally.count >= MIN_READS) open(query, IDLE_MS, WAIT_MS);
     if (!isCurrent) tallies.set(query.key, tally);
   };
-  /** Never evicts, because more held views than capacity would thrash. */
+  /** Evicts only retained responses, because more held views than capacity would thrash. */
   const openHeld = (query: ViewQuery, idleMs: number): View | undefined => {
     const isRefused = (tallies.get(query.key)?.refusedUntilMs ?? 0) > clock.monotonicMs();
-    if (isRefused || views.size >= maxViews() || bytes >= maxBytes) return undefined;
+    if (isRefused) return undefined;
+    evictRetainedTo(maxViews() - 1);
+    if (views.size >= maxViews() || bytes >= maxBytes) return undefined;
     return open(query, idleMs, HELD_WAIT_MS);
   };
   const use = (key: string, view: View): void => {
@@ -271,6 +286,7 @@ export function createViews(options: ViewsOptions): Views {
       if (isStopped || views.size >= maxViews() / 2 || bytes + size > maxBytes / 4) return;
       const view = add(target, false, IDLE_MS, 0);
       view.retained = retained;
+      retainedViews.set(target, view);
       grow(view, size);
     },
     size: () => ({ count: views.size, bytes }),
