@@ -59,7 +59,7 @@ test.each([1, 2])('exits 1 when the address is in use, with %i processes', async
   const { host } = new URL(pool.node('s1').url);
   const { output, closed } = run([`-nodes=http://${host}`, `-listen=${host}`, `-processes=${processes}`]);
   expect(await closed).toEqual([1, null]);
-  expect(output.stderr).toContain('EADDRINUSE');
+  expect(output.stderr).toMatch(/^(proconsul-gateway: .*EADDRINUSE.*\n)+$/);
   await pool.stop();
 });
 

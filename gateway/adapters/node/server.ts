@@ -42,10 +42,14 @@ async function main(args: readonly string[]): Promise<number | undefined> {
   const starting = import('./start.ts').then(({ startGateway }) =>
     startGateway({ settings: settingsPerProcess(settings, processes), logger }),
   );
-  process.on('SIGHUP', async () => (await starting).reload());
+  // A failed start is reported once, by the caller. The primary may still signal this worker afterwards.
+  const started = starting.catch(() => undefined);
+  process.on('SIGHUP', async () => (await started)?.reload());
   const stop = async (signal: string) => {
     logger.info('stopping', { signal });
-    await (await starting).stop();
+    const gateway = await started;
+    if (gateway === undefined) return;
+    await gateway.stop();
     process.exit(0);
   };
   process.once('SIGINT', stop);
