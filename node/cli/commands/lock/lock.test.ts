@@ -67,6 +67,22 @@ test('reports a failed child, which affects the exit code only with -child-exit-
   );
 });
 
+test('needs no agent:read permission, but a known token', async () => {
+  const lockWith = async (body: string) => {
+    await agent.close();
+    agent = await startFakeAgent({ ...kv.routes, 'GET /v1/agent/self': { status: 403, body } });
+    return runCli(['lock', 'app', 'true'], agent);
+  };
+  expect(await lockWith("Permission denied: lacks permission 'agent:read'")).toEqual({
+    code: 0,
+    out: '',
+    err: '',
+  });
+  expect((await lockWith('ACL not found')).err).toBe(
+    'Error querying Consul agent: Unexpected response code: 403 (ACL not found)\n',
+  );
+});
+
 test('it waits for the holder, and starts when the lock is free', async () => {
   kv.sessions.set('other', { name: '', ttl: '', behavior: '' });
   kv.put('app/.lock', '', LOCK, 'other');

@@ -1,9 +1,11 @@
 /** `lock`: runs a command while holding a lock or a semaphore slot. */
 
+import { RequestError } from '../../../../shared/client/transport.ts';
 import { pause } from '../../../../shared/env.ts';
 import { messageOf } from '../../../../shared/errors.ts';
+import type { ApiClient } from '../../api-client.ts';
 import { type Child, startChild } from '../../child-process.ts';
-import { type ClientCall, clientCommand, ownNode } from '../../client-command.ts';
+import { type ClientCall, clientCommand } from '../../client-command.ts';
 import { bool, type CliIo, duration, int, text, withErrorPrefix } from '../../command.ts';
 import { acquireLock } from './hold.ts';
 import { keyLock } from './key-lock.ts';
@@ -55,7 +57,7 @@ export const command = clientCommand({
     if (timeoutMs < 0) throw new Error('Timeout must be positive');
     const prefix = given.replace(/^\//, '');
     if (limit > 1 && prefix === '') throw new Error('Lock setup failed: missing prefix');
-    await ownNode(client);
+    await withErrorPrefix('Error querying Consul agent', checkConnection(client));
     const logVerbose = (text: string) => (flags.verbose ? io.out(`${text}\n`) : undefined);
     const key = `${prefix.replace(/\/+$/, '')}/.lock`.replace(/^\//, '');
     logVerbose(
@@ -76,6 +78,15 @@ export const command = clientCommand({
     return isChildOk || !flags['child-exit-code'] ? 0 : EXIT_CHILD_FAILED;
   },
 });
+
+/** A denial proves that the agent responds and knows the token; a lock needs no `agent:read`. */
+async function checkConnection(client: ApiClient): Promise<void> {
+  try {
+    await client.get('/v1/agent/self');
+  } catch (error) {
+    if (!(error instanceof RequestError && error.reason.startsWith('Permission denied'))) throw error;
+  }
+}
 
 /** Terminates the child if the lock is lost or the user interrupts. @returns whether the child succeeded */
 async function runChild(
