@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { documentedCommands, documentedExamples, documentedPage } from '../e2e/documented-commands.ts';
+import { canUseNamespaces } from '../e2e/tools.ts';
 import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
 
 const PAGES = [
@@ -24,6 +25,7 @@ const PAGES = [
 const END_OF_EXAMPLE = '-- end of example --';
 /** Where `.ci/run` installs `jq`. */
 const CI_PROGRAMS = join(import.meta.dirname, '../../.cache/conda/programs/bin');
+const CLI = join(import.meta.dirname, '../../packaging/proconsul.cjs');
 
 const cluster = new ReleaseCluster();
 const bin = join(cluster.folder, 'bin');
@@ -33,7 +35,7 @@ let gateway: Machine;
 
 beforeAll(async () => {
   mkdirSync(bin);
-  writeProgram('proconsul', `exec "${process.execPath}" "${CURRENT.agent}" "$@"`);
+  writeProgram('proconsul', `exec "${process.execPath}" "${CLI}" "$@"`);
   writeFileSync(watchesFile, '');
   await cluster.init(CURRENT, 1);
   server = await cluster.agent('server1', {}, 'server1', [`-config-file=${watchesFile}`]);
@@ -99,6 +101,27 @@ test('the common policies of acl-rules.md suffice for their tasks', async () => 
     const { ID } = await call('PUT', 'session/create', { TTL: '1h' });
     expect(await call('PUT', `kv/locks/${machine.name}?acquire=${ID}`)).toBe(true);
   }
+});
+
+test.runIf(canUseNamespaces())('the one-machine trial of security.md is secured and serves DNS', async () => {
+  const [trial] = documentedCommands('security.md', 'Creating a secured cluster');
+  const script = `ip link set lo up
+    ${trial}
+    until proconsul services register -name web -address 10.0.0.7; do sleep 0.2; done
+    curl -s http://127.0.0.1:8500/v1/kv/any
+    until dig @127.0.0.1 -p 8600 +short web.service.consul | grep 10.0.0.7; do sleep 0.2; done`;
+  // The background processes end with their PID namespace.
+  const { stdout } = await promisify(execFile)(
+    'unshare',
+    ['--net', '--pid', '--kill-child', 'bash', '-ec', script],
+    {
+      cwd: mkdtempSync(join(cluster.folder, 'shell-')),
+      env: { PATH: `${bin}:${process.env.PATH}:${CI_PROGRAMS}` },
+      timeout: 60_000,
+      killSignal: 'SIGKILL',
+    },
+  );
+  expect(stdout).toMatch(/Permission denied: anonymous token.*10\.0\.0\.7/s);
 });
 
 function writeProgram(name: string, script: string) {
