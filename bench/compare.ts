@@ -22,7 +22,7 @@ import { isNginxInstalled } from './nginx.ts';
 import { cpuUs } from './process-usage.ts';
 import { HEALTH_PATHS, INSTANCES, KEY_PATHS, populate, type Registry } from './registry-workload.ts';
 import { findLeader, startTargetsCluster } from './targets-cluster.ts';
-import { median, randomIndex, VALUE } from './workloads.ts';
+import { median, randomIndex, VALUE, withNewValue } from './workloads.ts';
 
 interface Subject {
   readonly name: string;
@@ -200,7 +200,8 @@ async function measure({ paths, body }: Row, subject: Subject, durationMs: numbe
   const { url, pids, registry, query = '' } = subject;
   const method = body === undefined ? 'GET' : 'PUT';
   const requests = paths.map((path) => httpRequestBytes(method, url, path + query, body, registry.token));
-  const request = (n: number) => requests[randomIndex(n) % requests.length] as Buffer;
+  const pick = (n: number) => requests[randomIndex(n) % requests.length] as Buffer;
+  const request = body === undefined ? pick : (n: number) => withNewValue(pick(n));
   const startUs = cpuUs(pids);
   const [result] = await Promise.all([
     runHttpLoad({ url, connections: CONNECTIONS, durationMs, request }),

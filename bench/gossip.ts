@@ -1,6 +1,6 @@
 /**
  * Simulates a large gossip pool on the agent's SWIM code with the default LAN timers, without and with packet loss.
- * Times are simulated, so the results depend only on the seed. 5,000 members need 6 GB of memory.
+ * Times are simulated, so the results depend only on the seed. 5,000 members need 6 GB of memory and 17 minutes.
  *
  * npm run bench:gossip -- [--members 5000] [--loss 5] [--seconds 120] [--seed 1]
  */

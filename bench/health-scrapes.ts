@@ -6,6 +6,7 @@ import { startProcess } from '../launch/process.ts';
 import { eventually } from '../shared/testing/eventually.ts';
 import { freePorts } from '../shared/testing/ports.ts';
 import type { TargetsCluster } from './targets-cluster.ts';
+import { median } from './workloads.ts';
 
 interface ScrapeOptions {
   readonly cluster: TargetsCluster;
@@ -88,8 +89,4 @@ async function addInstance({ urls }: TargetsCluster, n: number): Promise<void> {
     body: JSON.stringify({ Node: 'external', Address: '192.0.2.1', Service: { Service: `host-added-${n}` } }),
   });
   if (!response.ok) throw new Error(`registration failed: ${await response.text()}`);
-}
-
-function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1] ?? Number.NaN;
 }

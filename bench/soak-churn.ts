@@ -51,7 +51,7 @@ export class Churn {
   /** Adds an entry to the token caches of each process, faster than an application does. */
   async useTokenOnce(n: number, agents: readonly string[]): Promise<void> {
     const { AccessorID, SecretID: token } = await this.#createToken(`job-${n}`, false);
-    // A stale read fails until the token has replicated.
+    // The token must have replicated even to a slow follower.
     await sleep(LIFETIME_MS);
     await this.#call({ ...this.#gateway, token }, 'GET', `catalog/service/job-${n}?stale`);
     for (const origin of agents) await this.#call({ origin, token }, 'GET', 'catalog/datacenters?cached');

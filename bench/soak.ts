@@ -6,7 +6,7 @@
  *
  * `--samples` saves all samples as JSON lines. Runs under 30 minutes report growth, because caches are still filling.
  * `--heap-snapshots` saves a client agent's heap when the first window opens and at the end, for comparison in Chrome's
- * DevTools. Taking a snapshot raises that agent's RSS.
+ * DevTools. A snapshot pauses the workload and raises that agent's RSS, so such a run may report growth.
  */
 
 import { once } from 'node:events';

@@ -72,8 +72,18 @@ function onKeys(method: string, keyOf: (n: number) => number, body?: Buffer): Ht
     const all = Array.from({ length: KEYS }, (_, key) =>
       httpRequestBytes(method, url, `/v1/kv/bench/${key}`, body),
     );
-    return (n) => all[keyOf(n) % KEYS] as Buffer;
+    const request = (n: number) => all[keyOf(n) % KEYS] as Buffer;
+    return body === undefined ? request : (n) => withNewValue(request(n));
   };
+}
+
+let valuesWritten = 0;
+
+/** Copies a put and makes its value unique, because Proconsul and Consul skip a put that changes nothing. */
+export function withNewValue(put: Buffer): Buffer {
+  const copy = Buffer.from(put);
+  copy.writeUInt32BE(++valuesWritten, copy.length - 4);
+  return copy;
 }
 
 /** A deterministic pseudo-random sequence (multiplicative hashing; Knuth, TAOCP 3, §6.4). */
