@@ -27,9 +27,12 @@ export function visibleChanges<Entry>(
   filter: AclFilter,
   visible: (entries: Entry[], filter: AclFilter) => Entry[],
 ): InstanceChanges<Entry> {
+  const keys = [filter.visibilityKey('node'), filter.visibilityKey('service')];
+  // A caller who may read no instance does not learn which indexes the service has had.
+  const readsNothing = keys.includes('none');
   return {
-    Since,
-    Visibility: `${filter.visibilityKey('node')} ${filter.visibilityKey('service')}`,
+    Since: readsNothing ? 0 : Since,
+    Visibility: readsNothing ? '' : keys.join(' '),
     Changed: visibleInstances(Changed, filter),
     Nodes: visible(Nodes, filter),
   };

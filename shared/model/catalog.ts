@@ -475,7 +475,7 @@ export type InstanceName = Static<typeof InstanceName>;
 export interface InstanceChanges<Entry> {
   /** The index of the earlier version; 0 if `Nodes` is the whole list. */
   Since: number;
-  /** Identifies the caller's read permissions. The difference applies only to a list read with the same ones. */
+  /** Identifies the caller's read permissions; '' for none. A difference applies only to a list read with the same ones. */
   Visibility: string;
   /** The instances to remove from the earlier version before adding `Nodes`. */
   Changed: InstanceName[];

@@ -50,7 +50,7 @@ export function changesOf<Args extends { readonly service: string; readonly sinc
     const changed = changedInstances(tables, args.service, args.since);
     const found = yield* list(changed === undefined ? tables : withOnlyInstances(tables, changed), args);
     const Since = changed === undefined ? 0 : args.since;
-    return { ...found, value: { Since, Visibility: '', Changed: changed ?? [], Nodes: found.value } };
+    return { ...found, value: { Since, Visibility: 'all', Changed: changed ?? [], Nodes: found.value } };
   });
 }
 
