@@ -123,9 +123,21 @@ async function populate(cluster: Installation): Promise<Tokens> {
     const outcome = await outcomeOf(send('PUT', '/v1/agent/service/register', application, definition));
     if (outcome !== 'ok') throw new Error(`${service.name} could not be registered: ${outcome}`);
   }
-  for (const service of SERVICES.toReversed())
-    await eventually(async () => (await lookUpOverUdp(service)) === 'ok', `${service.name} to resolve`);
+  const untilResolved = (service: Service) =>
+    eventually(async () => {
+      // On a slow machine, the TTL has expired since the registration.
+      if (BUSY.includes(service)) await heartbeat(service, application);
+      return (await lookUpOverUdp(service)) === 'ok';
+    }, `${service.name} to resolve`);
+  // The gateway's processes do not reliably share the answers from the first second of a token's use.
+  for (const service of BUSY) await untilResolved(service);
+  await pause(SETTLE_MS);
+  for (const service of SERVICES.toReversed()) await untilResolved(service);
   return { application, discovery: cluster.token('discovery'), monitoring };
+}
+
+function heartbeat({ name }: Service, token: string): Promise<string> {
+  return outcomeOf(send('PUT', `/v1/agent/check/pass/service:${name}`, token));
 }
 
 function startClients(load: Load, { application, discovery, monitoring }: Tokens): void {
@@ -145,9 +157,7 @@ function startClients(load: Load, { application, discovery, monitoring }: Tokens
   void load.every(500, 'metrics', () =>
     outcomeOf(send('GET', '/metrics', monitoring), 'proconsul_gateway_outage'),
   );
-  void load.every(100, 'heartbeat', (count) =>
-    outcomeOf(send('PUT', `/v1/agent/check/pass/service:${nth(BUSY, count).name}`, application)),
-  );
+  void load.every(100, 'heartbeat', (count) => heartbeat(nth(BUSY, count), application));
   void load.every(20, 'write', (count) => outcomeOf(send('PUT', '/v1/kv/app', application, count)));
 }
 
