@@ -26,8 +26,8 @@ test('the README links to every page', () => {
   ).toEqual([]);
 });
 
-test('only the pages about upgrades, storage and measurements name a release', () => {
-  const allowed = ['CHANGELOG.md', 'docs/upgrading.md', 'docs/storage.md', 'docs/performance.md'];
+test('only the pages about upgrades and storage name a release', () => {
+  const allowed = ['CHANGELOG.md', 'docs/upgrading.md', 'docs/storage.md'];
   const releases = captures(proseOf('CHANGELOG.md'), /^## \[?(\d+\.\d+\.\d+)/gm);
   expect(releases).toContain('0.3.0');
   const mentions = PAGES.filter((page) => !allowed.includes(page)).flatMap((page) =>
