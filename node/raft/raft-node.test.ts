@@ -53,6 +53,41 @@ it('reports disk writes, entries sent and reply latencies to the observer', asyn
   expect([...replies].sort()).toEqual(others.flatMap((id) => [`append ${id}`, `heartbeat ${id}`]).sort());
 });
 
+describe('proposals that arrive during replication', () => {
+  /** Proposes one command every millisecond. @returns the size of each append to one follower */
+  async function batchesOver(delayMs: number, count: number): Promise<number[]> {
+    const sent = new Map<string, number[]>();
+    const replication = {
+      stored() {},
+      replied() {},
+      sent: (peer: string, entries: number) => void sent.set(peer, [...(sent.get(peer) ?? []), entries]),
+    };
+    const three = await cluster({ node: { replication }, maxDiskDelayMs: 0 });
+    const { node } = await three.elected();
+    await three.advance(1000);
+    three.network.faults = { ...three.network.faults, minDelayMs: delayMs, maxDelayMs: delayMs };
+    sent.clear();
+    const proposals = [];
+    for (let n = 0; n < count; n++) {
+      proposals.push(node.propose(bytes(`${n}`)));
+      await three.advance(1);
+    }
+    const results = await three.settled(Promise.all(proposals));
+    expect(results.map(({ result }) => result)).toEqual(proposals.map((_, n) => `done ${n}`));
+    return [...sent.values()][0];
+  }
+
+  it('form one batch', async () => {
+    expect(await batchesOver(5, 8)).toEqual([1, 7]);
+  });
+
+  it('wait at most 20 ms on a slow link', async () => {
+    const batches = await batchesOver(100, 70);
+    expect(batches).toHaveLength(5);
+    expect(Math.max(...batches)).toBeLessThanOrEqual(21);
+  });
+});
+
 describe('a single server', () => {
   it('elects itself immediately and retains acknowledged writes across a crash', async () => {
     const one = await cluster({ size: 1 });

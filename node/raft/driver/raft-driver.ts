@@ -79,7 +79,10 @@ export class RaftDriver implements RaftNode {
         this.#checkStorage();
         this.#step({ kind: 'tick' });
       },
-      nextDeadlineMs: () => (this.#isEnded ? undefined : this.#running?.core.nextDeadlineMs()),
+      nextDeadlineMs: () =>
+        this.#isEnded || this.#running === undefined
+          ? undefined
+          : Math.min(this.#running.core.nextDeadlineMs(), this.#requests.batchDueMs),
     });
   }
 

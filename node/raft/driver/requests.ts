@@ -17,6 +17,11 @@ interface Waiter {
 
 /** Maximum membership changes queued behind an uncommitted one. */
 const MAX_WAITING_CHANGES = 16;
+/**
+ * Each batch costs every server an fsync and a message, so proposals wait for the previous batch to commit. After this
+ * long they are pipelined behind it, which bounds the latency added on slow links.
+ */
+const MAX_BATCH_DELAY_MS = 20;
 
 interface Proposal extends Waiter {
   readonly data: Uint8Array;
@@ -49,6 +54,7 @@ export class Requests {
   /** Confirmed reads that wait until their index is applied. */
   #confirmedReads: { readonly index: LogIndex; readonly waiter: ReadWaiter }[] = [];
   #nextReadContext = 1;
+  #lastBatchMs = Number.NEGATIVE_INFINITY;
 
   propose(data: Uint8Array): Promise<{ readonly index: LogIndex; readonly result: unknown }> {
     return new Promise((resolve, reject) => {
@@ -92,9 +98,17 @@ export class Requests {
     });
   }
 
-  /** Submits this turn's proposals as one batch, and as many membership changes as the core accepts. */
+  /** When the waiting proposals are submitted at the latest. Infinity if there are none. */
+  get batchDueMs(): number {
+    return this.#proposals.length === 0 ? Number.POSITIVE_INFINITY : this.#lastBatchMs + MAX_BATCH_DELAY_MS;
+  }
+
+  /** Submits the proposals as one batch if it is due, and as many membership changes as the core accepts. */
   submit(core: RaftCore, nowMs: number): void {
-    if (this.#proposals.length > 0) this.#submitProposals(core, nowMs);
+    const { commitIndex, log, role } = core.state;
+    const isReplicating = role === 'leader' && commitIndex < log.lastIndex;
+    if (this.#proposals.length > 0 && (!isReplicating || nowMs >= this.batchDueMs))
+      this.#submitProposals(core, nowMs);
     while (this.#changes.length > 0) {
       const request = this.#changes[0] as MembershipRequest;
       const outcome = core.step({ kind: 'change-membership', change: request.change }, nowMs);
@@ -161,6 +175,7 @@ export class Requests {
   #submitProposals(core: RaftCore, nowMs: number): void {
     const proposals = this.#proposals;
     this.#proposals = [];
+    this.#lastBatchMs = nowMs;
     const commands = proposals.map((proposal) => proposal.data);
     const outcome = core.step({ kind: 'propose', commands }, nowMs);
     if (outcome.kind === 'appended') {
