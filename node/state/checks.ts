@@ -135,7 +135,9 @@ function recordHistory(
 export function* removeCheck(change: Change, nodeKey: string, existing: HealthCheck): Steps<void> {
   const { tables, index } = change;
   unindexCheck(tables, nodeKey, existing);
-  tables.checks.delete(compoundKey(nodeKey, nameKey(existing.CheckID)));
+  const id = nameKey(existing.CheckID);
+  tables.checks.delete(compoundKey(nodeKey, id));
+  tables.nodesByCheckId.delete(compoundKey(id, nodeKey));
   raiseTable(tables, 'checks', index);
   if (existing.ServiceID === '') raiseTable(tables, 'services', index);
   yield* touchCheck(change, nodeKey, existing);
@@ -153,7 +155,8 @@ export function checksOn(tables: Tables, nodeKey: string): HealthCheck[] {
 export function indexCheck(tables: Tables, nodeKey: string, check: HealthCheck): void {
   const id = nameKey(check.CheckID);
   const key = compoundKey(nodeKey, id);
-  tables.checks.set(key, check);
+  const previous = tables.checks.set(key, check);
+  if (previous === undefined) tables.nodesByCheckId.set(compoundKey(id, nodeKey), nodeKey);
   if (!passes(check)) tables.checksNotPassing.set(stateKey(check, key), check);
   if (check.ServiceID !== '') tables.checksByService.set(serviceKey(check, key), check);
   attach(tables, nodeKey, check.ServiceID, (checks) => withCheck(checks, check, id));

@@ -155,7 +155,7 @@ export function floatingPlaces(tables: Tables): QueryResult<FloatingPlace[]> {
   return resultFrom(['floating'], [topic.floating], value, 100 * value.length);
 }
 
-/** Finds the nodes that have a service or check with this ID, using one lookup per node. */
+/** Finds the nodes that have a service or check with this ID. */
 export function holders(tables: Tables, kind: 'service' | 'check', id: string): QueryResult<Holders> {
   const key = nameKey(id);
   const isService = kind === 'service';
@@ -164,13 +164,10 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
       ? tables.instances.get(compoundKey(node, key))?.service.Service
       : tables.checks.get(compoundKey(node, key))?.ServiceName;
   const placed = (isService ? tables.floatingByService : tables.floatingByCheck).get(key);
-  const found = tables.nodes.values().flatMap(({ key: nodeKey, node }) => {
-    const service = nameOn(nodeKey);
-    return service === undefined ? [] : [{ node: node.Node, service }];
-  });
+  const nodes = (isService ? tables.nodesByServiceId : tables.nodesByCheckId).values(keysUnder(key));
   const value = {
-    Nodes: found.map(({ node }) => node),
-    Services: found.map(({ service }) => service),
+    Nodes: nodes.map((node) => tables.nodes.get(node)?.node.Node ?? node),
+    Services: nodes.map((node) => nameOn(node) ?? ''),
     Carrier: placed?.node ?? null,
   };
   const changing = isService ? topic.services : topic.checksInState('any');

@@ -14,7 +14,8 @@ import { topic } from './topics.ts';
 export function replaceInstance(tables: Tables, instance: InstanceRecord): void {
   const { nodeKey, service } = instance;
   const id = nameKey(service.ID);
-  tables.instances.set(compoundKey(nodeKey, id), instance);
+  const previous = tables.instances.set(compoundKey(nodeKey, id), instance);
+  if (previous === undefined) tables.nodesByServiceId.set(compoundKey(id, nodeKey), nodeKey);
   tables.instancesByName.set(compoundKey(nameKey(service.Service), nodeKey, id), instance);
   const connect = connectName(service);
   if (connect !== undefined) {
@@ -44,7 +45,9 @@ export function storeInstance(
 export function removeInstance(change: Change, instance: InstanceRecord, nodeName: string): void {
   const { tables, index } = change;
   unindex(tables, instance);
-  tables.instances.delete(compoundKey(instance.nodeKey, nameKey(instance.service.ID)));
+  const id = nameKey(instance.service.ID);
+  tables.instances.delete(compoundKey(instance.nodeKey, id));
+  tables.nodesByServiceId.delete(compoundKey(id, instance.nodeKey));
   raiseTable(tables, 'services', index);
   leaveName(change, instance);
   touchInstance(change, instance.service);

@@ -48,6 +48,8 @@ export class Tables {
   readonly instancesByName = new OrderedMap<InstanceRecord>();
   /** (destination service name, node, service ID), for proxies and Connect-native instances. */
   readonly instancesByConnect = new OrderedMap<InstanceRecord>();
+  /** (service ID, node) → node */
+  readonly nodesByServiceId = new OrderedMap<string>();
   /** (service name), see `instance-changes`. */
   readonly instanceChanges = new OrderedMap<InstanceChangesRecord>();
   /** (exact service name) counts its instances; (exact service name, exact tag) those with the tag. */
@@ -57,6 +59,8 @@ export class Tables {
   readonly checks = new OrderedMap<HealthCheck>(catalogSize);
   /** (service name, node, check ID), checks of services. */
   readonly checksByService = new OrderedMap<HealthCheck>();
+  /** (check ID, node) → node */
+  readonly nodesByCheckId = new OrderedMap<string>();
   /** (status, node, check ID), checks that don't pass. */
   readonly checksNotPassing = new OrderedMap<HealthCheck>();
 

@@ -408,6 +408,8 @@ describe('deregistration', () => {
       'nodes',
       'instances',
       'instancesByName',
+      'nodesByServiceId',
+      'nodesByCheckId',
       'serviceTags',
       'checks',
       'checksNotPassing',
