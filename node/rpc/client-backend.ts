@@ -179,7 +179,7 @@ class RemoteBackend implements ClientBackend {
     isBlocking = false,
     signal?: AbortSignal,
   ): Promise<T> {
-    const { clock, random } = this.#o.env;
+    const { clock } = this.#o.env;
     const hold = new Hold(this.#o.env, this.#holdMs, isBlocking);
     let attempts = 0;
     for (;;) {
@@ -206,8 +206,7 @@ class RemoteBackend implements ClientBackend {
       }
       attempts++;
       // Back off only after every server has failed.
-      if (attempts % Math.max(1, this.#servers.size) === 0)
-        await sleep(clock, 1 + random.next() * hold.pauseMs, signal);
+      if (attempts % Math.max(1, this.#servers.size) === 0) await sleep(clock, hold.pauseMs(), signal);
     }
   }
 

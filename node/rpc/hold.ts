@@ -33,9 +33,14 @@ export class Hold {
     this.#attemptAtMs = this.#failingSinceMs;
   }
 
-  /** Longest pause before the next attempt, milliseconds. */
-  get pauseMs(): number {
-    return Math.max(1, this.#holdMs / PAUSE_FRACTION);
+  /** Returns a random pause before the next attempt, ≥ 1. */
+  pauseMs(): number {
+    return 1 + (this.#env.random.next() * this.#holdMs) / PAUSE_FRACTION;
+  }
+
+  /** The time until a failure is no longer retried, ≥ 1. */
+  leftMs(): number {
+    return Math.max(1, this.#failingSinceMs + this.#holdMs - this.#env.clock.monotonicMs());
   }
 
   beginAttempt(): void {

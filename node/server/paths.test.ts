@@ -175,6 +175,19 @@ describe('writes', () => {
     expect(failure).toMatchObject({ message: 'No cluster leader', code: 'no-leader' });
   });
 
+  test('that waited for an election resume over several event loop turns, in order', async () => {
+    const order = [];
+    const held = Array.from({ length: 1000 }, (_, n) => writes.apply(WRITE_CALL).then(() => order.push(n)));
+    await env.clock.advanceAsync(3000);
+    become('leader');
+    leadership.markReady();
+    await new Promise(setImmediate);
+    expect(order.length).toBeGreaterThan(0);
+    expect(order.length).toBeLessThan(200);
+    await Promise.all(held);
+    expect(order).toEqual(held.map((_, n) => n));
+  });
+
   test('a new leader waits until it is ready, and for a limited time', async () => {
     become('leader');
     const early = writes.apply(WRITE_CALL);

@@ -74,7 +74,9 @@ export class Routing {
       } catch (thrown) {
         hold.checkRetry(failureOf(thrown, signal), as);
       }
-      await leadership.changed(hold.pauseMs, signal);
+      // Without a leader, only an election can make the next attempt succeed.
+      const hasLeader = leadership.isLeader || leadership.leaderAddress !== '';
+      await leadership.changed(hasLeader ? hold.pauseMs() : hold.leftMs(), signal);
     }
   }
 

@@ -1,9 +1,10 @@
 /** Tracks the current leader and lets callers wait for leadership changes. */
 
-import { type Env, randomInt, repeat, type Timer, until } from '../../../shared/env.ts';
+import { type Env, repeat, type Timer, until } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { CacheValidity } from '../../cache/cache-validity.ts';
 import type { RaftEvent, RaftNode } from '../../raft/types.ts';
+import { TurnLimiter } from '../../rpc/turn-limiter.ts';
 
 /** How long the last-contact time is cached, to avoid computing the Raft status for every stale read. */
 const CONTACT_CACHE_MS = 10;
@@ -11,6 +12,8 @@ const CONTACT_CACHE_MS = 10;
 const CONTACT_PUBLISH_MS = 100;
 /** Below the second within which gateways expect a server to refuse a revoked token. */
 const CATCH_UP_MS = 750;
+/** Thousands of requests wait for an election. Resuming them at once would keep the new leader from sending heartbeats. */
+const RESUMED_PER_TURN = 64;
 
 export interface LastContact {
   /**
@@ -35,6 +38,7 @@ export class Leadership {
   #contact: LastContact = { ms: undefined, knownLeader: false };
   #contactAtMs = Number.NEGATIVE_INFINITY;
   readonly #waiters = new Set<() => void>();
+  readonly #turns = new TurnLimiter(RESUMED_PER_TURN);
   #isClosed = false;
   readonly #publishTimer: Timer | undefined;
 
@@ -122,17 +126,14 @@ export class Leadership {
     return this.#contact;
   }
 
-  /**
-   * Resolves on a leadership change, or after a random delay of up to `timeoutMs`. Rejects on abort or
-   * shutdown.
-   */
+  /** Resolves on a leadership change, or after `timeoutMs`. Rejects on abort or shutdown. */
   async changed(timeoutMs: number, signal?: AbortSignal): Promise<void> {
-    const { clock, random } = this.#env;
     const listen = (wake: () => void) => {
       this.#waiters.add(wake);
       return () => this.#waiters.delete(wake);
     };
-    if (!this.#isClosed) await until(clock, 1 + randomInt(random, Math.max(1, timeoutMs)), listen, signal);
+    if (!this.#isClosed) await until(this.#env.clock, timeoutMs, listen, signal);
+    await this.#turns.admit();
     if (this.#isClosed) throw new ConsulError('shutting-down', 500, 'agent is shutting down');
   }
 
