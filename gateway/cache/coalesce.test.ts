@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { Cancellation } from '../../shared/cancellation.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { Cancellation } from '../http/cancellation.ts';
 import { EMPTY, headerOf, type UpstreamResponse } from '../http/message.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../upstream/request.ts';
 import { BATCH_SIZE, createCoalescer } from './coalesce.ts';

@@ -7,10 +7,10 @@
  * every caller gets a response within its own wait.
  */
 
+import { Cancellation } from '../../shared/cancellation.ts';
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { SlotMap } from '../../shared/slots.ts';
-import { Cancellation } from '../http/cancellation.ts';
 import { headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { withoutQuery } from '../http/target.ts';
 import {

@@ -3,9 +3,9 @@
 import type { Backoff } from '../../shared/backoff.ts';
 import { type Round, runBlockingLoop } from '../../shared/blocking-loop.ts';
 import { collect } from '../../shared/body.ts';
+import { Cancellation } from '../../shared/cancellation.ts';
 import type { Clock, Random } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { Cancellation } from '../http/cancellation.ts';
 import {
   type BufferedResponse,
   type HeaderList,

@@ -1,7 +1,7 @@
 /** Streamed bodies: which ones never end, and when the others do. */
 
+import type { Cancellation } from '../../shared/cancellation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
-import type { Cancellation } from './cancellation.ts';
 import { GATEWAY_OPERATIONS } from './operations.ts';
 import { splitTarget } from './target.ts';
 

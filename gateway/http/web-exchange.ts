@@ -3,7 +3,7 @@
 import type { Context } from 'hono';
 import { getRuntimeKey } from 'hono/adapter';
 import { basePath, baseRoutePath } from 'hono/route';
-import { Cancellation } from './cancellation.ts';
+import { Cancellation } from '../../shared/cancellation.ts';
 import type { Exchange } from './exchange.ts';
 import { hasNoBody, isBuffered, NO_BODY, toHeaders } from './message.ts';
 import { isEndless, onStreamEnd } from './streams.ts';

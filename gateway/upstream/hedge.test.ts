@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { Cancellation } from '../../shared/cancellation.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { TokenBucket } from '../../shared/token-bucket.ts';
 import { createCounters } from '../counters.ts';
-import { Cancellation } from '../http/cancellation.ts';
 import { EMPTY, type UpstreamResponse } from '../http/message.ts';
 import type { Attempt } from './attempt.ts';
 import { hedging } from './hedge.ts';

@@ -3,7 +3,7 @@
  * success wins. An urgent read that is still pending after twice that time goes to the remaining servers too.
  */
 
-import { Cancellation } from '../http/cancellation.ts';
+import { Cancellation } from '../../shared/cancellation.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isQuickRead, type Upstream } from './attempt.ts';
 import { isUsable, type PoolNode } from './node-pool.ts';

@@ -2,6 +2,7 @@
  * Adds idempotency keys to writes, so that they can be retried on another agent without being applied twice.
  */
 
+import { Cancellation } from '../../shared/cancellation.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
 import {
@@ -14,7 +15,6 @@ import {
   UNKNOWN_WRITE_SESSION,
   WRITE_SESSION_PATH,
 } from '../../shared/request-id.ts';
-import { Cancellation } from '../http/cancellation.ts';
 import {
   credentials,
   headerOf,

@@ -4,6 +4,7 @@
  */
 
 import { collect } from '../../shared/body.ts';
+import { Cancellation } from '../../shared/cancellation.ts';
 import { type Clock, sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import {
@@ -13,7 +14,6 @@ import {
   MAX_BATCH_BYTES,
   MAX_BATCH_READS,
 } from '../../shared/model/read-batch.ts';
-import { Cancellation } from '../http/cancellation.ts';
 import { headerOf, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
 import { splitTarget, withoutQuery } from '../http/target.ts';
 import { type Dispatch, type PoolRequest, redirected, withoutWait } from './request.ts';

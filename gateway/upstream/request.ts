@@ -1,9 +1,9 @@
 /** Classifies upstream requests for routing, retries and caching. */
 
+import { Cancellation } from '../../shared/cancellation.ts';
 import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
 import type { Idempotency } from '../../shared/model/api/operation.ts';
-import { Cancellation } from '../http/cancellation.ts';
 import { findOperation } from '../http/find-operation.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { queryValue, splitTarget, withoutQuery, withQuery } from '../http/target.ts';

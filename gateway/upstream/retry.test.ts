@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { Cancellation } from '../../shared/cancellation.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { UNKNOWN_WRITE_SESSION } from '../../shared/request-id.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { TokenBucket } from '../../shared/token-bucket.ts';
 import { type Counters, createCounters } from '../counters.ts';
-import { Cancellation } from '../http/cancellation.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { parseSettings } from '../settings.ts';
 import { overTransport, recordUpstreamHealth, type Upstream } from './attempt.ts';

@@ -2,9 +2,9 @@
 
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
+import { Cancellation } from '../../../shared/cancellation.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { writeFieldText } from '../../../shared/wire/http.ts';
-import { Cancellation } from '../../http/cancellation.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   type BufferedResponse,

@@ -1,5 +1,6 @@
 /** Authorizes every request that this server handles, using the permissions table. */
 
+import type { Cancellation } from '../../../shared/cancellation.ts';
 import { authorizationError, type Caller, type RequiredPermission } from '../../acl/caller.ts';
 import { type CallerResolver, createCallerResolver } from '../../acl/caller-resolver.ts';
 import { type AclView, aclViewOf, actingToken, admit, isOpen } from '../../rpc/access.ts';
@@ -99,8 +100,8 @@ export class Guard {
     return this.#o.tokens.isCurrent(token, caller);
   }
 
-  /** Returns a signal that aborts when the token's permissions change. */
-  permissionChangeSignal(token: string, caller: Caller): AbortSignal {
+  /** Returns a signal that is cancelled when the token's permissions change. */
+  permissionChangeSignal(token: string, caller: Caller): Cancellation {
     return this.#o.tokens.permissionChangeSignal(token, caller);
   }
 }

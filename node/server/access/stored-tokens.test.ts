@@ -59,7 +59,7 @@ test('unrelated ACL writes neither resolve a token again nor wake the agents tha
   harness.apply(setPolicy('other'));
   await Promise.resolve();
   expect(tokens.callerOf('secret-0')).toBe(queries[0]?.caller);
-  expect(queries[0]?.signal.aborted).toBe(false);
+  expect(queries[0]?.signal.isCancelled).toBe(false);
   expect(resolvedIndex()).toBe(index);
 });
 
@@ -77,12 +77,12 @@ test.each([
   expect(tokens.callerOf('secret-0')?.fingerprint).not.toBe(queries[0]?.caller.fingerprint);
   expect(resolvedIndex()).toBe(harness.index);
   await Promise.resolve();
-  expect(queries[0]?.signal.aborted).toBe(true);
+  expect(queries[0]?.signal.isCancelled).toBe(true);
 });
 
 test('editing a shared policy invalidates all callers at once and interrupts their queries in batches', async () => {
   const { harness, queries } = setUp(200);
-  const interrupted = () => queries.filter(({ signal }) => signal.aborted).length;
+  const interrupted = () => queries.filter(({ signal }) => signal.isCancelled).length;
   harness.apply(setPolicy('direct', 'deny'));
   await Promise.resolve();
   expect(interrupted()).toBeLessThan(100);
@@ -91,5 +91,5 @@ test('editing a shared policy invalidates all callers at once and interrupts the
 });
 
 test('blocking queries with more tokens than the cache holds do not interrupt each other', () => {
-  expect(setUp(16_400).queries.some(({ signal }) => signal.aborted)).toBe(false);
+  expect(setUp(16_400).queries.some(({ signal }) => signal.isCancelled)).toBe(false);
 });

@@ -3,6 +3,7 @@
  * queries.
  */
 
+import { Cancellation } from '../../../shared/cancellation.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError, noClusterLeader } from '../../../shared/errors.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
@@ -16,13 +17,6 @@ import type { Store } from '../../state/store.ts';
 import { tableIndex } from '../../state/table-indexes.ts';
 import type { Tables } from '../../state/tables.ts';
 import { type AclTable, type Topic, topic } from '../../state/topics.ts';
-
-/** Aborts a blocking query whose caller's permissions may have changed, so that it is authorized again. */
-export const PERMISSIONS_CHANGED = new ConsulError(
-  'permission-denied',
-  403,
-  'the permissions of the token have changed',
-);
 
 const MAX_CACHED = 16_384;
 /** Editing a policy that thousands of tokens share must not keep the leader from sending heartbeats. */
@@ -52,9 +46,9 @@ export class StoredTokens {
   /** By accessor ID. Callers that are not stored here share the entry ''. */
   readonly #changeSignals = new Map<
     string,
-    { readonly signal: AbortSignal; readonly stopWatching: () => void }
+    { readonly signal: Cancellation; readonly stopWatching: () => void }
   >();
-  readonly #pendingAborts: AbortController[] = [];
+  readonly #pendingAborts: Cancellation[] = [];
 
   constructor(store: Store, authorizers: AuthorizerCache, clock: Clock) {
     this.#store = store;
@@ -81,29 +75,28 @@ export class StoredTokens {
   }
 
   /**
-   * Returns a signal that aborts with `PERMISSIONS_CHANGED` soon after the caller's permissions may have changed.
+   * Returns a signal that is cancelled soon after the caller's permissions may have changed.
    * A query that completes first must check `isCurrent`.
    */
-  permissionChangeSignal(secret: string, caller: Caller): AbortSignal {
+  permissionChangeSignal(secret: string, caller: Caller): Cancellation {
     const entry = this.#entryOf(secret || ANONYMOUS_SECRET);
     const [key, topics] =
       entry?.caller === caller ? [caller.accessor, entry.topics] : ['', PERMISSION_TOPICS];
     const known = this.#changeSignals.get(key);
     if (known !== undefined) return known.signal;
-    const controller = new AbortController();
+    const signal = new Cancellation();
     const stopWatching = this.#store.watches.watch(topics, () => {
       stopWatching();
       this.#changeSignals.delete(key);
       // The change is only partly applied at this point.
-      if (this.#pendingAborts.push(controller) === 1) queueMicrotask(() => this.#abortPending());
+      if (this.#pendingAborts.push(signal) === 1) queueMicrotask(() => this.#abortPending());
     });
-    this.#changeSignals.set(key, { signal: controller.signal, stopWatching });
-    return controller.signal;
+    this.#changeSignals.set(key, { signal, stopWatching });
+    return signal;
   }
 
   #abortPending(): void {
-    for (const controller of this.#pendingAborts.splice(0, ABORTS_PER_TURN))
-      controller.abort(PERMISSIONS_CHANGED);
+    for (const signal of this.#pendingAborts.splice(0, ABORTS_PER_TURN)) signal.cancel();
     if (this.#pendingAborts.length > 0) setImmediate(() => this.#abortPending());
   }
 

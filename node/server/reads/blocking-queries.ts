@@ -1,8 +1,16 @@
 /** Tracks waiting blocking queries. Each settles once: with a result, an error, a timeout or an abort. */
 
+import type { Cancellation } from '../../../shared/cancellation.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { CachedResult } from './cached-result.ts';
+
+/** Ends a blocking query whose caller's permissions may have changed, so that it is authorized again. */
+export const PERMISSIONS_CHANGED = new ConsulError(
+  'permission-denied',
+  403,
+  'the permissions of the token have changed',
+);
 
 export interface BlockOptions {
   readonly minIndex: number;
@@ -11,13 +19,16 @@ export interface BlockOptions {
   /** Whether the query fails with `not-leader` when leadership is lost. */
   readonly needsLeader: boolean;
   readonly signal: AbortSignal | undefined;
+  /** Rejects the query with `PERMISSIONS_CHANGED`. */
+  readonly permissionChange?: Cancellation | undefined;
 }
 
 export interface Waiter {
   readonly minIndex: number;
   readonly needsLeader: boolean;
   readonly signal: AbortSignal | undefined;
-  onAbort: (() => void) | undefined;
+  readonly permissionChange: Cancellation | undefined;
+  readonly onAbort: () => void;
   timer: Timer | undefined;
   readonly resolve: (result: CachedResult) => void;
   readonly reject: (error: unknown) => void;
@@ -51,24 +62,23 @@ export class BlockingQueries {
     if (this.#count >= this.#limit)
       return Promise.reject(new ConsulError('rate-limited', 429, 'too many blocking queries'));
     return new Promise((resolve, reject) => {
-      const { minIndex, needsLeader, signal, waitMs } = options;
+      const { minIndex, needsLeader, permissionChange, signal, waitMs } = options;
       const waiter: Waiter = {
         minIndex,
         needsLeader,
         signal,
-        onAbort: undefined,
+        permissionChange,
+        onAbort: () => callbacks.aborted(waiter, signal?.aborted ? signal.reason : PERMISSIONS_CHANGED),
         timer: undefined,
         resolve,
         reject,
       };
-      if (signal !== undefined) {
-        waiter.onAbort = () => callbacks.aborted(waiter, signal.reason);
-        signal.addEventListener('abort', waiter.onAbort, { once: true });
-      }
       const jitterMs = (this.#env.random.next() * waitMs) / JITTER_FRACTION;
       waiter.timer = this.#env.clock.setTimer(waitMs + jitterMs, () => callbacks.timedOut(waiter));
       this.#count++;
       waiters.add(waiter);
+      signal?.addEventListener('abort', waiter.onAbort);
+      permissionChange?.add(waiter.onAbort);
     });
   }
 
@@ -77,7 +87,8 @@ export class BlockingQueries {
     if (!waiters.delete(waiter)) return false;
     this.#count--;
     waiter.timer?.cancel();
-    if (waiter.onAbort !== undefined) waiter.signal?.removeEventListener('abort', waiter.onAbort);
+    waiter.signal?.removeEventListener('abort', waiter.onAbort);
+    waiter.permissionChange?.remove(waiter.onAbort);
     return true;
   }
 }

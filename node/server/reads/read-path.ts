@@ -8,13 +8,13 @@ import type { RaftNode } from '../../raft/types.ts';
 import type { JsonReply, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import type { RpcReply, RpcRequest } from '../../rpc/messages.ts';
 import type { Guard } from '../access/guard.ts';
-import { PERMISSIONS_CHANGED } from '../access/stored-tokens.ts';
 import type { AclRouter } from '../acl-routing.ts';
 import type { AnyReadHandler } from '../handlers.ts';
 import { type Leadership, notLeader } from '../leader/leadership.ts';
 import type { LiveRead } from '../local-endpoints.ts';
 import type { Routing } from '../routing.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
+import { PERMISSIONS_CHANGED } from './blocking-queries.ts';
 import type { CachedResult } from './cached-result.ts';
 import type { ReadCache } from './read-cache.ts';
 
@@ -179,14 +179,10 @@ export class ReadPath {
       if (admitted?.response !== undefined) return readCache.constant(admitted.response);
       if (minIndex === 0) return readCache.current(handler, args, admitted?.view);
       const leftMs = Math.max(0, endMs - this.#nowMs());
-      const wait = { minIndex, waitMs: leftMs, needsLeader };
       const permissionChange = admitted && guard?.permissionChangeSignal(token, admitted.caller);
+      const wait = { minIndex, waitMs: leftMs, needsLeader, signal, permissionChange };
       try {
-        const either =
-          signal && permissionChange
-            ? AbortSignal.any([signal, permissionChange])
-            : (signal ?? permissionChange);
-        const result = await readCache.block(handler, args, { ...wait, signal: either }, admitted?.view);
+        const result = await readCache.block(handler, args, wait, admitted?.view);
         if (admitted === undefined || guard?.isCurrent(token, admitted.caller)) return result;
         // The signal may lag, and covers neither expiry nor a change in the primary datacenter.
         const current = await guard?.admit(call.name, args, token);

@@ -4,7 +4,6 @@ import type { Hono } from 'hono';
 import { lazyRequest, lazyResponse, partsOf } from '../../../gateway/adapters/node/lazy-messages.ts';
 import { createApp } from '../../../gateway/app.ts';
 import { createMemoryState } from '../../../gateway/cache/store.ts';
-import { Cancellation } from '../../../gateway/http/cancellation.ts';
 import { EXCHANGE, type Exchange } from '../../../gateway/http/exchange.ts';
 import {
   type BufferedResponse,
@@ -17,6 +16,7 @@ import {
 import { createServices } from '../../../gateway/services.ts';
 import { parseSettings } from '../../../gateway/settings.ts';
 import { UpstreamError } from '../../../gateway/upstream/transport.ts';
+import { Cancellation } from '../../../shared/cancellation.ts';
 import { endProcess, logOf, type SimulationContext } from './agents.ts';
 import type { Host } from './host.ts';
 import { HTTP_PORT } from './http.ts';
