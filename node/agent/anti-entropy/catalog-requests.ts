@@ -1,9 +1,9 @@
 /** Anti-entropy RPCs that read and update this node's catalog entries. */
 
 import type { Clock, Env } from '../../../shared/env.ts';
-import { noClusterLeader } from '../../../shared/errors.ts';
 import type { FloatingFence, Node, Service } from '../../../shared/model/catalog.ts';
-import type { Backend, CallOptions, ReadOptions } from '../../rpc/backend.ts';
+import type { Backend, CallOptions } from '../../rpc/backend.ts';
+import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
   catalogDeregister,
   catalogNodeServices,
@@ -32,8 +32,7 @@ export interface RemoteInventory extends Inventory {
   readonly node: Node | null;
 }
 
-/** Maximum staleness of the catalog read for a full sync. */
-const FULL_SYNC_MAX_STALE_MS = 2_000;
+const STALE_READ = { consistency: 'stale', maxStaleMs: 2_000 } as const;
 /** Bounds how long a registration waits for unresponsive servers. */
 const REQUEST_TIMEOUT_MS = 30_000;
 
@@ -51,15 +50,16 @@ export class CatalogRequests {
     const { backend, agentToken, defaultToken } = this.#options;
     const node = this.#options.node();
     const call = withTimeout(this.#options.env.clock, node.datacenter, agentToken() || defaultToken());
-    const read: ReadOptions = { ...call.options, consistency: 'stale', maxStaleMs: FULL_SYNC_MAX_STALE_MS };
     const args = { node: node.nodeName, filter: '' };
+    const read = async <Result>(endpoint: ReadEndpoint<typeof args, Result>) => {
+      const stale = await backend.read(endpoint, args, { ...call.options, ...STALE_READ });
+      // A server without a leader may be arbitrarily stale. It holds a default read until the election has ended.
+      return stale.meta.knownLeader
+        ? stale
+        : backend.read(endpoint, args, { ...call.options, consistency: 'default' });
+    };
     try {
-      const [services, checks] = await Promise.all([
-        backend.read(catalogNodeServices, args, read),
-        backend.read(healthNodeChecks, args, read),
-      ]);
-      // A server without a leader may be arbitrarily stale.
-      if (!services.meta.knownLeader || !checks.meta.knownLeader) throw noClusterLeader();
+      const [services, checks] = await Promise.all([read(catalogNodeServices), read(healthNodeChecks)]);
       const local = this.#options.state.services();
       const misnamed = Object.values(services.value?.Services ?? {}).filter(
         ({ ID, Service: name }) => (local.get(ID)?.Service ?? name) !== name,

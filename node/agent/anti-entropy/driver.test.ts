@@ -203,6 +203,21 @@ describe('full syncs', () => {
     expect(backend.services.size).toBe(1);
   });
 
+  it('wait for an election instead of failing', async () => {
+    backend.knownLeader = false;
+    const read = backend.read.bind(backend);
+    backend.read = (endpoint, args, options) => {
+      // A server holds a default read until it has a leader.
+      if (options.consistency === 'default') backend.knownLeader = true;
+      return read(endpoint, args, options);
+    };
+    setService('web');
+    sync.start();
+    await settle();
+    expect(lines.filter((line) => line.startsWith('[ERROR]'))).toEqual([]);
+    expect([...backend.services.keys()]).toEqual(['web']);
+  });
+
   it('ignore a server that has no leader', async () => {
     backend.knownLeader = false;
     setService('web');

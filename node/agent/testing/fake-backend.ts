@@ -60,6 +60,7 @@ export class FakeBackend implements Backend {
     if (endpoint.name === 'Floating.OnNode') return noPlacements(options) as Promise<ReadReply<Result>>;
     this.reads++;
     if (this.failure !== undefined) return Promise.reject(this.failure);
+    if (!this.knownLeader && options.consistency !== 'stale') return Promise.reject(noClusterLeader());
     const value: unknown =
       endpoint.name === 'Health.NodeChecks'
         ? [...this.checks.values()]
