@@ -9,10 +9,12 @@ import { joinHostPort, listenError } from '../../shared/go-errors.ts';
 import { inOrder } from '../../shared/http-pipelining.ts';
 import { plainAddress } from '../../shared/ip.ts';
 import { bindTcp } from '../../shared/node/bind-tcp.ts';
+import type { FastPath } from '../../shared/node/http1/fast-path.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { createServer, STATUS_CODES } from '../lib/builtin-http.ts';
 import { ConnectionLimit, type CountConnections } from '../rpc/listener.ts';
 import { isWireUpgrade } from './gateways.ts';
+import { enableFastPath } from './http1-exchange.ts';
 import { enableHttps, type Http2Sessions } from './https.ts';
 import type { Incoming, Outgoing, PeerAddress } from './message.ts';
 import type { BoundAddress, HttpConfig, ListenAddress } from './options.ts';
@@ -60,12 +62,14 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
   const shouldUpgradeCallback = (incoming: IncomingMessage) => acceptsGateways && isWireUpgrade(incoming);
 
   const http2: Http2Sessions[] = [];
+  const fastPaths: FastPath[] = [];
   const servers = listen.map(({ isSecure }) => {
     const server = createServer(
       { ...SERVER_OPTIONS, maxHeaderSize: settings.maxHeaderBytes, shouldUpgradeCallback },
       inOrder<IncomingMessage, ServerResponse>(dispatch),
     );
     server.on('upgrade', (_incoming, socket, firstBytes) => openGateway(socket, firstBytes));
+    fastPaths.push(enableFastPath(server, { maxHeaderBytes: settings.maxHeaderBytes, clock, dispatch }));
     if (isSecure)
       http2.push(
         enableHttps(server, {
@@ -92,7 +96,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     setMaxConnectionsPerClient(limit) {
       connections.limit = limit;
     },
-    close: (graceMs) => closeAll(servers, http2, clock, graceMs),
+    close: (graceMs) => closeAll(servers, http2, fastPaths, clock, graceMs),
   };
 }
 
@@ -166,14 +170,16 @@ function boundAddress(address: AddressInfo | string | null, wanted: ListenAddres
 async function closeAll(
   servers: readonly Server[],
   http2: readonly Http2Sessions[],
+  fastPaths: readonly FastPath[],
   clock: Clock,
   graceMs: number,
 ): Promise<void> {
   const closed = servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));
   for (const each of http2) each.leave();
+  for (const each of fastPaths) each.close();
   const drop = clock.setTimer(graceMs, () => {
     for (const server of servers) server.closeAllConnections();
-    for (const each of http2) each.destroyAll();
+    for (const each of [...http2, ...fastPaths]) each.destroyAll();
   });
   const sweep = sweepIdle(servers, clock);
   await Promise.all(closed);

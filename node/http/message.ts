@@ -13,7 +13,7 @@ export interface PeerAddress {
   readonly remotePort?: number | undefined;
 }
 
-/** A multiplexed request, with the subset of `IncomingMessage` that routes use. */
+/** A request that node:http has not parsed, with the subset of `IncomingMessage` that routes use. */
 export interface WireRequest {
   readonly method: string;
   readonly url: string;

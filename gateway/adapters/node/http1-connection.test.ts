@@ -2,11 +2,11 @@ import { once } from 'node:events';
 import { createServer, request as httpRequest, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { createFastPath, type FastPath } from '../../../shared/node/http1/fast-path.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { type BufferedResponse, textResponse } from '../../http/message.ts';
-import { createFastPath, type FastPath } from './http1-connection.ts';
-import type { Http1Exchange } from './http1-exchange.ts';
+import { Http1Exchange } from './http1-exchange.ts';
 
 let server: Server;
 let fastPath: FastPath;
@@ -63,9 +63,12 @@ beforeEach(async () => {
     requestTimeoutMs: 300_000,
     maxHeaderBytes: 1024 * 1024,
     clock: env.clock,
-    onExchange: (exchange) => {
+    idleMs: 120_000,
+    stallMs: 60_000,
+    openExchange: (socket, parts) => {
+      const exchange = new Http1Exchange(socket, parts, { clock: env.clock });
       fastPathRequests.push(exchange);
-      return respond(exchange);
+      return Object.assign(exchange, { serve: () => respond(exchange) });
     },
     handOver: (socket: Socket) => {
       for (const listener of listeners) listener.call(server, socket);

@@ -1,10 +1,17 @@
 /** Passes one request of the HTTP/1.1 fast path to the app, and writes the response to the socket. */
 
-import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { Cancellation } from '../../../shared/cancellation.ts';
 import type { Clock } from '../../../shared/env.ts';
-import { writeFieldText } from '../../../shared/wire/http.ts';
+import type { FastExchange, Http1Parts } from '../../../shared/node/http1/fast-path.ts';
+import {
+  type Fields,
+  fieldsOf,
+  headOf,
+  LAST_CHUNK,
+  lengthField,
+  writePart,
+} from '../../../shared/node/http1/framing.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   type BufferedResponse,
@@ -16,15 +23,7 @@ import {
   type UpstreamResponse,
 } from '../../http/message.ts';
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
-import { copyBody, MAX_WRITE_BYTES } from './node-exchange.ts';
-
-export interface Http1Parts {
-  readonly method: string;
-  readonly target: string;
-  readonly headers: HeaderList;
-  readonly body: Uint8Array | undefined;
-  readonly clientAddress: string;
-}
+import { copyBody, endsOnHalfClose, MAX_WRITE_BYTES } from './node-exchange.ts';
 
 /** The same headers as node:http sends. The timeout matches the connection's idle timeout. */
 const KEEP_ALIVE = 'Connection: keep-alive\r\nKeep-Alive: timeout=120\r\n';
@@ -33,7 +32,7 @@ const CLOSE = 'Connection: close\r\n';
 /** Bodies of at least this size are written without copying. Smaller ones share a buffer with the headers. */
 const ZERO_COPY_MIN_BYTES = 16 * 1024;
 
-export class Http1Exchange implements Exchange {
+export class Http1Exchange implements Exchange, FastExchange {
   readonly method: string;
   readonly target: string;
   readonly headers: HeaderList;
@@ -44,13 +43,13 @@ export class Http1Exchange implements Exchange {
   responseBytes: number | undefined;
   streamEnd: Cancellation | undefined;
   readonly gone = new Cancellation();
-  /** Whether to close the connection after this response. */
   closesAfter = false;
   readonly #socket: Socket;
   readonly #clock: Clock;
+  readonly #fetch: Fetch;
   readonly #body: Uint8Array | undefined;
 
-  constructor(socket: Socket, clock: Clock, parts: Http1Parts) {
+  constructor(socket: Socket, parts: Http1Parts, { clock, fetch }: { clock: Clock; fetch: Fetch }) {
     this.method = parts.method;
     this.target = parts.target;
     this.headers = parts.headers;
@@ -58,6 +57,7 @@ export class Http1Exchange implements Exchange {
     this.#body = parts.body;
     this.#socket = socket;
     this.#clock = clock;
+    this.#fetch = fetch;
   }
 
   openBody(): Uint8Array | undefined {
@@ -68,10 +68,18 @@ export class Http1Exchange implements Exchange {
     return lazyResponse(upstream);
   }
 
-  /** Resolves when the response is written. Never rejects. */
-  async serve(fetch: Fetch): Promise<void> {
+  endsOnHalfClose(): boolean {
+    return endsOnHalfClose(this);
+  }
+
+  abandon(): void {
+    this.gone.cancel();
+  }
+
+  async serve(): Promise<void> {
     try {
-      const streaming = this.send(partsOf(await fetch(lazyRequest(this, this.#body), { [EXCHANGE]: this })));
+      const response = await this.#fetch(lazyRequest(this, this.#body), { [EXCHANGE]: this });
+      const streaming = this.send(partsOf(response));
       if (streaming !== undefined) await streaming;
     } catch {
       // The app turns errors into responses, so nothing more can be sent here.
@@ -124,9 +132,7 @@ export class Http1Exchange implements Exchange {
   }
 
   #head(status: number, fields: Fields, second: number): string {
-    const date = fields.hasDate ? '' : `Date: ${dateOf(second)}\r\n`;
-    const keep = this.closesAfter ? CLOSE : KEEP_ALIVE;
-    return `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n${fields.text}${date}${keep}`;
+    return headOf(status, fields, second) + (this.closesAfter ? CLOSE : KEEP_ALIVE);
   }
 
   /**
@@ -149,7 +155,7 @@ export class Http1Exchange implements Exchange {
         if (!isChunked && leftBytes < 0) throw new Error('body exceeds Content-Length');
         return writePart(socket, part, isChunked);
       });
-      if (isChunked) socket.write('0\r\n\r\n', 'latin1');
+      if (isChunked) socket.write(LAST_CHUNK, 'latin1');
       else if (leftBytes !== 0) socket.destroy();
     } catch {
       socket.destroy();
@@ -170,72 +176,6 @@ interface Rendered {
 const RENDERED: { last: Rendered | undefined } = { last: undefined };
 const NO_RENDERED = { last: undefined } as const;
 
-/** Serialized headers and the framing information derived from them. */
-interface Fields {
-  readonly text: string;
-  readonly hasDate: boolean;
-  /** The upstream Content-Length, which `text` omits. */
-  readonly length: string | undefined;
-  readonly closes: boolean;
-}
-
-/** Holds headers of the usual size while they are serialized. */
-const scratch = Buffer.allocUnsafeSlow(4096);
-const [COLON, SPACE, CARRIAGE_RETURN, LINE_FEED] = [0x3a, 0x20, 0x0d, 0x0a];
-
-function fieldsOf(headers: HeaderList): Fields {
-  let size = 2 * headers.length;
-  for (const part of headers) size += part.length;
-  const bytes = size <= scratch.length ? scratch : Buffer.allocUnsafe(size);
-  let at = 0;
-  let hasDate = false;
-  let length: string | undefined;
-  let closes = false;
-  for (let i = 0; i < headers.length; i += 2) {
-    const name = headers[i] ?? '';
-    const value = headers[i + 1] ?? '';
-    const lower = mayBeFramingField(name) ? name.toLowerCase() : '';
-    if (lower === 'connection') {
-      closes = value.toLowerCase() === 'close';
-      continue;
-    }
-    const valueAt = at + name.length + 2;
-    if (!writeFieldText(name, bytes, at) || !writeFieldText(value, bytes, valueAt)) continue;
-    if (lower === 'content-length') {
-      length = /^\d{1,15}$/.test(value) ? value : undefined;
-      continue;
-    }
-    if (lower === 'date') hasDate = true;
-    bytes[valueAt - 2] = COLON;
-    bytes[valueAt - 1] = SPACE;
-    at = valueAt + value.length;
-    bytes[at++] = CARRIAGE_RETURN;
-    bytes[at++] = LINE_FEED;
-  }
-  return { text: bytes.toString('latin1', 0, at), hasDate, length, closes };
-}
-
-/** A cheap test for Date, Connection and Content-Length. */
-function mayBeFramingField(name: string): boolean {
-  const initial = name[0];
-  if (name.length === 4) return initial === 'D' || initial === 'd';
-  return (name.length === 10 || name.length === 14) && (initial === 'C' || initial === 'c');
-}
-
-function lengthField(length: string | undefined): string {
-  return length === undefined ? '' : `Content-Length: ${length}\r\n`;
-}
-
-const date = { second: 0, text: '' };
-
-function dateOf(second: number): string {
-  if (date.second !== second) {
-    date.second = second;
-    date.text = new Date(second * 1000).toUTCString();
-  }
-  return date.text;
-}
-
 function streamOf(bytes: Uint8Array): ReadableStream<Uint8Array> {
   return new ReadableStream({
     start: (sink) => {
@@ -243,14 +183,4 @@ function streamOf(bytes: Uint8Array): ReadableStream<Uint8Array> {
       sink.close();
     },
   });
-}
-
-function writePart(socket: Socket, part: Uint8Array, isChunked: boolean): boolean {
-  if (!isChunked) return socket.write(part);
-  socket.cork();
-  socket.write(`${part.length.toString(16)}\r\n`, 'latin1');
-  socket.write(part);
-  const isReady = socket.write('\r\n', 'latin1');
-  socket.uncork();
-  return isReady;
 }

@@ -8,8 +8,9 @@ import { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../shared/env.ts';
 import { inOrder } from '../../../shared/http-pipelining.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
+import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import type { Fetch } from '../../http/exchange.ts';
-import { createFastPath } from './http1-connection.ts';
+import { Http1Exchange } from './http1-exchange.ts';
 import { createRequestListener, type RequestListener } from './node-exchange.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
@@ -42,6 +43,7 @@ export interface Listener {
 
 /** Exceeds clients' idle timeouts (Go: 90 s), so that closing a connection cannot race with a new request. */
 const KEEP_ALIVE_MS = 120_000;
+const STALL_MS = 60_000;
 const HANDSHAKE_MS = 10_000;
 /** Time allowed to receive the request headers. */
 const HEADERS_TIMEOUT_MS = 60_000;
@@ -73,7 +75,9 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   };
   const fastPath = createFastPath({
     ...options,
-    onExchange: (exchange) => exchange.serve(options.fetch),
+    idleMs: KEEP_ALIVE_MS,
+    stallMs: STALL_MS,
+    openExchange: (socket, parts) => new Http1Exchange(socket, parts, options),
     handOver: (socket, head) => (protocolOf(head) === 'http2' ? acceptHttp2 : acceptHttp1)(socket),
   });
   server.removeAllListeners(event);

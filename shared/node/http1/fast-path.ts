@@ -5,18 +5,43 @@
  */
 
 import type { Socket } from 'node:net';
-import type { Clock, Timer } from '../../../shared/env.ts';
-import { Http1Exchange } from './http1-exchange.ts';
-import { Http1Parser, type Http1Request } from './http1-parser.ts';
-import { endsOnHalfClose } from './node-exchange.ts';
+import type { Clock, Timer } from '../../env.ts';
+import { Http1Parser, type Http1Request } from './parser.ts';
+
+export interface Http1Parts {
+  readonly method: string;
+  readonly target: string;
+  /** Alternating names and values. */
+  readonly headers: readonly string[];
+  readonly body: Uint8Array | undefined;
+  readonly clientAddress: string;
+}
+
+/** One request and its response. */
+export interface FastExchange {
+  /** Whether to close the connection after this response. */
+  closesAfter: boolean;
+  /** Resolves when the response has been sent. Never rejects. */
+  serve(): Promise<unknown>;
+  /** Whether the request ends when the client closes its sending side. */
+  endsOnHalfClose(): boolean;
+  /** Called if the connection closes before `serve` has resolved. */
+  abandon(): void;
+}
 
 export interface FastPathOptions {
   readonly maxHeaderBytes: number;
-  /** Time allowed to receive a request before responding with 408. Capped at one minute. */
-  readonly requestTimeoutMs: number;
+  /**
+   * Time allowed to receive a request before responding with 408. Capped at one minute. Undefined hands over every
+   * request that arrives in several pieces.
+   */
+  readonly requestTimeoutMs: number | undefined;
+  /** How long a connection may be idle between requests. */
+  readonly idleMs: number;
+  /** A client that reads nothing for this long is disconnected to free its buffers. */
+  readonly stallMs: number;
   readonly clock: Clock;
-  /** Resolves when the response has been sent. Never rejects. */
-  readonly onExchange: (exchange: Http1Exchange) => Promise<unknown>;
+  readonly openExchange: (socket: Socket, parts: Http1Parts) => FastExchange;
   /** Takes over a paused socket. `head` is a view of its unread bytes, for protocol detection. */
   readonly handOver: (socket: Socket, head: Uint8Array) => void;
 }
@@ -29,13 +54,9 @@ export interface FastPath {
   destroyAll(): void;
 }
 
-/** Exceeds clients' idle timeouts (Go: 90 s), so that closing a connection cannot race with a new request. */
-const IDLE_MS = 120_000;
 /** Time allowed to receive a request, or to start the first one. Matches node:http's header timeout. */
 const RECEIVE_TIMEOUT_MS = 60_000;
 const SWEEP_MS = 5000;
-/** A client that reads nothing for this long is disconnected to free its buffers. */
-const STALL_MS = 60_000;
 /** The socket is paused when pipelined requests exceed this size. */
 const MAX_PIPELINED_BYTES = 64 * 1024;
 
@@ -45,7 +66,7 @@ export function createFastPath(options: FastPathOptions): FastPath {
     reader: new Http1Parser(options.maxHeaderBytes),
     open: new Set(),
     isClosing: false,
-    receiveTimeoutMs: Math.min(RECEIVE_TIMEOUT_MS, options.requestTimeoutMs),
+    receiveTimeoutMs: Math.min(RECEIVE_TIMEOUT_MS, options.requestTimeoutMs ?? RECEIVE_TIMEOUT_MS),
   };
   const sweepMs = Math.min(SWEEP_MS, shared.receiveTimeoutMs);
   let sweeping: Timer | undefined;
@@ -98,7 +119,7 @@ class Http1Connection {
   readonly #socket: Http1Socket;
   readonly #shared: Shared;
   readonly #clientAddress: string;
-  #exchange: Http1Exchange | undefined;
+  #exchange: FastExchange | undefined;
   #unread: Buffer | undefined;
   #hasServed = false;
   /** When the connection became idle, or the incomplete request began. */
@@ -130,18 +151,18 @@ class Http1Connection {
   /** The client has closed its sending side. The connection closes after the requests that it has already sent. */
   end(): void {
     if (this.#exchange === undefined) this.#socket.end();
-    else if (endsOnHalfClose(this.#exchange)) this.#socket.destroySoon();
+    else if (this.#exchange.endsOnHalfClose()) this.#socket.destroySoon();
   }
 
   closed(): void {
     this.#shared.open.delete(this);
-    this.#exchange?.gone.cancel();
+    this.#exchange?.abandon();
     this.#exchange = undefined;
     this.#unread = undefined;
   }
 
   closeWhenIdle(): void {
-    if (this.#exchange === undefined) this.#socket.end();
+    if (this.#exchange === undefined) this.#socket.destroySoon();
     else this.#exchange.closesAfter = true;
   }
 
@@ -155,7 +176,8 @@ class Http1Connection {
       return;
     }
     if (this.#exchange !== undefined) return;
-    const limitMs = this.#unread === undefined && this.#hasServed ? IDLE_MS : this.#shared.receiveTimeoutMs;
+    const { idleMs, receiveTimeoutMs } = this.#shared;
+    const limitMs = this.#unread === undefined && this.#hasServed ? idleMs : receiveTimeoutMs;
     if (nowMs - this.#sinceMs < limitMs) return;
     if (this.#unread !== undefined)
       this.#socket.write('HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
@@ -170,12 +192,13 @@ class Http1Connection {
       this.#flushedAtMs = nowMs;
       return false;
     }
-    return nowMs - this.#flushedAtMs >= STALL_MS;
+    return nowMs - this.#flushedAtMs >= this.#shared.stallMs;
   }
 
   #next(bytes: Buffer): void {
     const request = this.#shared.reader.read(bytes);
-    if (request === 'unsupported') {
+    const waitsForRest = this.#shared.requestTimeoutMs !== undefined;
+    if (request === 'unsupported' || (request === 'incomplete' && !waitsForRest)) {
       // An ended socket cannot take its bytes back. The client sees that the request got no response.
       if (!this.#socket.readableEnded) this.#handOver(bytes);
       return;
@@ -192,7 +215,7 @@ class Http1Connection {
     const body =
       request.end === request.bodyStart ? undefined : bytes.subarray(request.bodyStart, request.end);
     const { method, target, headers } = request;
-    const exchange = new Http1Exchange(this.#socket, this.#shared.clock, {
+    const exchange = this.#shared.openExchange(this.#socket, {
       method,
       target,
       headers,
@@ -202,10 +225,10 @@ class Http1Connection {
     exchange.closesAfter = this.#shared.isClosing;
     this.#exchange = exchange;
     this.#hasServed = true;
-    void this.#shared.onExchange(exchange).then(() => this.#onResponseSent(exchange));
+    void exchange.serve().then(() => this.#onResponseSent(exchange));
   }
 
-  #onResponseSent(exchange: Http1Exchange): void {
+  #onResponseSent(exchange: FastExchange): void {
     if (this.#exchange !== exchange) return;
     const socket = this.#socket;
     // Apply backpressure to a client that pipelines requests without reading responses.

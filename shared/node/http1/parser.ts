@@ -3,13 +3,11 @@
  * reported as unsupported and left to node:http.
  */
 
-import type { HeaderList } from '../../http/message.ts';
-
 export interface Http1Request {
   readonly method: string;
   readonly target: string;
-  /** Shared between requests with identical header blocks. Must not be mutated. */
-  readonly headers: HeaderList;
+  /** Alternating names and values. Shared between requests with identical header blocks. */
+  readonly headers: readonly string[];
   /** Offsets of the body and of the next request. */
   readonly bodyStart: number;
   readonly end: number;
@@ -51,7 +49,7 @@ const UNSUPPORTED_FIELDS: ReadonlySet<string> = new Set([
 
 /** A validated header block. */
 interface HeaderBlock {
-  readonly headers: HeaderList;
+  readonly headers: readonly string[];
   readonly contentLength: number;
 }
 
@@ -65,7 +63,7 @@ export class Http1Parser {
   #old = this.#young;
   readonly #maxHeadBytes: number;
 
-  /** @param maxHeaderBytes the gateway's header size limit */
+  /** @param maxHeaderBytes the listener's header size limit */
   constructor(maxHeaderBytes: number) {
     this.#maxHeadBytes = Math.min(MAX_HEAD_BYTES, maxHeaderBytes);
   }

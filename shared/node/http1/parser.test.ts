@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
-import { Http1Parser } from './http1-parser.ts';
+import { Http1Parser } from './parser.ts';
 
 const MAX_HEADER = 1024 * 1024;
 const reader = new Http1Parser(MAX_HEADER);
