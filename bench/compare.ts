@@ -49,7 +49,8 @@ interface Sample extends LoadResult {
 type Series = ReadonlyMap<Subject, readonly Sample[]>;
 
 const CONNECTIONS = 64;
-const WARM_UP_MS = 3000;
+/** V8 needs about 40,000 requests to finish optimizing. */
+const WARM_UP_MS = 10_000;
 const COLD_MS = 2000;
 /** Stale reads come last, because the views that they open would add work to the other rows. */
 const ROWS = ['health', 'kv-get', 'kv-put', 'health-stale'];

@@ -20,7 +20,8 @@ import { cpuUs } from './process-usage.ts';
 import { putsAtLeader, type RaftPool, startFloor, startRaftPool } from './raft-pool.ts';
 import { alternate, printRounds } from './rounds.ts';
 
-const WARM_UP_MS = 5000;
+/** V8 needs about 40,000 requests to finish optimizing. */
+const WARM_UP_MS = 10_000;
 /** A server holds a write and retries it at its own pace, so new writes are sent without waiting for it. */
 const FAILOVER_POLL_MS = 50;
 /** Lets a restarted server rejoin gossip, so that the next kill finds a healthy cluster. */
