@@ -90,6 +90,13 @@ describe('unsupported requests, left to node:http', () => {
     ['oversized headers', `${GET}${HOST}A: ${'x'.repeat(20_000)}\r\n\r\n`],
   ])('%s', (_label, text) => expect(read(text)).toBe('unsupported'));
 
+  test('rejects a padded invalid value without backtracking', { timeout: 30_000 }, () => {
+    // With backtracking, this takes minutes instead of a fraction of a second.
+    const request = Buffer.from(`${GET}${HOST}X:${' '.repeat(16_000)}\x01\r\n\r\n`);
+    const parser = new Http1Parser(1 << 20);
+    for (let n = 0; n < 300; n++) expect(parser.read(request)).toBe('unsupported');
+  });
+
   test('headers over the configured limit', () => {
     const small = new Http1Parser(1024);
     expect(small.read(Buffer.from(`${GET}${HOST}A: ${'x'.repeat(2000)}\r\n\r\n`))).toBe('unsupported');

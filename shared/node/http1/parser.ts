@@ -32,8 +32,9 @@ const SHORT_REQUEST_BYTES = 512;
 /** Matches only `/v1/` targets whose characters no URL parser rewrites or rejects. */
 const REQUEST_LINE = /^(GET|PUT|POST|DELETE) (\/v1\/[\x21\x22\x24-\x5b\x5d-\x7e]*) HTTP\/1\.1$/;
 
+/** The lookahead keeps the two runs of white space apart, which would otherwise backtrack in quadratic time. */
 const FIELD =
-  /^([!#$%&'*+\-.^_`|~0-9A-Za-z]+):[ \t]*((?:[\x21-\x7e\x80-\xff](?:[\t\x20-\x7e\x80-\xff]*[\x21-\x7e\x80-\xff])?)?)[ \t]*$/;
+  /^([!#$%&'*+\-.^_`|~0-9A-Za-z]+):[ \t]*(?![ \t])((?:[\x21-\x7e\x80-\xff](?:[\t\x20-\x7e\x80-\xff]*[\x21-\x7e\x80-\xff])?)?)[ \t]*$/;
 
 /** Headers that affect message framing or connection handling. */
 const UNSUPPORTED_FIELDS: ReadonlySet<string> = new Set([
