@@ -59,6 +59,7 @@ export class BlockingQueries {
 
   /** Rejects with `rate-limited` if too many queries are waiting. */
   begin(waiters: Set<Waiter>, options: BlockOptions, callbacks: WaiterCallbacks): Promise<CachedResult> {
+    if (options.permissionChange?.isCancelled) return Promise.reject(PERMISSIONS_CHANGED);
     if (this.#count >= this.#limit)
       return Promise.reject(new ConsulError('rate-limited', 429, 'too many blocking queries'));
     return new Promise((resolve, reject) => {

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { Cancellation } from '../../../shared/cancellation.ts';
 import { refused } from '../../../shared/errors.ts';
 import { expectSync } from '../../../shared/testing/expect-sync.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
@@ -7,7 +8,7 @@ import { Refusal } from '../../state/change.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import { Store } from '../../state/store.ts';
 import type { AnyReadHandler } from '../handlers.ts';
-import type { BlockOptions } from './blocking-queries.ts';
+import { type BlockOptions, PERMISSIONS_CHANGED } from './blocking-queries.ts';
 import type { CachedResult } from './cached-result.ts';
 import { ReadCache, type ReadCacheLimits } from './read-cache.ts';
 
@@ -300,6 +301,18 @@ describe('blocking', () => {
     state.cells.delete('a');
     state.touch('a');
     await expect(call).rejects.toThrow('no cell a');
+  });
+
+  test('a permission change ends a query, also if it came first', async () => {
+    const state = new Cells();
+    state.set('a', 'old', 5);
+    const permissionChange = new Cancellation();
+    const waiting = state.block('a', { minIndex: 5, permissionChange });
+    permissionChange.cancel();
+    await expect(waiting).rejects.toBe(PERMISSIONS_CHANGED);
+    const { idleBytes } = state.readCache;
+    await expect(state.block('a', { minIndex: 5, permissionChange })).rejects.toBe(PERMISSIONS_CHANGED);
+    expect(state.readCache).toMatchObject({ idleBytes, waiting: 0 });
   });
 
   test('the number of blocking queries is bounded', async () => {
