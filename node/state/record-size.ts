@@ -18,6 +18,11 @@ export function catalogSize(record: object, key: string): number {
   return recordSize(record, key) + key.length;
 }
 
+/** An entry whose value is shared with another table. */
+export function indexEntrySize(_: unknown, key: string): number {
+  return HEADER_BYTES + 2 * SLOT_BYTES + key.length;
+}
+
 /** A key outside ASCII is stored twice. Taking a lock does not change the size. */
 export function kvSize(record: KvRecord, key: string): number {
   return (

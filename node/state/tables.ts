@@ -8,7 +8,7 @@ import type { CertificateAuthority } from '../../shared/model/connect.ts';
 import type { KvVersioning } from '../../shared/model/kv-versions.ts';
 import type { Migration } from '../../shared/model/migration.ts';
 import { OrderedMap } from './ordered-map.ts';
-import { catalogSize, kvSize, kvVersionsSize, recordSize } from './record-size.ts';
+import { catalogSize, indexEntrySize, kvSize, kvVersionsSize, recordSize } from './record-size.ts';
 import type {
   CoordinateRecord,
   FloatingRecord,
@@ -49,7 +49,7 @@ export class Tables {
   /** (destination service name, node, service ID), for proxies and Connect-native instances. */
   readonly instancesByConnect = new OrderedMap<InstanceRecord>();
   /** (service ID, node) → node */
-  readonly nodesByServiceId = new OrderedMap<string>();
+  readonly nodesByServiceId = new OrderedMap<string>(indexEntrySize);
   /** (service name), see `instance-changes`. */
   readonly instanceChanges = new OrderedMap<InstanceChangesRecord>();
   /** (exact service name) counts its instances; (exact service name, exact tag) those with the tag. */
@@ -60,7 +60,7 @@ export class Tables {
   /** (service name, node, check ID), checks of services. */
   readonly checksByService = new OrderedMap<HealthCheck>();
   /** (check ID, node) → node */
-  readonly nodesByCheckId = new OrderedMap<string>();
+  readonly nodesByCheckId = new OrderedMap<string>(indexEntrySize);
   /** (status, node, check ID), checks that don't pass. */
   readonly checksNotPassing = new OrderedMap<HealthCheck>();
 
