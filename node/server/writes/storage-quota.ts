@@ -96,7 +96,9 @@ export class StorageQuota {
       isMaintenance(check) ? 0 : catalogSize(withoutStatus(check), key),
     );
     const floating = store.tables.floating.fork((record, key) => recordSize(withoutHealth(record), key));
-    const trial = new Store({ ...snapshotOf(store.tables), checks, floating });
+    // Whether a new check counts as growth is decided by `checks` alone.
+    const nodesByCheckId = store.tables.nodesByCheckId.fork(() => 0);
+    const trial = new Store({ ...snapshotOf(store.tables), checks, nodesByCheckId, floating });
     // The history appends to arrays that the copy shares with the real state.
     trial.tables.historyLimit.clear();
     runToCompletion(applyCommand(trial, { nowMs: clock.nowMs(), ...command }, TRIAL_INDEX));
