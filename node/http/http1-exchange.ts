@@ -75,7 +75,7 @@ class Http1Exchange implements FastExchange, Outgoing {
     return this.#closed.promise;
   }
 
-  /** As in Go, which cancels the request's context. */
+  /** As with node:http, so that both parsers treat a client alike. */
   endsOnHalfClose(): boolean {
     return true;
   }
