@@ -79,7 +79,7 @@ export function acceptsWrite(tables: Tables, authors: WriteAuthors, { session, b
   const record = tables.writeSessions.get(session);
   if (record === undefined) return false;
   const { owner, isShared } = record.guests === undefined ? authors.useOf(session) : record;
-  if (owner === by) return true;
+  if (isOwner(owner, by)) return true;
   // Nothing keeps guests apart in an older session, so they move to a new one as soon as the cluster allows.
   if (record.guests === undefined && clusterLevel(tables) >= 4) return false;
   return owner === undefined || isShared === true || (record.count === 0 && record.floor === 1);
@@ -133,7 +133,15 @@ export function keepWriteSessions(from: Tables, to: Tables): void {
 
 /** @returns undefined if the token writes to the session's own window */
 function guestWindow({ guests, owner }: WriteSession, by: string): WriteWindow | undefined {
-  return by === owner ? undefined : guests;
+  return isOwner(owner, by) ? undefined : guests;
+}
+
+/**
+ * A session that was opened without ACLs belongs to everyone. Its writes gain an accessor when a server with ACLs becomes the
+ * leader, which is exactly when they are retried.
+ */
+function isOwner(owner: string | undefined, by: string): boolean {
+  return owner === by || owner === '';
 }
 
 function guestPrefix(session: string): string {

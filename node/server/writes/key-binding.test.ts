@@ -33,9 +33,9 @@ import {
 } from './idempotency.ts';
 
 /** Opens a session as `owner`. `propose` skips the leader's check, as a concurrent request does. */
-function sessionOf(harness, authorizer = TRUSTED.authorizer) {
+function sessionOf(harness, authorizer = TRUSTED.authorizer, owner = 'owner') {
   const { store } = harness;
-  harness.by = 'owner';
+  harness.by = owner;
   const session = harness.write(writeSessionOpen, {});
   const attempt =
     (isChecked) =>
@@ -88,6 +88,16 @@ describe.each([
     write('owner', '1.1');
     for (const key of ['1.1', '2.1', '9.9']) expect(() => write('b', key)).toThrow(UNKNOWN_WRITE_SESSION);
     expect(write('owner', '2.1', kvWrite('set', 'next'))).toBe(true);
+  });
+
+  test('a session opened without ACLs stays usable, and applies each key once, while leaders differ in ACLs', () => {
+    const harness = newHarness();
+    const { write, propose } = sessionOf(harness, TRUSTED.authorizer, '');
+    write('', '1.1', kvWrite('set', 'before'));
+    expect(write('anonymous', '2.2', kvWrite('set', 'after'))).toBe(true);
+    expect(() => propose('', '2.2', kvWrite('set', 'twice'))).toThrow(REQUEST_ID_MISMATCH);
+    expect(() => propose('anonymous', '1.1', kvWrite('set', 'late'))).toThrow(EXPIRED_REQUEST_ID);
+    expect(harness.store.tables.kv.size).toBe(2);
   });
 });
 
