@@ -175,9 +175,26 @@ test.each(['fails', 'hangs'])('down_policy applies within the TTL if the watch %
   expect(await canRead()).toBe(false);
 });
 
-test('a slow server does not send a busy token back to polling', async () => {
-  const { blocking, clock, server, useFor } = await setUpWatched('async-cache');
-  server.respond = () => new Promise((resolve) => clock.setTimer(1200, () => resolve(READER)));
-  await useFor(60_000);
-  expect(server.lookups + blocking.queries).toBeLessThan(20);
+test.each([1200, 4000])(
+  'a server that is %i ms late does not send a busy token back to polling',
+  async (ms) => {
+    const { blocking, clock, server, useFor } = await setUpWatched('async-cache');
+    server.respond = () => new Promise((resolve) => clock.setTimer(ms, () => resolve(READER)));
+    await useFor(60_000);
+    expect(server.lookups).toBe(0);
+    expect(blocking.queries).toBeLessThanOrEqual(6);
+  },
+);
+
+test('a response that is older than the TTL is not used', async () => {
+  const { blocking, canRead, clock, server } = await setUpWatched();
+  server.respond = () => new Promise((resolve) => clock.setTimer(40_000, () => resolve(READER)));
+  blocking.wake();
+  await clock.advanceAsync(1);
+  server.respond = async () => ({ ...READER, grants: [] });
+  await clock.advanceAsync(39_000);
+  expect(await canRead()).toBe(false);
+  blocking.isHung = true;
+  await clock.advanceAsync(1000);
+  expect(await canRead()).toBe(false);
 });

@@ -43,6 +43,8 @@ const MAX_CACHED = 16_384;
 /** After this many revalidations in quick succession, a blocking query is cheaper than polling. */
 const WATCH_AFTER_POLLS = 4;
 const WATCH_WAIT_MS = 10_000;
+/** A response outlasts its own wait and the next one, which may be late by a third. */
+const WAITS_PER_TTL = 3;
 const MAX_WATCHED = 1024;
 /** The accessor ID shown in permission errors while the servers are unreachable. */
 const DOWN = 'primary-dc-down';
@@ -60,8 +62,8 @@ interface CacheEntry {
 interface Watch {
   /** The last response. It is separate from the cache, where a slow poll could overwrite it with older rules. */
   caller?: Caller | undefined;
-  /** When the next response is overdue. */
-  dueMs: number;
+  /** Until when the last response is used without polling. */
+  validUntilMs: number;
   usedMs: number;
 }
 
@@ -75,7 +77,7 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
   const ttlMs = Math.min(tokenTtlMs, policyTtlMs, roleTtlMs || tokenTtlMs);
   const cache = new LruCache<string, CacheEntry>(options.maxTokens ?? MAX_CACHED);
   const watches = new Map<string, Watch>();
-  const watchWaitMs = Math.min(WATCH_WAIT_MS, Math.floor(ttlMs / 3));
+  const watchWaitMs = Math.min(WATCH_WAIT_MS, Math.floor(ttlMs / WAITS_PER_TTL));
   const inFlight = new Map<string, Lookup>();
   const denied: Caller = { accessor: DOWN, authorizer: createAuthorizer([], 'deny') };
   const undecided: Caller = { accessor: DOWN, authorizer: createAuthorizer([], defaultPolicy) };
@@ -105,12 +107,15 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
     });
   }
 
-  /** Suspends polling for as long as a server confirms the token on time. Never rejects. */
+  /**
+   * Suspends polling while a blocking query is open. A late response does not resume it before the TTL, because polls
+   * would queue at the same slow server, and keepalive fails the query if the server hangs. Never rejects.
+   */
   async function watchWhileUsed(secret: string): Promise<void> {
     const { watchToken } = options;
     if (watchToken === undefined || watchWaitMs < REVALIDATE_MS) return;
     if (watches.has(secret) || watches.size >= MAX_WATCHED) return;
-    const watch: Watch = { dueMs: clock.monotonicMs() + watchWaitMs, usedMs: clock.monotonicMs() };
+    const watch: Watch = { validUntilMs: 0, usedMs: clock.monotonicMs() };
     watches.set(secret, watch);
     try {
       for (let minIndex = 0; clock.monotonicMs() - watch.usedMs < watchWaitMs; ) {
@@ -120,22 +125,21 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
         // The leader or the primary datacenter decides whether the token was deleted.
         if (value === null && minIndex > 0) lookUp(secret);
         if (value === null) return;
-        if (fetchedMs >= watch.dueMs) {
-          // A late response may be outdated. Ask again, since a return to polling would add load to a slow server.
+        // Polling has resumed in the meantime, and may have found newer rules.
+        if (fetchedMs >= (minIndex === 0 ? sentMs + watchWaitMs : watch.validUntilMs)) {
           watch.caller = undefined;
-          watch.dueMs = fetchedMs + watchWaitMs;
           minIndex = 0;
           continue;
         }
+        watch.validUntilMs = sentMs + WAITS_PER_TTL * watchWaitMs;
         watch.caller = store(secret, {
           caller: authorizers.callerOf(value),
           endsMs: value.endsMs,
-          fetchedMs,
+          fetchedMs: Math.min(fetchedMs, sentMs + watchWaitMs),
         });
         minIndex = meta.index;
         // 0.2.0 servers respond to every ACL write, which must not cost more than polling.
         const pauseMs = Math.max(0, sentMs + PREFETCH_MS - fetchedMs);
-        watch.dueMs = fetchedMs + pauseMs + watchWaitMs + REVALIDATE_MS;
         if (pauseMs > 0) await sleep(clock, pauseMs);
       }
     } catch {
@@ -184,7 +188,7 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
     const watch = watches.get(secret);
     if (watch !== undefined) {
       watch.usedMs = nowMs;
-      if (watch.caller !== undefined && nowMs < watch.dueMs) return watch.caller;
+      if (watch.caller !== undefined && nowMs < watch.validUntilMs) return watch.caller;
     }
     const isUsable = nowMs - fetchedMs < ttlMs || (downPolicy === 'extend-cache' && failedMs !== undefined);
     const sinceAttemptMs = nowMs - (failedMs ?? fetchedMs);
