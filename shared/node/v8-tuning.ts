@@ -18,6 +18,9 @@ export function tuneV8(): void {
   if (given.includes('semi-space') || given.includes('semi_space')) return;
   // Let the old generation grow by half between collections. By default it may grow to four times its live size.
   setFlagsFromString('--heap-growing-percent=50');
+  // Otherwise 64 MiB of buffers start a full collection, during which every new buffer costs a marking step of several
+  // milliseconds. With a large heap, that stalls a leader past the election timeout. Other versions may reject the flag.
+  if (/^1[34]\./.test(process.versions.v8)) setFlagsFromString('--external-memory-accounted-in-global-limit');
   // With the default thresholds, optimizing rarely used functions competes with the first thousands of requests.
   setFlagsFromString('--invocation-count-for-maglev=2000');
   setFlagsFromString('--invocation-count-for-turbofan=20000');
