@@ -142,6 +142,8 @@ export interface RaftNode {
    * @returns the local applied index, at least the leader's commit index at the time of the call
    */
   readBarrier(): Promise<LogIndex>;
+  /** Lets a leader send its heartbeats from within a long event loop turn, in which no timer fires. */
+  sendOverdueHeartbeats(): void;
   /** The remaining leader lease, or 0. During it no other leader can exist, given bounded clock drift. */
   leaseLeftMs(): number;
   /** Whether there is any log entry, snapshot or vote on disk. */

@@ -22,6 +22,8 @@ export interface RpcListenerOptions {
   readonly log: Logger;
   /** Selects the service for a peer from its hello and credentials. Throws to reject it. */
   readonly admit: (peer: Hello, connection: Connection, proof: PeerCredentials) => Service;
+  /** Called after each read from a connection. */
+  readonly afterRead?: () => void;
   /** Per source address; default 100 (limits.rpc_max_conns_per_client). */
   readonly maxConnectionsPerClient?: number;
   /** Default 5000 (limits.rpc_handshake_timeout). */
@@ -68,7 +70,7 @@ class RefusalLogLimiter {
 
 /** Rejects with the system's error when the address can't be bound. */
 export async function listenForRpc(options: RpcListenerOptions): Promise<RpcListener> {
-  const { admit, bindAddress, env, log, network = tcpNetwork } = options;
+  const { admit, afterRead, bindAddress, env, log, network = tcpNetwork } = options;
   const limit = new ConnectionLimit(options.maxConnectionsPerClient ?? 100);
   const connections = new Set<Connection>();
   const refusals = new RefusalLogLimiter(env.clock);
@@ -99,6 +101,7 @@ export async function listenForRpc(options: RpcListenerOptions): Promise<RpcList
     });
     connections.add(connection);
     connection.start(socket);
+    if (afterRead !== undefined) socket.on('data', afterRead);
   }
 
   const { close, port } = await network.listen(bindAddress, options.port, accept, (socket) =>

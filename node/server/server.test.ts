@@ -1,8 +1,10 @@
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
+import { sleep } from '../../shared/env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { RaftDriver } from '../raft/driver/raft-driver.ts';
 import type { NodeId } from '../raft/types.ts';
 import type { Backend, ReadOptions } from '../rpc/backend.ts';
+import { ConnectionPool } from '../rpc/connection-pool.ts';
 import {
   catalogListDatacenters,
   catalogRegister,
@@ -21,6 +23,7 @@ import {
   statusLeader,
   statusPeers,
 } from '../rpc/endpoints.ts';
+import { requestOf } from '../rpc/messages.ts';
 import { type RpcNetwork, tcpNetwork } from '../rpc/network.ts';
 import { wholeText } from '../rpc/testing/read-body.ts';
 import { FakeLan, fakeMember, serverTags } from './testing/fake-gossip.ts';
@@ -367,6 +370,44 @@ describe('three servers', () => {
     for (const { server } of cluster.servers.slice(0, 2)) await server.stop();
     await expect(put(replica.server, 'a', '2')).rejects.toThrow();
     expect(await get(replica.server, 'a', STALE)).toBe('1');
+  });
+
+  test('a leader whose timers cannot fire stays in office while it reads from connections', async () => {
+    // Timers wait, as they do during one long event loop turn.
+    let starved: string | undefined;
+    const waiting: (() => void)[] = [];
+    const { clock } = cluster.env;
+    for (const name of ['n1', 'n2', 'n3']) {
+      const setTimer = (ms: number, fire: () => void) => {
+        let isCancelled = false;
+        const run = () => isCancelled || fire();
+        const timer = clock.setTimer(ms, () => (starved === name ? waiting.push(run) : run()));
+        return {
+          cancel() {
+            isCancelled = true;
+            timer.cancel();
+          },
+        };
+      };
+      const own = { nowMs: () => clock.nowMs(), monotonicMs: () => clock.monotonicMs(), setTimer };
+      await cluster.addServer(name, { bootstrapExpect: 3, env: { ...cluster.env, clock: own } });
+    }
+    await putWithRetry((await cluster.follower()).server, 'a', '1');
+    const leader = await cluster.leader();
+    const pool = new ConnectionPool(cluster.env);
+    const { term } = leader.server.raft.status();
+    starved = leader.name;
+    try {
+      for (const endMs = clock.monotonicMs() + 2000; clock.monotonicMs() < endMs; ) {
+        await pool.call(leader.server.rpcAddress(), requestOf('read', kvGet.name, { key: 'a' }, STALE));
+        await sleep(clock, 10);
+      }
+      expect(cluster.servers.map(({ server }) => server.raft.status().term)).toEqual([term, term, term]);
+    } finally {
+      pool.close();
+      starved = undefined;
+      for (const run of waiting) run();
+    }
   });
 
   test('a leaving leader transfers leadership', async () => {

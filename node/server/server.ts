@@ -93,6 +93,8 @@ class RunningServer implements Server {
       network: this.#network,
       maxConnectionsPerClient: this.#o.rpcMaxConnsPerClient,
       handshakeTimeoutMs: this.#o.rpcHandshakeTimeoutMs,
+      // Under load, one turn reads from every agent's connection, which can outlast the election timeout.
+      afterRead: () => this.#running?.core.raft.sendOverdueHeartbeats(),
       admit: createAdmission({
         config: this.#o,
         security,

@@ -144,6 +144,7 @@ export class Connection implements StreamHost {
   /** Whether a message was sent since the last keepalive tick. */
   #hasSentMessage = false;
   #isProbed = false;
+  #isPinged = false;
   readonly #flush = () => this.flush();
 
   constructor(options: ConnectionOptions) {
@@ -358,6 +359,7 @@ export class Connection implements StreamHost {
     if (this.#isClosed) return;
     try {
       this.#reader.push(chunk);
+      if (this.#isPinged) this.#sendPong();
     } catch (error) {
       this.close(error instanceof Error ? error : new Error(String(error)));
     }
@@ -382,9 +384,16 @@ export class Connection implements StreamHost {
     else if (kind === KIND.reset) stream?.fail(resetError(readNumber(bytes, at, end)));
     else if (kind === KIND.message && this.#service.message !== undefined)
       this.#service.message(bytes.subarray(at, end));
-    else if (kind === KIND.ping && isAccepting) this.frames().frame(KIND.pong);
+    else if (kind === KIND.ping && isAccepting) this.#isPinged = true;
     else if (kind === KIND.leave && !isAccepting) this.leave();
     else if (kind !== KIND.pong || isAccepting) throw violation(`a frame of kind ${kind}`);
+  }
+
+  /** Writes at once. At the end of the turn, thousands of these writes would run with nothing in between. */
+  #sendPong(): void {
+    this.#isPinged = false;
+    this.#writer.frame(KIND.pong);
+    this.flush();
   }
 
   #accept(id: number, part: HeadPart): void {

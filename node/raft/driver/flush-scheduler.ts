@@ -15,6 +15,9 @@ export interface FlushSchedulerOptions {
   readonly nextDeadlineMs: () => number | undefined;
 }
 
+/** Well above a timer's usual delay, and well below the shortest election timeout. */
+const OVERDUE_MS = 50;
+
 /** Invariant: at most one end-of-turn callback and one timer are pending, and flushes never nest. */
 export class FlushScheduler {
   readonly #options: FlushSchedulerOptions;
@@ -53,6 +56,14 @@ export class FlushScheduler {
     this.#arm();
   }
 
+  /** Does the timer's work now, if the current event loop turn has delayed it. */
+  tickIfOverdue(): void {
+    const deadline = this.#deadline;
+    if (deadline === undefined || this.#options.clock.monotonicMs() <= deadline.atMs + OVERDUE_MS) return;
+    deadline.timer.cancel();
+    this.#onDeadline();
+  }
+
   end(): void {
     this.#isFlushRequested = false;
     this.#deadline?.timer.cancel();
@@ -60,18 +71,20 @@ export class FlushScheduler {
   }
 
   #arm(): void {
-    const { clock, nextDeadlineMs, tick } = this.#options;
+    const { clock, nextDeadlineMs } = this.#options;
     const atMs = nextDeadlineMs();
     // Deadlines are postponed frequently, so keep the earlier timer and re-arm when it fires.
     if (atMs === undefined || (this.#deadline !== undefined && this.#deadline.atMs <= atMs)) return;
     this.#deadline?.timer.cancel();
     const delayMs = Math.max(0, atMs - clock.monotonicMs());
-    const timer = clock.setTimer(delayMs, () => {
-      this.#deadline = undefined;
-      const dueMs = nextDeadlineMs();
-      if (dueMs !== undefined && dueMs <= clock.monotonicMs()) tick();
-      else this.#arm();
-    });
-    this.#deadline = { atMs, timer };
+    this.#deadline = { atMs, timer: clock.setTimer(delayMs, () => this.#onDeadline()) };
+  }
+
+  #onDeadline(): void {
+    const { clock, nextDeadlineMs, tick } = this.#options;
+    this.#deadline = undefined;
+    const dueMs = nextDeadlineMs();
+    if (dueMs !== undefined && dueMs <= clock.monotonicMs()) tick();
+    else this.#arm();
   }
 }

@@ -131,6 +131,11 @@ export class RaftDriver implements RaftNode {
     return this.#requests.propose(data);
   }
 
+  sendOverdueHeartbeats(): void {
+    // A follower must read the leader's queued messages before it looks at its election timeout.
+    if (this.#running?.core.state.role === 'leader') this.#turns.tickIfOverdue();
+  }
+
   readBarrier(): Promise<LogIndex> {
     if (this.#running === undefined || this.#isEnded) return Promise.reject(shuttingDown());
     return this.#requests.read((context) => this.#step({ kind: 'read', context }));

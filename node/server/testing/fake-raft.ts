@@ -26,6 +26,7 @@ export class FakeRaft implements RaftNode {
   async start(): Promise<void> {}
   async stop(): Promise<void> {}
   connect(): void {}
+  sendOverdueHeartbeats(): void {}
 
   /** Errors for the next calls to `propose` and `readBarrier`, in order. */
   readonly failures: Error[] = [];
