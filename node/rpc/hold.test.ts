@@ -66,6 +66,16 @@ describe('Hold', () => {
     expect(() => hold.checkRetry(notLeader, 'write')).toThrow('No cluster leader');
   });
 
+  test('a read is retried once after keepalive has given up on a hung server', () => {
+    const env = simulatedEnv(1);
+    const hold = new Hold(env, 7000);
+    hold.beginAttempt();
+    env.clock.advance(12_000);
+    hold.checkRetry(connectionLost('i/o timeout'), 'read');
+    hold.beginAttempt();
+    expect(() => hold.checkRetry(connectionLost('EOF'), 'read')).toThrow('EOF');
+  });
+
   test('throws non-retryable errors immediately', () => {
     const codes: ErrorCode[] = ['refused', 'bad-request', 'permission-denied', 'internal', 'timeout'];
     for (const code of codes) {

@@ -5,7 +5,7 @@
 
 import type { Env } from '../../shared/env.ts';
 import { type ConsulError, noClusterLeader } from '../../shared/errors.ts';
-import { mayRetry } from './rpc-errors.ts';
+import { mayRetry, wasInterrupted } from './rpc-errors.ts';
 
 /** Consul's rpc_hold_timeout. */
 export const DEFAULT_HOLD_MS = 7000;
@@ -55,10 +55,13 @@ export class Hold {
   checkRetry(failure: ConsulError, kind: 'read' | 'write'): void {
     if (!mayRetry(failure, kind)) throw failure;
     const nowMs = this.#env.clock.monotonicMs();
-    const wasHealthy = !this.#hasFailed || nowMs - this.#attemptAtMs >= this.#holdMs;
+    const isFirstFailure = !this.#hasFailed;
+    const wasHealthy = isFirstFailure || nowMs - this.#attemptAtMs >= this.#holdMs;
     this.#hasFailed = true;
     if (this.#isBlocking && wasHealthy) this.#failingSinceMs = nowMs;
     if (nowMs - this.#failingSinceMs < this.#holdMs) return;
+    // Keepalive takes longer than the hold timeout to detect a hung server, and the next one has not been tried.
+    if (isFirstFailure && wasInterrupted(failure)) return;
     throw failure.code === 'not-leader' || failure.code === 'no-leader' ? noClusterLeader() : failure;
   }
 }
