@@ -3,7 +3,7 @@
  * connected to the leader, which is the worst case. Fails on a failed request, on any election but the one that replaces
  * the leader, or if a larger fleet costs more per agent than the smallest. Linux only.
  *
- * npm run bench:fleet -- [--agents 500] [--mode open] [--seconds 30] [--drop-connections]
+ * npm run bench:fleet -- [--agents 500] [--mode open] [--seconds 30] [--raft-multiplier 5] [--drop-connections]
  *
  * `--drop-connections` also closes every connection to the followers, as a network outage would.
  * By default it runs 500 and 5,000 agents, `open` and `secured`. An agent opens up to three connections (`ulimit -n`).
@@ -60,6 +60,7 @@ const { values: flags } = parseArgs({
     agents: { type: 'string', multiple: true, default: ['500', '5000'] },
     mode: { type: 'string', multiple: true, default: ['open', 'secured'] },
     seconds: { type: 'string', default: '30' },
+    'raft-multiplier': { type: 'string', default: '5' },
     'drop-connections': { type: 'boolean', default: false },
   },
 });
@@ -104,7 +105,7 @@ function requireLinearCost(small: Report, large: Report, scale: number): void {
 async function measure(size: number, isSecured: boolean, report: Report): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const { clients, servers, urls } = await startTargetsCluster(
-    { consul: undefined, isSecured, maxConnections: 200 },
+    { consul: undefined, isSecured, maxConnections: 200, raftMultiplier: Number(flags['raft-multiplier']) },
     cleanup,
   );
   const url = urls[0]?.origin ?? '';

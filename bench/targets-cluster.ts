@@ -28,6 +28,7 @@ export interface ClusterOptions {
   /** Enables mutual TLS between agents, gossip encryption and default-deny ACLs. */
   readonly isSecured: boolean;
   readonly maxConnections: number;
+  readonly raftMultiplier?: number;
 }
 
 export interface TargetsCluster {
@@ -50,7 +51,7 @@ export async function startTargetsCluster(
   options: ClusterOptions,
   cleanup: AsyncDisposableStack,
 ): Promise<TargetsCluster> {
-  const { consul, isSecured, maxConnections, release } = options;
+  const { consul, isSecured, maxConnections, raftMultiplier, release } = options;
   const program = release?.agent ?? AGENT_PROGRAM;
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-bench-targets-'));
   cleanup.defer(() => rmSync(folder, { recursive: true, force: true }));
@@ -79,6 +80,7 @@ export async function startTargetsCluster(
         ? { ports: { https: isSecured ? httpsPort(index) : -1 } }
         : consulSettings(consul)),
       ...(isServer && { server: true, bootstrap_expect: SERVERS.length }),
+      ...(raftMultiplier !== undefined && { performance: { raft_multiplier: raftMultiplier } }),
       node_name: name,
       data_dir: dataDir,
       retry_join: [`127.0.0.1:${portsOf(0).serfLan}`],
