@@ -175,6 +175,32 @@ test.each(['fails', 'hangs'])('down_policy applies within the TTL if the watch %
   expect(await canRead()).toBe(false);
 });
 
+test.each(['fails', 'hangs'])(
+  'extend-cache keeps requests moving if the watch %s near the TTL',
+  async (failure) => {
+    const { blocking, canRead, change, clock, server } = await setUpWatched();
+    change();
+    await clock.advanceAsync(1);
+    server.respond = () => new Promise(() => undefined);
+    blocking.isHung = true;
+    await clock.advanceAsync(29_000);
+    if (failure === 'fails') {
+      const { respond } = server;
+      server.respond = unreachable;
+      blocking.wake();
+      await clock.advanceAsync(1);
+      server.respond = respond;
+    }
+    await clock.advanceAsync(2000);
+    let isAllowed: boolean | undefined;
+    void canRead().then((result) => {
+      isAllowed = result;
+    });
+    await clock.advanceAsync(1000);
+    expect(isAllowed).toBe(true);
+  },
+);
+
 test.each([1200, 4000])(
   'a server that is %i ms late does not send a busy token back to polling',
   async (ms) => {

@@ -109,7 +109,7 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
 
   /**
    * Suspends polling while a blocking query is open. A late response does not resume it before the TTL, because polls
-   * would queue at the same slow server, and keepalive fails the query if the server hangs. Never rejects.
+   * would queue at the same slow server, and keepalive moves the query off one that hangs. Never rejects.
    */
   async function watchWhileUsed(secret: string): Promise<void> {
     const { watchToken } = options;
@@ -144,6 +144,7 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
       }
     } catch {
       // The next request polls, and applies `down_policy` if that fails too.
+      noteFailure(cache.get(secret));
     } finally {
       watches.delete(secret);
     }
@@ -182,14 +183,16 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
   return (secret) => {
     const cached = cache.get(secret);
     if (cached === undefined) return lookUp(secret).result;
-    const { fetchedMs, caller, endsMs, failedMs } = cached;
+    const { fetchedMs, caller, endsMs } = cached;
     if (endsMs !== undefined && endsMs <= clock.nowMs()) throw aclNotFound();
     const nowMs = clock.monotonicMs();
     const watch = watches.get(secret);
     if (watch !== undefined) {
       watch.usedMs = nowMs;
       if (watch.caller !== undefined && nowMs < watch.validUntilMs) return watch.caller;
+      if (watch.caller !== undefined) noteFailure(cached);
     }
+    const { failedMs } = cached;
     const isUsable = nowMs - fetchedMs < ttlMs || (downPolicy === 'extend-cache' && failedMs !== undefined);
     const sinceAttemptMs = nowMs - (failedMs ?? fetchedMs);
     if (isUsable && sinceAttemptMs < PREFETCH_MS) return caller;
@@ -223,6 +226,11 @@ export function createUnreplicatedTokens({
     if (token === null || (token.endsMs !== undefined && token.endsMs <= clock.nowMs())) throw aclNotFound();
     return authorizers.callerOf(token);
   };
+}
+
+/** Counts a failed or overdue blocking query as a failed revalidation, without postponing the next one. */
+function noteFailure(entry: CacheEntry | undefined): void {
+  if (entry !== undefined) entry.failedMs ??= entry.fetchedMs;
 }
 
 function withTimeout<T>(clock: Clock, work: Promise<T>, timeoutMs: number, fallback: T): Promise<T> {
