@@ -68,6 +68,9 @@ test('only unsent requests and early rejections are known to have had no effect'
 test.each([
   'session shutdown',
   'connection reset',
+  'connection reset by peer',
+  'broken pipe',
+  'i/o timeout',
   'unexpected EOF',
   'write tcp 127.0.0.1:41613->127.0.0.1:11013: write: connection reset by peer',
   'write tcp [::1]:41613->[::1]:11013: write: broken pipe',

@@ -46,7 +46,7 @@ const LEADER_CHANGES: ReadonlySet<string> = new Set([
 
 /** The connection to the server that a request was forwarded to broke. Consul reports each layer's own error. */
 const BROKEN_FORWARDING =
-  /^(?:(?:unexpected )?EOF|stream closed|session shutdown|connection reset|(?:read|write) tcp \S+ (?:read: |write: )?(?:connection reset by peer|broken pipe|use of closed network connection))$/;
+  /^(?:(?:unexpected )?EOF|stream closed|session shutdown|connection reset|i\/o timeout|(?:(?:read|write) tcp \S+ (?:read: |write: )?)?(?:connection reset by peer|broken pipe|use of closed network connection))$/;
 
 /** Prefixes added by RPC forwarding and, since Consul 1.11, by a failed Raft apply. */
 const PREFIXES = /^(?:(?:rpc error making call|raft apply failed|apply failed): )+/;

@@ -15,7 +15,7 @@ import { FollowedReads } from './followed-reads.ts';
 import { DEFAULT_HOLD_MS, Hold } from './hold.ts';
 import { type RpcReply, type RpcRequest, requestOf } from './messages.ts';
 import { NO_RATE_LIMIT, type RateLimit, RateLimiter } from './rate-limiter.ts';
-import { isTransportFailure } from './rpc-errors.ts';
+import { isTransportFailure, type RetryKind } from './rpc-errors.ts';
 import { describeServer, serverMember } from './server-members.ts';
 import { ServerRotation } from './server-rotation.ts';
 import {
@@ -174,7 +174,7 @@ class RemoteBackend implements ClientBackend {
   /** Tries servers in turn until one responds, an error is not retryable, or the hold timeout expires. */
   async #withFailover<T>(
     method: string,
-    retryAs: 'read' | 'write',
+    retryAs: RetryKind,
     send: (address: string) => Promise<T>,
     isBlocking = false,
     signal?: AbortSignal,
@@ -272,9 +272,9 @@ class RemoteBackend implements ClientBackend {
   }
 }
 
-/** A write with an idempotency key can be retried like a read. */
-function retryKindOf({ kind, requestId }: RpcRequest): 'read' | 'write' {
-  return kind === 'write' && requestId === undefined ? 'write' : 'read';
+function retryKindOf({ kind, requestId }: RpcRequest): RetryKind {
+  if (kind !== 'write') return 'read';
+  return requestId === undefined ? 'write' : 'keyed-write';
 }
 
 function unexpected(): ConsulError {

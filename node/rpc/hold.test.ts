@@ -76,6 +76,16 @@ describe('Hold', () => {
     expect(() => hold.checkRetry(connectionLost('EOF'), 'read')).toThrow('EOF');
   });
 
+  test('an interrupted write with a key is never reported as not applied', () => {
+    const env = simulatedEnv(1);
+    const hold = new Hold(env, 7000);
+    hold.beginAttempt();
+    hold.checkRetry(connectionLost('EOF'), 'keyed-write');
+    env.clock.advance(7000);
+    hold.beginAttempt();
+    expect(() => hold.checkRetry(notLeader, 'keyed-write')).toThrow('EOF');
+  });
+
   test('throws non-retryable errors immediately', () => {
     const codes: ErrorCode[] = ['refused', 'bad-request', 'permission-denied', 'internal', 'timeout'];
     for (const code of codes) {

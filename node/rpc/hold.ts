@@ -5,7 +5,7 @@
 
 import type { Env } from '../../shared/env.ts';
 import { type ConsulError, noClusterLeader } from '../../shared/errors.ts';
-import { mayRetry, wasInterrupted } from './rpc-errors.ts';
+import { mayRetry, type RetryKind, wasInterrupted } from './rpc-errors.ts';
 
 /** Consul's rpc_hold_timeout. */
 export const DEFAULT_HOLD_MS = 7000;
@@ -23,6 +23,8 @@ export class Hold {
   #failingSinceMs: number;
   #attemptAtMs: number;
   #hasFailed = false;
+  /** The failure of an attempt that may have been applied, which no later "not applied" error may hide. */
+  #interruption: ConsulError | undefined;
 
   /** @param isBlocking whether an attempt may legitimately exceed the hold timeout */
   constructor(env: Env, holdMs: number, isBlocking = false) {
@@ -52,8 +54,9 @@ export class Hold {
    *
    * @throws the error for the caller if the failure is not retryable or the timeout has expired
    */
-  checkRetry(failure: ConsulError, kind: 'read' | 'write'): void {
+  checkRetry(failure: ConsulError, kind: RetryKind): void {
     if (!mayRetry(failure, kind)) throw failure;
+    if (kind === 'keyed-write' && wasInterrupted(failure)) this.#interruption ??= failure;
     const nowMs = this.#env.clock.monotonicMs();
     const isFirstFailure = !this.#hasFailed;
     const wasHealthy = isFirstFailure || nowMs - this.#attemptAtMs >= this.#holdMs;
@@ -62,6 +65,7 @@ export class Hold {
     if (nowMs - this.#failingSinceMs < this.#holdMs) return;
     // Keepalive takes longer than the hold timeout to detect a hung server, and the next one has not been tried.
     if (isFirstFailure && wasInterrupted(failure)) return;
+    if (this.#interruption !== undefined) throw this.#interruption;
     throw failure.code === 'not-leader' || failure.code === 'no-leader' ? noClusterLeader() : failure;
   }
 }

@@ -26,18 +26,21 @@ export function wasInterrupted(error: unknown): boolean {
   return error instanceof ConsulError && isTransportFailure(error) && error.applied !== 'no';
 }
 
+/** A `keyed-write` has an idempotency key. */
+export type RetryKind = 'read' | 'write' | 'keyed-write';
+
 /**
- * Whether to retry after a leadership or transport error. Reads are always retried, and writes only if they
- * were certainly not applied.
+ * Whether to retry after a leadership or transport error. A write without a key is retried only if it was certainly not
+ * applied.
  */
-export function mayRetry(error: ConsulError, kind: 'read' | 'write'): boolean {
+export function mayRetry(error: ConsulError, kind: RetryKind): boolean {
   switch (error.code) {
     case 'no-leader':
     case 'not-leader':
       return true;
     case 'outcome-unknown':
     case 'shutting-down':
-      return kind === 'read' || error.applied === 'no';
+      return kind !== 'write' || error.applied === 'no';
     default:
       return false;
   }

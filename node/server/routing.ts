@@ -6,7 +6,7 @@ import { activeTraceparent, traced } from '../lib/telemetry.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
 import { Hold } from '../rpc/hold.ts';
 import type { RpcReply, RpcRequest } from '../rpc/messages.ts';
-import { isTransportFailure, mayRetry } from '../rpc/rpc-errors.ts';
+import { isTransportFailure, mayRetry, type RetryKind } from '../rpc/rpc-errors.ts';
 import type { AclRouter } from './acl-routing.ts';
 import type { Datacenters } from './datacenters.ts';
 import { type Leadership, notLeader } from './leader/leadership.ts';
@@ -26,7 +26,7 @@ export interface RoutingOptions {
 
 /** A request's retry policy. */
 export interface RetryPolicy {
-  readonly as: 'read' | 'write';
+  readonly as: RetryKind;
   /** Whether an attempt may legitimately exceed the hold timeout. */
   readonly isBlocking?: boolean;
   readonly signal?: AbortSignal | undefined;

@@ -87,7 +87,7 @@ export class WritePath {
       (address) => this.#forward(address, call, true),
       operation?.isLongPoll
         ? { as: 'read', isBlocking: true }
-        : { as: call.requestId === undefined ? 'write' : 'read' },
+        : { as: call.requestId === undefined ? 'write' : 'keyed-write' },
     );
   }
 
