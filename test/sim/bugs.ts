@@ -213,7 +213,7 @@ export const BUGS: readonly Bug[] = [
       DROP_LEADER_INBOUND,
       {
         file: 'node/rpc/rpc-errors.ts',
-        find: "return kind === 'read' || error.applied === 'no';",
+        find: "return kind !== 'write' || error.applied === 'no';",
         replace: 'return true;',
       },
       // Disable request IDs, which would mask the bug.
