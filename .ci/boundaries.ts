@@ -60,7 +60,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'node/threads.ts',
     'node/tls',
   ],
-  'node/cli': ['shared', 'node/lib', 'node/config', 'node/agent', 'node/tls'],
+  'node/cli': ['shared', 'node/lib', 'node/acl', 'node/config', 'node/agent', 'node/tls'],
   'node/main.ts': ['node/cli', 'shared'],
 };
 /** Folders that may import from any module. */

@@ -60,6 +60,14 @@ export function parseRules(text: string): readonly Rule[] {
   });
 }
 
+/** The top-level keys that `parseRules` ignores. @throws ConsulError if the text is neither HCL nor JSON */
+export function unknownResources(text: string): readonly string[] {
+  return Object.keys(treeOf(text)).filter((key) => {
+    const word = key.toLowerCase();
+    return !SINGLE.some((each) => each === word) && !isNamed(word.replace(/_prefix$/, ''));
+  });
+}
+
 function treeOf(text: string): Tree {
   try {
     const tree: unknown = text.trimStart().startsWith('{') ? JSON.parse(text) : parseHcl(text);

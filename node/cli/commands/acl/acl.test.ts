@@ -61,6 +61,27 @@ const ROLE = {
   ModifyIndex: 11,
 };
 
+test.each([
+  ['HCL', 'key_prefx "secret/" { policy = "deny" }\nKey_Prefix "" { policy = "read" }\noperator = "read"'],
+  ['JSON', '{"key_prefx": {"secret/": {"policy": "deny"}}, "operator": "read"}'],
+])('warns about a rule for an unknown resource in %s, and stores it', async (_format, Rules) => {
+  const routes = {
+    'PUT /v1/acl/policy': { body: POLICY },
+    [`GET /v1/acl/policy/${POLICY_ID}`]: { body: POLICY },
+    [`PUT /v1/acl/policy/${POLICY_ID}`]: { body: POLICY },
+  };
+  for (const args of [
+    ['create', '-name=p1'],
+    ['update', `-id=${POLICY_ID}`],
+  ]) {
+    expect(await acl(['policy', ...args, `-rules=${Rules}`], routes)).toMatchObject({
+      code: 0,
+      err: 'Warning: "key_prefx" is not an ACL resource, so its rules have no effect.\n',
+    });
+    expect(sentBody().Rules).toBe(Rules);
+  }
+});
+
 test('prints a token with all its grants', async () => {
   const routes: Record<string, Route> = { [`GET /v1/acl/token/${TOKEN_ID}`]: { body: TOKEN } };
   expect(await acl(['token', 'read', '-meta', `-accessor-id=${TOKEN_ID}`], routes)).toEqual(

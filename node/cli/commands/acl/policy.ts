@@ -1,6 +1,8 @@
 /** `acl policy`: named sets of rules. */
 
+import { ConsulError } from '../../../../shared/errors.ts';
 import { isJsonObject, withoutComments } from '../../../../shared/json-file.ts';
+import { unknownResources } from '../../../acl/rules.ts';
 import { clientCommand } from '../../client-command.ts';
 import {
   bool,
@@ -169,7 +171,20 @@ export const command: CommandGroup = {
 /** Removes comments from JSON rules, because agents of every release must be able to parse stored rules. */
 async function readRules(argument: string, io: CliIo): Promise<string> {
   const rules = await readText(argument, io);
-  if (!isJsonObject(rules)) return rules;
-  parseJsonArgument(rules, argument);
-  return withoutComments(rules);
+  const isJson = isJsonObject(rules);
+  if (isJson) parseJsonArgument(rules, argument);
+  const stored = isJson ? withoutComments(rules) : rules;
+  warnOfUnknownResources(stored, io);
+  return stored;
+}
+
+/** Servers ignore such rules, as Consul's do, so a misspelled `deny` would deny nothing. */
+function warnOfUnknownResources(rules: string, io: CliIo): void {
+  try {
+    for (const key of unknownResources(rules))
+      io.err(`Warning: ${JSON.stringify(key)} is not an ACL resource, so its rules have no effect.\n`);
+  } catch (error) {
+    // The server reports syntax errors.
+    if (!(error instanceof ConsulError)) throw error;
+  }
 }
