@@ -3,6 +3,8 @@
  * contend for the same lock.
  */
 
+import type { Backoff } from '../../../../shared/backoff.ts';
+import { runBlockingLoop } from '../../../../shared/blocking-loop.ts';
 import { prefixPath, readEntries } from '../../../../shared/client/kv.ts';
 import { type Answer, type ReadOptions, RequestError } from '../../../../shared/client/transport.ts';
 import { pause } from '../../../../shared/env.ts';
@@ -49,7 +51,7 @@ export interface HeldLock {
 const WAIT_MS = 15_000;
 /** The end of a lock-delay does not wake blocking queries, so acquisition polls at this interval. */
 const LOCK_DELAY_RETRY_MS = 5000;
-const MONITOR_RETRY_MS = 1000;
+const MONITOR_BACKOFF: Backoff = { initialMs: 1000, maxMs: 1000 };
 
 /** @returns undefined on interrupt or timeout. @throws Error */
 export async function acquireLock(
@@ -89,24 +91,25 @@ export async function acquireLock(
     }
   }
 
-  async function monitorLock(released: AbortSignal, lost: AbortController): Promise<void> {
-    let index: bigint | undefined;
-    let retriesLeft = options.monitorRetries;
-    while (!released.aborted) {
-      try {
-        const response = await read({ index, signal: released, consistency: 'consistent' });
-        if (!kind.isHeld(response.value, session.id)) break;
-        // The index went backwards because the servers' state was reset.
-        index = index !== undefined && response.index < index ? undefined : response.index;
-        retriesLeft = options.monitorRetries;
-      } catch (error) {
-        const isTransient = error instanceof RequestError && (error.status === 0 || error.status === 500);
-        if (!isTransient || retriesLeft-- === 0) break;
-        index = undefined;
-        await pause(clock, MONITOR_RETRY_MS, released);
-      }
-    }
-    if (!released.aborted) lost.abort();
+  function monitorLock(released: AbortSignal, lost: AbortController): Promise<void> {
+    const signal = AbortSignal.any([released, lost.signal]);
+    return runBlockingLoop<Answer<KvEntry[]>, bigint>(
+      { ...client.env, clock },
+      {
+        signal,
+        backoff: MONITOR_BACKOFF,
+        query: (index) => read({ index, signal, consistency: 'consistent' }),
+        onReply({ index, value }, sentIndex = 0n) {
+          if (!kind.isHeld(value, session.id)) lost.abort();
+          // A lower index means that the servers' state was reset.
+          return { index: index < sentIndex ? undefined : index };
+        },
+        onFailure(error, _delayMs, failures) {
+          const isTransient = error instanceof RequestError && (error.status === 0 || error.status === 500);
+          if (!isTransient || failures > options.monitorRetries) lost.abort();
+        },
+      },
+    );
   }
 
   let isTaken = false;

@@ -139,6 +139,25 @@ test('terminates the child when the lock is lost', async () => {
   expect(run.err).toBe('Error running handler: signal: terminated\n');
 });
 
+test.each([
+  [500, 2],
+  [403, 1],
+])('with -monitor-retry=1, status %i loses the lock after %i attempts', async (status, attempts) => {
+  let failures = 0;
+  await agent.close();
+  agent = await startFakeAgent({
+    ...kv.routes,
+    'GET /v1/kv/*': (request) => {
+      if (!request.query.has('consistent')) return kv.routes['GET /v1/kv/*'](request);
+      failures++;
+      return { status, body: 'failed' };
+    },
+  });
+  const { out } = await runCli(['lock', '-verbose', '-monitor-retry=1', 'app', 'exec sleep 60'], agent);
+  expect(out).toContain('Lock lost, killing child');
+  expect(failures).toBe(attempts);
+});
+
 test('an interrupt terminates the child and releases the lock', async () => {
   const interruption = new AbortController();
   const run = await runCli(['lock', '-verbose', 'app', 'exec sleep 60'], {
