@@ -187,14 +187,22 @@ export const KeyringEntry = struct(
 export type KeyringEntry = Static<typeof KeyringEntry>;
 
 /** `POST`, `PUT` and `DELETE /v1/operator/keyring`. */
-export const KeyringRequest = struct('', {
-  Key: required(text('16, 24 or 32 bytes.', { format: 'base64' })),
-  Token: text('Ignored. Send the ACL token in a header.'),
-  RelayFactor: int('Ignored. Use the `relay-factor` parameter.'),
-  LocalOnly: bool('Ignored.'),
-});
+export const KeyringRequest = struct(
+  'A gossip key.',
+  {
+    Key: required(text('16, 24 or 32 bytes.', { format: 'base64' })),
+    Token: text('Ignored. Send the ACL token in a header.'),
+    RelayFactor: int('Ignored. Use the `relay-factor` parameter.'),
+    LocalOnly: bool('Ignored.'),
+  },
+  { name: 'KeyringRequest' },
+);
 
 /** `PUT /v1/agent/token/…`. */
-export const AgentTokenRequest = struct('The secret ID to use. An empty string clears the token.', {
-  Token: text("The token's secret ID."),
-});
+export const AgentTokenRequest = struct(
+  'The secret ID to use. An empty string clears the token.',
+  {
+    Token: text("The token's secret ID."),
+  },
+  { name: 'AgentTokenRequest' },
+);

@@ -33,7 +33,10 @@ export type CaRoots = Static<typeof CaRoots>;
 
 const configuration = {
   Provider: text('`consul`, the built-in CA.'),
-  Config: mapOf(anything(), '`LeafCertTTL`, `RootCertTTL` and more.'),
+  Config: mapOf(
+    anything(),
+    '`LeafCertTTL` (`1h` to `8760h`, default `72h`), `RootCertTTL` (default `87600h`), `PrivateKeyType` (`ec` or `rsa`) and `PrivateKeyBits`. `PrivateKey` and `RootCert` are rejected; other keys have no effect.',
+  ),
   State: orNull(mapOf(text(), 'Read-only.')),
   ForceWithoutCrossSigning: bool('Rotates the root without cross-signing it with the previous one.'),
 };
@@ -44,7 +47,10 @@ export const CaConfiguration = struct(
 );
 export type CaConfiguration = Static<typeof CaConfiguration>;
 
-export const CaConfigurationUpdate = struct('', configuration, { drops: Object.keys(INDEXES) });
+export const CaConfigurationUpdate = struct('A new CA configuration.', configuration, {
+  name: 'CaConfigurationUpdate',
+  drops: Object.keys(INDEXES),
+});
 export type CaConfigurationUpdate = Static<typeof CaConfigurationUpdate>;
 
 const issued = {
@@ -73,7 +79,7 @@ export const AuthorizeRequest = struct(
     ClientCertURI: text("The client's SPIFFE ID."),
     ClientCertSerial: text('Ignored.'),
   },
-  { drops: ['Namespace'] },
+  { name: 'AuthorizeRequest', drops: ['Namespace'] },
 );
 export const AuthorizeResponse = struct('', { Authorized: bool(), Reason: text() });
 export type AuthorizeResponse = Static<typeof AuthorizeResponse>;

@@ -34,7 +34,8 @@ export const Intention = struct('An access rule between two services.', fields, 
 export type Intention = Static<typeof Intention>;
 
 /** An intention in a write request. Server-computed fields are ignored. */
-export const IntentionDefinition = struct('', fields, {
+export const IntentionDefinition = struct('An intention to create or update.', fields, {
+  name: 'IntentionRequest',
   drops: ['Hash', 'DefaultAddr', 'DefaultPort', 'JWT'],
 });
 

@@ -14,6 +14,14 @@ const EXAMPLES = new Map(
     .slice(1)
     .map((section) => /^(.*?)\n+(.*)/s.exec(section.trim()).slice(1)),
 );
+/** The request objects whose nested objects have an effect. Those of mesh proxies have none. */
+const WITH_NESTED_FIELDS = [
+  'QueryRequest',
+  'QueryServiceInput',
+  'ServiceRegistrationInput',
+  'SessionRequest',
+  'TxnOperation',
+];
 const referenced = ({ $ref }) => $ref?.split('/').at(-1);
 const membersOf = ({ oneOf, anyOf }) => oneOf ?? anyOf ?? [];
 
@@ -21,6 +29,7 @@ test('docs/http-api.md lists every endpoint, parameter and object', async () => 
   const operations = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, operation]) => ({ ...operation, method, path })),
   );
+  expect(Object.keys(components.schemas)).toEqual(expect.arrayContaining(WITH_NESTED_FIELDS));
   const byGroup = Map.groupBy(operations, groupOf);
   expect([...EXAMPLES.keys()], 'the groups in http-examples.md').toEqual([...byGroup.keys()].sort());
   const groups = [...EXAMPLES].map(
@@ -117,13 +126,23 @@ function bodyOf({ content = {} } = {}) {
 }
 
 function objectSection([name, schema]) {
-  const rows = Object.entries(schema.properties ?? {}).map(([field, type]) => [
-    code(field),
-    typeOf(type),
-    descriptionOf(type),
+  const rows = Object.entries(schema.properties ?? {}).flatMap(([field, type]) => [
+    fieldRow(field, type),
+    ...(WITH_NESTED_FIELDS.includes(name) ? nestedRows(field, type) : []),
   ]);
   const description = schema.description === undefined ? '' : `${schema.description}\n\n`;
   return `### ${name}\n\n${description}${rows.length > 0 ? table(['Field', 'Type', 'Description'], rows) : `${typeOf(schema)}\n`}`;
+}
+
+function fieldRow(name, schema) {
+  return [code(name), typeOf(schema), descriptionOf(schema)];
+}
+
+/** The fields of an object that has no section of its own, or of a list of such objects. */
+function nestedRows(parent, schema) {
+  const { properties = {} } = schema.items ?? schema;
+  const prefix = schema.items === undefined ? parent : `${parent}[]`;
+  return Object.entries(properties).map(([field, type]) => fieldRow(`${prefix}.${field}`, type));
 }
 
 function typeOf(schema) {
