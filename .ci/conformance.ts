@@ -1,5 +1,6 @@
 // Replays the recorded cases against an agent and through a gateway: `conformance.ts RUNNER [agent|gateway] [GROUP...]`.
-// A failed step fails CI unless docs/compatibility.md lists it, as `group/case #1 #2` or `gateway:group/case #1 #2`.
+// A failed step fails CI unless conformance-differences.json lists it under a case of docs/compatibility.md, as
+// `group/case #1 #2` or `gateway:group/case #1 #2`.
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -7,6 +8,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import differences from './conformance-differences.json' with { type: 'json' };
 
 interface Report {
   readonly cases: readonly {
@@ -40,10 +42,11 @@ if (undocumented.length > 0) {
 } else process.stdout.write('docs/compatibility.md lists every difference\n');
 
 function documentedSteps(page: string): ReadonlySet<string> {
-  const references = [...page.matchAll(/`(\S+\/\S+) (#\d+(?: #\d+)*)`/g)];
-  return new Set(
-    references.flatMap(([, name, steps = '']) => steps.split(' ').map((step) => `${name} ${step}`)),
-  );
+  const references = Object.entries(differences).flatMap(([title, listed]) => {
+    if (!page.includes(`\n| ${title} |`)) throw new Error(`docs/compatibility.md has no case "${title}"`);
+    return listed.map((reference) => reference.split(' '));
+  });
+  return new Set(references.flatMap(([name, ...steps]) => steps.map((step) => `${name} ${step}`)));
 }
 
 async function failedSteps(title: string, start: string, selected: readonly string[]): Promise<string[]> {
