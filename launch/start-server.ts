@@ -75,6 +75,9 @@ const PERSISTENT_FLAGS = [
  * closed, or when this process or worker thread ends for any reason.
  *
  * @throws Error with the agent's output if it does not start
+ * @example
+ * await using server = await startServer({ acl: true });
+ * await server.client.kv.put('limit', '5');
  */
 export async function startServer(options: ServerOptions = {}): Promise<RestartableServer> {
   const { acl = false, timeoutMs = 60_000 } = options;

@@ -35,6 +35,13 @@ export interface AgentChecks {
   update(id: string, update: CheckUpdate, options?: Signal): Promise<void>;
 }
 
+/**
+ * The agent that receives the request, or all agents through a gateway.
+ *
+ * @example
+ * await client.agent.services.register({ Name: 'web', Address: '10.0.0.7', Check: { TTL: '30s' } });
+ * await client.agent.checks.pass('service:web');
+ */
 export interface AgentClient {
   self(options?: Signal): Promise<AgentSelf>;
   members(options?: Signal): Promise<Member[]>;

@@ -111,6 +111,12 @@ export interface EventFilters extends WriteOptions {
   readonly tag?: string;
 }
 
+/**
+ * User events, which gossip delivers to the agents.
+ *
+ * @example
+ * await client.event.fire('deploy', 'v42', { service: 'web' });
+ */
 export interface EventClient {
   fire(name: string, payload?: string | Uint8Array, filters?: EventFilters): Promise<EventEntry>;
   /** The events that the agent has received, oldest first. */

@@ -26,6 +26,12 @@ export interface HealthSelection extends InstanceSelection {
   readonly passing?: boolean;
 }
 
+/**
+ * Nodes and service instances, regardless of their health.
+ *
+ * @example
+ * const names = Object.keys(await client.catalog.services());
+ */
 export interface CatalogClient {
   datacenters(options?: WriteOptions): Promise<string[]>;
   nodes(selection?: Selection & ReadOptions): Promise<Node[]>;
@@ -40,6 +46,12 @@ export interface CatalogClient {
   watchNodes(selection?: Selection & WatchOptions): AsyncGenerator<Answer<Node[]>, void, void>;
 }
 
+/**
+ * Service instances and nodes with their checks.
+ *
+ * @example
+ * for (const { Service } of await client.health.service('web', { passing: true })) console.log(Service.Port);
+ */
 export interface HealthClient {
   /** Instances of a service with their checks. */
   service(name: string, selection?: HealthSelection & ReadOptions): Promise<HealthEntry[]>;

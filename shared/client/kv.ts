@@ -23,6 +23,13 @@ export interface PutOptions extends WriteOptions {
   readonly release?: string | undefined;
 }
 
+/**
+ * The key-value store.
+ *
+ * @example
+ * const isCreated = await client.kv.put('app/port', '8080', { cas: 0 });
+ * const port = await client.kv.text('app/port');
+ */
 export interface KvClient {
   /** Returns undefined if the key does not exist. */
   get(key: string, options?: ReadOptions): Promise<KvEntry | undefined>;

@@ -26,6 +26,13 @@ export interface LockOptions {
   readonly onError?: (error: unknown) => void;
 }
 
+/**
+ * A held lock. `close()` releases it.
+ *
+ * @example
+ * await using lock = await client.lock('locks/report');
+ * await saveReport({ fencingToken: lock.fencingToken, signal: lock.signal });
+ */
 export interface Lock extends Resource {
   /** Aborts when the lock is released or may be lost. Reading this property also checks the clock. */
   readonly signal: AbortSignal;

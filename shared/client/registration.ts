@@ -27,6 +27,13 @@ export interface RegisterOptions {
   readonly onError?: (error: unknown) => void;
 }
 
+/**
+ * A registered instance. `close()` stops its heartbeats and deregisters it.
+ *
+ * @example
+ * const registration = await client.register({ Name: 'web', Address: '10.0.0.7', Port: 8080 });
+ * process.once('SIGTERM', () => registration.close());
+ */
 export interface Registration extends Resource {
   /** The service ID. */
   readonly id: string;

@@ -29,7 +29,12 @@ export interface ServiceOptions extends Omit<InstanceSelection, 'near'> {
   readonly fetch?: typeof fetch;
 }
 
-/** `close()` stops the watch. Like an idle handle, a closed one resumes it on the next call. */
+/**
+ * `close()` stops the watch. Like an idle handle, a closed one resumes it on the next call.
+ *
+ * @example
+ * const listOrders = (orders: ServiceClient) => orders.fetch('/orders?open');
+ */
 export interface ServiceClient extends Resource {
   /**
    * @param path starts with a slash, and may include a query

@@ -5,6 +5,13 @@ import type { Session } from '../model/session.ts';
 import { type Calls, pathSegment } from './calls.ts';
 import { type ReadOptions, RequestError, type WriteOptions } from './transport.ts';
 
+/**
+ * Sessions, which hold locks on keys.
+ *
+ * @example
+ * const id = await client.session.create({ TTL: '30s' });
+ * const isHeld = await client.kv.put('locks/report', '', { acquire: id });
+ */
 export interface SessionClient {
   /** @returns the session ID */
   create(request?: SessionRequest, options?: WriteOptions): Promise<string>;
