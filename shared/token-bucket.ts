@@ -1,13 +1,13 @@
-/** A token bucket: so much at once after a pause, so much per second in the long run. Pure. */
+/** A token bucket with a burst size and a refill rate. Pure. */
 
 export interface RateLimit {
-  /** In the long run, > 0. */
+  /** The refill rate, > 0. */
   readonly perSecond: number;
-  /** At once after a pause, ≥ 1. */
+  /** The capacity, ≥ 1. */
   readonly burst: number;
 }
 
-/** It begins full. */
+/** Starts full. */
 export class TokenBucket {
   readonly #limit: RateLimit;
   #tokens: number;
@@ -32,7 +32,7 @@ export class TokenBucket {
     this.#tokens = Math.min(this.#limit.burst, this.#tokens + tokens);
   }
 
-  /** Milliseconds after the last look at which there is another one, ≥ 0. */
+  /** Milliseconds from the last `take` until a token is available, ≥ 0. */
   get waitMs(): number {
     return Math.max(0, Math.ceil(((1 - this.#tokens) * 1000) / this.#limit.perSecond));
   }

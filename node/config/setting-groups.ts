@@ -59,7 +59,7 @@ export function joinSettings(wan: '' | '-wan') {
     file: `${key}${wan.replace('-', '_')}`,
     flag: `${key.replace('_', '-')}${wan}`,
   });
-  const join = `join${wan.replace('-', ' -')}`;
+  const join = wan === '' ? 'join' : 'WAN join';
   return struct(
     '',
     {

@@ -1,9 +1,9 @@
 /**
- * Restores a user's snapshot by replicating it in chunks, one per log command.
+ * Restores a user's snapshot by replicating it in pieces, one per log command.
  *
  * Consul writes a restored snapshot into the leader's Raft storage past the end of the log, without a quorum,
  * so a leader failure can leave servers with different states at the same index. As log commands, the
- * snapshot goes through consensus, survives leader changes and needs no Raft extension. The chunks are
+ * snapshot goes through consensus, survives leader changes and needs no Raft extension. The pieces are
  * replicated state until the final command atomically swaps them in, so a server that installs a Raft
  * snapshot midway can still finish the restore.
  */
@@ -21,12 +21,12 @@ import { keepWriteSessions } from './write-sessions.ts';
 
 /** Exceeds any state that fits in memory twice, and keeps sequence numbers within eight digits. */
 const MAX_PIECES = 65_536;
-/** Maximum decompressed size of one chunk. */
+/** Maximum decompressed size of one piece. */
 export const MAX_PIECE_BYTES = 4 * 1024 * 1024;
 /** A higher snapshot index could push later indexes beyond the safe integer range. */
 const MAX_INDEX = 2 ** 52;
 
-/** Invariant: `#reader` has consumed chunks `0 … #taken − 1` of restore `#id`, unless `#failure` is set. */
+/** Invariant: `#reader` has consumed pieces `0 … #taken − 1` of restore `#id`, unless `#failure` is set. */
 export class Restore {
   #id = '';
   #taken = 0;
@@ -47,7 +47,7 @@ export class Restore {
 
   /**
    * @param bytes compressed with raw deflate, which keeps the log much smaller
-   * @throws Refusal if the chunk is out of order or invalid
+   * @throws Refusal if the piece is out of order or invalid
    */
   *add(tables: Tables, id: string, sequence: number, bytes: Uint8Array): Steps<void> {
     yield* this.#catchUp(tables, id);
@@ -92,12 +92,12 @@ export class Restore {
     return restored;
   }
 
-  /** Discards the decoding progress after the tables were replaced, since their chunks may differ. */
+  /** Discards the decoding progress after the tables were replaced, since their pieces may differ. */
   reset(): void {
     this.#follow('');
   }
 
-  /** Decodes the chunks that arrived as part of a Raft snapshot. */
+  /** Decodes the pieces that arrived as part of a Raft snapshot. */
   *#catchUp(tables: Tables, id: string): Steps<void> {
     if (id === '' || Restore.pendingId(tables) !== id) throw new Refusal('this restore is not in progress');
     if (this.#id === id) {

@@ -28,7 +28,7 @@ interface Target {
   readonly name: string;
   /** The current object in result form. */
   found(): TxnResult | undefined;
-  /** For cas: found by name, even where `found` goes by ID. */
+  /** The index that `cas` compares. It is looked up by name, even if `found` uses the ID. */
   modifyIndex(): number | undefined;
   ensure(change: Change): Steps<void>;
   remove(change: Change): Steps<void>;

@@ -1,4 +1,4 @@
-/** Restores an archive on the leader, verifying it as it streams in and replicating its state in chunks. */
+/** Restores an archive on the leader, verifying it as it streams in and replicating its state in pieces. */
 
 import { promisify } from 'node:util';
 import { deflateRaw } from 'node:zlib';
@@ -60,7 +60,7 @@ export class RestoreRun {
     }
   }
 
-  /** Discards the chunks of a restore that an earlier leader did not finish. */
+  /** Discards the pieces of a restore that an earlier leader did not finish. */
   async dropLeftover(id: string): Promise<void> {
     if (!this.#isBusy) await this.#abort(id);
   }
@@ -75,18 +75,18 @@ export class RestoreRun {
     try {
       await this.#o.propose(abortRestore({ id }));
     } catch (error) {
-      this.#o.log.warn('failed to discard the chunks of a restore', { error: toConsulError(error).message });
+      this.#o.log.warn('failed to discard the pieces of a restore', { error: toConsulError(error).message });
     }
   }
 }
 
-/** Splits the state into chunks. Nothing is proposed until the format marker has been verified. */
+/** Splits the state into pieces. Nothing is proposed until the format marker has been verified. */
 class PieceUpload {
   readonly id: string;
   readonly #levels: LevelGate;
   readonly #apply: (command: Command) => Promise<void>;
   hasStarted = false;
-  /** The previous chunk's proposal, which commits while the next chunk is read and compressed. */
+  /** The previous piece's proposal, which commits while the next piece is read and compressed. */
   #inFlight: Promise<void> = Promise.resolve();
   #sequence = 0;
   #held: Uint8Array[] = [];
