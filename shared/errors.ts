@@ -14,7 +14,7 @@ export const ERROR_CODES = [
   'no-leader',
   /** This server is not the leader; nothing was applied. */
   'not-leader',
-  /** A client agent knows no server; nothing was applied. */
+  /** A client agent knows no server, or no server of another datacenter responds; nothing was applied. */
   'no-servers',
   'no-path-to-datacenter',
   /** The connection broke or the leader changed while a write was in flight: it may or may not have been applied. */
@@ -72,8 +72,12 @@ export const noClusterLeader = (): ConsulError => new ConsulError('no-leader', 5
 export const noKnownServers = (): ConsulError =>
   new ConsulError('no-servers', 500, 'No known Consul servers');
 
+/** The datacenter is unknown, so DNS may deny its names. */
 export const noPathToDatacenter = (): ConsulError =>
   new ConsulError('no-path-to-datacenter', 500, 'No path to datacenter');
+
+export const datacenterUnreachable = (): ConsulError =>
+  new ConsulError('no-servers', 500, 'Remote DC has no server currently reachable');
 
 export const permissionDenied = (detail = ''): ConsulError =>
   new ConsulError(

@@ -1,7 +1,12 @@
 /** Routes requests to the leader or to another datacenter, and retries them where that is safe. */
 
 import type { Env } from '../../shared/env.ts';
-import { type ConsulError, noPathToDatacenter, toConsulError } from '../../shared/errors.ts';
+import {
+  type ConsulError,
+  datacenterUnreachable,
+  noPathToDatacenter,
+  toConsulError,
+} from '../../shared/errors.ts';
 import { activeTraceparent, traced } from '../lib/telemetry.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
 import { Hold } from '../rpc/hold.ts';
@@ -94,7 +99,7 @@ export class Routing {
         if (!isTransportFailure(error) || !mayRetry(error, as)) throw error;
       }
     }
-    throw noPathToDatacenter();
+    throw this.#o.datacenters.isKnown(datacenter) ? datacenterUnreachable() : noPathToDatacenter();
   }
 
   /** @param isForwarded tells the receiver not to forward the request again */

@@ -482,7 +482,9 @@ describe('two datacenters', () => {
       near.server.write(catalogRegister, { ...registration(''), Address: '' }, there),
     ).rejects.toThrow(/^rpc error making call: Must provide node/);
     await far.kill(remote);
-    await expect(get(near.server, 'a', { ...DEFAULT, ...there })).rejects.toThrow('No path to datacenter');
+    await expect(get(near.server, 'a', { ...DEFAULT, ...there })).rejects.toThrow(
+      'Remote DC has no server currently reachable',
+    );
   });
 });
 

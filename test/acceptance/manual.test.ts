@@ -103,26 +103,36 @@ test('the common policies of acl-rules.md suffice for their tasks', async () => 
   }
 });
 
-test.runIf(canUseNamespaces())('the one-machine trial of security.md is secured and serves DNS', async () => {
-  const [trial] = documentedCommands('security.md', 'Creating a secured cluster');
-  const script = `ip link set lo up
+test.runIf(canUseNamespaces())(
+  'the one-machine trial is secured, serves DNS and gains a datacenter',
+  async () => {
+    const [trial] = documentedCommands('security.md', 'Creating a secured cluster');
+    const [datacenter] = documentedCommands('datacenters.md', 'Trying it on one machine');
+    const script = `ip link set lo up
     ${trial}
     until proconsul services register -name web -address 10.0.0.7; do sleep 0.2; done
     curl -s http://127.0.0.1:8500/v1/kv/any
-    until dig @127.0.0.1 -p 8600 +short web.service.consul | grep 10.0.0.7; do sleep 0.2; done`;
-  // The background processes end with their PID namespace.
-  const { stdout } = await promisify(execFile)(
-    'unshare',
-    ['--net', '--pid', '--kill-child', 'bash', '-ec', script],
-    {
-      cwd: mkdtempSync(join(cluster.folder, 'shell-')),
-      env: { PATH: `${bin}:${process.env.PATH}:${CI_PROGRAMS}` },
-      timeout: 60_000,
-      killSignal: 'SIGKILL',
-    },
-  );
-  expect(stdout).toMatch(/Permission denied: anonymous token.*10\.0\.0\.7/s);
-});
+    until dig @127.0.0.1 -p 8600 +short web.service.consul | grep 10.0.0.7; do sleep 0.2; done
+    ${datacenter}
+    kill -KILL $!
+    wait $! || true
+    for port in 8600 8610; do for dc in dc2 dc9; do dig @127.0.0.1 -p $port +time=30 other.service.$dc.consul; done; done`;
+    // The background processes end with their PID namespace.
+    const { stdout } = await promisify(execFile)(
+      'unshare',
+      ['--net', '--pid', '--kill-child', 'bash', '-ec', script],
+      {
+        cwd: mkdtempSync(join(cluster.folder, 'shell-')),
+        env: { PATH: `${bin}:${process.env.PATH}:${CI_PROGRAMS}` },
+        timeout: 300_000,
+        killSignal: 'SIGKILL',
+      },
+    );
+    expect(stdout).toMatch(/Permission denied: anonymous token.*10\.0\.0\.7.*10\.9\.0\.1/s);
+    // An unreachable datacenter, then an unknown one, at the gateway and at the agent.
+    expect(stdout.match(/(?<=status: )\w+/g)).toEqual(['SERVFAIL', 'NXDOMAIN', 'SERVFAIL', 'NXDOMAIN']);
+  },
+);
 
 function writeProgram(name: string, script: string) {
   writeFileSync(join(bin, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
