@@ -46,7 +46,7 @@ export default defineConfig({
       {
         extends: true,
         test: {
-          name: 'rehearsal',
+          name: 'acceptance',
           include: ACCEPTANCE,
           globalSetup,
           setupFiles: 'test/acceptance/setup.ts',

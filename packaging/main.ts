@@ -31,6 +31,9 @@ const DEBIAN_NAMES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'a
 /** Worker thread entry points; see `node/threads.ts`. */
 const THREADS = ['http-thread', 'dns-thread', 'authority-thread'];
 
+/** Debian 11's dpkg cannot read zstd. The variable is dpkg-deb's own, which the flag would override. */
+const COMPRESSOR = process.env.DPKG_DEB_COMPRESSOR_TYPE ?? 'xz';
+
 const given = process.argv.slice(2);
 const work = mkdtempSync(join(tmpdir(), 'proconsul-package-'));
 try {
@@ -134,8 +137,8 @@ Description: ${manifest.description}
 `;
   writeFileSync(join(root, 'DEBIAN/control'), control);
   try {
-    // Debian 11's dpkg cannot read zstd. Higher levels of xz take minutes.
-    run('dpkg-deb', ['--root-owner-group', '-Zxz', '-z1', '--build', root, OUT]);
+    // Higher levels of xz take minutes.
+    run('dpkg-deb', ['--root-owner-group', `-Z${COMPRESSOR}`, '-z1', '--build', root, OUT]);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     process.stderr.write('Skipping the Debian package: dpkg-deb is not installed.\n');

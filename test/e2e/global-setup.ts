@@ -1,4 +1,4 @@
-/** Writes the secured agent configuration once per test run. */
+/** Writes the secured agent configuration once per test run, and gives the run's processes one compile cache. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,6 +18,7 @@ export function setup(project: TestProject): () => void {
   const files = { plain: join(folder.path, 'plain.json'), threaded: join(folder.path, 'threaded.json') };
   writeFileSync(files.plain, JSON.stringify(config));
   writeFileSync(files.threaded, JSON.stringify({ ...config, ...HTTP_THREADS }));
+  process.env.NODE_COMPILE_CACHE ??= join(folder.path, 'compile-cache');
   project.provide('securedConfigFiles', files);
   return folder.remove;
 }

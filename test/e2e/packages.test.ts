@@ -20,6 +20,8 @@ const ROOT = join(import.meta.dirname, '../..');
 const PACKAGES = join(ROOT, 'dist/packages');
 const NEXT_VERSION = manifest.version.replace(/\d+$/, (patch) => `${Number(patch) + 1}`);
 const ARCH = process.arch === 'x64' ? 'amd64' : process.arch;
+/** Compression takes half a minute per package, so only the package that is installed first has it. */
+const UNCOMPRESSED = 'DPKG_DEB_COMPRESSOR_TYPE=none';
 
 const folder = temporaryFolder();
 afterAll(() => folder.remove());
@@ -131,7 +133,7 @@ async function makeNextRelease(): Promise<string> {
   cpSync(ROOT, next, { recursive: true, filter: isSource });
   symlinkSync(join(ROOT, 'node_modules'), join(next, 'node_modules'));
   writeFileSync(join(next, 'package.json'), JSON.stringify({ ...manifest, version: NEXT_VERSION }));
-  await run('npm', `--prefix=${next}`, 'run', 'package', process.arch);
+  await run('env', UNCOMPRESSED, 'npm', `--prefix=${next}`, 'run', 'package', process.arch);
   return join(next, 'dist/packages');
 }
 
@@ -232,7 +234,7 @@ const canEmulate = process.platform === 'linux' && hasTool('mmdebstrap') && hasT
 
 test.skipIf(!canEmulate)('the arm64 executable serves requests', async () => {
   const libraries = join(folder.path, 'arm64');
-  await run(process.execPath, 'packaging/main.ts', 'arm64');
+  await run('env', UNCOMPRESSED, process.execPath, 'packaging/main.ts', 'arm64');
   const include = '--include=libstdc++6,libatomic1';
   await run(
     'mmdebstrap',

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { FakePool } from '../../testing/fake-pool.ts';
 
-const entry = join(import.meta.dirname, 'server.ts');
+const entry = join(import.meta.dirname, '../../../dist/gateway/server.js');
 
 function run(args: readonly string[]) {
   const { GATEWAY_NODES: _, ...env } = process.env;

@@ -38,7 +38,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'no-deadline',
-    0,
+    8,
     /still in discovery/,
     'node/rpc/floating-messages.ts',
     'SECOND_OPINION_MS = 2000',
@@ -54,7 +54,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'silent-witness-not-replaced',
-    3,
+    67,
     /healthy \S+tcp\d is failing/,
     `${LEADER}/second-opinion.ts`,
     'MAX_WITNESSES = 3',
@@ -95,7 +95,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'removal-without-confirmation',
-    0,
+    56,
     /healthy \S+ was removed/,
     DOUBTS,
     "if (this.#contact === 'unsupported') return [{ kind: 'remove'",
@@ -103,7 +103,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'removal-after-outage',
-    4,
+    36,
     /removed right after an outage/,
     DOUBTS,
     'nowMs - this.#contactSinceMs < periodMs',
@@ -119,7 +119,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'move-without-trial',
-    5,
+    13,
     /keeps moving|has not settled/,
     `${LEADER}/relocator.ts`,
     'if (!(await this.#passesOn(node, record, passedCheck))) continue;',
@@ -135,7 +135,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'no-failover-grace',
-    1,
+    17,
     /moved without a reason/,
     'node/server/leader/floating-mover.ts',
     'since + floatingMoveAfterMs - nowMs',
@@ -151,7 +151,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'maintenance-before-drain',
-    2,
+    18,
     /healthy \S+ is failing/,
     'node/agent/local/maintenance-mode.ts',
     'await drain();',
