@@ -128,9 +128,9 @@ describe.each([
           expect(response.status).toBe(200);
         });`,
       );
-      const report = JSON.parse(
-        await run(project, 'node_modules/.bin/jest', '--json', '--silent', '--no-cache'),
-      );
+      // Loading the gateway takes longer than Jest's default limit of 5 s on a busy machine.
+      const flags = ['--json', '--silent', '--no-cache', '--testTimeout=300000'];
+      const report = JSON.parse(await run(project, 'node_modules/.bin/jest', ...flags));
       expect(report).toMatchObject({ success: true, numPassedTests: 1 });
     });
   else
