@@ -186,13 +186,13 @@ class RemoteBackend implements ClientBackend {
       const server = this.#servers.current();
       if (server === undefined) {
         this.#o.log.warn('No servers available');
-        throw noKnownServers();
+        throw hold.reported(noKnownServers());
       }
       hold.beginAttempt();
       this.#calls.add();
       if (!this.#rate.allows()) {
         this.#refusals.add();
-        throw new ConsulError('rate-limited', 429, 'RPC rate limit exceeded');
+        throw hold.reported(new ConsulError('rate-limited', 429, 'RPC rate limit exceeded'));
       }
       try {
         return await send(server.address);

@@ -1,5 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { badRequest, ConsulError, type ErrorCode, noClusterLeader, refused } from '../../shared/errors.ts';
+import {
+  badRequest,
+  ConsulError,
+  datacenterUnreachable,
+  type ErrorCode,
+  noClusterLeader,
+  noPathToDatacenter,
+  refused,
+} from '../../shared/errors.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { Hold } from './hold.ts';
 import { connectionLost, mayRetry, unreachable } from './rpc-errors.ts';
@@ -56,6 +64,17 @@ describe('Hold', () => {
     env.clock.advance(1000);
     hold.beginAttempt();
     expect(() => hold.checkRetry(notLeader, 'read')).toThrow('No cluster leader');
+  });
+
+  test.each([
+    datacenterUnreachable(),
+    noPathToDatacenter(),
+    new ConsulError('rate-limited', 429, 'slow down'),
+  ])('a retry that ends in "$message" does not hide an interrupted write', (failure) => {
+    const [fresh, interrupted] = [new Hold(simulatedEnv(1), 7000), new Hold(simulatedEnv(1), 7000)];
+    expect(() => fresh.checkRetry(failure, 'keyed-write')).toThrow(failure);
+    interrupted.checkRetry(connectionLost('EOF'), 'keyed-write');
+    expect(() => interrupted.checkRetry(failure, 'keyed-write')).toThrow('EOF');
   });
 
   test('a long non-blocking attempt is not retried', () => {

@@ -4,13 +4,15 @@
  */
 
 import type { Env } from '../../shared/env.ts';
-import { type ConsulError, noClusterLeader } from '../../shared/errors.ts';
+import { type ConsulError, type ErrorCode, noClusterLeader } from '../../shared/errors.ts';
 import { mayRetry, type RetryKind, wasInterrupted } from './rpc-errors.ts';
 
 /** Consul's rpc_hold_timeout. */
 export const DEFAULT_HOLD_MS = 7000;
 /** One pause between attempts is at most this fraction of the hold time. */
 const PAUSE_FRACTION = 16;
+/** Failures that end a request without reaching the state machine, so they say nothing about earlier attempts. */
+const UNDELIVERED: readonly ErrorCode[] = ['no-servers', 'no-path-to-datacenter', 'rate-limited'];
 
 /**
  * Invariant: `#failingSinceMs` is when the current run of failures began; for a blocking query, the first failure
@@ -49,13 +51,18 @@ export class Hold {
     this.#attemptAtMs = this.#env.clock.monotonicMs();
   }
 
+  /** The error for the caller of a request that ends with this failure. */
+  reported(failure: ConsulError): ConsulError {
+    return UNDELIVERED.includes(failure.code) ? (this.#interruption ?? failure) : failure;
+  }
+
   /**
    * Returns if another attempt is allowed.
    *
    * @throws the error for the caller if the failure is not retryable or the timeout has expired
    */
   checkRetry(failure: ConsulError, kind: RetryKind): void {
-    if (!mayRetry(failure, kind)) throw failure;
+    if (!mayRetry(failure, kind)) throw this.reported(failure);
     if (kind === 'keyed-write' && wasInterrupted(failure)) this.#interruption ??= failure;
     const nowMs = this.#env.clock.monotonicMs();
     const isFirstFailure = !this.#hasFailed;
