@@ -14,7 +14,7 @@ import {
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
 import { withoutQuery } from '../http/target.ts';
-import { type OutageState, settlesWithin } from '../upstream/outage.ts';
+import { LASTING_OUTAGE_MS, type OutageState, settlesWithin } from '../upstream/outage.ts';
 import type { Dispatch, Layer, PoolRequest } from '../upstream/request.ts';
 import { isLeadershipLost } from '../upstream/retry-rules.ts';
 import { coalescingKey } from './cache-key.ts';
@@ -65,8 +65,6 @@ const RETRY_FOR_MS = 2000;
 const GRACE_MS = 500;
 /** The same without a leader. The read may have gone to a failed server, or to a client agent that forwards to one. */
 const DEGRADED_GRACE_MS = 25;
-/** A shorter outage may be a stall or the restart of a single server, which a DNS client can wait out. */
-const LASTING_OUTAGE_MS = 5000;
 /** Epochs use the monotonic clock and stored responses the wall clock, and a first read starts both at once. */
 const CLOCK_SLACK_MS = 100;
 const REWRITE_MS = 1000;

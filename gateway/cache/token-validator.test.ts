@@ -163,3 +163,37 @@ test('a slow validation counts for the request that waited for it', async () => 
   await clock.advanceAsync(1500);
   expect(await since).toEqual(expect.any(Number));
 });
+
+describe('a new token during an outage', () => {
+  async function setUp() {
+    const { clock } = simulatedEnv(1);
+    const outage = fakeOutage(clock);
+    const beganMs = clock.monotonicMs();
+    outage.isOutage = (forAtLeastMs = 0) => outage.isOn && clock.monotonicMs() - beganMs >= forAtLeastMs;
+    const dispatch = async () => textResponse(200, '[{"Allow":true}]');
+    const tokens = createTokenValidator({ dispatch, ttlMs: 1000, outage, sharesWork: true, clock });
+    // Another token shows that ACLs are enabled.
+    await tokens.since({ ...caller, headers: [] });
+    outage.isOn = true;
+    const decide = () =>
+      Promise.all([tokens.isOperator(caller), tokens.refusal(caller, true).catch(({ code }) => code)]);
+    return { clock, decide, outage };
+  }
+
+  test('is accepted if the servers were only stalled', async () => {
+    const { clock, decide, outage } = await setUp();
+    const decisions = decide();
+    await clock.advanceAsync(2000);
+    outage.isOn = false;
+    await clock.advanceAsync(200);
+    expect(await decisions).toEqual([true, undefined]);
+  });
+
+  test('stays undecided after five seconds, and then at once', async () => {
+    const { clock, decide } = await setUp();
+    const decisions = decide();
+    await clock.advanceAsync(5200);
+    expect(await decisions).toEqual([undefined, 'no-servers']);
+    expect(await decide()).toEqual([undefined, 'no-servers']);
+  });
+});

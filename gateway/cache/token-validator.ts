@@ -17,7 +17,7 @@ import {
   type UpstreamResponse,
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
-import { type OutageState, settlesWithin } from '../upstream/outage.ts';
+import { type OutageState, outageEnds, settlesWithin } from '../upstream/outage.ts';
 import { type Dispatch, internalRead, kindOf } from '../upstream/request.ts';
 import { createSavedValidations, type Validation } from './saved-validations.ts';
 import type { SharedState } from './store.ts';
@@ -49,12 +49,16 @@ export interface TokenValidator {
   /**
    * Returns the error response for an invalid token, or undefined for a valid one.
    *
+   * @param mayWait whether to wait out a short outage
    * @throws ConsulError if no agent responds and the token has not been rejected before
    */
-  refusal(caller: Caller): Promise<UpstreamResponse | undefined>;
+  refusal(caller: Caller, mayWait?: boolean): Promise<UpstreamResponse | undefined>;
   /** Checks each permission. All are granted while ACLs are disabled, and none if no agent responds. */
   has(caller: Caller, wanted: readonly Permission[]): Promise<readonly boolean[]>;
-  /** Whether the caller has `operator:read`. While no server responds, the last decision applies, if there is one. */
+  /**
+   * Whether the caller has `operator:read`. While no server responds, the last decision applies. Without one, it waits
+   * out a short outage.
+   */
   isOperator(caller: Caller): Promise<boolean | undefined>;
 }
 
@@ -186,6 +190,20 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
     const results = response.status === 200 ? jsonOf(response) : undefined;
     return wanted.map((_, i) => Array.isArray(results) && isRecord(results[i]) && results[i].Allow === true);
   };
+  const isOperator = async (caller: Caller): Promise<boolean | undefined> => {
+    await since(caller);
+    if (aclsEnabled !== true) return true;
+    const token = tokenOf(caller.target, caller.headers);
+    const [decision] = (await authorize(token, [OPERATOR_READ])) ?? [];
+    const last = validations.get(token);
+    if (last === undefined) return decision;
+    if (decision === undefined) return isValid(last) && last.isOperator;
+    if (decision !== last.isOperator) {
+      Object.assign(last, { isOperator: decision, savedMs: undefined });
+      saved?.save(token, last);
+    }
+    return decision;
+  };
   return {
     since,
     revalidate: async (caller) => {
@@ -193,12 +211,12 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
       if (validations.get(token)?.epoch.fingerprint !== undefined) await validate(token);
     },
     aclsEnabled: () => aclsEnabled,
-    refusal: async (caller) => {
+    refusal: async (caller, mayWait = false) => {
       if ((await since(caller)) !== undefined) return undefined;
       const token = tokenOf(caller.target, caller.headers);
       const last = validations.get(token);
       if (last !== undefined && last.epoch.fingerprint === undefined) return NOT_FOUND;
-      if (outage.isOutage()) throw noKnownServers();
+      if (outage.isOutage() && !(mayWait && (await outageEnds(outage, clock)))) throw noKnownServers();
       const response = await readToken(dispatch, token);
       return response.status === 200 || response.status === ACLS_DISABLED ? undefined : response;
     },
@@ -207,20 +225,8 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
       if (aclsEnabled !== true) return wanted.map(() => true);
       return (await authorize(tokenOf(caller.target, caller.headers), wanted)) ?? wanted.map(() => false);
     },
-    isOperator: async (caller) => {
-      await since(caller);
-      if (aclsEnabled !== true) return true;
-      const token = tokenOf(caller.target, caller.headers);
-      const [decision] = (await authorize(token, [OPERATOR_READ])) ?? [];
-      const last = validations.get(token);
-      if (last === undefined) return decision;
-      if (decision === undefined) return isValid(last) && last.isOperator;
-      if (decision !== last.isOperator) {
-        Object.assign(last, { isOperator: decision, savedMs: undefined });
-        saved?.save(token, last);
-      }
-      return decision;
-    },
+    isOperator: async (caller) =>
+      (await isOperator(caller)) ?? ((await outageEnds(outage, clock)) ? isOperator(caller) : undefined),
   };
 }
 

@@ -11,7 +11,7 @@ import { kindOf } from '../upstream/request.ts';
 export function requireToken(tokens: TokenValidator): MiddlewareHandler {
   return async (c, next) => {
     const exchange = exchangeOf(c);
-    const refusal = await tokens.refusal(exchange);
+    const refusal = await tokens.refusal(exchange, true);
     return refusal === undefined ? next() : respond(exchange, refusal);
   };
 }

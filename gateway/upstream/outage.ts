@@ -1,6 +1,6 @@
 /** Detects that no server can serve a stale read, so that requests need not find out by timing out. */
 
-import { type Clock, type Timer, until } from '../../shared/env.ts';
+import { type Clock, sleep, type Timer, until } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { NodePool, PoolNode } from './node-pool.ts';
 import type { Get } from './pool-listing.ts';
@@ -37,6 +37,9 @@ export interface OutageDetectorOptions {
 
 /** Any read of replicated state will do. A restarted server responds to polls long before it can serve one. */
 export const PROBE_TARGET = '/v1/session/info/00000000-0000-0000-0000-000000000000?stale';
+/** A shorter outage may be a stall or the restart of a single server, which a client can wait out. */
+export const LASTING_OUTAGE_MS = 5000;
+const RECHECK_MS = 100;
 /** Duration of a round. A later response still ends the outage. */
 const ROUND_MS = 400;
 /** Client agents are probed too, because a gateway may reach the servers only through them. */
@@ -140,6 +143,15 @@ export async function settlesWithin(
   };
   await outage.waitFor(work.then(settle, settle), limitMs);
   return isSettled;
+}
+
+/** For requests without a fallback: waits until an outage has ended or is lasting, and returns whether it has ended. */
+export async function outageEnds(outage: OutageState, clock: Clock): Promise<boolean> {
+  for (let waitedMs = 0; outage.isOutage(); waitedMs += RECHECK_MS) {
+    if (waitedMs >= LASTING_OUTAGE_MS || outage.isOutage(LASTING_OUTAGE_MS)) return false;
+    await sleep(clock, RECHECK_MS);
+  }
+  return true;
 }
 
 /** While servers fail, a healthy client agent holds the requests that it forwards. That must not eject it. */
