@@ -190,7 +190,7 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
     const results = response.status === 200 ? jsonOf(response) : undefined;
     return wanted.map((_, i) => Array.isArray(results) && isRecord(results[i]) && results[i].Allow === true);
   };
-  const isOperator = async (caller: Caller): Promise<boolean | undefined> => {
+  const decideOperator = async (caller: Caller): Promise<boolean | undefined> => {
     await since(caller);
     if (aclsEnabled !== true) return true;
     const token = tokenOf(caller.target, caller.headers);
@@ -226,7 +226,8 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
       return (await authorize(tokenOf(caller.target, caller.headers), wanted)) ?? wanted.map(() => false);
     },
     isOperator: async (caller) =>
-      (await isOperator(caller)) ?? ((await outageEnds(outage, clock)) ? isOperator(caller) : undefined),
+      (await decideOperator(caller)) ??
+      ((await outageEnds(outage, clock)) ? decideOperator(caller) : undefined),
   };
 }
 
