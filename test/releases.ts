@@ -4,7 +4,12 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 
-export const RELEASES = { '0.1.0': 'f958578', '0.2.0': 'ebab94b', '0.3.0': 'aac5df65' } as const;
+export const RELEASES = {
+  '0.1.0': 'f958578',
+  '0.2.0': 'ebab94b',
+  '0.3.0': 'aac5df65',
+  '0.4.0': '85c62e69',
+} as const;
 
 export interface ReleaseBuild {
   readonly root: string;

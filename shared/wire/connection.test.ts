@@ -99,7 +99,7 @@ describe('requests', () => {
     expect(dialler.connection.isHandshakeComplete).toBe(false);
     acceptor.connection.start(far);
     expect(await early).toMatchObject({ status: 200, head: 'early' });
-    expect(received).toEqual({ ...HELLO, level: 4 });
+    expect(received).toEqual({ ...HELLO, level: 5 });
   });
 
   test('and responses of any size are multiplexed', async () => {

@@ -97,7 +97,7 @@ test('the keys of a 0.3.0 cluster leak nothing from the moment its leader is upg
     await server.run(CURRENT);
     await cluster.waitForAgents();
   }
-  await eventually(async () => levelOfSnapshot(await cluster.stateOf(first)) === 4);
+  await eventually(async () => levelOfSnapshot(await cluster.stateOf(first)) === 5);
   for (const stored of all) await expectNoLeak(stored);
   await expectGatewayWorks('upgraded');
   const upgraded = await writeAsA('upgraded');

@@ -12,14 +12,14 @@ import { documentedCommands } from '../e2e/documented-commands.ts';
 import { releaseBuild } from '../releases.ts';
 import { CURRENT, ReleaseCluster } from './release-cluster.ts';
 
-const [FIRST, PREVIOUS] = [releaseBuild('0.1.0'), releaseBuild('0.3.0')];
+const [FIRST, PREVIOUS] = [releaseBuild('0.1.0'), releaseBuild('0.4.0')];
 /** Keeps a stopped server in the Raft configuration, and a busy machine from causing elections. */
 const SERVER = {
   autopilot: { cleanup_dead_servers: false },
   performance: { raft_multiplier: 5, rpc_hold_timeout: '30s' },
 };
 
-test('a secured 0.3.0 cluster is upgraded under writes, with a leader of each release', async () => {
+test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each release', async () => {
   await using cluster = new ReleaseCluster();
   await cluster.init(PREVIOUS, 3);
   const servers = [];
@@ -48,7 +48,7 @@ test('a secured 0.3.0 cluster is upgraded under writes, with a leader of each re
     if (n === 3) return;
     await cluster.transferLeader(n === 1 ? first : last);
     await exercise(`upgraded${n}`);
-    await writer.paused(async () => expect(await commonLevel(cluster, servers)).toBe(3));
+    await writer.paused(async () => expect(await commonLevel(cluster, servers)).toBe(4));
     if (n === 1) return;
     // A rollback is possible until the last server is upgraded.
     for (const build of [PREVIOUS, CURRENT]) {
@@ -57,13 +57,13 @@ test('a secured 0.3.0 cluster is upgraded under writes, with a leader of each re
     }
   });
 
-  await eventually(async () => levelOfSnapshot(await cluster.stateOf(last)) === 4);
+  await eventually(async () => levelOfSnapshot(await cluster.stateOf(last)) === 5);
   await exercise('servers');
   for (const machine of [client, gateway]) await machine.run(CURRENT);
   await eventually(async () => (await cluster.call(gateway, 'health/state/critical')).length === 0);
   await exercise('after');
   const acknowledged = await writer.stop();
-  expect(await commonLevel(cluster, servers)).toBe(4);
+  expect(await commonLevel(cluster, servers)).toBe(5);
   const stored = new Set(await cluster.call(gateway, 'kv/ledger/?keys&consistent'));
   expect(acknowledged.length).toBeGreaterThan(20);
   expect(acknowledged.filter((key) => !stored.has(key))).toEqual([]);
