@@ -65,7 +65,7 @@ test('opens on failure, reopens after a failed trial and recovers with slow star
   `);
 });
 
-test('backs off exponentially up to 30 s and counts simultaneous failures once', () => {
+test('backs off exponentially up to 4 s and counts simultaneous failures once', () => {
   expect(
     transcript(`
       0 broken
@@ -86,10 +86,10 @@ test('backs off exponentially up to 30 s and counts simultaneous failures once',
        500 broken    open until 1500 (2), admits none
       1500 broken    open until 3500 (3), admits none
       3500 broken    open until 7500 (4), admits none
-      7500 broken    open until 15500 (5), admits none
-     15500 broken    open until 31500 (6), admits none
-     31500 broken    open until 61500 (7), admits none
-     61500 broken    open until 91500 (8), admits none"
+      7500 broken    open until 11500 (5), admits none
+     15500 broken    open until 19500 (6), admits none
+     31500 broken    open until 35500 (7), admits none
+     61500 broken    open until 65500 (8), admits none"
   `);
 });
 
@@ -164,17 +164,17 @@ test('an expired trial allows another', () => {
     transcript(`
       0 broken
       500 trial
-      10499 look
-      10500 look
-      10500 trial
-      10600 answered
+      3499 look
+      3500 look
+      3500 trial
+      3600 answered
     `),
   ).toMatchInlineSnapshot(`
     "     0 broken    open until 500 (1), admits none
        500 trial     half-open (1), admits none
-     10499 look      half-open (1), admits none
-     10500 look      half-open (1), admits trial
-     10500 trial     half-open (1), admits none
-     10600 answered  closed 10%, admits all"
+      3499 look      half-open (1), admits none
+      3500 look      half-open (1), admits trial
+      3500 trial     half-open (1), admits none
+      3600 answered  closed 10%, admits all"
   `);
 });

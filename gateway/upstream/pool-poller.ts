@@ -6,6 +6,7 @@
 import { type Clock, type Random, repeat, type Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { credentials, type HeaderList, NO_BODY } from '../http/message.ts';
+import { admits } from './circuit-breaker.ts';
 import { type RestrictListing, restrictToConfigured } from './configured-agents.ts';
 import { fanOutWidth } from './connection-limits.ts';
 import { abandonRequests, isUsable, type NodePool, type PoolNode } from './node-pool.ts';
@@ -320,6 +321,8 @@ function withTimeout<T>(work: Promise<T>, limitMs: number, clock: Clock): Promis
 
 async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing | undefined> {
   const { pool, seeds, clock, logger } = options;
+  const startMs = clock.monotonicMs();
+  if (admits(node.circuit, startMs) === 'trial') pool.note(node, 'trial', startMs);
   try {
     const listing = await listPool(node.url, seeds, getter(options), fanOutWidth(options.transport));
     pool.note(node, 'answered', clock.monotonicMs());
