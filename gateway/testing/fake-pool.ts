@@ -7,6 +7,7 @@ import { WRITE_SESSION_PATH } from '../../shared/request-id.ts';
 import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { PROBE_TARGET } from '../upstream/outage.ts';
+import { PING } from '../upstream/transport.ts';
 import { type FakeNode, serveAgent } from './fake-agent.ts';
 import { FakeCluster, type FakeReply } from './fake-cluster.ts';
 
@@ -111,6 +112,7 @@ export class FakePool {
   async #serve(node: FakeNode, request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (node.state === 'frozen') return;
     const target = request.url ?? '/';
+    if (request.method === PING.method && target === PING.target) return void response.end();
     if (target === '/v1/internal/proconsul/pool') return this.#servePool(response);
     const hasServer = this.nodes.some(({ role, state }) => role === 'server' && state === 'up');
     if (!hasServer && node.role === 'client' && !LOCAL.test(target)) {

@@ -8,6 +8,7 @@ import { Connection } from '../../shared/wire/connection.ts';
 import { FrameWriter, type WireError } from '../../shared/wire/frames.ts';
 import { UPGRADE_PROTOCOL } from '../../shared/wire/http.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
+import { PING } from '../upstream/transport.ts';
 
 export interface AgentRequest {
   readonly stream: Stream;
@@ -43,7 +44,7 @@ export class FakeWireAgent {
     const server = createServer(
       { shouldUpgradeCallback: () => this.offers !== 'http' },
       (request, response) => {
-        this.byHttp.push(request.url ?? '');
+        if (request.method !== PING.method) this.byHttp.push(request.url ?? '');
         if (request.headers.upgrade === undefined) response.end(`http ${request.url}`);
         else response.writeHead(404).end();
       },

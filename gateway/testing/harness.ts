@@ -47,7 +47,7 @@ export function startTestApp(
   const settings = testSettings(seeds, changes);
   const services = createServices({
     settings,
-    transport: createUndiciTransport({ ...settings, connectTimeoutMs: 60_000 }),
+    transport: createUndiciTransport({ ...settings, connectTimeoutMs: 60_000, clock: pool.env.clock }),
     sharedState: createMemoryState(1e6, () => pool.env.clock.monotonicMs()),
     durableState,
     sharesWork: true,

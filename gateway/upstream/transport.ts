@@ -51,6 +51,9 @@ export function isOverLimit(error: unknown): boolean {
   return error instanceof Error && isOverLimit(error.cause);
 }
 
+/** A request that an agent, including Consul, serves without a token or a server. */
+export const PING = { method: 'OPTIONS', target: '/v1/status/leader' } as const;
+
 /** Returns the request's headers, including its request ID. */
 export function allHeaders({ headers, requestId }: UpstreamRequest): HeaderList {
   return requestId === undefined ? headers : [...headers, REQUEST_ID_HEADER, requestId];

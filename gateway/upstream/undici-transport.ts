@@ -1,29 +1,18 @@
 /** The transport on Node: undici's dispatcher with keep-alive pools, raw headers in and out, no Request or Response. */
 
 import { Readable } from 'node:stream';
-import { type buildConnector, type Dispatcher, Pool } from 'undici';
+import { buildConnector, type Dispatcher, type Pool } from 'undici';
 import { concatChunks } from '../../shared/body.ts';
 import { EMPTY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
+import { AgentPools, type AgentPoolsOptions } from './agent-pools.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
-export interface UndiciTransportOptions {
-  /** Connections per agent for short requests, ≥ 1. */
-  readonly maxConnections: number;
-  /** Connections per agent for blocking queries and streams, ≥ 1. */
-  readonly maxBlockingQueries: number;
+export interface UndiciTransportOptions extends Omit<AgentPoolsOptions, 'connect'> {
   /** Maximum size of a buffered response. */
   readonly responseLimitBytes: number;
-  /** Maximum size of the response headers. */
-  readonly maxHeaderBytes: number;
   readonly connectTimeoutMs: number;
   /** Opens connections, with their TLS settings. Default: undici's connector. */
   readonly connect?: buildConnector.connector;
-}
-
-interface AgentPools {
-  /** A separate pool, so that blocking queries cannot starve short requests. */
-  readonly short: Pool;
-  readonly waits: Pool;
 }
 
 /** High-water mark of a response stream. */
@@ -31,24 +20,17 @@ const STREAM_BUFFER_BYTES = 256 * 1024;
 
 export function createUndiciTransport(options: UndiciTransportOptions): Transport {
   const agents = new Map<string, AgentPools>();
-  const open = (baseUrl: string, connections: number) =>
-    new Pool(baseUrl, {
-      connections,
-      pipelining: 1,
-      headersTimeout: 0,
-      bodyTimeout: 0,
-      keepAliveTimeout: 30_000,
-      maxHeaderSize: options.maxHeaderBytes,
-      allowH2: false,
-      connect: options.connect ?? { timeout: options.connectTimeoutMs },
-    });
+  /** Includes those of agents that have left the pool, until their requests end. */
+  const open = new Set<AgentPools>();
+  const connect = options.connect ?? buildConnector({ allowH2: false, timeout: options.connectTimeoutMs });
   const poolsOf = (baseUrl: string): AgentPools => {
     const known = agents.get(baseUrl);
     if (known !== undefined) return known;
-    const pools = {
-      short: open(baseUrl, options.maxConnections),
-      waits: open(baseUrl, options.maxBlockingQueries),
-    };
+    const pools: AgentPools = new AgentPools(baseUrl, { ...options, connect }, () => {
+      open.delete(pools);
+      if (agents.get(baseUrl) === pools) agents.delete(baseUrl);
+    });
+    open.add(pools);
     agents.set(baseUrl, pools);
     return pools;
   };
@@ -60,14 +42,11 @@ export function createUndiciTransport(options: UndiciTransportOptions): Transpor
         dispatch(request.isBlockingQuery ? waits : short, request, handler);
       }),
     forget: (baseUrl) => {
-      const pools = agents.get(baseUrl);
+      agents.get(baseUrl)?.drain();
       agents.delete(baseUrl);
-      for (const pool of pools === undefined ? [] : [pools.short, pools.waits]) void pool.close();
     },
     close: async () => {
-      const all = [...agents.values()].flatMap(({ short, waits }) => [short, waits]);
-      agents.clear();
-      await Promise.all(all.map((pool) => pool.destroy()));
+      await Promise.all([...open].map((pools) => pools.destroy()));
     },
   };
 }

@@ -24,7 +24,8 @@ let env: ReturnType<typeof simulatedEnv>;
 beforeEach(async () => {
   env = simulatedEnv(1);
   agent = await FakeWireAgent.start();
-  transport = createWireTransport({ ...LIMITS, fallback: createUndiciTransport(LIMITS), clock: env.clock });
+  const options = { ...LIMITS, clock: env.clock };
+  transport = createWireTransport({ ...options, fallback: createUndiciTransport(options) });
 });
 
 afterEach(async () => {

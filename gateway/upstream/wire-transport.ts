@@ -162,12 +162,29 @@ export function createWireTransport(options: WireTransportOptions): Transport {
           .catch((error: unknown) => abandon(new UpstreamError('broken', messageOf(error), error)));
     });
 
-  const open = (baseUrl: string, link: AgentLink): Connection => {
+  /**
+   * A busy agent is silent on a new connection too. If only the old one is silent, it is dead, and requests need not
+   * wait for its keepalive timeout.
+   */
+  const replaceIfDead = (baseUrl: string, link: AgentLink, silent: Connection): void => {
+    const isCurrent = () => links.get(baseUrl)?.connection === silent;
+    if (!isCurrent()) return;
+    const replacement = open(baseUrl, link, () => {
+      if (!isCurrent() || !silent.isOverdue) return replacement.close();
+      link.connection = replacement;
+      silent.probe();
+      silent.leave();
+    });
+  };
+
+  const open = (baseUrl: string, link: AgentLink, established?: () => void): Connection => {
     const ended = new AbortController();
     const connection: Connection = new Connection({
       clock,
       hello: { service: 'http' },
       helloLimitMs: options.connectTimeoutMs,
+      established,
+      overdue: () => replaceIfDead(baseUrl, link, connection),
       closed(error) {
         connections.delete(connection);
         ended.abort(error);

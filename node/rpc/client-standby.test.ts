@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
 import { silentLogger } from '../../shared/log.ts';
-import { eventually } from '../../shared/testing/eventually.ts';
+import { eventually, turns } from '../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { createClientBackend } from './client-backend.ts';
 import { kvApply } from './endpoints.ts';
@@ -42,6 +42,14 @@ async function startClient() {
   });
   client.start();
   onTestFinished(() => client.stop());
+  /** Fires one timer, and waits for the response to any ping that it sends. */
+  const step = async () => {
+    const before = dials.map(({ socket }) => ({ socket, read: socket.bytesRead, sent: socket.bytesWritten }));
+    env.clock.fireNext();
+    await turns(2);
+    for (const { socket, read, sent } of before)
+      await eventually(() => socket.destroyed || socket.bytesWritten === sent || socket.bytesRead > read);
+  };
   return {
     client,
     clock: env.clock,
@@ -49,8 +57,13 @@ async function startClient() {
     /** Resolves to the port of the server that responded. */
     put: () => client.write(kvApply, { key: 'k' }, { datacenter: '', token: '' }),
     async untilDialed(count: number) {
-      while (dials.length < count && env.clock.monotonicMs() < 100_000) env.clock.fireNext();
+      while (dials.length < count && env.clock.monotonicMs() < 100_000) await step();
       await eventually(() => dials[count - 1].socket.bytesRead > 0, 'the handshake');
+    },
+    async pass(ms: number) {
+      const endMs = env.clock.monotonicMs() + ms;
+      while (env.clock.nextDueMs() <= endMs) await step();
+      env.clock.advance(endMs - env.clock.monotonicMs());
     },
     async kill(port: number) {
       await servers.find(({ listener }) => listener.port === port).listener.stop();
@@ -60,11 +73,11 @@ async function startClient() {
 }
 
 test('fails over to a standby connection, and opens the next one only after a pause', async () => {
-  const { clock, dials, kill, put, untilDialed } = await startClient();
+  const { clock, dials, kill, pass, put, untilDialed } = await startClient();
   const first = await put();
   await untilDialed(2);
   const standby = dials[1].port;
-  clock.advance(14_000);
+  await pass(14_000);
   await kill(first);
   expect(await put()).toBe(standby);
   expect(dials.filter(({ port }) => port !== first)).toHaveLength(1);

@@ -40,6 +40,8 @@ export class ConnectionPool {
   readonly #network: RpcNetwork;
   /** Connections by `host:port`, or the dial error during backoff. */
   readonly #peers = new Map<string, Connection | ConsulError>();
+  /** The connections that were opened ahead of their first request. */
+  readonly #standbys = new WeakSet<Connection>();
   readonly #backlogMs: () => number;
   /** Whether a dial has timed out since the last handshake. */
   #hasTimedOut = false;
@@ -118,10 +120,10 @@ export class ConnectionPool {
     });
   }
 
-  /** Opens the connection ahead of the first request, unless it exists. */
+  /** Opens the connection ahead of the first request, unless it exists, and dials again if keepalive closes it. */
   connect(address: string): void {
     try {
-      this.#connection(address);
+      this.#standbys.add(this.#connection(address));
     } catch {
       // The next request dials again and reports the error.
     }
@@ -163,12 +165,14 @@ export class ConnectionPool {
       clock,
       hello: { service: 'rpc' },
       helloLimitMs: delayMs + DIAL_TIMEOUT_MS + backlogMs,
-      verifyLevel: () => {
+      established: () => {
         this.#hasTimedOut = false;
       },
       windowBytes: RPC_WINDOW_BYTES,
       closed: (error) => {
         this.#peers.delete(address);
+        if (connection.isOverdue && this.#standbys.has(connection) && !this.#isClosed)
+          clock.setTimer(this.#backlogMs() * random.next(), () => this.connect(address));
         if (connection.isHandshakeComplete || this.#isClosed) return;
         if (error.message === 'i/o timeout') this.#hasTimedOut = true;
         const failure = unreachable(dialError('tcp', target.host, target.port, error), error);

@@ -19,6 +19,15 @@ async function settle(): Promise<void> {
   for (let i = 0; i < 40; i++) await new Promise(setImmediate);
 }
 
+/** Advances the clock, and lets pings be answered. */
+async function pass(seconds: number): Promise<void> {
+  for (let second = 0; second < seconds; second++) {
+    await settle();
+    env.clock.advance(1000);
+  }
+  await settle();
+}
+
 interface End {
   readonly connection: Connection;
   readonly socket: PipeEnd;
@@ -329,16 +338,12 @@ describe('closing', () => {
   test('closes if the peer misses keepalives, but tolerates slow responses', async () => {
     const [{ connection, socket, ends }] = pair({ request: () => undefined });
     const response = failure(ask(connection, ''));
-    for (let second = 0; second < 60; second++) {
-      await settle();
-      env.clock.advance(1000);
-    }
-    await settle();
+    await pass(60);
     expect(ends).toEqual([]);
     socket.isCut = true;
-    env.clock.advance(8999);
+    env.clock.advance(7199);
     expect(connection.isUsable).toBe(true);
-    env.clock.advance(3001);
+    env.clock.advance(2401);
     expect(await response).toBe('broken: i/o timeout');
   });
 
@@ -359,11 +364,11 @@ describe('closing', () => {
   test('closes after five idle minutes, and not before', async () => {
     const [client] = pair(echo);
     await ask(client.connection, '');
-    env.clock.advance(200_000);
+    await pass(200);
     await ask(client.connection, '');
-    env.clock.advance(200_000);
+    await pass(299);
     expect(client.ends).toEqual([]);
-    env.clock.advance(110_000);
+    await pass(6);
     expect(client.ends).toEqual(['idle timeout']);
   });
 });

@@ -17,6 +17,7 @@ import {
   WINDOW_BYTES,
   WireError,
 } from './frames.ts';
+import { KEEPALIVE_TIMEOUT_MS, Keepalive } from './keepalive.ts';
 import { BASE_LEVEL, SUPPORTED_LEVEL } from './protocol-level.ts';
 import { Stream, type StreamHost, type StreamListener } from './stream.ts';
 
@@ -74,8 +75,12 @@ export interface ConnectionOptions {
   readonly verifyLevel?: (level: number) => void;
   /** The handshake timeout. */
   readonly helloLimitMs: number;
-  /** The keepalive timeout, which applies while requests or messages are outstanding. Default: 9000. */
+  /** Called when the handshake is complete. */
+  readonly established?: (() => void) | undefined;
+  /** How long the peer may take to respond to a ping. Default: `KEEPALIVE_TIMEOUT_MS`. */
   readonly silenceMs?: number;
+  /** See `KeepaliveOptions`. */
+  readonly overdue?: () => void;
   /** The receive window per stream. Default: `WINDOW_BYTES`. */
   readonly windowBytes?: number;
   /**
@@ -96,10 +101,6 @@ const MAX_UNSENT_BYTES = 64 * 1024 * 1024;
 const CONGESTED_BYTES = 1024 * 1024;
 /** Limits the streamed body data per socket write. */
 const BURST_BYTES = 256 * 1024;
-const KEEPALIVE_TIMEOUT_MS = 9000;
-/** The number of keepalive ticks per keepalive timeout. */
-const KEEPALIVE_TICKS = 3;
-const PROBE_MS = 1000;
 /** The client side closes a connection that is idle for this long. */
 const IDLE_MS = 300_000;
 /**
@@ -120,7 +121,6 @@ export class Connection implements StreamHost {
   peerLevel: number | undefined;
   readonly windowBytes: number;
   readonly #options: ConnectionOptions;
-  readonly #silenceMs: number;
   readonly #maxHeldBytes: number;
   readonly #reader = new FrameReader((kind, stream, bytes, at, end) =>
     this.#frame(kind, stream, bytes, at, end),
@@ -138,21 +138,22 @@ export class Connection implements StreamHost {
   #heldBytes = 0;
   /** Streams opened since the last socket write. None of their bytes have been sent. */
   #unsent: Stream[] = [];
-  #timer: Timer;
-  /** Keepalive ticks since data was last received or the connection became active. */
-  #silentTicks = 0;
-  /** Whether a message was sent since the last keepalive tick. */
-  #hasSentMessage = false;
-  #isProbed = false;
+  readonly #helloTimer: Timer;
+  /** Only the client side has one, after the handshake. */
+  #keepalive: Keepalive | undefined;
+  /** Whether a request or message was sent since the last ping. */
+  #wasUsed = true;
+  #idleSinceMs = 0;
   #isPinged = false;
   readonly #flush = () => this.flush();
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
-    this.#silenceMs = options.silenceMs ?? KEEPALIVE_TIMEOUT_MS;
     this.#maxHeldBytes = options.maxHeldBytes ?? MAX_HELD_BYTES;
     this.windowBytes = options.windowBytes ?? WINDOW_BYTES;
-    this.#timer = options.clock.setTimer(options.helloLimitMs, () => this.close(new Error('i/o timeout')));
+    this.#helloTimer = options.clock.setTimer(options.helloLimitMs, () =>
+      this.close(new Error('i/o timeout')),
+    );
   }
 
   /** Whether the handshake is complete. */
@@ -163,6 +164,11 @@ export class Connection implements StreamHost {
   /** Whether the connection accepts new requests and messages. */
   get isUsable(): boolean {
     return !this.#isClosed && !this.#isLeaving;
+  }
+
+  /** Whether a ping has been unanswered for a whole keepalive interval. */
+  get isOverdue(): boolean {
+    return this.#keepalive?.isOverdue === true;
   }
 
   /** Whether the stream limit has been reached. */
@@ -209,7 +215,7 @@ export class Connection implements StreamHost {
       stream.fail(new WireError('not-sent', refusal));
       return stream;
     }
-    if (this.#streams.size === 0 && !this.#hasSentMessage) this.#silentTicks = 0;
+    this.#wasUsed = true;
     this.#streams.set(stream.id, stream);
     this.#unsent.push(stream);
     stream.send(0, head, body, isEnd);
@@ -223,8 +229,7 @@ export class Connection implements StreamHost {
    */
   message(...parts: readonly Uint8Array[]): boolean {
     if (this.#refusal('') !== undefined) return false;
-    if (this.#streams.size === 0 && !this.#hasSentMessage) this.#silentTicks = 0;
-    this.#hasSentMessage = true;
+    this.#wasUsed = true;
     this.#writer.frame(KIND.message, ...parts);
     this.flush();
     return true;
@@ -245,19 +250,15 @@ export class Connection implements StreamHost {
    * Pings a peer that is reported as failed, and closes the connection unless it responds within a second.
    */
   probe(): void {
-    if (this.#streams.size === 0) return;
-    this.#isProbed = true;
-    this.frames().frame(KIND.ping);
-    this.#options.clock.setTimer(PROBE_MS, () => {
-      if (this.#isProbed) this.close(new Error('i/o timeout'));
-    });
+    if (this.#streams.size > 0 || this.isOverdue) this.#keepalive?.probe();
   }
 
   close(reason?: Error): void {
     if (this.#isClosed) return;
     const error = reason ?? new Error('EOF');
     this.#isClosed = true;
-    this.#timer.cancel();
+    this.#helloTimer.cancel();
+    this.#keepalive?.stop();
     this.#socket?.destroy();
     this.#options.closed(error);
     this.#service?.closed?.();
@@ -348,14 +349,14 @@ export class Connection implements StreamHost {
     if (admit !== undefined) this.#sendHello(this.#socket);
     this.#service = service;
     this.#reader.isHandshakeComplete = true;
-    this.#timer.cancel();
-    if (admit === undefined) this.#keepaliveTick();
+    this.#helloTimer.cancel();
+    if (admit === undefined) this.#keepalive = this.#startKeepalive();
+    this.#options.established?.();
     this.flush();
   }
 
   #receive(chunk: Buffer): void {
-    this.#silentTicks = 0;
-    this.#isProbed = false;
+    this.#keepalive?.heard();
     if (this.#isClosed) return;
     try {
       this.#reader.push(chunk);
@@ -410,17 +411,18 @@ export class Connection implements StreamHost {
     request(stream, part.head, stream.receiveHead(part, heldBytes));
   }
 
-  /** The keepalive tick: pings while traffic is outstanding, and closes a dead or idle connection. */
-  #keepaliveTick(): void {
-    const hasOutstanding = this.#hasSentMessage || this.#streams.size > 0;
-    const everyMs = this.#silenceMs / KEEPALIVE_TICKS;
-    this.#hasSentMessage = false;
-    this.#silentTicks++;
-    if (hasOutstanding && this.#silentTicks > KEEPALIVE_TICKS) this.close(new Error('i/o timeout'));
-    else if (!hasOutstanding && this.#silentTicks * everyMs >= IDLE_MS) this.close(new Error('idle timeout'));
-    if (this.#isClosed) return;
-    if (hasOutstanding) this.frames().frame(KIND.ping);
-    this.#timer = this.#options.clock.setTimer(everyMs, () => this.#keepaliveTick());
+  #startKeepalive(): Keepalive {
+    const { clock, overdue, silenceMs: timeoutMs = KEEPALIVE_TIMEOUT_MS } = this.#options;
+    const dead = () => this.close(new Error('i/o timeout'));
+    return new Keepalive({ clock, timeoutMs, ping: () => this.#pingUnlessUnused(), overdue, dead });
+  }
+
+  #pingUnlessUnused(): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (this.#wasUsed || this.#streams.size > 0) this.#idleSinceMs = nowMs;
+    this.#wasUsed = false;
+    if (nowMs - this.#idleSinceMs >= IDLE_MS) this.close(new Error('idle timeout'));
+    else this.frames().frame(KIND.ping);
   }
 }
 

@@ -34,10 +34,10 @@ export function openTransport(settings: GatewaySettings, clock: Clock): NodeTran
     buildConnector({ ...tls, allowH2: false, timeout: CONNECT_TIMEOUT_MS });
   let connector = connectorFor(readAgentsTls(settings));
   const connect: buildConnector.connector = (target, callback) => connector(target, callback);
-  const options = { ...settings, connectTimeoutMs: CONNECT_TIMEOUT_MS, connect };
+  const options = { ...settings, connectTimeoutMs: CONNECT_TIMEOUT_MS, connect, clock };
   const fallback = createUndiciTransport(options);
   return {
-    ...(settings.mux ? createWireTransport({ ...options, fallback, clock }) : fallback),
+    ...(settings.mux ? createWireTransport({ ...options, fallback }) : fallback),
     setTls: (tls) => {
       connector = connectorFor(tls);
     },

@@ -1,0 +1,109 @@
+/** The HTTP/1.1 connections to one agent, and their keepalive. */
+
+import { type buildConnector, Client, Pool } from 'undici';
+import type { Clock } from '../../shared/env.ts';
+import { KEEPALIVE_TIMEOUT_MS, Keepalive } from '../../shared/wire/keepalive.ts';
+import { PING } from './transport.ts';
+
+export interface AgentPoolsOptions {
+  /** Connections per agent for short requests, ≥ 1. */
+  readonly maxConnections: number;
+  /** Connections per agent for blocking queries and streams, ≥ 1. */
+  readonly maxBlockingQueries: number;
+  /** Maximum size of the response headers. */
+  readonly maxHeaderBytes: number;
+  readonly connect: buildConnector.connector;
+  readonly clock: Clock;
+}
+
+/** The kernel closes a single dead connection after 9 s of silence. Before Node.js 26.4, it sends ten probes. */
+const TCP_KEEPALIVE = [4000, 1000, 5] as const;
+/** These count as responses, because an agent that is shutting down or at its connection limit still serves requests. */
+const REFUSALS: readonly unknown[] = ['ECONNREFUSED', 'ECONNRESET', 'UND_ERR_SOCKET'];
+
+/**
+ * HTTP/1.1 cannot ping a connection that waits for a response. Pings therefore use a connection of their own, which shares
+ * the fate of the others when a link, a firewall or the agent's host fails.
+ */
+export class AgentPools {
+  readonly short: Pool;
+  /** A separate pool, so that blocking queries cannot starve short requests. */
+  readonly waits: Pool;
+  readonly #openClient: () => Client;
+  readonly #pings: Client;
+  readonly #keepalive: Keepalive;
+  readonly #closed: () => void;
+  #isClosed = false;
+
+  /** @param closed called once, when the connections are dead, unused or destroyed */
+  constructor(baseUrl: string, options: AgentPoolsOptions, closed: () => void) {
+    const settings: Client.Options = {
+      pipelining: 1,
+      headersTimeout: 0,
+      bodyTimeout: 0,
+      keepAliveTimeout: 30_000,
+      maxHeaderSize: options.maxHeaderBytes,
+      allowH2: false,
+      connect: (target, callback) =>
+        options.connect(target, (...result) => {
+          result[1]?.setKeepAlive(true, ...TCP_KEEPALIVE);
+          callback(...result);
+        }),
+    };
+    this.short = new Pool(baseUrl, { ...settings, connections: options.maxConnections });
+    this.waits = new Pool(baseUrl, { ...settings, connections: options.maxBlockingQueries });
+    this.#openClient = () => new Client(baseUrl, settings);
+    this.#pings = this.#openClient();
+    this.#closed = closed;
+    this.#keepalive = new Keepalive({
+      clock: options.clock,
+      timeoutMs: KEEPALIVE_TIMEOUT_MS,
+      ping: () => void (this.#isUnused() ? this.destroy() : this.#ping()),
+      overdue: () => void this.#compareWithNewConnection(options.clock),
+      dead: () => void this.destroy(),
+    });
+    void this.#ping();
+  }
+
+  /** Closes each connection once it is idle. */
+  drain(): void {
+    for (const pool of [this.short, this.waits]) void pool.close();
+  }
+
+  /** Fails the pending requests. */
+  async destroy(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#keepalive.stop();
+    this.#closed();
+    const error = new Error('i/o timeout');
+    await Promise.all([this.short, this.waits, this.#pings].map((each) => each.destroy(error)));
+  }
+
+  #isUnused(): boolean {
+    return [this.short, this.waits].every(({ stats }) => stats.connected === 0 && stats.size === 0);
+  }
+
+  async #ping(): Promise<void> {
+    if (this.#pings.stats.size === 0 && (await responds(this.#pings))) this.#keepalive.heard();
+  }
+
+  /** A busy agent is silent on a new connection too. */
+  async #compareWithNewConnection(clock: Clock): Promise<void> {
+    const client = this.#openClient();
+    const limit = clock.setTimer(KEEPALIVE_TIMEOUT_MS, () => void client.destroy());
+    if ((await responds(client)) && this.#keepalive.isOverdue && !this.#isClosed) this.#keepalive.probe();
+    limit.cancel();
+    await client.destroy();
+  }
+}
+
+function responds(client: Client): Promise<boolean> {
+  return client
+    .request({ method: PING.method, path: PING.target })
+    .then(({ body }) => body.dump())
+    .then(
+      () => true,
+      ({ code }: NodeJS.ErrnoException) => REFUSALS.includes(code),
+    );
+}
