@@ -16,6 +16,7 @@ import { overTransport, recordUpstreamHealth, type Upstream } from './upstream/a
 import { withinProcessLimit } from './upstream/connection-limits.ts';
 import { hedging } from './upstream/hedge.ts';
 import { idempotencyKeys } from './upstream/idempotency.ts';
+import { rereadAtLeader } from './upstream/leader-contact.ts';
 import { compose, type Dispatch, type Layer } from './upstream/request.ts';
 import { retrying } from './upstream/retry.ts';
 
@@ -42,7 +43,7 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
   // One attempt on one agent.
   const attempt = compose(overTransport(upstream), recordUpstreamHealth(upstream));
   const traced = settings.telemetryEndpoint === '' ? attempt : tracingAttempts(attempt);
-  const hedged = compose(traced, hedging(upstream));
+  const hedged = compose(traced, rereadAtLeader(upstream), hedging(upstream));
 
   // One request to the pool.
   const live = compose(

@@ -11,7 +11,7 @@ import { Cancellation } from '../../shared/cancellation.ts';
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { SlotMap } from '../../shared/slots.ts';
-import { headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
+import { discard, headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { withoutQuery } from '../http/target.ts';
 import {
   type Dispatch,
@@ -236,11 +236,6 @@ function distribute(
   const resend = ({ cancel, resolve, reject }: Caller) =>
     dispatch({ ...withWait(request, 1), cancel }).then(resolve, reject);
   inBatches(others, resend, clock);
-}
-
-function discard(response: UpstreamResponse): void {
-  // The stream is being discarded, so its errors are irrelevant.
-  if (!isBuffered(response)) response.body.cancel().catch(() => undefined);
 }
 
 /** Responses written per event loop iteration, which takes about 10 ms. */

@@ -1,7 +1,7 @@
 /** Monotonic reads across gateways and agents. */
 
 import { badRequest } from '../../shared/errors.ts';
-import { headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
+import { discard, headerOf, type UpstreamResponse } from '../http/message.ts';
 import { type Dispatch, type Layer, type PoolRequest, redirected } from '../upstream/request.ts';
 import { leaderTarget, mayBeStale } from './cache-key.ts';
 import { indexOf } from './follow.ts';
@@ -34,6 +34,6 @@ async function readAtLeast(
   const response = await dispatch(request);
   const found = indexOf(response);
   if (found === undefined || found >= minIndex || !mayBeStale(request.target)) return response;
-  if (!isBuffered(response)) response.body.cancel().catch(() => undefined);
+  discard(response);
   return dispatch(redirected(request, leaderTarget(request.target)));
 }

@@ -72,6 +72,12 @@ export function headerOf(headers: HeaderList, lowerName: string): string | undef
   return undefined;
 }
 
+/** Releases a response that nobody will read. */
+export function discard(response: UpstreamResponse | undefined): undefined {
+  // The stream is being discarded, so its errors are irrelevant.
+  if (response !== undefined && !isBuffered(response)) response.body.cancel().catch(() => undefined);
+}
+
 /** Removes the headers with the given lowercase names. */
 export function withoutHeaders(headers: HeaderList, lowerNames: ReadonlySet<string>): string[] {
   return headers.filter((_, i) => !lowerNames.has((headers[i - (i % 2)] as string).toLowerCase()));

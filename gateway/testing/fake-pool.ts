@@ -6,6 +6,7 @@ import { gzipSync } from 'node:zlib';
 import { WRITE_SESSION_PATH } from '../../shared/request-id.ts';
 import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
+import { LEADER_PROBE_TARGET } from '../upstream/leader-contact.ts';
 import { PROBE_TARGET } from '../upstream/outage.ts';
 import { PING } from '../upstream/transport.ts';
 import { type FakeNode, serveAgent } from './fake-agent.ts';
@@ -121,6 +122,8 @@ export class FakePool {
       if (!isWaiting) response.writeHead(500).end('No known Consul servers');
       return;
     }
+    if (target === LEADER_PROBE_TARGET)
+      return void response.end(this.cluster.leader === undefined ? '""' : '"127.0.0.1:8300"');
     if (target === PROBE_TARGET) return void response.end('[]');
     if (target === UPGRADE_PATH || (target === WRITE_SESSION_PATH && !this.hasWriteSessions)) {
       response.writeHead(404).end();

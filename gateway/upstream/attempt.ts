@@ -7,7 +7,7 @@ import { isBuffered } from '../http/message.ts';
 import { onStreamEnd } from '../http/streams.ts';
 import type { GatewaySettings } from '../settings.ts';
 import { type RecentLatencies, SlowAgents } from './latencies.ts';
-import type { NodePool, PoolNode } from './node-pool.ts';
+import { isMovable, type NodePool, type PoolNode } from './node-pool.ts';
 import { awaitsServers } from './outage.ts';
 import type { PoolPoller } from './pool-poller.ts';
 import { type Dispatch, type Layer, longestWaitMs, type PoolRequest } from './request.ts';
@@ -76,8 +76,10 @@ export function overTransport({ transport, poller, settings, sharesWork }: Upstr
       slot = node.abandon.add((reason) => {
         if (reason === 'unresponsive')
           abort(new UpstreamError('broken', 'the agent was reported dead or replaced as leader'));
-        else if (kind.prefer.kind === 'leader')
+        else if (reason === 'new leader' && kind.prefer.kind === 'leader')
           abort(new UpstreamError('abandoned', 'another server became the leader'));
+        else if (reason === 'cut off' && kind.isRead && isMovable(kind.prefer))
+          abort(new UpstreamError('abandoned', 'the agent has lost the leader'));
       });
     };
     node.multiplexedCapacity = transport.maxBlockingQueries?.(node.url) ?? 0;

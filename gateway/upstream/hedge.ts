@@ -6,7 +6,7 @@
 import { Cancellation } from '../../shared/cancellation.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isQuickRead, type Upstream } from './attempt.ts';
-import { isUsable, type PoolNode } from './node-pool.ts';
+import { isCutOff, isUsable, type PoolNode } from './node-pool.ts';
 import type { Dispatch, Layer } from './request.ts';
 import { isFailure } from './retry-rules.ts';
 
@@ -37,6 +37,7 @@ export function hedging(upstream: HedgeContext): Layer<Attempt> {
         : pool.nodes().filter((node) => node.role === 'server' && !tried.has(node));
     return candidates
       .filter((node): node is PoolNode => node !== undefined && isUsable(node, nowMs))
+      .filter((node) => !isCutOff(node, nowMs))
       .slice(0, MAX_URGENT_ATTEMPTS - tried.size)
       .filter(() => budget.take(nowMs) > 0);
   };

@@ -28,6 +28,8 @@ export interface PoolNode {
   isDraining: boolean;
   canRelay: boolean;
   circuit: Circuit;
+  /** Monotonic time until which it counts as cut off from the leader. See `leader-contact.ts`. */
+  cutOffUntilMs: number;
   /** In-flight requests. */
   outstanding: number;
   /** In-flight blocking queries and streams. */
@@ -38,8 +40,8 @@ export interface PoolNode {
   readonly abandon: Slots<(reason: AbandonReason) => void>;
 }
 
-/** `unresponsive` concerns all retryable requests, and `new leader` those that need the leader. */
-export type AbandonReason = 'unresponsive' | 'new leader';
+/** `unresponsive` concerns all retryable requests, `new leader` those that need the leader, and `cut off` movable reads. */
+export type AbandonReason = 'unresponsive' | 'new leader' | 'cut off';
 
 /** A routing preference. All except `only` fall back to the rest of the pool. */
 export type Preference =
@@ -51,8 +53,8 @@ export type Preference =
   | { readonly kind: 'server' }
   /** A client agent, least busy first; a server when there is none. */
   | { readonly kind: 'client' }
-  /** Consistent hashing by key, preferring servers. */
-  | { readonly kind: 'stable'; readonly key: string }
+  /** Consistent hashing by key, preferring servers. `isLocal` marks state that the agent holds without a leader. */
+  | { readonly kind: 'stable'; readonly key: string; readonly isLocal?: true }
   /** This agent and no other. */
   | { readonly kind: 'only'; readonly url: string };
 
@@ -61,6 +63,7 @@ export const MAX_REQUESTS_PER_AGENT = 4096;
 /** Maximum fraction of agents that may be ejected for latency. */
 const MAX_SLOW_SHARE = 1 / 3;
 const UNREACHABLE_TRIPS = 3;
+const SERVER = { kind: 'server' } as const;
 
 /** Invariant: `#nodes` holds one entry per URL, and at most one node has `isLeader`. */
 export class NodePool {
@@ -163,8 +166,14 @@ export class NodePool {
     return this.nodes().filter((node) => node.isAlive && admits(node.circuit, nowMs) === 'trial');
   }
 
+  /** Whether an agent that is not cut off could take another blocking query. */
+  hasRoomWithLeader(nowMs: number, maxBlockingQueries: number): boolean {
+    return this.usable(nowMs).some((node) => !isCutOff(node, nowMs) && !isFull(node, maxBlockingQueries));
+  }
+
   /**
-   * Selects an agent. Ejected and dead agents are the last resort, because health information may be wrong.
+   * Selects an agent. Those that are cut off from the leader come after the others. Ejected and dead agents are the last
+   * resort, because health information may be wrong.
    *
    * @param maxBlockingQueries the per-agent limit without multiplexing; Infinity for a non-blocking request
    * @returns undefined when every eligible agent was tried
@@ -180,14 +189,21 @@ export class NodePool {
       return node === undefined || tried.has(node) ? undefined : node;
     }
     const open: PoolNode[] = [];
+    const cutOff: PoolNode[] = [];
     const unhealthy: PoolNode[] = [];
+    let isAnyCutOff = false;
     for (const node of this.#nodes.values()) {
+      const isAvoided = isCutOff(node, nowMs) && isMovable(prefer);
+      isAnyCutOff ||= isAvoided;
       if (tried.has(node) || isFull(node, maxBlockingQueries)) continue;
       if (!isUsable(node, nowMs)) unhealthy.push(node);
       else if (node.isLeader && prefer.kind === 'leader') return node;
-      else open.push(node);
+      else (isAvoided ? cutOff : open).push(node);
     }
-    if (open.length > 0) return this.#choose(prefer, open, nowMs);
+    // Any client agent may be forwarding to a server that is cut off.
+    if (open.length > 0)
+      return this.#choose(isAnyCutOff && prefer.kind === 'any' ? SERVER : prefer, open, nowMs);
+    if (cutOff.length > 0) return this.#choose(prefer, cutOff, nowMs);
     return unhealthy.sort((a, b) => retryAtMs(a.circuit) - retryAtMs(b.circuit))[0];
   }
 
@@ -233,6 +249,15 @@ export class NodePool {
 
 export function isUsable(node: PoolNode, nowMs: number): boolean {
   return node.isAlive && admits(node.circuit, nowMs) !== 'none';
+}
+
+export function isCutOff({ cutOffUntilMs, isLeader }: PoolNode, nowMs: number): boolean {
+  return nowMs < cutOffUntilMs && !isLeader;
+}
+
+/** Whether the request concerns replicated state, so that an agent with a leader serves it better. */
+export function isMovable(prefer: Preference): boolean {
+  return prefer.kind !== 'only' && (prefer.kind !== 'stable' || prefer.isLocal !== true);
 }
 
 /**
@@ -291,6 +316,7 @@ function newNode(url: string): PoolNode {
     isDraining: false,
     canRelay: false,
     circuit: CLOSED,
+    cutOffUntilMs: Number.NEGATIVE_INFINITY,
     outstanding: 0,
     blockingQueries: 0,
     multiplexedCapacity: 0,

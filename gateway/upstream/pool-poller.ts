@@ -355,7 +355,8 @@ async function probe(node: PoolNode, options: PoolPollerOptions): Promise<void> 
   }
 }
 
-function getter({ token, transport }: PoolPollerOptions): Get {
+/** Sends the gateway's own short requests. */
+export function getter({ token, transport }: Pick<PoolPollerOptions, 'token' | 'transport'>): Get {
   const headers = credentials(token);
   return (url, target) =>
     transport

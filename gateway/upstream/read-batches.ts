@@ -80,8 +80,11 @@ export function batchReads(next: Dispatch, clock: Clock): Dispatch {
     const cancel = new Cancellation();
     if (blocks) group.interrupt = () => cancel.cancel();
     const target = batchTarget(group.query, reads, blocks ? startMs : undefined);
+    const batch = redirected(first.request, target);
+    // The headers that would reveal a server without a leader are inside the body.
+    const kind = { ...batch.kind, prefer: { kind: 'leader' } } as const;
     try {
-      deliver(group, reads, await buffered(await next({ ...redirected(first.request, target), cancel })));
+      deliver(group, reads, await buffered(await next({ ...batch, kind, cancel })));
     } catch (error) {
       if (!cancel.isCancelled) for (const read of reads) if (group.reads.delete(read)) read.reject(error);
     }

@@ -175,9 +175,9 @@ const UNSHARED = {
 } as const;
 
 function readPreference(path: string, query: string, isStale: boolean, isBlocking: boolean): Preference {
-  if (!path.startsWith('/v1/')) return { kind: 'stable', key: 'pages' };
+  if (!path.startsWith('/v1/')) return { kind: 'stable', key: 'pages', isLocal: true };
   if (LOCAL_READS.test(path)) return { kind: 'any' };
-  if (STICKY_READS.test(path)) return { kind: 'stable', key: 'agent' };
+  if (STICKY_READS.test(path)) return { kind: 'stable', key: 'agent', isLocal: true };
   // Agent caches are local, so hits require routing the same read to the same agent.
   if (queryValue(query, 'cached') !== undefined) return { kind: 'stable', key: path };
   if (!isStale) return { kind: 'leader' };

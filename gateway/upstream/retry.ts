@@ -25,6 +25,7 @@ const RETRY_RATIO = 0.2;
 const BACKOFF: Backoff = { initialMs: 20, maxMs: 500, jitter: [0.5, 1.5] };
 /** A blocking query that ran this long before failing resets the retry deadline. */
 const SETTLED_MS = 1000;
+const LEADER = { kind: 'leader' } as const;
 
 export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispatch {
   const { pool, poller, budget, clock, random, counters, settings } = upstream;
@@ -38,7 +39,9 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
 
   return async (request) => {
     const { kind, cancel } = request;
-    const { prefer, blocking } = kind;
+    const { blocking } = kind;
+    // Workers cannot probe a follower while it holds a query, so they would not notice its losing the leader.
+    const prefer = !upstream.sharesWork && kind.prefer.kind === 'server' ? LEADER : kind.prefer;
     const isLongLived = isBlockingQuery(request);
     const retryForMs = request.retryForMs ?? settings.retryDeadlineMs;
     const startedMs = clock.monotonicMs();

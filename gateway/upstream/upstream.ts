@@ -1,13 +1,14 @@
 /** Creates the state that all upstream requests share: the pool, its poller, the counters and the retry budget. */
 
-import type { Env } from '../../shared/env.ts';
+import type { Env, Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { TokenBucket } from '../../shared/token-bucket.ts';
 import { createCounters } from '../counters.ts';
 import type { Upstream } from './attempt.ts';
 import { RecentLatencies } from './latencies.ts';
+import { startLeaderProbes } from './leader-contact.ts';
 import { NodePool } from './node-pool.ts';
-import { createPoolPoller } from './pool-poller.ts';
+import { createPoolPoller, getter } from './pool-poller.ts';
 import type { PoolStore } from './saved-pool.ts';
 
 export interface UpstreamOptions extends Pick<Upstream, 'settings' | 'transport' | 'sharesWork'> {
@@ -27,20 +28,26 @@ export function createUpstream({
   logger,
   durableState: store,
 }: UpstreamOptions): Upstream {
-  const { nodes: seeds, discovery, pollMs, token } = settings;
+  const { nodes: seeds, discovery, pollMs, token, maxBlockingQueries } = settings;
   const common = { ...env, transport, sharesWork, pool: new NodePool(seeds, env.random) };
+  const log = logger.named('pool');
+  const poller = createPoolPoller({ ...common, seeds, discovery, pollMs, token, store, logger: log });
+  const get = getter({ token, transport });
+  let probes: Timer | undefined;
   return {
     ...common,
     settings,
-    poller: createPoolPoller({
-      ...common,
-      seeds,
-      discovery,
-      pollMs,
-      token,
-      store,
-      logger: logger.named('pool'),
-    }),
+    poller: {
+      ...poller,
+      start: () => {
+        poller.start();
+        probes ??= startLeaderProbes({ ...common, poller, get, maxBlockingQueries, logger: log });
+      },
+      stop: () => {
+        poller.stop();
+        probes?.cancel();
+      },
+    },
     counters: createCounters(),
     latencies: new RecentLatencies(),
     budget: new TokenBucket(RETRY_BUDGET),

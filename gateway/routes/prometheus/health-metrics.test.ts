@@ -123,12 +123,8 @@ test('lets other requests run while it renders a large catalog', async () => {
   expect(text.match(/^# TYPE consul_service_tag /gm)).toHaveLength(1);
 });
 
-test('reads from the leader if a view follows a server that has lost contact with it', async () => {
-  const read: HealthMetricsOptions['read'] = async (target) =>
-    target.includes('stale')
-      ? json(dump('passing'), ['X-Consul-Knownleader', 'false'])
-      : json(dump('critical'));
-  expect(await setUp({ read }).scrape()).toContain('{service_name="web",status="critical"} 1');
+test('serves the last state while the cluster has no leader', async () => {
+  const read = async () => json(dump('passing'), ['X-Consul-Knownleader', 'false']);
   const poller = { hasLeader: () => false, isPlainConsul: () => false };
   expect(await setUp({ read, poller }).scrape()).toMatch(/^consul_raft_leader 0$.*status="passing"} 1$/ms);
 });

@@ -9,7 +9,7 @@ import { ConsulError } from '../../../shared/errors.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
 import type { NodeInfo } from '../../../shared/model/ui.ts';
-import { CATALOG_DUMP_PATH, leaderTarget } from '../../cache/cache-key.ts';
+import { CATALOG_DUMP_PATH } from '../../cache/cache-key.ts';
 import { readByName } from '../../cache/read-by-name.ts';
 import { type BufferedResponse, type HeaderList, headerOf, jsonOf } from '../../http/message.ts';
 import { inParallel } from '../../in-parallel.ts';
@@ -68,11 +68,7 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
     const selection = parseSelection(parameters);
     let isStale = false;
     const read: Read = async (target) => {
-      let response = await readWhole(options.read, target, credentials);
-      // A server that is cut off from the leader keeps serving its last state.
-      const isCutOff = headerOf(response.headers, 'x-consul-knownleader') === 'false';
-      if (isCutOff && selection.datacenter === '' && poller.hasLeader())
-        response = await readWhole(options.read, leaderTarget(target), credentials);
+      const response = await readWhole(options.read, target, credentials);
       isStale ||= headerOf(response.headers, 'x-proconsul-stale') !== undefined;
       return response;
     };
