@@ -16,6 +16,7 @@ import {
   ServiceNode,
   SINCE_1_16,
 } from '../../shared/model/catalog.ts';
+import { CheckReport, CheckReportOutcome } from '../../shared/model/check-report.ts';
 import { type ConfigEntry, ConfigEntryDefinition, GatewayService } from '../../shared/model/config-entry.ts';
 import { CaConfiguration, CaConfigurationUpdate, CaRoots, SignedLeaf } from '../../shared/model/connect.ts';
 import { Coordinate, DatacenterCoordinates, NodeCoordinate } from '../../shared/model/coordinate.ts';
@@ -131,6 +132,7 @@ export const catalogNodeServiceList = readEndpoint('Catalog.NodeServiceList', no
 export const catalogListDatacenters = readEndpoint('Catalog.ListDatacenters', {}, listOf(text()));
 export const catalogRegister = writeEndpoint('Catalog.Register', RegisterRequest, done);
 export const catalogDeregister = writeEndpoint('Catalog.Deregister', DeregisterRequest, done);
+export const catalogReportChecks = writeEndpoint('Catalog.ReportChecks', CheckReport, CheckReportOutcome, 5);
 
 export const healthNodeChecks = readEndpoint('Health.NodeChecks', nodeArgs, listOf(HealthCheck));
 export const healthServiceChecks = readEndpoint(

@@ -236,6 +236,8 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
       return owner === '' ? [node] : [{ ...writing('service', owner), or: node }];
     },
   },
+  // The node's token can already deregister these checks, or fail their instances with a node check.
+  catalogReportChecks: { needs: ({ Node }, facts) => [writing('node', facts.nodeName(Node) ?? Node)] },
   catalogGatewayServices: {
     needs: ({ gateway }) => [reading('service', gateway)],
     filter: {

@@ -1,5 +1,6 @@
 /** Applies floating-service commands. A placement and its catalog entry change atomically. */
 
+import { withAliasTokenOf } from '../../shared/apply/stored.ts';
 import { SERVICE_MODIFIED } from '../../shared/errors.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import {
@@ -18,6 +19,7 @@ import { ensureService, quoted, registerNode, removeEntry, SERF_HEALTH } from '.
 import type { Change } from './change.ts';
 import { Refusal } from './change.ts';
 import { deleteCheck, ensureCheck } from './checks.ts';
+import { clusterLevel } from './cluster-level.ts';
 import {
   currentParts,
   placedHere,
@@ -164,6 +166,7 @@ function mergedParts(
   { replaceChecks, cas }: FloatingRegistration,
 ): FloatingPart[] {
   const known = currentParts(tables, before);
+  const isEdit = cas !== undefined && clusterLevel(tables) >= 5;
   return parts.map((part) => {
     const old = known.find(({ service }) => nameKey(service.ID) === nameKey(part.service.ID))?.checks ?? [];
     const named = new Set(part.checks.map(({ check }) => nameKey(check.CheckID)));
@@ -173,8 +176,14 @@ function mergedParts(
         !named.has(nameKey(check.CheckID)) && (!isReplacing || (cas !== undefined && definition === null)),
     );
     const checks = part.checks.map((wanted) => {
-      const same = old.find(({ check }) => nameKey(check.CheckID) === nameKey(wanted.check.CheckID))?.check;
-      return same === undefined ? wanted : { ...wanted, check: withStatus(wanted.check, same) };
+      const same = old.find(({ check }) => nameKey(check.CheckID) === nameKey(wanted.check.CheckID));
+      if (same === undefined) return wanted;
+      const { definition } = wanted;
+      const keepsToken = isEdit && definition !== null && (definition.Token ?? '') === part.token;
+      return {
+        check: withStatus(wanted.check, same.check),
+        definition: keepsToken ? withAliasTokenOf(same.definition, definition) : definition,
+      };
     });
     return { ...part, checks: [...checks, ...retained] };
   });

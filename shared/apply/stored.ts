@@ -33,6 +33,17 @@ export function healthSummary(
   };
 }
 
+/** An edited alias check keeps the token with which it reads another node, unless its target has changed. */
+export function withAliasTokenOf(
+  before: CheckDefinition | null | undefined,
+  edited: CheckDefinition,
+): CheckDefinition {
+  const { AliasNode, AliasService } = edited;
+  if (!AliasNode || before?.AliasNode !== AliasNode || before.AliasService !== AliasService) return edited;
+  const { Token: _editor, ...definition } = edited;
+  return before.Token === undefined ? definition : { ...definition, Token: before.Token };
+}
+
 /** Removes check headers, bodies, script arguments, and the credentials and query of check URLs. */
 export function redacted(instance: InstanceDefinition): InstanceDefinition {
   const { Connect } = instance.Definition;

@@ -8,6 +8,7 @@ import {
   Service,
   ServiceNode,
 } from '../../../shared/model/catalog.ts';
+import type { CheckReport } from '../../../shared/model/check-report.ts';
 import { portsProblem } from '../../../shared/service-ports.ts';
 import { applyFilter, compileFilter } from '../../lib/filter/apply.ts';
 import type { Steps } from '../../lib/steps.ts';
@@ -18,6 +19,7 @@ import {
   catalogNodeServiceList,
   catalogNodeServices,
   catalogRegister,
+  catalogReportChecks,
   catalogServiceChanges,
   catalogServiceNodes,
   type ServiceArgs,
@@ -25,6 +27,7 @@ import {
 import { listNodes, listServices, nodeServices, serviceNodes } from '../../state/catalog-queries.ts';
 import { withoutEmptyFields } from '../../state/catalog-records.ts';
 import { deregister, isBulkChange, isBulkRemoval, register } from '../../state/catalog-writes.ts';
+import { isBulkReport, reportChecks } from '../../state/check-reports.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../writes/commands.ts';
@@ -52,6 +55,13 @@ const deregistered = logCommand(
     return true;
   },
   (tables, { request }) => isBulkRemoval(tables, request),
+);
+
+const checksReported = logCommand(
+  'report-checks',
+  5,
+  (change, { report }: { report: CheckReport; nowMs: number }) => reportChecks(change, report),
+  (tables, { report }) => isBulkReport(tables, report),
 );
 
 export const catalogHandlers = [
@@ -98,6 +108,16 @@ export const catalogHandlers = [
       nowMs: env.clock.nowMs(),
     });
   }),
+  writeByCommand(catalogReportChecks, [checksReported], ({ Checks, Node: node, Service: service }, { env }) =>
+    checksReported({
+      report: {
+        Node: node,
+        Service: service && withoutEmptyFields(service),
+        Checks: Checks.map(withoutEmptyFields),
+      },
+      nowMs: env.clock.nowMs(),
+    }),
+  ),
 ];
 
 function listInstances(tables: Tables, args: ServiceArgs): Steps<QueryResult<ServiceNode[]>> {

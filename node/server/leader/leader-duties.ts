@@ -8,6 +8,7 @@ import type { Session } from '../../../shared/model/session.ts';
 import {
   catalogDeregister,
   catalogRegister,
+  catalogReportChecks,
   floatingAssign,
   floatingChecks,
   floatingDeregister,
@@ -46,6 +47,7 @@ const MAY_DELETE_KEYS: ReadonlySet<string> = new Set(
     sessionDestroy,
     txnApply,
     catalogRegister,
+    catalogReportChecks,
     catalogDeregister,
     floatingRegister,
     floatingChecks,
