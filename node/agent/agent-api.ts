@@ -15,6 +15,7 @@ import {
   HTTP_ADDRESS_TAG,
   HTTPS_ADDRESS_TAG,
   SYNC_REFUSED_TAG,
+  SYNC_STALLED_TAG,
   VERSION_TAG,
 } from '../rpc/server-members.ts';
 import type { Core } from './core.ts';
@@ -161,6 +162,7 @@ function poolAgent(member: GossipMember, isSuspect: boolean, leader: string): Po
     status: member.status,
     isSuspect,
     ...(SYNC_REFUSED_TAG in member.tags && { isSyncRefused: true }),
+    ...(SYNC_STALLED_TAG in member.tags && { isSyncStalled: true }),
     ...(DRAIN_TAG in member.tags && { isDraining: true }),
     version: member.tags[VERSION_TAG] ?? '',
     httpAddress: http === undefined ? '' : `http://${http}`,

@@ -9,7 +9,7 @@ import type { Config } from '../config/config.ts';
 import { withReloaded } from '../config/reloadable.ts';
 import type { HttpServer } from '../http/http-server.ts';
 import { metricsDump } from '../lib/metrics.ts';
-import { DRAIN_TAG, ISOLATED_TAG, SYNC_REFUSED_TAG } from '../rpc/server-members.ts';
+import { DRAIN_TAG, ISOLATED_TAG, SYNC_REFUSED_TAG, SYNC_STALLED_TAG } from '../rpc/server-members.ts';
 import { AgentTls } from '../tls/agent-tls.ts';
 import { createAgentApi } from './agent-api.ts';
 import {
@@ -331,6 +331,7 @@ export function createLocal(
     clusterSize: () => Math.max(1, aliveMembers()),
     createProbe: options.createProbe,
     onSyncRefused: (isRefused) => setFlag(SYNC_REFUSED_TAG, isRefused),
+    onSyncStalled: (isStalled) => setFlag(SYNC_STALLED_TAG, isStalled),
     onIsolated: (isIsolated) => setFlag(ISOLATED_TAG, isIsolated),
     onDraining: (isDraining) => setFlag(DRAIN_TAG, isDraining),
     coordinate: config.disableCoordinates ? undefined : () => pools.lan.coordinate(),

@@ -13,6 +13,7 @@ import {
   LEVEL_TAG,
   SCRIPTS_TAG,
   SYNC_REFUSED_TAG,
+  SYNC_STALLED_TAG,
   VERSION_TAG,
 } from '../rpc/server-members.ts';
 import { PRODUCT_VERSION } from './product-version.ts';
@@ -61,6 +62,7 @@ export function visibleTags(tags: Readonly<Record<string, string>>): Record<stri
     [VERSION_TAG]: _version,
     [LEVEL_TAG]: _level,
     [SYNC_REFUSED_TAG]: _refused,
+    [SYNC_STALLED_TAG]: _stalled,
     [DRAIN_TAG]: _drain,
     [SCRIPTS_TAG]: _scripts,
     [ISOLATED_TAG]: _isolated,

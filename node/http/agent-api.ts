@@ -21,6 +21,7 @@ export interface PoolAgent {
   readonly isSuspect: boolean;
   /** Present while the servers refuse the agent's catalog updates. */
   readonly isSyncRefused?: boolean;
+  readonly isSyncStalled?: boolean;
   /** Present while the agent takes no floating services. */
   readonly isDraining?: boolean;
   /** The Proconsul version, or '' if not advertised. */
@@ -77,6 +78,8 @@ export interface AgentApi {
       /** Leaves an existing floating service on its agent. */
       readonly isRelayed?: boolean;
       readonly cas?: number | undefined;
+      /** An existing service keeps its token. */
+      readonly isEdit?: boolean;
     },
   ): Promise<void>;
   /** With `isFloating`, also deregisters a floating service placed on another agent. */

@@ -16,6 +16,8 @@ export const VERSION_TAG = 'pc_version';
 export const LEVEL_TAG = 'pc_level';
 /** Present while the servers refuse the agent's catalog updates. Gossip needs no token, so it can still report this. */
 export const SYNC_REFUSED_TAG = 'pc_refused';
+/** Present while the agent has a catalog update that reaches no server. */
+export const SYNC_STALLED_TAG = 'pc_stalled';
 /** Present while the agent takes no floating services. */
 export const DRAIN_TAG = 'pc_drain';
 /** Present while the agent has floating services and no contact with a leader. */

@@ -1,18 +1,29 @@
 /** Anti-entropy RPCs that read and update this node's catalog entries. */
 
 import type { Clock, Env } from '../../../shared/env.ts';
-import type { FloatingFence, Node, Service } from '../../../shared/model/catalog.ts';
+import { permissionDenied } from '../../../shared/errors.ts';
+import type { FloatingFence, Node, RegisterRequest, Service } from '../../../shared/model/catalog.ts';
+import type { CheckReport, CheckReportOutcome } from '../../../shared/model/check-report.ts';
 import type { Backend, CallOptions } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
   catalogDeregister,
   catalogNodeServices,
   catalogRegister,
+  catalogReportChecks,
   healthNodeChecks,
 } from '../../rpc/endpoints.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from '../local/local-state.ts';
-import type { Inventory, Operation } from './core.ts';
-import { deregisterRequest, isDenied, type NodeEntry, registerRequest, withAnyToken } from './messages.ts';
+import { CheckReports } from './check-reports.ts';
+import { type Inventory, isRegistration, type Operation } from './core.ts';
+import {
+  checkReport,
+  deregisterRequest,
+  isDenied,
+  type NodeEntry,
+  registerRequest,
+  withAnyToken,
+} from './messages.ts';
 import { isSameNode } from './same.ts';
 
 export interface CatalogRequestOptions {
@@ -25,6 +36,12 @@ export interface CatalogRequestOptions {
   readonly defaultToken: () => string;
   /** For items from config files that have no token. */
   readonly fileToken: () => string;
+  /** Called when an edit is in the catalog, with whether the service's `formerToken` may write it too. Never rejects. */
+  readonly onEditSynced: (
+    edited: ServiceRecord,
+    checkIds: readonly string[],
+    isFormerAccepted: boolean,
+  ) => Promise<void>;
 }
 
 export interface RemoteInventory extends Inventory {
@@ -40,16 +57,24 @@ export class CatalogRequests {
   readonly #options: CatalogRequestOptions;
   /** IDs of local services that the last inventory showed under another name, as after a restore. */
   #misnamed = new Set<string>();
+  readonly #reports: CheckReports;
 
-  constructor(options: CatalogRequestOptions) {
+  /** @param onUnsupported called when a check's result is held back by servers that are too old to take a report */
+  constructor(options: CatalogRequestOptions, onUnsupported: () => void) {
     this.#options = options;
+    this.#reports = new CheckReports({
+      state: options.state,
+      nodeName: () => options.node().nodeName,
+      send: (report) => this.#sendReport(report),
+      onUnsupported,
+    });
   }
 
   /** @throws ConsulError */
   async inventory(): Promise<RemoteInventory> {
-    const { backend, agentToken, defaultToken } = this.#options;
+    const { backend } = this.#options;
     const node = this.#options.node();
-    const call = withTimeout(this.#options.env.clock, node.datacenter, agentToken() || defaultToken());
+    const call = withTimeout(this.#options.env.clock, node.datacenter, this.#ownToken());
     const args = { node: node.nodeName, filter: '' };
     const read = async <Result>(endpoint: ReadEndpoint<typeof args, Result>) => {
       const stale = await backend.read(endpoint, args, { ...call.options, ...STALE_READ });
@@ -84,11 +109,39 @@ export class CatalogRequests {
    * Sends the current state of the items, skipping any that were removed in the meantime. @throws ConsulError
    */
   async send(operation: Operation, withNode: boolean): Promise<void> {
+    if (operation.kind === 'update-node') return this.#send(operation, withNode);
+    const reports = this.#reports;
+    const { service } = operation;
+    if (operation.kind === 'deregister-check') await this.#requireDispensable(service, operation.check);
+    try {
+      await this.#sendItems(operation, withNode);
+    } catch (error) {
+      if (!isDenied(error) || !isRegistration(operation)) throw error;
+      const isNodeCheck = operation.kind === 'register-check' && service === '';
+      if (await (isNodeCheck ? reports.ofNodeCheck(operation.check) : reports.ofService(service))) return;
+      throw error;
+    }
+    if (reports.standInOf(service) !== undefined) await reports.ofService(service);
+  }
+
+  /** Sends an empty report. @throws ConsulError `Upgrade required` while the servers take none */
+  async probeReports(): Promise<void> {
+    await this.#sendReport(checkReport(this.#options.node().nodeName, undefined, []));
+  }
+
+  /** @throws ConsulError 403 if removing the check would leave its instance without the results that it stands in for */
+  async #requireDispensable(serviceId: string, checkId: string): Promise<void> {
+    const isStandIn = () => this.#reports.standInOf(serviceId)?.CheckID === checkId;
+    if (isStandIn()) await this.#reports.ofService(serviceId);
+    if (isStandIn()) throw permissionDenied();
+  }
+
+  async #sendItems(operation: Operation, withNode: boolean): Promise<void> {
     const isMisnamed = operation.kind === 'register-service' && this.#misnamed.delete(operation.service);
     try {
       await this.#send(operation, withNode);
     } catch (error) {
-      if (!isDenied(error) || operation.kind === 'update-node' || !(withNode || isMisnamed)) throw error;
+      if (!isDenied(error) || !(withNode || isMisnamed)) throw error;
       // A service's token may write neither the node nor another service's entry, so the agent does that part.
       if (withNode) await this.#send({ kind: 'update-node' }, true).catch(ignoreDenial);
       if (isMisnamed) await this.#send({ kind: 'deregister-service', service: operation.service }, false);
@@ -97,19 +150,29 @@ export class CatalogRequests {
   }
 
   #send(operation: Operation, withNode: boolean): Promise<void> {
-    return withAnyToken(this.#tokensOf(operation), async (token) => {
-      const node = this.#options.node();
-      const call = withTimeout(this.#options.env.clock, node.datacenter, token);
-      try {
-        await this.#write(operation, node, withNode, call.options);
-      } finally {
-        call.release();
-      }
-    });
+    return withAnyToken(this.#tokensOf(operation), (token) =>
+      this.#call(token, (call) => this.#write(operation, withNode, call)),
+    );
   }
 
-  async #write(operation: Operation, node: NodeEntry, withNode: boolean, call: CallOptions): Promise<void> {
+  #sendReport(report: CheckReport): Promise<CheckReportOutcome> {
+    return this.#call(this.#ownToken(), (call) =>
+      this.#options.backend.write(catalogReportChecks, report, call),
+    );
+  }
+
+  async #call<T>(token: string, send: (call: CallOptions) => Promise<T>): Promise<T> {
+    const call = withTimeout(this.#options.env.clock, this.#options.node().datacenter, token);
+    try {
+      return await send(call.options);
+    } finally {
+      call.release();
+    }
+  }
+
+  async #write(operation: Operation, withNode: boolean, call: CallOptions): Promise<void> {
     const { backend, state } = this.#options;
+    const node = this.#options.node();
     if (operation.kind === 'deregister-service' || operation.kind === 'deregister-check') {
       const [service, check] = 'check' in operation ? ['', operation.check] : [operation.service, ''];
       await backend.write(catalogDeregister, deregisterRequest(node, service, check), call);
@@ -120,12 +183,40 @@ export class CatalogRequests {
       return;
     }
     const isService = operation.kind === 'register-service';
-    const service = isService ? state.services().get(operation.service) : undefined;
-    const known = state.checks();
-    const checks = (isService ? operation.checks : [operation.check]).flatMap((id) => known.get(id) ?? []);
-    if (isService ? service === undefined : checks.length === 0) return;
-    const fence = this.#fence(operation.service);
-    await backend.write(catalogRegister, registerRequest(node, service, checks, withNode, fence), call);
+    const record = isService ? state.service(operation.service) : undefined;
+    const checkIds = isService ? operation.checks : [operation.check];
+    const checks = checkIds
+      .flatMap((id) => state.checks().get(id) ?? [])
+      .map((check) => this.#reports.shown(check));
+    if (isService ? record === undefined : checks.length === 0) return;
+    const request = registerRequest(node, record?.service, checks, withNode, this.#fence(operation.service));
+    await backend.write(catalogRegister, request, call);
+    if (record?.formerToken === undefined) return;
+    await this.#options.onEditSynced(
+      record,
+      checkIds,
+      await this.#restate(request, record.formerToken, call),
+    );
+  }
+
+  /** Repeats an accepted registration with another token. @returns whether the servers accept that token too */
+  async #restate(request: RegisterRequest, token: string, call: CallOptions): Promise<boolean> {
+    const { backend, defaultToken } = this.#options;
+    try {
+      await backend.write(
+        catalogRegister,
+        { ...request, SkipNodeUpdate: true },
+        { ...call, token: token || defaultToken() },
+      );
+      return true;
+    } catch (error) {
+      if (isDenied(error)) return false;
+      throw error;
+    }
+  }
+
+  #ownToken(): string {
+    return this.#options.agentToken() || this.#options.defaultToken();
   }
 
   #fence(serviceId: string): FloatingFence | undefined {
@@ -135,8 +226,8 @@ export class CatalogRequests {
 
   /** The tokens to try, in order. */
   #tokensOf(operation: Operation): readonly string[] {
-    const { agentToken, defaultToken, fileToken, state } = this.#options;
-    const own = agentToken() || defaultToken();
+    const { defaultToken, fileToken, state } = this.#options;
+    const own = this.#ownToken();
     if (operation.kind !== 'register-service' && operation.kind !== 'register-check') return [own];
     const tokenOf = (item: CheckRecord | ServiceRecord | undefined): string =>
       item?.token || (item?.source === 'file' ? fileToken() : defaultToken());

@@ -53,6 +53,7 @@ function createSync(
     defaultToken: () => 'default',
     fileToken: () => 'file',
     onMisplaced: () => {},
+    onEditSynced: async () => {},
     onSyncRefused: (isRefused) => refusalReports.push(isRefused),
   });
 }

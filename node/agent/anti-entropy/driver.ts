@@ -5,12 +5,13 @@
 import type { Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import { wasInterrupted } from '../../rpc/rpc-errors.ts';
 import type { LocalChange } from '../local/local-state.ts';
 import { type CatalogRequestOptions, CatalogRequests } from './catalog-requests.ts';
 import { isRegistration, type Operation, type Outcome, SyncCore } from './core.ts';
 import { isDenied, isMissingService, isNameReserved, isNotPlaced, outcomeOf } from './messages.ts';
-import { fullSyncDelayMs, outputDelayMs, retryDelayMs, serverJoinedDelayMs } from './timing.ts';
+import { fullSyncDelayMs, outputDelayMs, retryDelayMs, scaleFactor, serverJoinedDelayMs } from './timing.ts';
 
 export interface AntiEntropyOptions extends CatalogRequestOptions {
   readonly log: Logger;
@@ -22,6 +23,8 @@ export interface AntiEntropyOptions extends CatalogRequestOptions {
   readonly onMisplaced: () => void;
   /** Called when the servers start or stop refusing this agent's updates. */
   readonly onSyncRefused?: ((isRefused: boolean) => void) | undefined;
+  /** Called when an update has reached no server for some seconds, and when that ends. */
+  readonly onSyncStalled?: ((isStalled: boolean) => void) | undefined;
 }
 
 export interface AntiEntropy {
@@ -48,6 +51,10 @@ export interface AntiEntropy {
 const MAX_IN_FLIGHT = 64;
 /** Time for the leader to hand the node's name to this agent. */
 const NAME_RETRY_MS = 3000;
+/** Time from a failed update until the agent calls its sync stalled, which outlasts a retry after an election. */
+const STALL_MS = 5000;
+/** How often to ask whether the servers have been upgraded, while a check's result waits for that. */
+const UPGRADE_PROBE_MS = 2000;
 
 export function createAntiEntropy(options: AntiEntropyOptions): AntiEntropy {
   return new SyncDriver(options);
@@ -75,10 +82,13 @@ class SyncDriver implements AntiEntropy {
   #compareAgain = false;
   #timer: Timer | undefined;
   #timerDueMs = Number.POSITIVE_INFINITY;
+  #upgradeProbe: Timer | undefined;
+  /** Set from a failed update until one gets a response, or none is left. */
+  #stall: Timer | undefined;
 
   constructor(options: AntiEntropyOptions) {
     this.#options = options;
-    this.#requests = new CatalogRequests(options);
+    this.#requests = new CatalogRequests(options, () => this.#awaitUpgrade());
     this.#unsubscribe = options.state.onChange((change) => this.#note(change));
   }
 
@@ -92,6 +102,8 @@ class SyncDriver implements AntiEntropy {
     this.#state = 'stopped';
     this.#unsubscribe();
     this.#timer?.cancel();
+    this.#upgradeProbe?.cancel();
+    this.#stall?.cancel();
     for (const timer of this.#deferred.values()) timer.cancel();
     this.#deferred.clear();
     this.#core.abandonWaiters();
@@ -140,7 +152,10 @@ class SyncDriver implements AntiEntropy {
         else core.serviceSet(change.id, isNew);
         break;
       case 'service-removed':
-        for (const checkId of change.checkIds) this.#cancelDeferred(checkId);
+        for (const checkId of change.checkIds) {
+          this.#cancelDeferred(checkId);
+          this.#refusals.delete(checkSubject(checkId));
+        }
         if (change.isKnown) core.serviceForgotten(change.id, change.checkIds);
         else core.serviceRemoved(change.id, change.checkIds);
         break;
@@ -240,10 +255,32 @@ class SyncDriver implements AntiEntropy {
       return;
     }
     this.#isReachable = true;
-    if (outcome === 'done') this.#refusals.delete(subjectOf(operation));
+    this.#endStall();
+    if (outcome === 'done') this.#clearRefusals(operation);
     else if (!isMisplaced && !isMissingService(failure)) this.#refusals.add(subjectOf(operation));
     if (outcome === 'refused') this.#onRefused(operation, failure);
     this.#flush();
+  }
+
+  #clearRefusals(operation: Operation): void {
+    this.#refusals.delete(subjectOf(operation));
+    if (operation.kind === 'register-service')
+      for (const checkId of operation.checks) this.#refusals.delete(checkSubject(checkId));
+  }
+
+  /** Starts a full sync once the servers take reports. They refuse the probe without logging or storing it. */
+  #awaitUpgrade(): void {
+    if (this.#upgradeProbe !== undefined || this.#state !== 'running') return;
+    const { clusterSize, env } = this.#options;
+    this.#upgradeProbe = env.clock.setTimer(UPGRADE_PROBE_MS * scaleFactor(clusterSize()), async () => {
+      const isWaiting = await this.#requests.probeReports().then(
+        () => false,
+        (error) => isUpgradeRequired(error) || outcomeOf(error) === 'failed',
+      );
+      this.#upgradeProbe = undefined;
+      if (!isWaiting) this.#scheduleFullSync(0);
+      else if (this.#refusals.size > 0) this.#awaitUpgrade();
+    });
   }
 
   /** Operations are idempotent, so one that a server failure interrupted is repeated once. */
@@ -262,7 +299,15 @@ class SyncDriver implements AntiEntropy {
   #onUnreachable(): void {
     this.#isReachable = false;
     this.#core.abandonWaiters();
+    this.#stall ??= this.#options.env.clock.setTimer(STALL_MS, () => this.#options.onSyncStalled?.(true));
     this.#scheduleFullSync(retryDelayMs(this.#options.env.random));
+  }
+
+  #endStall(): void {
+    if (this.#stall === undefined) return;
+    this.#stall.cancel();
+    this.#stall = undefined;
+    this.#options.onSyncStalled?.(false);
   }
 
   #onRefused(operation: Operation, failure: unknown): void {
@@ -301,6 +346,7 @@ class SyncDriver implements AntiEntropy {
     const again = this.#compareAgain;
     this.#compareAgain = false;
     if (this.#isReachable) this.#flush();
+    if (this.#isReachable && this.#inFlight === 0 && this.#mayRun()) this.#endStall();
     if (again) void this.#fullSync();
     else this.#scheduleFullSync(delayMs);
   }
@@ -346,8 +392,12 @@ const LOG_TEXTS = {
 } as const;
 
 function subjectOf(operation: Operation): string {
-  if ('check' in operation) return `check ${operation.check}`;
+  if ('check' in operation) return checkSubject(operation.check);
   return 'service' in operation ? `service ${operation.service}` : 'node';
+}
+
+function checkSubject(checkId: string): string {
+  return `check ${checkId}`;
 }
 
 function logOutcome(log: Logger, operation: Operation, outcome: Outcome, failure: unknown): void {

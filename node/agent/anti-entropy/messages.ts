@@ -9,6 +9,7 @@ import type {
   RegisterRequest,
   Service,
 } from '../../../shared/model/catalog.ts';
+import type { CheckReport } from '../../../shared/model/check-report.ts';
 import { NOT_PLACED } from '../../../shared/model/floating.ts';
 import type { Outcome } from './core.ts';
 
@@ -48,6 +49,18 @@ export function registerRequest(
     ...(node.locality !== undefined && { Locality: node.locality }),
     SkipNodeUpdate: !withNode,
     ...(fence !== undefined && { Floating: fence }),
+  };
+}
+
+export function checkReport(
+  node: string,
+  service: Service | undefined,
+  checks: readonly HealthCheck[],
+): CheckReport {
+  return {
+    Node: node,
+    Service: service === undefined ? null : withoutIndexes(service),
+    Checks: checks.map(withoutIndexes),
   };
 }
 

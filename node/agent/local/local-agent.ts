@@ -18,6 +18,7 @@ import { isDenied } from '../anti-entropy/messages.ts';
 import { FULL_SYNC_INTERVAL_MS } from '../anti-entropy/timing.ts';
 import { FloatingHealth } from '../floating/floating-health.ts';
 import { PlacementReconciler } from '../floating/placement-reconciler.ts';
+import { withFormerTokens } from './edit-tokens.ts';
 import { serviceMaintenanceId } from './maintenance.ts';
 import { MaintenanceMode } from './maintenance-mode.ts';
 import { nodeEntry } from './node-entry.ts';
@@ -25,7 +26,7 @@ import { ownDefinition, requireVersion } from './own-definition.ts';
 import { type PreparedService, prepareCheck, prepareService } from './prepare.ts';
 import { serviceIdOf } from './registration.ts';
 import { Registry } from './registry.ts';
-import { authorizeReplacement } from './replacement.ts';
+import { authorizeEdit, authorizeReplacement } from './replacement.ts';
 import { ServiceReaper } from './service-reaper.ts';
 import { sidecarIdOf } from './sidecar.ts';
 import type {
@@ -98,7 +99,9 @@ class LocalServices implements LocalAgent {
       defaultToken: options.defaultToken ?? (() => ''),
       fileToken: options.fileToken ?? options.defaultToken ?? (() => ''),
       onSyncRefused: options.onSyncRefused,
+      onSyncStalled: options.onSyncStalled,
       onMisplaced: () => this.#reconciler.refresh(),
+      onEditSynced: (...edit) => this.#registry.finishEdit(...edit),
     });
     this.#reconciler = new PlacementReconciler({
       ...options,
@@ -164,6 +167,11 @@ class LocalServices implements LocalAgent {
       prepared.map(({ service }) => service),
       prepared.flatMap(({ checks }) => checks.map(({ check }) => check)),
     );
+    if (options.isEdit === true)
+      authorizeEdit(
+        caller,
+        prepared.map(({ service }) => service),
+      );
     const mainId = serviceIdOf(definition);
     const { cas } = options;
     const placement = registry.state.service(mainId)?.floating;
@@ -184,7 +192,7 @@ class LocalServices implements LocalAgent {
     const serviceIds: string[] = [];
     const checkIds: string[] = [];
     const saves: Promise<void>[] = [];
-    for (const part of prepared) {
+    for (const part of options.isEdit === true ? withFormerTokens(registry.state, prepared) : prepared) {
       registry.applyService(part, options.source, undefined);
       serviceIds.push(part.service.ID);
       saves.push(...registry.saveService(part));

@@ -10,6 +10,8 @@ import type { CheckResult } from '../checks/types.ts';
 export interface ServiceRecord {
   readonly service: Service;
   readonly token: string;
+  /** The token from before an edit, until the edit has been synced with the editor's `token`. Not persisted. */
+  readonly formerToken?: string;
   readonly source: DefinitionSource;
   /** Created for another service's `connect.sidecar_service`, and removed with that service. */
   readonly isSidecar: boolean;
@@ -133,6 +135,12 @@ export class LocalState {
     const record = this.#checkRecords.get(checkId);
     if (record !== undefined && (record.updateToken ?? record.token) !== updateToken)
       this.#checkRecords.set(checkId, { ...record, updateToken });
+  }
+
+  /** Replaces records that differ in their tokens only, without triggering a sync. */
+  setTokens(service: ServiceRecord, checks: readonly CheckRecord[]): void {
+    this.#serviceRecords.set(service.service.ID, service);
+    for (const record of checks) this.#checkRecords.set(record.check.CheckID, record);
   }
 
   serviceRecords(): Iterable<[string, ServiceRecord]> {

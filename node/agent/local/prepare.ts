@@ -30,6 +30,8 @@ export interface PrepareContext {
 export interface PreparedService {
   readonly service: Service;
   readonly token: string;
+  /** See `ServiceRecord`. */
+  readonly formerToken?: string;
   readonly checks: readonly BuiltCheck[];
   readonly isSidecar: boolean;
 }

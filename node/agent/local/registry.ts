@@ -11,6 +11,7 @@ import { MIN_DEREGISTER_AFTER_MS } from '../checks/reaper.ts';
 import type { CheckResult } from '../checks/types.ts';
 import { type CheckReview, type CheckRunner, createCheckRunner } from './check-runner.ts';
 import { dnsNameWarnings } from './dns-names.ts';
+import { withTokenRestored } from './edit-tokens.ts';
 import {
   isSameCheckRecord,
   isSameServiceRecord,
@@ -86,10 +87,35 @@ export class Registry {
   }
 
   applyService(prepared: PreparedService, source: DefinitionSource, ttlStates: TtlStates): void {
-    const { service, token, isSidecar } = prepared;
-    for (const warning of dnsNameWarnings(service)) this.#options.log.warn(warning.message, warning.fields);
-    this.state.setService({ service, token, source, isSidecar });
-    for (const built of prepared.checks) this.applyCheck(built, source, ttlStates);
+    const { checks, ...record } = prepared;
+    for (const warning of dnsNameWarnings(record.service))
+      this.#options.log.warn(warning.message, warning.fields);
+    this.state.setService({ ...record, source });
+    for (const built of checks) this.applyCheck(built, source, ttlStates);
+  }
+
+  /** Gives a synced edit the service's former token, unless the service has changed again. Never rejects. */
+  async finishEdit(
+    edited: ServiceRecord,
+    checkIds: readonly string[],
+    isFormerAccepted: boolean,
+  ): Promise<void> {
+    const { ID: id } = edited.service;
+    if (this.state.service(id) !== edited) return;
+    const own = checkIds
+      .flatMap((checkId) => this.state.check(checkId) ?? [])
+      .filter(({ check }) => check.ServiceID === id);
+    const { service, checks } = withTokenRestored(edited, own, isFormerAccepted);
+    this.state.setTokens(service, checks);
+    if (!isFormerAccepted) return;
+    try {
+      await Promise.all([
+        this.persistence.saveService(service),
+        ...this.saveChecks(checks.map(({ check }) => check.CheckID)),
+      ]);
+    } catch (error) {
+      this.#options.log.error('failed to persist definition', { service: id, error: messageOf(error) });
+    }
   }
 
   /** An existing check keeps its status and output. A TTL check may restore them from disk. */

@@ -1,4 +1,4 @@
-/** Authorizes the side effect of registering under an ID that is already in use. */
+/** Authorizes the side effects of registering under an ID that is already in use. */
 
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import { authorizationError, replacingService, writing } from '../../acl/caller.ts';
@@ -29,6 +29,19 @@ export function authorizeReplacement(
   const refusal = authorizationError(
     caller,
     owners.map((name) => (name === '' ? node : replacingService(caller, name))),
+  );
+  if (refusal !== undefined) throw refusal;
+}
+
+/**
+ * An edit rewrites the sidecar too, so its author needs write access to both.
+ *
+ * @throws ConsulError 403
+ */
+export function authorizeEdit(caller: AgentCaller, services: readonly Service[]): void {
+  const refusal = authorizationError(
+    caller,
+    services.map(({ Service: name }) => writing('service', name)),
   );
   if (refusal !== undefined) throw refusal;
 }

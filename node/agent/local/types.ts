@@ -25,6 +25,8 @@ export interface LocalAgentOptions extends Config {
   readonly clusterSize: () => number;
   /** Called when the servers start or stop refusing this agent's catalog updates. */
   readonly onSyncRefused?: ((isRefused: boolean) => void) | undefined;
+  /** Called when a catalog update has reached no server for some seconds, and when that ends. */
+  readonly onSyncStalled?: ((isStalled: boolean) => void) | undefined;
   /** Called when the agent starts or stops refusing floating services. */
   readonly onDraining?: ((isDraining: boolean) => void) | undefined;
   /** Called when the agent has had floating services and no leader for some seconds, and when that ends. */
@@ -64,6 +66,8 @@ export interface RegisterServiceOptions {
   readonly isRelayed?: boolean | undefined;
   /** The expected version, or 0 if the service must not exist. Implies `isFloating` and keeps maintenance mode. */
   readonly cas?: number | undefined;
+  /** An existing service keeps its token, if that may still write it. */
+  readonly isEdit?: boolean | undefined;
 }
 
 export interface DeregisterServiceOptions {

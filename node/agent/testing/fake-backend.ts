@@ -11,6 +11,7 @@ import type {
 import { TRUSTED } from '../../acl/caller.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { Backend, CallOptions, JsonReply, ReadOptions, ReadReply } from '../../rpc/backend.ts';
+import { upgradeRequired } from '../../rpc/call-level.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 
 export interface RecordedWrite {
@@ -85,7 +86,7 @@ export class FakeBackend implements Backend {
     options: CallOptions,
   ): Promise<Result> {
     // Like servers below protocol level 4.
-    if (endpoint.name === 'Floating.Exchange') throw refused('Upgrade required');
+    if (endpoint.level >= 4) throw upgradeRequired(endpoint.name, endpoint.level, []);
     const seen = { name: endpoint.name, args, token: options.token };
     this.writes.push(seen);
     this.inFlight++;

@@ -118,12 +118,14 @@ async function register(request: HttpRequest): Promise<Reply> {
   const agent = agentOf(request);
   const caller = await permitWrite(request, 'agentServiceRegister', () => [definition.Name ?? '']);
   const isFloating = isFloatingRequest(request);
+  const cas = casOf(request);
   return done(
     agent.registerService(caller, withToken(definition, request), {
       replaceExistingChecks,
       isFloating,
       ...(unreachableAgentOf(request) !== undefined && { isRelayed: true }),
-      cas: casOf(request),
+      cas,
+      ...(cas !== undefined && definition.Token === undefined && { isEdit: true }),
     }),
   );
 }

@@ -67,6 +67,7 @@ export const INTERNAL_OPERATIONS = {
         status: text(),
         isSuspect: bool('The agent is not responding but has not been declared failed.'),
         isSyncRefused: optional(bool("The servers refuse the agent's catalog updates.")),
+        isSyncStalled: optional(bool("The agent's catalog updates reach no server.")),
         isDraining: optional(bool('The agent takes no floating services.')),
         version: text(),
         httpAddress: text(),

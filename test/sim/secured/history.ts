@@ -12,6 +12,7 @@ import {
   expectedCatalog,
   FLOATING_IDS,
   IDS,
+  type Instance,
   type Model,
   type Operation,
   OWNER_NODES,
@@ -307,8 +308,9 @@ class History {
     for (const [id, { status, team }] of [...instances]) {
       const request = { id, team, role: 'management' } as const;
       const valid = [MANAGEMENT, restored.mayWrite[team] && restored.tokens[team].SecretID];
-      // As in Consul, an agent cannot sync its own service without a valid token.
-      if (id in OWNER_NODES && !valid.includes(this.#registeredWith.get(id) ?? ''))
+      // Without a valid token, an agent brings back the status of its own service and nothing else.
+      const isRedefined = definitionOf(restored.instances.get(id)) !== definitionOf(instances.get(id));
+      if (id in OWNER_NODES && isRedefined && !valid.includes(this.#registeredWith.get(id) ?? ''))
         await this.#call({ ...request, verb: 'register', via: 'client1' });
       // A floating check has its saved status or a newer one, until the next heartbeat.
       if (!(id in OWNER_NODES) && status !== undefined)
@@ -346,6 +348,10 @@ class History {
   #health(service: string): Promise<HealthEntry[]> {
     return this.#cluster.ok('GET', `health/service/${service}`);
   }
+}
+
+function definitionOf(instance: Instance | undefined): string {
+  return [instance?.team, instance?.status !== undefined, instance?.isInMaintenance].join();
 }
 
 function describeEntry({ Checks, Service }: HealthEntry): string {
