@@ -1,5 +1,7 @@
 /** Pure functions that compute cache keys and decide which reads a view can serve. */
 
+import { UNWATCHED } from '../../shared/model/api/operation.ts';
+import { findOperation } from '../http/find-operation.ts';
 import { type HeaderList, headerOf } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
 import { queryValue, splitTarget, withoutQuery } from '../http/target.ts';
@@ -49,16 +51,8 @@ export interface ViewQuery {
 /** All nodes with their services and checks. Consul serves it too. */
 export const CATALOG_DUMP_PATH = '/v1/internal/ui/nodes';
 
-/** Endpoints that support blocking queries and depend only on catalog, health or KV data. */
-const BLOCKABLE =
-  /^\/v1\/(?:catalog\/(?:nodes|services|service\/.+|connect\/.+|node\/.+|node-services\/.+)|health\/(?:node|checks|state|service|connect|ingress)\/.+|kv\/.*)$/;
-
-/** Endpoints that agents cache. All others ignore `?cached`. */
-const CACHEABLE =
-  /^\/v1\/(?:catalog\/(?:services|service\/.+|connect\/.+)|health\/(?:service|connect|ingress)\/.+)$/;
-
-/** Parameters that an agent might reject, or whose result depends on the agent or on `index`. */
-const UNVIEWABLE = ['near', 'changes', 'index', 'wait', 'consistent', 'leader'];
+/** Besides the unwatched ones, parameters that an agent might reject, or whose result depends on `index`. */
+const UNVIEWABLE = [...UNWATCHED, 'changes', 'index', 'wait', 'consistent', 'leader'];
 
 /**
  * Maximum key length in characters; longer reads bypass views. Keys are also retained for access counting.
@@ -87,10 +81,10 @@ export function viewQuery(request: PoolRequest): ViewQuery | undefined {
 
 function viewQueryOf({ kind, target, headers }: PoolRequest): ViewQuery | undefined {
   const { path = '', query } = splitTarget(target);
-  const isCached = queryValue(query, 'cached') !== undefined && CACHEABLE.test(path);
-  const isCatalogDump = path === CATALOG_DUMP_PATH;
-  if (!(isCatalogDump || BLOCKABLE.test(path)) || (!isCached && kind.maxStaleMs === undefined))
-    return undefined;
+  const operation = findOperation('GET', path);
+  if (operation?.isFollowable !== true) return undefined;
+  const isCached = queryValue(query, 'cached') !== undefined && operation.query.includes('cached');
+  if (!isCached && kind.maxStaleMs === undefined) return undefined;
   if (UNVIEWABLE.some((name) => queryValue(query, name) !== undefined)) return undefined;
   // Agents use only gzip, and a q-value may disable it.
   if (/gzip\s*;/i.test(headerOf(headers, 'accept-encoding') ?? '')) return undefined;
@@ -112,7 +106,7 @@ function viewQueryOf({ kind, target, headers }: PoolRequest): ViewQuery | undefi
     target: [rawPath, pairs.join('&')].filter(Boolean).join('?'),
     headers: sent,
     isCached,
-    isCatalogDump,
+    isCatalogDump: path === CATALOG_DUMP_PATH,
   };
 }
 

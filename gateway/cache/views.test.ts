@@ -49,6 +49,16 @@ describe('a view', () => {
     expect(read.waits()).toBe(0);
   });
 
+  test('takes a change that the agent did not announce from the next refresh', async () => {
+    const { read, get, warm } = setUp();
+    await warm();
+    read.change(5, '["b"]');
+    await read.env.clock.advanceAsync(9000);
+    expect(text(get())).toBe('["a"]');
+    await read.env.clock.advanceAsync(1000);
+    expect(text(get())).toBe('["b"]');
+  });
+
   test('is not opened for infrequent reads', async () => {
     const { read, get } = setUp();
     for (let i = 0; i < 10; i++) {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { isBuffered, type UpstreamResponse } from '../../http/message.ts';
 import { fakeRead } from '../../testing/fake-read.ts';
 import { createChanges } from './changes.ts';
@@ -326,4 +327,54 @@ test('a lagging server does not take a stream back when new permissions require 
   await env.clock.advanceAsync(1000);
   expect((await opened).events.map(({ data }) => data.index)).toEqual([10, 11]);
   expect(targets[3]).toBe('/v1/catalog/service/web?changes');
+});
+
+describe('a change that the agent does not announce', () => {
+  const BOUND_MS = 60_000;
+  const instance = (ServiceID: string) => ({ Node: 'n1', ServiceID });
+
+  test.each([
+    ['idle', Number.POSITIVE_INFINITY],
+    ['busy', 7000],
+  ])('reaches the stream of a service that is %s and read in deltas within a minute', async (_, everyMs) => {
+    const env = simulatedEnv(1);
+    const instances = [instance('a')];
+    const changes = createChanges({
+      tokens: { since: () => 0 },
+      dispatch: async ({ kind: { blocking } }) => {
+        const Since = Number(blocking?.seen ?? 0);
+        const waitMs = ((blocking?.waitMs ?? 0) * 17) / 16;
+        await sleep(env.clock, Math.min(waitMs, everyMs));
+        const index = Math.max(1, Since) + (everyMs < waitMs ? 1 : 0);
+        const body = { Since, Visibility: 'all', Changed: [], Nodes: Since === 0 ? instances : [] };
+        return {
+          status: 200,
+          headers: ['X-Consul-Index', String(index)],
+          body: Buffer.from(JSON.stringify(body)),
+        };
+      },
+      maxFeeds: 1,
+      maxBytes: 1e6,
+      lingerMs: 0,
+      ...env,
+    });
+    const opened = changes.open({ method: 'GET', target: '/v1/watch?service=web', headers: [] });
+    await env.clock.advanceAsync(10);
+    const { events } = reader(await opened);
+    for (const id of ['b', 'c']) {
+      instances.push(instance(id));
+      await env.clock.advanceAsync(BOUND_MS);
+      expect(events.at(-1)?.data.key).toBe(`n1/${id}`);
+    }
+  });
+
+  test('reaches a client that resumes from the same index', async () => {
+    const { read, stream, tick } = setUp(kv(['a', '1', 10]));
+    const first = await stream('kv=');
+    await first.leave();
+    read.change(10, kv(['a', '2', 10]));
+    await tick(BOUND_MS);
+    const { events } = await stream('kv=', ['Last-Event-ID', first.events[0]?.id ?? '']);
+    expect(events.map(({ data }) => data.value)).toEqual([entry('a', '2', 10)]);
+  });
 });

@@ -17,8 +17,9 @@ export interface FeedOptions {
   readonly random: Random;
 }
 
-/** Keeps the request rate low, while still leaving a partitioned agent within a minute. */
-const WAIT_MS = 55_000;
+/** How often the whole topic is read, which repairs a change that no delta carried. With jitter, under a minute. */
+const REFRESH_MS = 55_000;
+const MIN_WAIT_MS = 1000;
 const BOUNDS = { maxBatches: 1000, maxBytes: 512 * 1024 };
 
 export class Feed {
@@ -52,17 +53,20 @@ export class Feed {
       notify(response);
     };
     let needsWhole = true;
+    let refreshDueMs = 0;
     this.close = follow({
       ...options,
       target: upstreamTarget(topic),
       headers,
-      waitMs: () => WAIT_MS,
+      waitMs: () => Math.max(MIN_WAIT_MS, Math.ceil(refreshDueMs - clock.monotonicMs())),
       onResponse: ({ body }, index) => {
         const update = updateOf(topic.kind, body);
         if (update !== undefined && this.history.canApply(update)) {
           this.history.apply(index, update);
-          needsWhole = false;
-          return notify(undefined);
+          if (update.delta === undefined) refreshDueMs = clock.monotonicMs() + REFRESH_MS;
+          needsWhole = clock.monotonicMs() >= refreshDueMs;
+          notify(undefined);
+          return needsWhole ? REREAD : undefined;
         }
         if (update === undefined || needsWhole) {
           this.close();

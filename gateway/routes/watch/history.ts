@@ -87,9 +87,13 @@ export class History {
     this.#push(index, events);
   }
 
-  /** @returns the sequence number of the state at this index, or undefined if it is not in the history */
+  /**
+   * A refresh can change the state without changing the index. The reader may then have seen only the first one.
+   *
+   * @returns the sequence number of the first state at this index, or undefined if it is not in the history
+   */
   seqOf(index: number): number | undefined {
-    return this.#batches.findLast(({ fromIndex, toIndex }) => fromIndex <= index && index <= toIndex)?.seq;
+    return this.#batches.find(({ fromIndex, toIndex }) => fromIndex <= index && index <= toIndex)?.seq;
   }
 
   /** Returns the batch after `seq`, `present` if `seq` is current, or `lost` if the batch was evicted. */

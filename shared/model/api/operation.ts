@@ -42,6 +42,11 @@ export interface Operation {
   readonly otherwise?: Readonly<Record<number, string>>;
   /** A successful response continues until the client disconnects. The path must have no parameters. */
   readonly isEndless?: true;
+  /**
+   * A blocking query returns on every change to the response, unless the request has an `UNWATCHED` parameter. Only
+   * such a read may be served from a copy that a blocking query keeps current.
+   */
+  readonly isFollowable?: true;
 }
 
 /** Operations by name. The first word of a name is its group. */
@@ -55,6 +60,10 @@ export const DISCOVERY = [...READ, 'filter', 'peer'] as const;
 export const LISTING = [...DISCOVERY, 'near', 'node-meta'] as const;
 export const INSTANCES = [...LISTING, 'cached', 'passing'] as const;
 
+/** Parameters that make a response depend on state whose changes wake no blocking query: the network coordinates. */
+export const UNWATCHED: readonly QueryParameter[] = ['near'];
+
+export const FOLLOWABLE = { isFollowable: true } as const;
 export const BYTES = { bytes: 'application/octet-stream' };
 export const PLAIN_TEXT = { bytes: 'text/plain' };
 export const MISSING = { 404: 'Not found.' };
@@ -64,7 +73,7 @@ type Details = readonly [
   summary: string,
   response?: Content | undefined,
   query?: readonly QueryParameter[],
-  extra?: Pick<Operation, 'body' | 'otherwise' | 'isEndless'>,
+  extra?: Pick<Operation, 'body' | 'otherwise' | 'isEndless' | 'isFollowable'>,
 ];
 
 function operation(

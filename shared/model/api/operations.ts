@@ -10,7 +10,7 @@ import { Lock, NodeInfo, ServiceSummary } from '../ui.ts';
 import { ACL_OPERATIONS } from './acl-operations.ts';
 import { AGENT_OPERATIONS } from './agent-operations.ts';
 import { MESH_OPERATIONS } from './mesh-operations.ts';
-import { CONSISTENCY, get, MISSING, put, READ } from './operation.ts';
+import { CONSISTENCY, FOLLOWABLE, get, MISSING, put, READ } from './operation.ts';
 import { OPERATOR_OPERATIONS } from './operator-operations.ts';
 import { SERVER_OPERATIONS } from './server-operations.ts';
 
@@ -23,6 +23,7 @@ export const INTERNAL_OPERATIONS = {
     'All nodes with their services and checks.',
     listOf(NodeInfo),
     [...READ, 'filter'],
+    FOLLOWABLE,
   ),
   internalNodeInfo: get(
     '/v1/internal/ui/node/{node}',

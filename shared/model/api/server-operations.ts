@@ -27,6 +27,7 @@ import {
   BYTES,
   CONSISTENCY,
   DISCOVERY,
+  FOLLOWABLE,
   get,
   INSTANCES,
   LISTING,
@@ -67,13 +68,14 @@ export const SERVER_OPERATIONS = {
     texts,
     ['cached'],
   ),
-  catalogNodes: get('/v1/catalog/nodes', 'storable', 'All nodes.', listOf(Node), LISTING),
+  catalogNodes: get('/v1/catalog/nodes', 'storable', 'All nodes.', listOf(Node), LISTING, FOLLOWABLE),
   catalogServices: get(
     '/v1/catalog/services',
     'storable',
     'Names of all services with their tags.',
     mapOf(texts),
     [...DISCOVERY, 'cached', 'node-meta'],
+    FOLLOWABLE,
   ),
   catalogService: get(
     '/v1/catalog/service/{service}',
@@ -81,6 +83,7 @@ export const SERVER_OPERATIONS = {
     'Instances of a service.',
     listOf(ServiceNode),
     [...LISTING, 'cached', 'tag'],
+    FOLLOWABLE,
   ),
   catalogConnect: get(
     '/v1/catalog/connect/{service}',
@@ -88,6 +91,7 @@ export const SERVER_OPERATIONS = {
     `Mesh proxies of a service. ${TAG_IS_IGNORED}`,
     listOf(ServiceNode),
     [...LISTING, 'cached', 'tag'],
+    FOLLOWABLE,
   ),
   catalogNode: get(
     '/v1/catalog/node/{node}',
@@ -95,6 +99,7 @@ export const SERVER_OPERATIONS = {
     'A node and its services.',
     orNull(NodeWithServices),
     DISCOVERY,
+    FOLLOWABLE,
   ),
   catalogNodeServices: get(
     '/v1/catalog/node-services/{node}',
@@ -102,6 +107,7 @@ export const SERVER_OPERATIONS = {
     'A node and its services as a list.',
     NodeWithServiceList,
     DISCOVERY,
+    FOLLOWABLE,
   ),
   catalogGatewayServices: get(
     '/v1/catalog/gateway-services/{gateway}',
@@ -120,13 +126,21 @@ export const SERVER_OPERATIONS = {
   ),
   peerings: get('/v1/peerings', 'storable', 'The peerings. Always empty.', listOf(anything()), READ),
 
-  healthNode: get('/v1/health/node/{node}', 'storable', 'Checks of a node.', listOf(HealthCheck), DISCOVERY),
+  healthNode: get(
+    '/v1/health/node/{node}',
+    'storable',
+    'Checks of a node.',
+    listOf(HealthCheck),
+    DISCOVERY,
+    FOLLOWABLE,
+  ),
   healthChecks: get(
     '/v1/health/checks/{service}',
     'storable',
     'Checks of a service.',
     listOf(HealthCheck),
     LISTING,
+    FOLLOWABLE,
   ),
   healthState: get(
     '/v1/health/state/{state}',
@@ -134,6 +148,7 @@ export const SERVER_OPERATIONS = {
     'Checks in a state.',
     listOf(HealthCheck),
     LISTING,
+    FOLLOWABLE,
   ),
   healthService: get(
     '/v1/health/service/{service}',
@@ -141,6 +156,7 @@ export const SERVER_OPERATIONS = {
     'Instances of a service with their checks.',
     listOf(HealthEntry),
     [...INSTANCES, 'tag'],
+    FOLLOWABLE,
   ),
   healthConnect: get(
     '/v1/health/connect/{service}',
@@ -148,6 +164,7 @@ export const SERVER_OPERATIONS = {
     `Mesh proxies of a service with their checks. ${TAG_IS_IGNORED}`,
     listOf(HealthEntry),
     [...INSTANCES, 'tag'],
+    FOLLOWABLE,
   ),
   healthIngress: get(
     '/v1/health/ingress/{service}',
@@ -155,6 +172,7 @@ export const SERVER_OPERATIONS = {
     `Ingress gateways of a service with their checks. ${TAG_IS_IGNORED}`,
     listOf(HealthEntry),
     [...INSTANCES, 'tag'],
+    FOLLOWABLE,
   ),
 
   kvGet: get(
@@ -163,7 +181,7 @@ export const SERVER_OPERATIONS = {
     'Reads a key. `recurse` reads a prefix, `keys` lists key names, and `raw` returns only the value.',
     unionOf('', listOf(KvEntry), texts),
     [...READ, 'recurse', 'keys', 'separator', 'raw'],
-    { otherwise: MISSING },
+    { ...FOLLOWABLE, otherwise: MISSING },
   ),
   kvPut: put(
     '/v1/kv/{key}',
