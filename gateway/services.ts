@@ -16,6 +16,7 @@ import { CONCURRENCY, type PrometheusRoute, type ReadFromView } from './routes/p
 import { createServiceDiscovery } from './routes/prometheus/service-discovery.ts';
 import { type SendToAgent, sendingTo } from './routes/virtual-agent/agents.ts';
 import { createOwnerLookup } from './routes/virtual-agent/owner-lookup.ts';
+import { detectSilentAgents } from './routes/virtual-agent/silent-agents.ts';
 import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
 import { type Changes, createChanges } from './routes/watch/changes.ts';
 import { metricFamilies } from './telemetry/metrics.ts';
@@ -159,6 +160,7 @@ function virtualAgentOf(live: Dispatch, upstream: Upstream, { tokens, withFallba
     ...upstream,
     sendTo,
     withKey: registrationKeys(live, upstream),
+    unlessSilent: detectSilentAgents(upstream),
     dispatch: withFallback,
     find: createOwnerLookup(upstream, live, sendTo),
     retryDeadlineMs: upstream.settings.retryDeadlineMs,

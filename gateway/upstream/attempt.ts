@@ -78,6 +78,8 @@ export function overTransport({ transport, poller, settings, sharesWork }: Upstr
           abort(new UpstreamError('broken', 'the agent was reported dead or replaced as leader'));
         else if (reason === 'new leader' && kind.prefer.kind === 'leader')
           abort(new UpstreamError('abandoned', 'another server became the leader'));
+        else if (reason === 'missed poll' && kind.prefer.kind === 'leader' && !isBlocking)
+          abort(new UpstreamError('abandoned', 'the agent did not respond to a poll'));
         else if (reason === 'cut off' && kind.isRead && isMovable(kind.prefer))
           abort(new UpstreamError('abandoned', 'the agent has lost the leader'));
       });

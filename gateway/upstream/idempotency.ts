@@ -186,6 +186,8 @@ const UNKNOWN_OUTCOMES: ReadonlyMap<string, string> = new Map([
 ]);
 
 const OPEN_TIMEOUT_MS = 2000;
+/** Leaves time for other agents after one that this gateway cannot reach. */
+const OPEN_RETRY_MS = 5000;
 
 /** Safe to retry, because an extra session is harmless. */
 const OPEN_SESSION: PoolRequest = {
@@ -196,7 +198,7 @@ const OPEN_SESSION: PoolRequest = {
   kind: { ...kindOf('PUT', WRITE_SESSION_PATH), replay: 'always' },
   cancel: new Cancellation(),
   limitMs: OPEN_TIMEOUT_MS,
-  retryForMs: OPEN_TIMEOUT_MS,
+  retryForMs: OPEN_RETRY_MS,
 };
 
 /**

@@ -40,8 +40,13 @@ export interface PoolNode {
   readonly abandon: Slots<(reason: AbandonReason) => void>;
 }
 
-/** `unresponsive` concerns all retryable requests, `new leader` those that need the leader, and `cut off` movable reads. */
-export type AbandonReason = 'unresponsive' | 'new leader' | 'cut off';
+/**
+ * - `unresponsive` concerns all retryable requests.
+ * - `new leader`: those that need the leader.
+ * - `missed poll`: those that need the leader and do not block.
+ * - `cut off`: movable reads.
+ */
+export type AbandonReason = 'unresponsive' | 'new leader' | 'missed poll' | 'cut off';
 
 /** A routing preference. All except `only` fall back to the rest of the pool. */
 export type Preference =

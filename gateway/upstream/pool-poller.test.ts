@@ -125,7 +125,7 @@ describe('an unresponsive leader', () => {
     state.leader = 'c';
     await clock.advanceAsync(600);
     expect(pool.leader(clock.monotonicMs())?.name).toBe('c');
-    expect(abandoned).toEqual(['unresponsive', 'new leader']);
+    expect(abandoned).toEqual(['missed poll', 'missed poll', 'unresponsive', 'new leader']);
     poller.stop();
   });
 
@@ -142,7 +142,7 @@ describe('an unresponsive leader', () => {
     poller.stop();
   });
 
-  test('keeps its requests if it responds late, and those that need no leader if it is then replaced', async () => {
+  test('keeps its blocking queries if it misses one poll, and those that need no leader if it is then replaced', async () => {
     const { clock, pool, poller, state } = hanging();
     poller.start();
     await clock.advanceAsync(10);
@@ -152,7 +152,7 @@ describe('an unresponsive leader', () => {
     await clock.advanceAsync(1500);
     state.isHung = false;
     await clock.advanceAsync(3000);
-    expect(abandoned).toEqual([]);
+    expect(abandoned.splice(0)).toEqual(['missed poll']);
     state.leader = 'b';
     await clock.advanceAsync(2000);
     expect(pool.leader(clock.monotonicMs())?.name).toBe('b');

@@ -336,6 +336,8 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
     const wasHealthy = node.circuit.state === 'closed';
     pool.note(node, 'broken', clock.monotonicMs());
     node.isLeader = false;
+    // If only this gateway's link has failed, no election will move these requests, but another agent can forward them.
+    if (pool.usable(clock.monotonicMs()).length > 0) abandonRequests(node, 'missed poll');
     // Log only the first failure.
     if (wasHealthy) logger.warn('agent is not responding', { url: node.url, error: error.message });
     return undefined;

@@ -170,7 +170,8 @@ function conclude(
 
 const OVER_LIMIT =
   'This request needs more subrequests than the Worker may make. Narrow the request, or raise limits.subrequests on a paid plan.';
-const UNKNOWN_ADVICE = 'The change may or may not have been made: read it back before sending it again.';
+export const UNKNOWN_ADVICE =
+  'The change may or may not have been made: read it back before sending it again.';
 
 function outcomeUnknown(where: string, cause?: UpstreamError): ConsulError {
   const text = `The connection to ${where} closed before a response arrived. ${UNKNOWN_ADVICE}`;

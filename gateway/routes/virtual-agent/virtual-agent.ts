@@ -20,9 +20,10 @@ import { agentHas, internalRequest, nameOf, type OwnedKind, type SendToAgent } f
 import { createFanOut } from './fan-out.ts';
 import { bodyValue, goField } from './json-members.ts';
 import { OwnerCache } from './owner-cache.ts';
-import type { FindOwner } from './owner-lookup.ts';
+import type { FindOwner, OwnerResult } from './owner-lookup.ts';
 import { deliverHeartbeat, type RelayOptions, relayed } from './relay.ts';
 import { retryOperation } from './retry.ts';
+import type { UnlessSilent } from './silent-agents.ts';
 
 export interface VirtualAgentOptions extends RelayOptions {
   readonly transport: Pick<Transport, 'maxConcurrency'>;
@@ -31,6 +32,7 @@ export interface VirtualAgentOptions extends RelayOptions {
   readonly dispatch: Dispatch;
   /** Gives a write an idempotency key, if it has none and all agents honour them for registrations. */
   readonly withKey: Layer;
+  readonly unlessSilent: UnlessSilent;
   readonly tokens: Pick<TokenValidator, 'has'>;
   readonly retryDeadlineMs: number;
   readonly random: Random;
@@ -56,12 +58,20 @@ const TOO_LARGE = textResponse(
 );
 
 export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
-  const { pool, find, dispatch, withKey, clock } = options;
+  const { pool, find, dispatch, withKey, unlessSilent, clock } = options;
   // With a key, the agent retries its own write to the servers across an election.
   const sendTo: SendToAgent = (node, request, limitMs) =>
     request.kind.replay === 'if-not-applied' && request.requestId === undefined
       ? withKey((keyed) => options.sendTo(node, keyed))(request)
       : options.sendTo(node, request, limitMs);
+  /** Gives up early on a silent agent if any other can change the service, which an agent-local one rules out. */
+  const senderFor =
+    (kind: OwnedKind, { agents, assigned, knowsPlacements }: OwnerResult): SendToAgent =>
+    (node, request) => {
+      const isFloating = kind === 'service' && knowsPlacements && agents.every((each) => each === assigned);
+      const pending = sendTo(node, request);
+      return isFloating && request.requestId !== undefined ? unlessSilent(node, pending) : pending;
+    };
   const width = fanOutWidth(options.transport);
   const fanOut = createFanOut(pool, options.sendTo, options.tokens, () => clock.monotonicMs(), width);
   const owners = new OwnerCache();
@@ -87,8 +97,9 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     node: PoolNode,
     [next, ...rest]: readonly PoolNode[],
     request: PoolRequest,
+    send = sendTo,
   ): Promise<readonly [PoolNode, UpstreamResponse]> => {
-    const response = await sendTo(node, request);
+    const response = await send(node, request);
     return response.status === 403 && next !== undefined
       ? sendToPermitted(next, rest, request)
       : [node, response];
@@ -111,6 +122,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
         first,
         agents.slice(1),
         isRelayed ? relayed(request, found.assigned) : request,
+        senderFor(kind, found),
       );
       if (response.status !== 200) return response;
       // A replayed registration stays with the agent of the first attempt.
@@ -184,7 +196,8 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       if (kind === 'check' && assignedAgentState === 'away') throw reassignmentPending(kind, id);
       const other = found.agents.length === 0 ? chooseOwner(id) : undefined;
       const nodes = other === undefined ? found.agents : [other];
-      const responses = await inParallel(nodes, width, (node) => sendTo(node, request));
+      const send = senderFor(kind, found);
+      const responses = await inParallel(nodes, width, (node) => send(node, request));
       // The assigned agent may not have learned of the placement yet.
       if (kind === 'check' && assignedAgentState === 'here' && responses[0]?.status === 404)
         throw reassignmentPending(kind, id);
