@@ -37,6 +37,7 @@ async function setUp(names: readonly string[], sharesWork = true) {
     if (!target.startsWith('/v1/kv/')) return textResponse(200, '[]');
     reads.push(name);
     if (target.includes('index=')) return undefined;
+    if (target.includes('new') && !isCurrent) return textResponse(404, 'Query not found');
     return { ...textResponse(200, name), headers: ['X-Consul-Knownleader', String(isCurrent)] };
   };
   const transport: Transport = {
@@ -92,6 +93,15 @@ test.each([
     expect(await read()).toContain(name);
   },
 );
+
+test("a client agent's 404 without metadata is replaced too", async () => {
+  const { clock, states, reads, send } = await setUp(['s1', 'c1']);
+  states.set('c1', 'cut off');
+  const responses = Promise.all(send(20, 'stale&new'));
+  await clock.advanceAsync(50);
+  expect(reads).toContain('c1');
+  expect(new Set((await responses).map(textOf))).toEqual(new Set(['s1']));
+});
 
 test('blocking queries leave a client agent whose server has lost the leader', async () => {
   const { clock, states, reads, send } = await setUp(['c1', 'c2']);

@@ -87,7 +87,7 @@ export function startLeaderProbes(options: LeaderProbeOptions): Timer {
  * Repeats a read at the leader if its response has `X-Consul-KnownLeader: false`. This covers the agents that are not
  * probed: most client agents, and all agents on Workers.
  */
-export function rereadAtLeader({ pool, poller, clock }: Upstream): Layer<Attempt> {
+export function rereadAtLeader({ pool, poller, sharesWork, clock }: Upstream): Layer<Attempt> {
   return (next) => {
     const reread = async (request: Attempt, leader: PoolNode): Promise<UpstreamResponse | undefined> => {
       // It outlives a caller that stops waiting, because its outcome also decides about the first agent.
@@ -103,7 +103,10 @@ export function rereadAtLeader({ pool, poller, clock }: Upstream): Layer<Attempt
     const attempt = async (request: Attempt): Promise<UpstreamResponse> => {
       const startMs = clock.monotonicMs();
       const first = await next(request);
-      if (knowsLeader(first) !== false || poller.isDegraded()) return first;
+      const isProbed = sharesWork && request.node.role === 'server';
+      // The 404 for a prepared query has no metadata.
+      const isDoubtfulMiss = first.status === 404 && !isProbed && request.kind.prefer.kind === 'any';
+      if ((knowsLeader(first) ?? !isDoubtfulMiss) || poller.isDegraded()) return first;
       const nowMs = clock.monotonicMs();
       const leader = pool.pick({ kind: 'leader' }, new Set([request.node]), nowMs, Number.POSITIVE_INFINITY);
       if (leader === undefined || isCutOff(leader, nowMs)) return first;
