@@ -1,18 +1,28 @@
 /** Caches the agent of each service and check ID, so that a heartbeat costs one request. */
 
+import type { Clock } from '../../../shared/env.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { OwnedKind } from './agents.ts';
 
 const MAX_CACHED_OWNERS = 50_000;
+/** An agent that has missed a service's move still accepts its updates, so only the servers can tell. */
+const MAX_AGE_MS = 60_000;
 
 export interface CachedOwner {
   readonly node: PoolNode;
   readonly isFloating: boolean;
+  /** Monotonic time after which the owner has to be looked up again. */
+  readonly expiresMs: number;
 }
 
 export class OwnerCache {
   readonly #owners = new LruCache<string, CachedOwner & { readonly deaths: number }>(MAX_CACHED_OWNERS);
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   /** An agent that has been reported dead may still accept updates for services that have moved away. */
   get(kind: OwnedKind, id: string): CachedOwner | undefined {
@@ -21,7 +31,8 @@ export class OwnerCache {
   }
 
   set(kind: OwnedKind, id: string, node: PoolNode, isFloating: boolean): void {
-    this.#owners.set(`${kind} ${id}`, { node, isFloating, deaths: node.deaths });
+    const expiresMs = this.#clock.monotonicMs() + MAX_AGE_MS;
+    this.#owners.set(`${kind} ${id}`, { node, isFloating, expiresMs, deaths: node.deaths });
   }
 
   delete(kind: OwnedKind, id: string): void {

@@ -14,12 +14,13 @@ import { splitTarget } from '../../http/target.ts';
 import { inParallel } from '../../in-parallel.ts';
 import { fanOutWidth } from '../../upstream/connection-limits.ts';
 import { canOwn, type PoolNode } from '../../upstream/node-pool.ts';
+import type { PoolPoller } from '../../upstream/pool-poller.ts';
 import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
 import type { Transport } from '../../upstream/transport.ts';
 import { agentHas, internalRequest, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
 import { createFanOut } from './fan-out.ts';
 import { bodyValue, goField } from './json-members.ts';
-import { OwnerCache } from './owner-cache.ts';
+import { type CachedOwner, OwnerCache } from './owner-cache.ts';
 import type { FindOwner, OwnerResult } from './owner-lookup.ts';
 import { deliverHeartbeat, type RelayOptions, relayed } from './relay.ts';
 import { retryOperation } from './retry.ts';
@@ -27,6 +28,7 @@ import type { UnlessSilent } from './silent-agents.ts';
 
 export interface VirtualAgentOptions extends RelayOptions {
   readonly transport: Pick<Transport, 'maxConcurrency'>;
+  readonly poller: Pick<PoolPoller, 'hasLeader' | 'isDegraded' | 'isPlainConsul'>;
   readonly find: FindOwner;
   /** Handles requests that any agent can serve. */
   readonly dispatch: Dispatch;
@@ -74,8 +76,11 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     };
   const width = fanOutWidth(options.transport);
   const fanOut = createFanOut(pool, options.sendTo, options.tokens, () => clock.monotonicMs(), width);
-  const owners = new OwnerCache();
+  const owners = new OwnerCache(clock);
 
+  /** Only a leader moves a service, and Consul never does. */
+  const isOutdated = ({ expiresMs }: CachedOwner) =>
+    clock.monotonicMs() >= expiresMs && !options.poller.isDegraded() && !options.poller.isPlainConsul();
   const usable = (node: PoolNode | undefined) =>
     node && canOwn(node, clock.monotonicMs()) ? node : undefined;
   /** Chooses the agent for a new ID. Undefined if the pool is empty. */
@@ -148,8 +153,12 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     retryOperation(options, request, async () => {
       const cached = owners.get(kind, id) ?? owners.get('service', serviceOfCheck(kind, id));
       const known = usable(cached?.node);
-      const tried = deliver && cached?.isFloating && cached.node.canRelay ? cached.node : undefined;
-      const early = await (tried ? deliver?.(tried) : known && sendTo(known, request));
+      const isTrusted = cached !== undefined && !isOutdated(cached);
+      const tried =
+        deliver && isTrusted && cached.isFloating && cached.node.canRelay ? cached.node : undefined;
+      const early = isTrusted
+        ? await (tried ? deliver?.(tried) : known && sendTo(known, request))
+        : undefined;
       if (early !== undefined && (await isUnknownId(early))) owners.delete(kind, id);
       else if (early !== undefined && early.status !== 403) return early;
       const placedBy = serviceOfCheck(kind, id) || id;

@@ -19,8 +19,6 @@ const VARIANTS = {
   recurse: 'recurse',
   keys: 'keys',
 };
-/** The writes create no ingress gateway. */
-const ALWAYS_EMPTY = /^health\/ingress\//;
 
 const TARGETS = Object.values(OPERATIONS)
   .filter(({ isFollowable }) => isFollowable)
@@ -73,6 +71,10 @@ test('every change to a followable read ends its blocking query', { tags: ['long
         }),
       () => put(`kv/app/${pick(['a', 'ab'])}`, random.next()),
       () => cluster.call('DELETE', `kv/app/${pick(['a', 'ab', '?recurse'])}`, { via }),
+      () => {
+        const Listeners = [{ Port: 80, Services: [{ Name: pick(['web', 'web', 'other']) }] }];
+        return put('config', { Kind: 'ingress-gateway', Name: pick(['db', 'web']), Listeners });
+      },
       lock,
     ];
 
@@ -93,11 +95,19 @@ test('every change to a followable read ends its blocking query', { tags: ['long
     };
     await cluster.sleep(5000);
     for (const target of TARGETS) void follow(target);
-    for (let step = 0; step < 80; step++) {
+    await compare();
+    await put('catalog/register', {
+      Node: 'n1',
+      Address: '192.0.2.1',
+      NodeMeta: { rack: '1' },
+      Service: { ID: '1', Service: 'web', Tags: ['a'], Connect: { Native: true } },
+      Check: { Name: 'c1', ServiceID: '1', Status: 'passing' },
+    });
+    for (let step = 0; step < 120; step++) {
       await pick(writes)();
       await compare();
     }
     expect(TARGETS.length).toBeGreaterThan(20);
-    expect(TARGETS.filter((target) => !changed.has(target) && !ALWAYS_EMPTY.test(target))).toEqual([]);
+    expect(TARGETS.filter((target) => !changed.has(target))).toEqual([]);
   }),
 );
