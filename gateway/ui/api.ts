@@ -14,6 +14,8 @@ export interface ApiResponse {
   readonly isLeaderKnown: boolean;
   /** Whether ACLs may have filtered the result. */
   readonly isPartial: boolean;
+  /** A gateway sent a stored response, because it got none from an agent. */
+  readonly isStale?: boolean;
 }
 
 /** A failed API request. `message` is the server's error text; `status` is 0 if there was no response. */
@@ -72,6 +74,7 @@ export function createApi(token: () => string, clock: Clock, prefix = ''): CallA
           headers.get('X-Consul-Results-Filtered-By-ACLs') === 'true' ||
           // The server omits the filtered-results header for anonymous requests.
           (secret === undefined && headers.get('X-Consul-Default-ACL-Policy') === 'deny'),
+        ...(headers.get('X-Proconsul-Stale') === 'true' && { isStale: true }),
       };
     };
     try {

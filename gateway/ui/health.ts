@@ -17,6 +17,8 @@ export interface Health {
   readonly state: InstanceState;
   /** Also true if a failure outranks the maintenance. */
   readonly isInMaintenance: boolean;
+  /** False on an external node. */
+  readonly hasAgent: boolean;
   /** Worst first. */
   readonly checks: readonly AssessedCheck[];
 }
@@ -36,6 +38,7 @@ export function healthOf(checks: readonly Check[], product: AgentProduct): Healt
   return {
     state,
     isInMaintenance: maintenance.length > 0,
+    hasAgent: checks.some(({ id }) => id === 'serfHealth'),
     checks: Checks.map((each) => ({ ...each.check, state: stateOf(each) })).sort(worstFirst),
   };
 }

@@ -11,6 +11,7 @@ import type { Instance } from './model.ts';
 import { Facts, Since, StatusIcon, Tags } from './parts.tsx';
 import { Rows } from './rows.tsx';
 import { Scroll } from './scroll.tsx';
+import { SyncBadge, type SyncProblem, useSyncProblems } from './sync-problems.tsx';
 
 export type AssessedInstance = Omit<Instance, 'checks'> & Health;
 
@@ -30,6 +31,7 @@ export function useCheckChanges(checks: readonly AssessedCheck[]): HealthChanges
 }
 
 export function Instances({ instances, changes, title }: InstancesProps) {
+  const syncProblemOf = useSyncProblems();
   return (
     <FilteredList
       items={instances.toSorted(worstFirst)}
@@ -47,7 +49,12 @@ export function Instances({ instances, changes, title }: InstancesProps) {
       {(found) => (
         <Rows items={found}>
           {(instance) => (
-            <InstanceRow key={`${instance.node} ${instance.id}`} instance={instance} changes={changes}>
+            <InstanceRow
+              key={`${instance.node} ${instance.id}`}
+              instance={instance}
+              changes={changes}
+              syncProblem={instance.hasAgent ? syncProblemOf(instance.node) : undefined}
+            >
               {title(instance)}
               {instance.kind !== '' && <span class="kind">{instance.kind}</span>}
             </InstanceRow>
@@ -61,10 +68,11 @@ export function Instances({ instances, changes, title }: InstancesProps) {
 interface InstanceRowProps {
   readonly instance: AssessedInstance;
   readonly changes: HealthChanges | undefined;
+  readonly syncProblem: SyncProblem | undefined;
   readonly children: ComponentChildren;
 }
 
-function InstanceRow({ instance, changes, children }: InstanceRowProps) {
+function InstanceRow({ instance, changes, syncProblem, children }: InstanceRowProps) {
   const [isOpen, setOpen] = useState(false);
   const { address, port, tags, meta, checks, state } = instance;
   const failing = checks.filter((check) => check.state !== 'passing');
@@ -89,6 +97,12 @@ function InstanceRow({ instance, changes, children }: InstanceRowProps) {
             own.length === 0 && <span class="quiet">{summary}</span>
           )}
         </div>
+        {syncProblem && (
+          <div>
+            <SyncBadge problem={syncProblem} />
+            {syncProblem.status === 'warning' && <span class="quiet">{syncProblem.reason}</span>}
+          </div>
+        )}
         <Checks checks={isOpen ? [...failing, ...passing] : failing} of={instance.id} changes={changes} />
         {isOpen && <Facts facts={meta} class="meta" />}
       </div>

@@ -7,6 +7,7 @@ import { LastChanges } from '../changes.tsx';
 import { EmptyState, Loaded, Note, PageHead } from '../parts.tsx';
 import { useScope } from '../scope.ts';
 import { Scroll } from '../scroll.tsx';
+import { useSyncProblems } from '../sync-problems.tsx';
 import { InstanceActions } from './actions.tsx';
 import { maintenanceOf } from './cells.ts';
 import { InstanceForm } from './form.tsx';
@@ -71,9 +72,15 @@ function Details({ instance, isClone }: { instance: RegisteredInstance; isClone:
   const { Definition, IsRedacted } = instance;
   const reason = readOnlyReason(instance);
   const owner = ownerOf(Definition);
+  const syncProblem = useSyncProblems()(instance.Node);
   if (isClone && reason === undefined) return <InstanceForm template={Definition} />;
   return (
     <>
+      {syncProblem && instance.Source !== 'catalog' && (
+        <Note status={syncProblem.status} title={syncProblem.label}>
+          {syncProblem.reason}
+        </Note>
+      )}
       {maintenanceOf(instance) !== '' && <MaintenanceNote instance={instance} />}
       {owner !== '' && (
         <Note status="none" title={`Owner: ${owner}`}>

@@ -9,6 +9,7 @@ import { pluralize } from '../format.ts';
 import { Loaded, PageHead, StatusBadge, StatusIcon, stateName, Tags } from '../parts.tsx';
 import { IfAllowed, writingAny } from '../permissions.tsx';
 import { useScope } from '../scope.ts';
+import { SyncBadge, useSyncProblems } from '../sync-problems.tsx';
 import { type Column, Table } from '../table.tsx';
 import { InstanceActions } from './actions.tsx';
 import { BulkForm, type BulkMode } from './bulk-form.tsx';
@@ -113,6 +114,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
   const [mode, setMode] = useState<BulkMode>();
   const sorting = useSorting();
   const onsetOf = useMaintenanceOnsets(found);
+  const syncProblemOf = useSyncProblems();
   const writable = useMemo(() => found.filter((instance) => readOnlyReason(instance) === undefined), [found]);
   // Actions never affect rows that the filter hides.
   const selected = useMemo(
@@ -158,7 +160,12 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
       sortName: 'state',
       width: '21%',
       class: 'below',
-      cell: (instance) => <State instance={instance} by={onsetOf(instance)?.by} />,
+      cell: (instance) => (
+        <>
+          {instance.Source !== 'catalog' && <SyncBadge problem={syncProblemOf(instance.Node)} />}
+          <State instance={instance} by={onsetOf(instance)?.by} />
+        </>
+      ),
     },
     {
       title: 'Service',
