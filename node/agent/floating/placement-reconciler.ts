@@ -69,6 +69,8 @@ export class PlacementReconciler {
   #writes = 0;
   #isRefreshing = false;
   #refreshAgain = false;
+  #watch = new AbortController();
+  #isWatchFailing = false;
 
   constructor(options: PlacementReconcilerOptions) {
     this.#o = options;
@@ -76,11 +78,12 @@ export class PlacementReconciler {
 
   start(): void {
     let listedWrites = 0;
-    void follow(this.#o.env, this.#controller.signal, {
+    void follow(this.#o.env, this.#watch.signal, {
       waitMs: WAIT_MS,
       gatherMs: DEBOUNCE_MS,
       query: (blocking) => this.#read({ consistency: 'stale', ...blocking }),
       onReply: async ({ meta, value }) => {
+        this.#isWatchFailing = false;
         if (!meta.knownLeader) throw new ConsulError('no-leader', 500, 'the queried server has no leader');
         if (this.#placements.isOutdated(meta.index)) await this.#readFromLeader();
         else await this.#reconcile(value, meta.index);
@@ -88,12 +91,24 @@ export class PlacementReconciler {
         listedWrites = this.#writes;
         if (isBurst) await sleep(this.#o.env.clock, BURST_DEBOUNCE_MS, this.#controller.signal);
       },
-      failed: (error) =>
-        this.#o.log.debug('failed to watch floating services', { error: toConsulError(error).message }),
+      failed: (error) => {
+        this.#isWatchFailing = true;
+        this.#o.log.debug('failed to watch floating services', { error: toConsulError(error).message });
+      },
     });
   }
 
+  /** Ends the watch's backoff, because its cause may be gone. */
+  reconnect(): void {
+    if (!this.#isWatchFailing || this.#isStopped()) return;
+    this.#isWatchFailing = false;
+    this.#watch.abort();
+    this.#watch = new AbortController();
+    this.start();
+  }
+
   stop(): void {
+    this.#watch.abort();
     this.#controller.abort();
   }
 

@@ -356,11 +356,13 @@ class LocalServices implements LocalAgent {
 
   resumeSync(): void {
     this.#sync.resume();
+    this.#reconciler.reconnect();
     this.#health.reconnect();
   }
 
   serverJoined(): void {
     this.#sync.serverJoined();
+    this.#reconciler.reconnect();
     this.#health.reconnect();
   }
 
