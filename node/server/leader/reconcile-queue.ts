@@ -10,6 +10,8 @@ import type { LeaderContext } from './leader-context.ts';
 
 /** More events than that are replaced by one full reconciliation. */
 const MAX_QUEUED_EVENTS = 1024;
+/** Time for a restarted sole server to rejoin its client agents. */
+const REJOIN_MS = 5000;
 
 interface Task {
   readonly member: GossipMember;
@@ -24,6 +26,8 @@ export class ReconcileQueue {
   readonly #serverJoined: () => void;
   #unsubscribe: (() => void) | undefined;
   #timer: Timer | undefined;
+  /** Set while a leader that started alone may not know its members yet. */
+  #rejoining: Timer | undefined;
   #tasks: Task[] = [];
   #needsFull = false;
   #isWorking = false;
@@ -41,6 +45,11 @@ export class ReconcileQueue {
     const { env, lan, reconcileIntervalMs } = this.#o;
     this.#unsubscribe = lan.subscribe((event) => this.#onGossip(event));
     this.#timer = repeat(env.clock, reconcileIntervalMs, () => this.reconcileAll());
+    if (lan.members().length <= 1)
+      this.#rejoining = env.clock.setTimer(REJOIN_MS, () => {
+        this.#rejoining = undefined;
+        this.reconcileAll();
+      });
     this.reconcileAll();
   }
 
@@ -48,6 +57,7 @@ export class ReconcileQueue {
     this.#isStopped = true;
     this.#unsubscribe?.();
     this.#timer?.cancel();
+    this.#rejoining?.cancel();
     this.#floating.stop();
   }
 
@@ -89,7 +99,9 @@ export class ReconcileQueue {
   async #runFull(): Promise<void> {
     const members = this.#o.lan.members();
     for (const member of members) await this.#runTask({ member, isReaped: false });
-    await this.#attempt('failed to reconcile', {}, () => this.#reconciler.reapUnknownNodes(members));
+    // Reaping removes a node's services, and its agent cannot bring back those whose token is gone.
+    if (this.#rejoining === undefined)
+      await this.#attempt('failed to reconcile', {}, () => this.#reconciler.reapUnknownNodes(members));
     await this.#sweep();
   }
 
