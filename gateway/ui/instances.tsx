@@ -99,7 +99,7 @@ function InstanceRow({ instance, changes, syncProblem, children }: InstanceRowPr
         </div>
         {syncProblem && (
           <div>
-            <SyncBadge problem={syncProblem} />
+            <SyncBadge problem={syncProblem} isFollowed={syncProblem.status === 'warning'} />
             {syncProblem.status === 'warning' && <span class="quiet">{syncProblem.reason}</span>}
           </div>
         )}

@@ -34,11 +34,18 @@ export function useSyncProblems(): SyncProblemOf {
   };
 }
 
-/** The label alone, for a table cell. */
-export function SyncBadge({ problem }: { problem: SyncProblem | undefined }) {
+/** The label, with the reason as its tooltip. */
+export function SyncBadge({
+  problem,
+  isFollowed,
+}: {
+  problem: SyncProblem | undefined;
+  isFollowed: boolean;
+}) {
   return problem === undefined ? null : (
     <span class={`badge ${problem.status}`} title={problem.reason}>
-      {problem.label}{' '}
+      {problem.label}
+      {isFollowed && ' · '}
     </span>
   );
 }

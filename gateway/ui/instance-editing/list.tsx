@@ -162,7 +162,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
       class: 'below',
       cell: (instance) => (
         <>
-          {instance.Source !== 'catalog' && <SyncBadge problem={syncProblemOf(instance.Node)} />}
+          {instance.Source !== 'catalog' && <SyncBadge problem={syncProblemOf(instance.Node)} isFollowed />}
           <State instance={instance} by={onsetOf(instance)?.by} />
         </>
       ),

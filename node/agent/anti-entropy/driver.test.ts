@@ -510,3 +510,24 @@ it.each([
   await env.clock.advanceAsync(180_000);
   expect(refusalReports).toEqual(expected);
 });
+
+it('reports a result that old servers held back within seconds of their upgrade', async () => {
+  setService('web');
+  setCheck('c', 'web', 'passing');
+  sync.start();
+  await settle();
+  backend.refuse = () => permissionDenied();
+  state.report('c', { status: 'critical', output: 'down' }, 0);
+  await env.clock.advanceAsync(20_000);
+  expect(lines.filter((line) => !line.startsWith('[INFO]'))).toHaveLength(1);
+  const write = backend.write.bind(backend);
+  const reported = [];
+  backend.write = async (endpoint, args, options) => {
+    if (endpoint.name !== 'Catalog.ReportChecks') return write(endpoint, args, options);
+    reported.push(...args.Checks.map(({ Status }) => [Status, options.token]));
+    return { IsInSync: true, StandIn: null };
+  };
+  await env.clock.advanceAsync(3000);
+  expect(reported).toEqual([['critical', 'agent']]);
+  expect(refusalReports).toEqual([true, false]);
+});
