@@ -3,6 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { sleep } from '../shared/env.ts';
 import { silentLogger } from '../shared/log.ts';
+import { FINGERPRINT_HEADER } from '../shared/permission-epoch.ts';
 import { WRITE_SESSION_PATH } from '../shared/request-id.ts';
 import { turns } from '../shared/testing/eventually.ts';
 import { simulatedEnv } from '../shared/testing/simulated-env.ts';
@@ -48,9 +49,23 @@ function setUp(variables: Variables = INIT) {
     /** Agents that hold health reads and owner lookups. */
     held: new Set<string>(),
     latencyMs: 0,
+    /** How long a write takes to reach `-state-dir`. */
+    writeDelayMs: 0,
+    /** The servers' time since their last contact with a leader. */
+    lastContactMs: 0,
+    /** Changes with the rules of the tokens. */
+    fingerprint: 'a',
     tokens: new Set(['own', 'ann', 'ops']),
   };
-  const json = (value: unknown) => textResponse(200, JSON.stringify(value), ['X-Consul-Index', '7']);
+  const json = (value: unknown) =>
+    textResponse(200, JSON.stringify(value), [
+      'X-Consul-Index',
+      '7',
+      'X-Consul-Lastcontact',
+      String(cluster.lastContactMs),
+      FINGERPRINT_HEADER,
+      cluster.fingerprint,
+    ]);
   /** @returns undefined if the agent holds the request */
   const respond = (
     name: string,
@@ -101,7 +116,8 @@ function setUp(variables: Variables = INIT) {
     ...disk,
     set: (key, value, ttlMs) => {
       written.push(key + new TextDecoder().decode(value));
-      return disk.set(key, value, ttlMs);
+      if (cluster.writeDelayMs === 0) return disk.set(key, value, ttlMs);
+      return sleep(clock, cluster.writeDelayMs).then(() => disk.set(key, value, ttlMs));
     },
     close: async () => undefined,
   };
@@ -153,6 +169,11 @@ function setUp(variables: Variables = INIT) {
       cluster.leader = undefined;
       for (const name of servers) cluster.faults.set(name, fault);
       await clock.advanceAsync(forMs);
+    },
+    /** Sends further requests to another process with the same `-state-dir`. */
+    switchProcess: async () => {
+      gateway = start();
+      await clock.advanceAsync(300);
     },
     restart: async (downMs = 0, upMs = 500) => {
       await gateway.services.stop();
@@ -345,3 +366,64 @@ test.each(['PUT', 'GET'])(
     expect(tookMs).toBeLessThanOrEqual(1250);
   },
 );
+
+describe('the processes of a gateway', () => {
+  const OTHER = DNS.replace('web', 'other');
+
+  test("share the answers from a token's first second", async () => {
+    const { clock, cluster, expectKnown, fail, restart, switchProcess } = setUp();
+    cluster.writeDelayMs = 1000;
+    await expectKnown([DNS], 0);
+    await switchProcess();
+    await expectKnown([OTHER], 0);
+    await clock.advanceAsync(1500);
+    await fail('refused');
+    await expectKnown([DNS, OTHER], 0);
+    await restart();
+    await expectKnown([DNS, OTHER], 0);
+  });
+
+  test('share no answer from before a change of permissions, even if it was undone', async () => {
+    const { clock, cluster, expectKnown, fail, request, restart, switchProcess } = setUp();
+    await expectKnown([DNS], 0);
+    await switchProcess();
+    for (const fingerprint of ['b', 'a']) {
+      cluster.fingerprint = fingerprint;
+      for (let i = 0; i < 2; i++) {
+        await clock.advanceAsync(2000);
+        await expectKnown([OTHER], 0);
+      }
+    }
+    await fail('refused', SERVERS, 6000);
+    await expectKnown([OTHER], 0);
+    expect((await request(DNS)).text).toContain('"Status":2');
+    await restart();
+    await expectKnown([OTHER], 0);
+    expect((await request(DNS)).text).toContain('"Status":2');
+  });
+});
+
+describe.each([
+  ['stored response', 1],
+  ['view', 4],
+])('DNS from a %s', (_, lookups) => {
+  const withConfig = async (config: object, lastContactMs = 0) => {
+    const gateway = setUp({ ...INIT, GATEWAY_DNS_CONFIG: JSON.stringify(config) });
+    gateway.cluster.lastContactMs = lastContactMs;
+    await gateway.expectKnown(Array(lookups).fill(DNS), 0);
+    await gateway.fail('refused');
+    return gateway;
+  };
+
+  test("ends when its age and its server's time without a leader exceed max_stale", async () => {
+    const { clock, expectKnown, request } = await withConfig({ max_stale: '20s' }, 10_000);
+    await expectKnown([DNS], 0);
+    await clock.advanceAsync(8000);
+    expect((await request(DNS)).text).toContain('"Status":2');
+  });
+
+  test('is never served without allow_stale', async () => {
+    const { request } = await withConfig({ allow_stale: false });
+    expect((await request(DNS)).text).toContain('"Status":2');
+  });
+});

@@ -2,6 +2,7 @@
  * Implements DNS lookups with HTTP reads. A result keeps its object identity while the response is unchanged.
  */
 
+import { DEFAULT_DNS_CONFIG, type DnsSettings } from '../../shared/dns/config.ts';
 import type { DnsLookups, PreparedQueryAnswer, ServiceLookup } from '../../shared/dns/lookups.ts';
 import { ConsulError, noPathToDatacenter, notFound } from '../../shared/errors.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
@@ -21,7 +22,11 @@ export interface HttpLookupsOptions {
   readonly token: string;
   /** Size of the LRU cache of parsed responses. */
   readonly maxCached: number;
+  /** Default: any server may respond. */
+  readonly staleness?: Staleness;
 }
+
+type Staleness = Pick<DnsSettings, 'allowStale' | 'maxStaleMs'>;
 
 interface CachedLookup {
   readonly body: Uint8Array;
@@ -31,7 +36,13 @@ interface CachedLookup {
 /** Bounds a reverse lookup when the agents lack `/v1/internal/ui/nodes`. */
 const MAX_SEARCHED_SERVICES = 500;
 
-export function createHttpLookups({ read, token, maxCached }: HttpLookupsOptions): DnsLookups {
+export function createHttpLookups({
+  read,
+  token,
+  maxCached,
+  staleness = DEFAULT_DNS_CONFIG,
+}: HttpLookupsOptions): DnsLookups {
+  const mode = consistencyQuery(staleness);
   const cache = new LruCache<string, CachedLookup>(maxCached);
   const headers = token === '' ? [] : ['X-Consul-Token', token];
 
@@ -50,10 +61,10 @@ export function createHttpLookups({ read, token, maxCached }: HttpLookupsOptions
   };
 
   const searchServices = async (address: string): Promise<string | undefined> => {
-    const services = await get('/v1/catalog/services?stale');
+    const services = await get(`/v1/catalog/services?${mode}`);
     const names = isRecord(services) ? Object.keys(services).sort() : [];
     for (const name of names.slice(0, MAX_SEARCHED_SERVICES)) {
-      const query = `stale&${equals('ServiceAddress', address)}`;
+      const query = `${mode}&${equals('ServiceAddress', address)}`;
       const response = await readByName(name, (segment) =>
         read(`/v1/catalog/service/${segment}?${query}`, headers),
       );
@@ -68,24 +79,24 @@ export function createHttpLookups({ read, token, maxCached }: HttpLookupsOptions
   return {
     node: async (name, datacenter) => {
       const found = await get(
-        `/v1/catalog/node/${encodeURIComponent(name)}?stale${inDatacenter(datacenter)}`,
+        `/v1/catalog/node/${encodeURIComponent(name)}?${mode}${inDatacenter(datacenter)}`,
       );
       return isRecord(found) && isRecord(found.Node) ? asNode(found.Node) : undefined;
     },
     service: async (lookup) => {
-      const found = await get(serviceTarget(lookup));
+      const found = await get(serviceTarget(lookup, mode));
       return Array.isArray(found) ? (found as readonly HealthEntry[]) : NO_ENTRIES;
     },
     preparedQuery: async (nameOrId, datacenter, clientAddress) => {
-      const target = `/v1/query/${encodeURIComponent(nameOrId)}/execute?stale${inDatacenter(datacenter)}`;
+      const target = `/v1/query/${encodeURIComponent(nameOrId)}/execute?${mode}${inDatacenter(datacenter)}`;
       const forwarded = clientAddress === '' ? [] : ['X-Forwarded-For', clientAddress];
       return asQueryAnswer(await get(target, forwarded));
     },
     nodeByAddress: async (address) => {
-      return listOf<Node>(await get(`/v1/catalog/nodes?stale&${equals('Address', address)}`))[0];
+      return listOf<Node>(await get(`/v1/catalog/nodes?${mode}&${equals('Address', address)}`))[0];
     },
     serviceByAddress: async (address) => {
-      const found = await get(`/v1/internal/ui/nodes?stale&${equals('Services.Address', address)}`);
+      const found = await get(`/v1/internal/ui/nodes?${mode}&${equals('Services.Address', address)}`);
       if (found === undefined) return searchServices(address);
       const services = listOf<{ Services: ServiceBrief[] | null }>(found).flatMap(
         (node) => node.Services ?? [],
@@ -102,9 +113,16 @@ interface ServiceBrief {
 
 const NO_ENTRIES: readonly HealthEntry[] = [];
 
-function serviceTarget({ service, tag, kind, datacenter }: ServiceLookup): string {
+/** Agents, views and stored responses all apply these parameters. */
+function consistencyQuery({ allowStale, maxStaleMs }: Staleness): string {
+  // Over HTTP, `max_stale=0` means no limit, and a read without a mode follows the agent's `discovery_max_stale`.
+  if (!allowStale || maxStaleMs <= 0) return 'leader';
+  return maxStaleMs >= DEFAULT_DNS_CONFIG.maxStaleMs ? 'stale' : `stale&max_stale=${Math.ceil(maxStaleMs)}ms`;
+}
+
+function serviceTarget({ service, tag, kind, datacenter }: ServiceLookup, mode: string): string {
   const tagged = tag === undefined ? '' : `&tag=${encodeURIComponent(tag)}`;
-  return `/v1/health/${kind}/${encodeURIComponent(service)}?stale${tagged}${inDatacenter(datacenter)}`;
+  return `/v1/health/${kind}/${encodeURIComponent(service)}?${mode}${tagged}${inDatacenter(datacenter)}`;
 }
 
 function inDatacenter(datacenter: string): string {

@@ -19,6 +19,8 @@ export interface DnsResolvers {
 
 const MAX_RESOLVERS = 64;
 const MAX_CACHED_LOOKUPS = 500;
+/** For lookups that need the leader. An agent waits as long, and by then the client has asked again. */
+const RETRY_FOR_MS = 7000;
 
 export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: Logger): DnsResolvers {
   const { dnsRecursors, token: ownToken } = upstream.settings;
@@ -26,14 +28,15 @@ export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: 
   const warning = missingLocalityWarning(config, '-locality-zone or -locality-region');
   if (warning !== undefined) log.warn(warning);
   const resolvers = new LruCache<string, DnsResolver>(MAX_RESOLVERS);
+  const retryForMs = Math.min(RETRY_FOR_MS, upstream.settings.retryDeadlineMs);
   const readPool: ReadThrough = async (target, headers) =>
-    expectBuffered(await dispatch({ ...internalRead(target, headers), isUrgent: true }));
+    expectBuffered(await dispatch({ ...internalRead(target, headers), isUrgent: true, retryForMs }));
   let { datacenter } = upstream.settings;
 
   const create = (read: ReadThrough, token: string, recursor: Recursor | undefined) =>
     createResolver(
       { ...config, datacenter: datacenter || config.datacenter, recursors: recursor ? dnsRecursors : [] },
-      createHttpLookups({ read, token, maxCached: MAX_CACHED_LOOKUPS }),
+      createHttpLookups({ read, token, maxCached: MAX_CACHED_LOOKUPS, staleness: config }),
       { env: upstream, log, recursor },
     );
   const cached = (token: string, recursor: Recursor | undefined): DnsResolver => {

@@ -9,6 +9,11 @@ import type { SharedState } from './store.ts';
 /** A server's last verdict on a token. Times are monotonic, except for `expiresMs`. */
 export interface Validation {
   readonly epoch: PermissionEpoch;
+  /**
+   * No other permissions are known to have applied since this time. Each process starts an epoch when it first sees the
+   * permissions, so another may have stored responses under the same ones before `epoch.startMs`.
+   */
+  readonly unchangedSinceMs: number;
   /** When the validation request was sent. */
   readonly sentMs: number;
   /** Wall-clock expiry of the token; `Infinity` if it has none. */
@@ -41,13 +46,15 @@ export function createSavedValidations(store: SharedState, clock: Clock): SavedV
     load: async (token) => {
       const saved = parseJson(new TextDecoder().decode(await store.get(keyOf(token))));
       if (!isRecord(saved)) return undefined;
-      const { fingerprint, startMs, sentMs, expiresMs, isOperator } = saved;
+      const { fingerprint, startMs, unchangedSinceMs, sentMs, expiresMs, isOperator } = saved;
       if (typeof fingerprint !== 'string' || typeof startMs !== 'number' || typeof sentMs !== 'number')
         return undefined;
       // After the clock has been set back, the validation's age is unknown.
       if (sentMs > clock.nowMs()) return undefined;
       return {
         epoch: { fingerprint, startMs: startMs - wallOffsetMs() },
+        unchangedSinceMs:
+          (typeof unchangedSinceMs === 'number' ? unchangedSinceMs : startMs) - wallOffsetMs(),
         sentMs: sentMs - wallOffsetMs(),
         expiresMs: typeof expiresMs === 'number' ? expiresMs : Number.POSITIVE_INFINITY,
         isOperator: typeof isOperator === 'boolean' ? isOperator : undefined,
@@ -62,6 +69,7 @@ export function createSavedValidations(store: SharedState, clock: Clock): SavedV
       if (fingerprint === undefined) return;
       const times = {
         startMs: startMs + wallOffsetMs(),
+        unchangedSinceMs: validation.unchangedSinceMs + wallOffsetMs(),
         sentMs: Math.floor(sentMs + wallOffsetMs()),
         expiresMs,
       };

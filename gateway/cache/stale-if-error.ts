@@ -20,7 +20,7 @@ import { isLeadershipLost } from '../upstream/retry-rules.ts';
 import { coalescingKey } from './cache-key.ts';
 import type { SharedState } from './store.ts';
 import type { TokenValidator } from './token-validator.ts';
-import type { ViewResponse, Views } from './views.ts';
+import { lastContactMs, type ViewResponse, type Views } from './views.ts';
 
 export interface StaleIfErrorOptions {
   readonly state: SharedState;
@@ -32,7 +32,7 @@ export interface StaleIfErrorOptions {
   readonly views?: Pick<Views, 'lastKnown'>;
   /** During a lasting outage, fails a read without a stored response at once instead of retrying it. */
   readonly failsFast?: boolean;
-  readonly tokens: Pick<TokenValidator, 'aclsEnabled' | 'revalidate' | 'since'>;
+  readonly tokens: Pick<TokenValidator, 'aclsEnabled' | 'revalidate' | 'since' | 'validationOf'>;
   /** How long a token stays valid while no agent responds. */
   readonly aclCacheTtlMs: number;
   readonly clock: Clock;
@@ -57,6 +57,10 @@ interface StoredHead {
   readonly storedMs: number;
   /** Stored while ACLs were enabled, so serving it requires a validated token. */
   readonly isGuarded?: boolean;
+  /** The permissions of the token when it was stored. */
+  readonly fingerprint?: string | undefined;
+  /** How long its server had been without contact with the leader at `storedMs`. */
+  readonly contactMs?: number;
 }
 
 /** How long a read retries before it falls back. */
@@ -94,9 +98,16 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     const sinceMs = await tokens.since(request);
     const aclsEnabled = tokens.aclsEnabled();
     const nowMs = clock.monotonicMs();
-    const isInEpoch = sinceMs !== undefined && sinceMs <= (receivedMs ?? nowMs);
+    const epoch = tokens.validationOf(request)?.epoch;
+    const isInEpoch = sinceMs !== undefined && sinceMs === epoch?.startMs && sinceMs <= (receivedMs ?? nowMs);
     if (aclsEnabled === false || (aclsEnabled && storesWithAcls && isInEpoch))
-      await remember(keyOf(request), response, aclsEnabled, nowMs - (receivedMs ?? nowMs));
+      await remember(
+        keyOf(request),
+        response,
+        aclsEnabled,
+        nowMs - (receivedMs ?? nowMs),
+        epoch?.fingerprint,
+      );
   };
   /** Returns the newer of the view's last response and the stored one. */
   const recall = async (request: PoolRequest, maxStaleMs: number): Promise<BufferedResponse | undefined> => {
@@ -106,12 +117,19 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     const viewed = views?.lastKnown(request);
     const viewAgeMs = nowMs - (viewed?.confirmedMs ?? Number.NEGATIVE_INFINITY);
     const isViewUsable =
-      viewed !== undefined && viewAgeMs <= Math.min(maxStaleMs, options.ttlMs, nowMs - sinceMs);
-    const maxAgeMs = isViewUsable
-      ? viewAgeMs - CLOCK_SLACK_MS
-      : Math.min(maxStaleMs, nowMs - sinceMs + CLOCK_SLACK_MS);
-    const stored = await lookup(keyOf(request), maxAgeMs, tokens.aclsEnabled());
-    return stored ?? (isViewUsable ? markedStale(viewed, Math.floor(viewAgeMs)) : undefined);
+      viewed !== undefined &&
+      viewAgeMs <= Math.min(maxStaleMs - viewed.contactMs, options.ttlMs, nowMs - sinceMs);
+    const validation = tokens.validationOf(request);
+    const maxAgeMs = (fingerprint: string | undefined): number => {
+      if (isViewUsable) return viewAgeMs - CLOCK_SLACK_MS;
+      const epochMs = nowMs - sinceMs + CLOCK_SLACK_MS;
+      const isSame = fingerprint !== undefined && fingerprint === validation?.epoch.fingerprint;
+      return isSame ? Math.max(epochMs, nowMs - validation.unchangedSinceMs) : epochMs;
+    };
+    const stored = await lookup(keyOf(request), maxStaleMs, tokens.aclsEnabled(), maxAgeMs);
+    return (
+      stored ?? (isViewUsable ? markedStale(viewed, Math.floor(viewAgeMs), viewed.contactMs) : undefined)
+    );
   };
   const tryPool = async (next: Dispatch, request: PoolRequest): Promise<Outcome> => {
     try {
@@ -198,13 +216,26 @@ function discard(attempt: Promise<Outcome> | undefined): void {
 
 export interface LastKnownGood {
   /** Stores a successful response, at most once a second per key. A 404 removes it. Never rejects. */
-  store(key: string, response: UpstreamResponse, aclsEnabled?: boolean, ageMs?: number): Promise<void>;
+  store(
+    key: string,
+    response: UpstreamResponse,
+    aclsEnabled?: boolean,
+    ageMs?: number,
+    fingerprint?: string,
+  ): Promise<void>;
   /**
    * Returns a recent enough response with `X-Proconsul-Stale: true` and `Age`.
    *
+   * @param maxStaleMs limit on the time since its server's last contact with the leader, as in `max_stale`
    * @param aclsEnabled unless true, only responses stored without ACLs are returned
+   * @param maxAgeMs limit on the time since it was received, for the permissions that it was stored with
    */
-  lookup(key: string, maxStaleMs: number, aclsEnabled?: boolean): Promise<BufferedResponse | undefined>;
+  lookup(
+    key: string,
+    maxStaleMs: number,
+    aclsEnabled?: boolean,
+    maxAgeMs?: (fingerprint: string | undefined) => number,
+  ): Promise<BufferedResponse | undefined>;
   /** Removes the response for all gateways that share the store. Never rejects. */
   evict(key: string): Promise<void>;
 }
@@ -229,7 +260,7 @@ export function createLastKnownGood({
     if (ttlMs > 0) await state.delete(`lkg:${hashed(key)}`);
   };
   return {
-    store: async (key, response, aclsEnabled = false, ageMs = 0) => {
+    store: async (key, response, aclsEnabled = false, ageMs = 0, fingerprint = undefined) => {
       if (response.status === 404 && writtenMs.has(key)) return evict(key);
       if (
         ttlMs === 0 ||
@@ -247,6 +278,9 @@ export function createLastKnownGood({
         headers,
         storedMs: clock.nowMs() - ageMs,
         isGuarded: aclsEnabled,
+        fingerprint,
+        // A view has added its age to the header.
+        contactMs: Math.max(0, Math.round(lastContactMs(response.headers) - ageMs)),
       };
       // A line of JSON, then the body. Keys hold tokens; only their hash leaves the process.
       const line = new TextEncoder().encode(`${JSON.stringify(head)}\n`);
@@ -254,21 +288,26 @@ export function createLastKnownGood({
       await state.set(`lkg:${hashed(key)}`, stored, ttlMs);
     },
     evict,
-    lookup: async (key, maxStaleMs, aclsEnabled = false) => {
+    lookup: async (key, maxStaleMs, aclsEnabled = false, maxAgeMs = () => ttlMs) => {
       const nowMs = clock.nowMs();
       const stored = await state.get(`lkg:${hashed(key)}`);
       const lineEnd = stored?.indexOf(LINE_FEED) ?? -1;
       const head = stored === undefined || lineEnd === -1 ? undefined : headOf(stored.subarray(0, lineEnd));
       if (stored === undefined || head === undefined || (head.isGuarded && !aclsEnabled)) return undefined;
       const ageMs = Math.floor(Math.max(0, nowMs - head.storedMs));
-      if (ageMs > Math.min(maxStaleMs, ttlMs)) return undefined;
-      return markedStale({ ...head, body: stored.subarray(lineEnd + 1) }, ageMs);
+      const { contactMs = 0, fingerprint } = head;
+      if (ageMs > Math.min(maxStaleMs - contactMs, ttlMs, maxAgeMs(fingerprint))) return undefined;
+      return markedStale({ ...head, body: stored.subarray(lineEnd + 1) }, ageMs, contactMs);
     },
   };
 }
 
-function markedStale({ status, headers, body }: BufferedResponse, ageMs: number): BufferedResponse {
-  const contact = ['X-Consul-Knownleader', 'false', 'X-Consul-Lastcontact', String(ageMs)];
+function markedStale(
+  { status, headers, body }: BufferedResponse,
+  ageMs: number,
+  contactMs: number,
+): BufferedResponse {
+  const contact = ['X-Consul-Knownleader', 'false', 'X-Consul-Lastcontact', String(contactMs + ageMs)];
   const marks = ['Age', String(Math.floor(ageMs / 1000)), 'X-Proconsul-Stale', 'true'];
   return { status, headers: [...withoutHeaders(headers, NOT_STORED), ...contact, ...marks], body };
 }
@@ -277,9 +316,16 @@ function markedStale({ status, headers, body }: BufferedResponse, ageMs: number)
 function headOf(json: Uint8Array): StoredHead | undefined {
   const head = parseJson(new TextDecoder().decode(json));
   if (!isRecord(head)) return undefined;
-  const { status, headers, storedMs, isGuarded } = head;
+  const { status, headers, storedMs, isGuarded, fingerprint, contactMs } = head;
   if (typeof status !== 'number' || typeof storedMs !== 'number' || !Array.isArray(headers)) return undefined;
   return headers.every((part) => typeof part === 'string')
-    ? { status, headers, storedMs, isGuarded: isGuarded === true }
+    ? {
+        status,
+        headers,
+        storedMs,
+        isGuarded: isGuarded === true,
+        fingerprint: typeof fingerprint === 'string' ? fingerprint : undefined,
+        contactMs: typeof contactMs === 'number' ? contactMs : 0,
+      }
     : undefined;
 }

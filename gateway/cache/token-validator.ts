@@ -4,7 +4,13 @@ import type { Clock } from '../../shared/env.ts';
 import { ConsulError, noKnownServers } from '../../shared/errors.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
 import type { MaybePromise } from '../../shared/maybe-promise.ts';
-import { FINGERPRINT_HEADER, nextEpoch, PREFETCH_MS, REVALIDATE_MS } from '../../shared/permission-epoch.ts';
+import {
+  FINGERPRINT_HEADER,
+  nextEpoch,
+  type PermissionEpoch,
+  PREFETCH_MS,
+  REVALIDATE_MS,
+} from '../../shared/permission-epoch.ts';
 import { tokenOf } from '../http/caller.ts';
 import {
   credentials,
@@ -42,6 +48,8 @@ export interface TokenValidator {
    * `-Infinity` while ACLs are disabled; undefined if the token is invalid or cannot be validated.
    */
   since(caller: Caller): MaybePromise<number | undefined>;
+  /** The last validation of the caller's token. Meaningful only after `since` has accepted it. */
+  validationOf(caller: Caller): Pick<Validation, 'epoch' | 'unchangedSinceMs'> | undefined;
   /** Revalidates a token that was last seen valid, without waiting for its next scheduled check. */
   revalidate(caller: Caller): Promise<void>;
   /** Undefined until an agent has responded. */
@@ -85,6 +93,8 @@ interface Attempt {
 const TIMEOUT = { retryForMs: 1000, limitMs: 3000 };
 const MAX_WAIT_MS = TIMEOUT.retryForMs + TIMEOUT.limitMs;
 const MAX_TOKENS = 10_000;
+/** How long another process may have known a token before its validation reaches the store. */
+const UNSAVED_MS = 60_000;
 /** Stale, so that any server can respond without a quorum. */
 const SELF = '/v1/acl/token/self?stale';
 /** A follower may be partitioned, and unaware of a revocation. */
@@ -127,7 +137,15 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
     if (!aclsEnabled || (previous !== undefined && previous.sentMs > sentMs)) return;
     const epoch = nextEpoch(previous?.epoch, fingerprintOf(response), clock.monotonicMs());
     const { isOperator, savedMs } = (epoch === previous?.epoch && previous) || {};
-    const validation = { epoch, sentMs, expiresMs: expiryOf(response), isOperator, savedMs };
+    const unchangedSinceMs = unchangedSince(previous, epoch);
+    const validation = {
+      epoch,
+      unchangedSinceMs,
+      sentMs,
+      expiresMs: expiryOf(response),
+      isOperator,
+      savedMs,
+    };
     validations.set(token, validation);
     if (previous !== undefined && epoch !== previous.epoch) saved?.remove(token);
     saved?.save(token, validation);
@@ -206,6 +224,8 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
   };
   return {
     since,
+    validationOf: ({ target, headers }) =>
+      aclsEnabled === true ? validations.get(tokenOf(target, headers)) : undefined,
     revalidate: async (caller) => {
       const token = tokenOf(caller.target, caller.headers);
       if (validations.get(token)?.epoch.fingerprint !== undefined) await validate(token);
@@ -229,6 +249,12 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
       (await decideOperator(caller)) ??
       ((await outageEnds(outage, clock)) ? decideOperator(caller) : undefined),
   };
+}
+
+function unchangedSince(previous: Validation | undefined, epoch: PermissionEpoch): number {
+  if (previous === undefined) return epoch.startMs - UNSAVED_MS;
+  // Another process may have applied the previous permissions until its own revalidation.
+  return epoch === previous.epoch ? previous.unchangedSinceMs : previous.sentMs + REVALIDATE_MS;
 }
 
 async function readToken(dispatch: Dispatch, token: string): Promise<UpstreamResponse> {

@@ -6,7 +6,13 @@
 import { compactBytes } from '../../shared/body.ts';
 import type { Clock, Random, Timer } from '../../shared/env.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
-import { type BufferedResponse, headerOf, isSameBody, withoutHeaders } from '../http/message.ts';
+import {
+  type BufferedResponse,
+  type HeaderList,
+  headerOf,
+  isSameBody,
+  withoutHeaders,
+} from '../http/message.ts';
 import type { Dispatch, PoolRequest } from '../upstream/request.ts';
 import { allowedAgeMs, type ViewQuery, viewQuery } from './cache-key.ts';
 import { follow } from './follow.ts';
@@ -34,8 +40,8 @@ export interface Views {
    * @returns the response once the view is populated, or undefined if it cannot be cached
    */
   hold(request: PoolRequest, idleMs: number): Promise<ViewResponse | undefined>;
-  /** Returns the view's last response, however old, and keeps the view open. */
-  lastKnown(request: PoolRequest): ViewResponse | undefined;
+  /** Returns the view's last response, however old, with its `X-Consul-LastContact`, and keeps the view open. */
+  lastKnown(request: PoolRequest): (ViewResponse & { readonly contactMs: number }) | undefined;
   retained(target: string): RetainedResponse | undefined;
   /** Keeps the response only while half of the views and three quarters of the bytes stay free. */
   retain(target: string, retained: RetainedResponse): void;
@@ -317,7 +323,7 @@ function stateOf(
     headers: withoutHeaders(headers, RENEWED),
     body: before !== undefined && isSameBody(before, body) ? before : compactBytes(body),
     confirmedMs: nowMs,
-    contactMs: wholeNumber(headerOf(headers, 'x-consul-lastcontact')),
+    contactMs: lastContactMs(headers),
     cacheAgeMs: wholeNumber(headerOf(headers, 'age')) * 1000,
     rendered: undefined,
   };
@@ -347,6 +353,11 @@ function currentResponse(
   const response = { status: state.status, body: state.body, headers, confirmedMs: state.confirmedMs };
   state.rendered = { response, contactMs: wholeMs };
   return response;
+}
+
+/** How long the responding server had been without contact with the leader. */
+export function lastContactMs(headers: HeaderList): number {
+  return wholeNumber(headerOf(headers, 'x-consul-lastcontact'));
 }
 
 function wholeNumber(text: string | undefined): number {

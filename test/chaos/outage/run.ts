@@ -129,9 +129,6 @@ async function populate(cluster: Installation): Promise<Tokens> {
       if (BUSY.includes(service)) await heartbeat(service, application);
       return (await lookUpOverUdp(service)) === 'ok';
     }, `${service.name} to resolve`);
-  // The gateway's processes do not reliably share the answers from the first second of a token's use.
-  for (const service of BUSY) await untilResolved(service);
-  await pause(SETTLE_MS);
   for (const service of SERVICES.toReversed()) await untilResolved(service);
   return { application, discovery: cluster.token('discovery'), monitoring };
 }
