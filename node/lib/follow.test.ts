@@ -45,7 +45,7 @@ test('backs off exponentially and resets after a response', async () => {
   const times = asked.map((text) => Number(text.split(' ').at(-1)));
   const pauses = times.slice(1).map((time, i) => time - (times[i] ?? 0));
   for (const [i, pause] of pauses.slice(0, 8).entries()) {
-    const usual = Math.min(15_000, 500 * 2 ** i);
+    const usual = Math.min(6000, 500 * 2 ** i);
     expect(pause).toBeGreaterThanOrEqual(usual / 2 - 1);
     expect(pause).toBeLessThanOrEqual(usual * 1.5 + 1);
   }

@@ -28,7 +28,7 @@ export interface Follower<Reply> {
 
 /** The minimum polling interval if a server returns without blocking. */
 const MIN_INTERVAL_MS = 1000;
-const BACKOFF: Backoff = { initialMs: 500, maxMs: 15_000, jitter: [0.5, 1.5] };
+const BACKOFF: Backoff = { initialMs: 500, maxMs: 6000, jitter: [0.5, 1.5] };
 
 /** Runs until aborted. Resets the index after a failure or if it decreases. Never rejects. */
 export function follow<Reply extends { readonly meta: { readonly index: number } }>(

@@ -14,6 +14,11 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
   /** The idempotency key of a write that may be retried; see `shared/request-id.ts`. */
   readonly requestId?: string | undefined;
+  /**
+   * The caller repeats a write that is interrupted, so the agent may abandon it as soon as another server reaches the
+   * leader. The leader refuses an abandoned write that arrives after a later one.
+   */
+  readonly isInterruptible?: boolean;
 }
 
 export interface ReadOptions extends CallOptions {

@@ -1,8 +1,8 @@
 /** A client agent's backend, which sends every request to a server discovered through gossip. */
 
-import { sleep, type Timer } from '../../shared/env.ts';
+import { randomInt, sleep, type Timer } from '../../shared/env.ts';
 import { ConsulError, noKnownServers, toConsulError } from '../../shared/errors.ts';
-import type { MaybePromise } from '../../shared/maybe-promise.ts';
+import { chain, type MaybePromise } from '../../shared/maybe-promise.ts';
 import { ALLOW_ALL_RESOLVER } from '../acl/caller-resolver.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
 import { type Counter, defineMetric, Metrics } from '../lib/metrics.ts';
@@ -13,9 +13,11 @@ import { ConnectionPool } from './connection-pool.ts';
 import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
 import { FollowedReads } from './followed-reads.ts';
 import { DEFAULT_HOLD_MS, Hold } from './hold.ts';
-import { type RpcReply, type RpcRequest, requestOf } from './messages.ts';
+import { LeaderRoute } from './leader-route.ts';
+import { type RpcReply, type RpcRequest, requestOf, type Writer } from './messages.ts';
+import { PendingCalls, REROUTED } from './pending-calls.ts';
 import { NO_RATE_LIMIT, type RateLimit, RateLimiter } from './rate-limiter.ts';
-import { isTransportFailure, type RetryKind } from './rpc-errors.ts';
+import { isTransportFailure, type RetryKind, wasInterrupted } from './rpc-errors.ts';
 import { describeServer, serverMember } from './server-members.ts';
 import { ServerRotation } from './server-rotation.ts';
 import {
@@ -56,6 +58,9 @@ class RemoteBackend implements ClientBackend {
   readonly #refusals: Counter;
   readonly #rate: RateLimiter;
   readonly #followed: FollowedReads;
+  readonly #route: LeaderRoute;
+  readonly #pending: PendingCalls;
+  #writer: Writer | undefined;
   #unsubscribe: (() => void) | undefined;
   #rebalanceTimer: Timer | undefined;
   #standbyTimer: Timer | undefined;
@@ -76,6 +81,14 @@ class RemoteBackend implements ClientBackend {
       (endpoint, args, read) => this.read(endpoint, args, read),
       createTokenEpochs(options.callers ?? ALLOW_ALL_RESOLVER, options.env.clock),
     );
+    this.#pending = new PendingCalls(options.env.clock, () => this.#route.suspect());
+    this.#route = new LeaderRoute({
+      env: options.env,
+      servers: this.#servers,
+      call: (address, request, signal) => this.#pool.call(address, request, signal),
+      backlogMs: () => this.#backlogMs(),
+      onConfirmed: (address, isProbed) => this.#pending.moveTo(address, isProbed),
+    });
   }
 
   start(): void {
@@ -93,6 +106,8 @@ class RemoteBackend implements ClientBackend {
     this.#standbyTimer?.cancel();
     this.#standbyTimer = undefined;
     this.#followed.stop();
+    this.#route.stop();
+    this.#pending.stop();
     this.#pool.close();
   }
 
@@ -132,7 +147,12 @@ class RemoteBackend implements ClientBackend {
     args: Args,
     token: string,
   ): MaybePromise<ReadReply<Result> | undefined> {
-    return this.#followed.get(endpoint, args, token);
+    return chain(this.#followed.get(endpoint, args, token), (reply) => {
+      const { lostForMs } = this.#route;
+      // A server that has lost the leader sends no update, so the stored metadata would hide the response's age.
+      if (reply === undefined || lostForMs <= reply.meta.lastContactMs) return reply;
+      return { ...reply, meta: { ...reply.meta, knownLeader: false, lastContactMs: lostForMs } };
+    });
   }
 
   async write<Args, Result>(
@@ -141,7 +161,9 @@ class RemoteBackend implements ClientBackend {
     options: CallOptions,
   ): Promise<Result> {
     const request = requestOf('write', endpoint.name, args, options);
-    const reply = await this.#call(request, options.signal);
+    const reply = await (options.isInterruptible
+      ? this.#writeInterruptibly(request, options.signal)
+      : this.#call(request, options.signal));
     if (reply.kind !== 'write') throw unexpected();
     // The endpoint's name fixes the type of its result.
     return reply.result as Result;
@@ -171,6 +193,21 @@ class RemoteBackend implements ClientBackend {
     return this.#withFailover(request.name, retryKindOf(request), send, request.minIndex > 0, signal);
   }
 
+  #writeInterruptibly(request: RpcRequest, signal: AbortSignal | undefined): Promise<RpcReply> {
+    const send = async (address: string) => {
+      this.#writer ??= { id: randomInt(this.#o.env.random, Number.MAX_SAFE_INTEGER), epoch: 0 };
+      const writer = this.#writer;
+      try {
+        return await this.#send(address, { ...request, writer }, signal);
+      } catch (error) {
+        const isAbandoned = signal?.aborted === true || wasInterrupted(error);
+        if (isAbandoned && writer === this.#writer) this.#writer = { ...writer, epoch: writer.epoch + 1 };
+        throw error;
+      }
+    };
+    return this.#withFailover(request.name, 'write', send, false, signal);
+  }
+
   /** Tries servers in turn until one responds, an error is not retryable, or the hold timeout expires. */
   async #withFailover<T>(
     method: string,
@@ -183,6 +220,8 @@ class RemoteBackend implements ClientBackend {
     const hold = new Hold(this.#o.env, this.#holdMs, isBlocking);
     let attempts = 0;
     for (;;) {
+      const confirmation = this.#route.ready();
+      if (confirmation !== undefined) await confirmation;
       const server = this.#servers.current();
       if (server === undefined) {
         this.#o.log.warn('No servers available');
@@ -199,6 +238,10 @@ class RemoteBackend implements ClientBackend {
       } catch (thrown) {
         if (signal?.aborted) throw signal.reason;
         const error = toConsulError(thrown);
+        if (error === REROUTED) {
+          if (!isBlocking) hold.checkRetry(error, retryAs);
+          continue;
+        }
         if (isTransportFailure(error)) this.#onServerFailed(server.address, method, error);
         // This server alone may be cut off from the leader.
         else if (error.code === 'no-leader') this.#servers.failed(server.address);
@@ -213,7 +256,9 @@ class RemoteBackend implements ClientBackend {
   #send(address: string, request: RpcRequest, signal: AbortSignal | undefined): Promise<RpcReply> {
     const attributes = { 'rpc.method': request.name, 'server.address': address };
     return traced('rpc.client', 'client', attributes, () =>
-      this.#pool.call(address, { ...request, traceparent: activeTraceparent() }, signal),
+      this.#pending.run(address, request, signal, (attempt) =>
+        this.#pool.call(address, { ...request, traceparent: activeTraceparent() }, attempt),
+      ),
     );
   }
 
@@ -249,6 +294,7 @@ class RemoteBackend implements ClientBackend {
     const delayMs = REBALANCE_MIN_MS + this.#o.env.random.next() * REBALANCE_SPREAD_MS;
     this.#rebalanceTimer = this.#o.env.clock.setTimer(delayMs, () => {
       this.#servers.rebalance();
+      void this.#route.ready();
       this.#armRebalance();
     });
   }

@@ -31,6 +31,16 @@ export interface RpcRequest {
   readonly traceparent: string | undefined;
   /** The idempotency key of a write; see `shared/request-id.ts`. */
   readonly requestId?: string | undefined;
+  /** Set on an interruptible write. Servers before 0.5.0 ignore it, and do not forward it. */
+  readonly writer?: Writer | undefined;
+}
+
+/** Orders an agent's interruptible writes. */
+export interface Writer {
+  /** Random, and new with each start. */
+  readonly id: number;
+  /** Rises whenever the agent abandons a write. */
+  readonly epoch: number;
 }
 
 export type RpcReply =
@@ -93,7 +103,9 @@ export function packRequest(request: RpcRequest): Buffer {
     (request.pretty ? 1 : 0) | (request.isForwarded ? 2 : 0),
     request.traceparent ?? null,
   ];
-  if (request.requestId !== undefined) fields.push(request.requestId);
+  if (request.writer !== undefined)
+    fields.push(request.requestId ?? null, request.writer.id, request.writer.epoch);
+  else if (request.requestId !== undefined) fields.push(request.requestId);
   return packValue(fields);
 }
 
@@ -124,6 +136,7 @@ export function unpackRequest(bytes: Uint8Array): RpcRequest {
     isForwarded: (options & 2) !== 0,
     traceparent: typeof parent === 'string' ? parent : undefined,
     requestId: typeof id === 'string' ? id : undefined,
+    writer: fields[12] === undefined ? undefined : { id: amount(fields[12]), epoch: amount(fields[13]) },
   };
 }
 

@@ -54,6 +54,12 @@ export class ServerRotation {
     if (first?.address === address) this.#order = [...others, first];
   }
 
+  /** Puts a server into use. Those before it go last. */
+  prefer(address: string): void {
+    const rank = this.#order.findIndex((server) => server.address === address);
+    if (rank > 0) this.#order = [...this.#order.slice(rank), ...this.#order.slice(0, rank)];
+  }
+
   /** Shuffles the servers, which spreads the load again after restarts. */
   rebalance(): void {
     shuffle(this.#env.random, this.#order);

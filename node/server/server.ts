@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
+import { silentLogger } from '../../shared/log.ts';
 import { chain } from '../../shared/maybe-promise.ts';
 import type { Service } from '../../shared/wire/connection.ts';
 import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
@@ -12,9 +13,10 @@ import type { RaftNodeOptions } from '../raft/driver/options.ts';
 import { RaftDriver } from '../raft/driver/raft-driver.ts';
 import type { NodeId, RaftNode, StateMachine } from '../raft/types.ts';
 import type { CallOptions, JsonReply, ReadOptions, ReadReply } from '../rpc/backend.ts';
+import { type ClientBackend, createClientBackend } from '../rpc/client-backend.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../rpc/endpoint.ts';
-import { statusPeers } from '../rpc/endpoints.ts';
+import { floatingExchange, statusPeers } from '../rpc/endpoints.ts';
 import { listenForRpc, type RpcListener } from '../rpc/listener.ts';
 import { requestOf } from '../rpc/messages.ts';
 import { type RpcNetwork, tcpNetwork } from '../rpc/network.ts';
@@ -58,6 +60,8 @@ class RunningServer implements Server {
   readonly #network: RpcNetwork;
   readonly #pool: ConnectionPool;
   readonly #count: ReturnType<typeof createRequestLimits>;
+  /** Carries the agent's catalog updates while it does not lead: another server may reach a leader that this one cannot. */
+  readonly #peers: ClientBackend;
   #running: Running | undefined;
   #bootstrap: ExpectBootstrap | undefined;
   #flood: WanFlood | undefined;
@@ -69,6 +73,20 @@ class RunningServer implements Server {
     const { platform, security } = options;
     this.#network = platform?.network ?? (security ? secureNetwork(security) : tcpNetwork);
     this.#pool = new ConnectionPool(options.env, this.#network, options.lan);
+    this.#peers = createClientBackend({
+      datacenter: options.datacenter,
+      lan: {
+        members: () => options.lan.members().filter(({ name }) => name !== options.nodeName),
+        subscribe: (listener) =>
+          options.lan.subscribe((event) => {
+            if (event.kind !== 'user' && event.members.some(serverMember)) listener(event);
+          }),
+      },
+      env: options.env,
+      log: silentLogger,
+      rpcHoldTimeoutMs: options.rpcHoldTimeoutMs,
+      network: this.#network,
+    });
   }
 
   get raft(): RaftNode {
@@ -116,6 +134,7 @@ class RunningServer implements Server {
     try {
       await core.raft.start();
       this.#followMembers();
+      this.#peers.start();
       await this.#startBootstrap(core.raft, address);
     } catch (error) {
       await this.stop();
@@ -131,6 +150,7 @@ class RunningServer implements Server {
     this.#unsubscribe?.();
     this.#bootstrap?.stop();
     this.#flood?.stop();
+    this.#peers.stop();
     running.core.close();
     await running.listener.leave();
     await running.core.raft.stop();
@@ -253,6 +273,8 @@ class RunningServer implements Server {
     options: CallOptions,
   ): Promise<Result> {
     this.#count('write', endpoint.name);
+    if (options.isInterruptible && this.#syncsThroughPeers(endpoint.name))
+      return this.#peers.write(endpoint, args, options);
     const request = requestOf('write', endpoint.name, args, options);
     // The endpoint's name fixes the type of its result.
     return (await this.#core().writes.apply(request)) as Result;
@@ -268,6 +290,11 @@ class RunningServer implements Server {
 
   async restoreSnapshot(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
     return this.#core().snapshots.restoreSnapshot(options, archive);
+  }
+
+  /** A server that is cut off from the leader must lose its long poll, so that its floating services move away. */
+  #syncsThroughPeers(name: string): boolean {
+    return !this.isLeader() && this.#peers.knownServers() > 0 && name !== floatingExchange.name;
   }
 
   #createRaft(stateMachine: StateMachine, network: RaftNetwork, address: string): RaftNode {

@@ -255,5 +255,8 @@ function withTimeout(
 ): { readonly options: CallOptions; readonly release: () => void } {
   const controller = new AbortController();
   const timer = clock.setTimer(REQUEST_TIMEOUT_MS, () => controller.abort(new Error('request timed out')));
-  return { options: { datacenter, token, signal: controller.signal }, release: () => timer.cancel() };
+  return {
+    options: { datacenter, token, signal: controller.signal, isInterruptible: true },
+    release: () => timer.cancel(),
+  };
 }

@@ -362,7 +362,7 @@ describe('changes', () => {
       /\[ERROR\] agent\.anti_entropy: failed to sync changes: service=\w error="No cluster leader"/,
     );
     backend.failure = undefined;
-    await env.clock.advanceAsync(30_000);
+    await env.clock.advanceAsync(1000);
     expect([...backend.services.keys()].sort()).toEqual(['a', 'b', 'c']);
   });
 

@@ -11,7 +11,14 @@ import type { LocalChange } from '../local/local-state.ts';
 import { type CatalogRequestOptions, CatalogRequests } from './catalog-requests.ts';
 import { isRegistration, type Operation, type Outcome, SyncCore } from './core.ts';
 import { isDenied, isMissingService, isNameReserved, isNotPlaced, outcomeOf } from './messages.ts';
-import { fullSyncDelayMs, outputDelayMs, retryDelayMs, scaleFactor, serverJoinedDelayMs } from './timing.ts';
+import {
+  fullSyncDelayMs,
+  outputDelayMs,
+  probeDelayMs,
+  retryDelayMs,
+  scaleFactor,
+  serverJoinedDelayMs,
+} from './timing.ts';
 
 export interface AntiEntropyOptions extends CatalogRequestOptions {
   readonly log: Logger;
@@ -78,6 +85,7 @@ class SyncDriver implements AntiEntropy {
   #inFlight = 0;
   #isReachable = true;
   #isFlushScheduled = false;
+  #probeTimer: Timer | undefined;
   #isComparing = false;
   #compareAgain = false;
   #timer: Timer | undefined;
@@ -100,6 +108,7 @@ class SyncDriver implements AntiEntropy {
 
   stop(): void {
     this.#state = 'stopped';
+    this.#probeTimer?.cancel();
     this.#unsubscribe();
     this.#timer?.cancel();
     this.#upgradeProbe?.cancel();
@@ -233,7 +242,6 @@ class SyncDriver implements AntiEntropy {
 
   async #run(operation: Operation): Promise<void> {
     const nodeVersion = isRegistration(operation) ? this.#core.pendingNodeVersion : 0;
-    const isProbe = !this.#isReachable;
     let outcome: Outcome = 'done';
     let failure: unknown;
     try {
@@ -248,7 +256,7 @@ class SyncDriver implements AntiEntropy {
     // When the servers become unreachable, all in-flight requests fail. Log only the first.
     const isMisplaced = outcome === 'refused' && isNotPlaced(failure);
     if (isMisplaced) this.#options.onMisplaced();
-    else if (outcome !== 'failed' || this.#isReachable || isProbe)
+    else if (outcome !== 'failed' || this.#isReachable)
       logOutcome(this.#options.log, operation, outcome, failure);
     if (outcome === 'failed') {
       this.#onUnreachable();
@@ -295,12 +303,17 @@ class SyncDriver implements AntiEntropy {
     }
   }
 
-  /** Pending items are retried after a delay, or earlier if a probe triggered by the next change succeeds. */
+  /** One pending item probes the servers, after a pause or with the next change. The others follow if it succeeds. */
   #onUnreachable(): void {
+    const { clusterSize, env } = this.#options;
+    this.#probeTimer ??= env.clock.setTimer(probeDelayMs(clusterSize(), env.random), () => {
+      this.#probeTimer = undefined;
+      this.#flush();
+    });
     this.#isReachable = false;
     this.#core.abandonWaiters();
-    this.#stall ??= this.#options.env.clock.setTimer(STALL_MS, () => this.#options.onSyncStalled?.(true));
-    this.#scheduleFullSync(retryDelayMs(this.#options.env.random));
+    this.#stall ??= env.clock.setTimer(STALL_MS, () => this.#options.onSyncStalled?.(true));
+    this.#scheduleFullSync(retryDelayMs(env.random));
   }
 
   #endStall(): void {

@@ -4,6 +4,7 @@ import type { Random } from '../../../shared/env.ts';
 
 export const FULL_SYNC_INTERVAL_MS = 60_000;
 export const RETRY_MIN_MS = 15_000;
+const PROBE_MIN_MS = 500;
 const SERVER_JOINED_STAGGER_MAX_MS = 3_000;
 /** Stagger per agent after a server joins, so that small clusters sync promptly. */
 const SERVER_JOINED_STAGGER_PER_AGENT_MS = 25;
@@ -27,6 +28,11 @@ export function fullSyncDelayMs(intervalMs: number, clusterSize: number, random:
 
 export function retryDelayMs(random: Random): number {
   return RETRY_MIN_MS + random.next() * RETRY_MIN_MS;
+}
+
+/** Delay until a pending change is sent again while the servers are unreachable. */
+export function probeDelayMs(clusterSize: number, random: Random): number {
+  return PROBE_MIN_MS * scaleFactor(clusterSize) * (1 + random.next());
 }
 
 /** Time to the full sync after a server joined: random, at most 3 s times the scale factor. */

@@ -67,7 +67,8 @@ export class FloatingHealth implements CheckReview {
     this.#doubts = new Doubts(node);
     this.#link = new LeaderLink({
       env,
-      send: (request) => backend.write(floatingExchange, { ...request, node }, this.#call()),
+      send: (request) =>
+        backend.write(floatingExchange, { ...request, node }, { ...this.#call(), isInterruptible: true }),
       takeDoubts: () => this.#takeDoubts(),
       onContact: (contact, error) => this.#onContact(contact, error),
       onVerdict: (verdict) => this.#apply(this.#doubts.decided(verdict)),

@@ -6,6 +6,7 @@ import { isEmptyJson, renderJson } from '../../../shared/json.ts';
 import type { MaybePromise } from '../../../shared/maybe-promise.ts';
 import type { RaftNode } from '../../raft/types.ts';
 import type { JsonReply, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
+import { statusLeader } from '../../rpc/endpoints.ts';
 import type { RpcReply, RpcRequest } from '../../rpc/messages.ts';
 import type { Guard } from '../access/guard.ts';
 import type { AclRouter } from '../acl-routing.ts';
@@ -43,6 +44,7 @@ export type ReadCall = RpcRequest & { readonly kind: ReadKind; readonly signal: 
 export type ReadRpcReply = Extract<RpcReply, { kind: ReadKind }>;
 
 const LIVE_INDEX = 1;
+const MAX_LEADER_WATCH_MS = 600_000;
 const encoder = new TextEncoder();
 
 export class ReadPath {
@@ -83,6 +85,7 @@ export class ReadPath {
     const retry = { as: 'read', isBlocking: call.minIndex > 0, signal: call.signal } as const;
     if (!routing.isOwn(call.datacenter) && live?.isPerDatacenter !== false)
       return routing.viaDatacenter(call.datacenter, (address) => this.#forward(address, call, false), retry);
+    if (call.name === statusLeader.name && call.minIndex > 0) await this.#whileLeaderIsKnown(call);
     if (live?.needsLeader === false) return this.#live(live, call, this.#meta(LIVE_INDEX));
     if (call.consistency === 'stale') {
       const reply = await this.#stale(call);
@@ -124,6 +127,14 @@ export class ReadPath {
     const json = cached.json(this.#meta(cached.index), false);
     const isCacheable = admitted === undefined || admitted.caller.isCacheable === true;
     return isCacheable ? { ...json, stamp: cached.valueStamp() } : json;
+  }
+
+  /** Client agents block on `Status.Leader`, to learn at once that this server has lost the leader. */
+  async #whileLeaderIsKnown({ signal, waitMs }: ReadCall): Promise<void> {
+    const { leadership } = this.#o;
+    const endMs = this.#nowMs() + Math.min(waitMs, MAX_LEADER_WATCH_MS);
+    while (leadership.leaderAddress !== '' && this.#nowMs() < endMs)
+      await leadership.changed(Math.ceil(endMs - this.#nowMs()), signal);
   }
 
   async #stale(call: ReadCall): Promise<ReadRpcReply | undefined> {

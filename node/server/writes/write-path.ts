@@ -19,6 +19,7 @@ import type { ServerOperation } from '../local-endpoints.ts';
 import { unknownEndpoint } from '../reads/read-path.ts';
 import type { Routing } from '../routing.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
+import { AbandonedWrites } from './abandoned-writes.ts';
 import { type Command, encodeCommand, resultOf } from './commands.ts';
 import { COMMANDS } from './fsm.ts';
 import {
@@ -56,12 +57,13 @@ export interface WritePathOptions {
   readonly onApplied: (name: string, args: unknown, result: unknown) => void;
 }
 
-type LeaderWrite = Pick<RpcRequest, 'args' | 'name' | 'requestId'> & { readonly token?: string };
+type LeaderWrite = Pick<RpcRequest, 'args' | 'name' | 'requestId' | 'writer'> & { readonly token?: string };
 
 export class WritePath {
   readonly #o: WritePathOptions;
   readonly #ownership = new KeyedQueue();
   readonly #retries = new KeyedQueue();
+  readonly #abandoned = new AbandonedWrites();
 
   constructor(options: WritePathOptions) {
     this.#o = options;
@@ -155,6 +157,7 @@ export class WritePath {
     if (known !== undefined) return shown(resultOf(known.applied));
     const refused = caller && guard?.authorize(name, args, caller).response;
     if (refused !== undefined) return refused;
+    if (write.writer !== undefined) this.#abandoned.admit(write.writer);
     const commit = (command: Command): Promise<unknown> => {
       // The leader's own writes record membership and health, which must stay true.
       if (token !== undefined) this.#o.quota.admit(command);

@@ -1,0 +1,108 @@
+/** The time bounds of agents' routes to the leader, with one link cut. */
+
+import { describe, expect, test } from 'vitest';
+import { sendQuery } from '../../../shared/dns/testing/fake-catalog.ts';
+import { CLIENTS, NODES, SERVERS, SecuredCluster } from './cluster.ts';
+
+const leaderOf = (cluster) => SERVERS.find((node) => cluster.agent(node).server.isLeader());
+const followersOf = (cluster) => SERVERS.filter((node) => node !== leaderOf(cluster));
+
+/** Gossip keeps both ends alive through the other members. @returns a function that heals the link */
+function cut(cluster, ...ends) {
+  const [a, b] = ends.map((node) => cluster.ipOf(node));
+  for (const node of NODES) cluster.keepAlive(node, true);
+  cluster.links.cut(a, b);
+  cluster.links.cut(b, a);
+  return () => {
+    cluster.links.heal(a, b);
+    cluster.links.heal(b, a);
+  };
+}
+
+async function registerEverywhere(cluster) {
+  for (const via of NODES) {
+    const body = { Name: via, Address: '10.1.0.1', Check: { TTL: '1h', Status: 'passing' } };
+    await cluster.ok('PUT', 'agent/service/register', { via, body });
+  }
+}
+
+async function statusOf(cluster, name) {
+  const [check] = await cluster.ok('GET', `health/checks/${name}`, { via: leaderOf(cluster) });
+  return check.Status;
+}
+
+/** @returns the time until the catalog has the status of every node's check */
+async function report(cluster, verb, status) {
+  const startMs = cluster.nowMs;
+  for (const via of NODES) void cluster.ok('PUT', `agent/check/${verb}/service:${via}`, { via });
+  for (const node of NODES)
+    while ((await statusOf(cluster, node)) !== status && cluster.nowMs - startMs < 60_000)
+      await cluster.sleep(50);
+  return cluster.nowMs - startMs;
+}
+
+const LINKS = {
+  'the leader and its first follower': (cluster) => [leaderOf(cluster), followersOf(cluster)[0]],
+  'the leader and its second follower': (cluster) => [leaderOf(cluster), followersOf(cluster)[1]],
+  ...Object.fromEntries(SERVERS.map((server) => [`client1 and ${server}`, () => ['client1', server]])),
+};
+
+describe.each(Object.keys(LINKS))('with the link between %s cut', (link) => {
+  test.each([0, 4000, 20_000])('a check that changes after %i ms reaches the catalog within 3 s', (afterMs) =>
+    SecuredCluster.run(async (cluster) => {
+      await registerEverywhere(cluster);
+      cut(cluster, ...LINKS[link](cluster));
+      await cluster.sleep(afterMs);
+      expect(await report(cluster, 'fail', 'critical')).toBeLessThan(3000);
+    }),
+  );
+
+  test('an abandoned update does not overwrite a later one when the link heals', () =>
+    SecuredCluster.run(async (cluster) => {
+      await registerEverywhere(cluster);
+      const heal = cut(cluster, ...LINKS[link](cluster));
+      await report(cluster, 'warn', 'warning');
+      await report(cluster, 'fail', 'critical');
+      heal();
+      for (const endMs = cluster.nowMs + 10_000; cluster.nowMs < endMs; await cluster.sleep(100))
+        for (const node of NODES) expect(await statusOf(cluster, node), node).toBe('critical');
+    }));
+});
+
+test.each([0, 1])('client agents leave follower %i within 2 s of its losing the leader, for good', (rank) =>
+  SecuredCluster.run(async (cluster) => {
+    const [leader, follower] = [leaderOf(cluster), followersOf(cluster)[rank]];
+    const register = (Address) =>
+      cluster.ok('PUT', 'catalog/register', {
+        via: leader,
+        body: { Node: 'external', Address, Service: { Service: 'db' } },
+      });
+    const paths = ['health/service/db?stale', 'health/service/db?', 'health/service/db?cached'];
+    const addresses = async (via) => [
+      ...(await Promise.all(paths.map((path) => cluster.ok('GET', path, { via })))).map(
+        ([db]) => db.Node.Address,
+      ),
+      (await sendQuery(cluster.agent(via).dns, 'db.service.consul.', 'A')).answers[0].split(' ').at(-1),
+    ];
+    await register('10.1.0.1');
+    await cluster.sleep(1000);
+    for (let i = 0; i < 4; i++) for (const via of CLIENTS) await addresses(via);
+    const [{ Node }] = await cluster.ok('GET', 'health/service/db', { via: leader });
+    let waiting = 0;
+    for (const via of CLIENTS)
+      for (const path of paths) {
+        waiting++;
+        void cluster.ok('GET', `${path}&index=${Node.ModifyIndex}`, { via }).then(() => waiting--);
+      }
+    await cluster.sleep(1000);
+
+    cut(cluster, leader, follower);
+    await register('10.1.0.2');
+    while (cluster.agent(follower).server.raft.status().leader !== undefined) await cluster.sleep(10);
+    await cluster.sleep(2000);
+    expect(waiting).toBe(0);
+    // Agents choose another server every two to three minutes.
+    for (const endMs = cluster.nowMs + 400_000; cluster.nowMs < endMs; await cluster.sleep(3000))
+      for (const via of CLIENTS) expect(await addresses(via), via).toEqual(Array(4).fill('10.1.0.2'));
+  }),
+);
