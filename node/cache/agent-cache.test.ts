@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import type { Blocking } from '../lib/follow.ts';
@@ -158,6 +159,50 @@ describe('simple entries', () => {
     source.failing = true;
     await expect(got({ kind: 'simple', staleIfErrorMs: 6000 })).rejects.toThrow('No cluster leader');
   });
+});
+
+test.each(['refresh', 'simple'] as const)(
+  'a %s entry shows a change without a new index within 60 s',
+  async (kind) => {
+    let body = 'old';
+    const fetch = async (blocking) => {
+      await sleep(env.clock, (blocking?.waitMs ?? 0) * (1 + 1 / 16), blocking?.signal).catch(() => undefined);
+      return { meta: { index: 1 }, body };
+    };
+    const first = got({ kind, fetch });
+    await env.clock.advanceAsync(0);
+    expect(await first).toBe('miss old 0');
+    body = 'new';
+    await env.clock.advanceAsync(60_000);
+    const second = got({ kind, fetch });
+    await env.clock.advanceAsync(0);
+    expect(await second).toMatch(/ new 0$/);
+  },
+);
+
+test('an entry whose refresh is overdue ages, and is not served as followed', async () => {
+  await got();
+  await env.clock.advanceAsync(90_000);
+  expect(await got()).toBe('hit 5 30000');
+  expect(cache.followed('k', () => Number.NEGATIVE_INFINITY)).toBeUndefined();
+});
+
+test('an expired simple entry is served with its age if the servers fail and the caller set no limit', async () => {
+  await got({ kind: 'simple' });
+  await env.clock.advanceAsync(90_000);
+  source.failing = true;
+  expect(await got({ kind: 'simple' })).toBe('hit 5 90000');
+});
+
+test('a blocking caller sees a change after its entry was evicted', async () => {
+  cache = new AgentCache(env, 1);
+  const waiting = got({ minIndex: 5, waitMs: 10_000 });
+  await env.clock.advanceAsync(0);
+  await got({ key: 'other' });
+  await env.clock.advanceAsync(0);
+  source.change();
+  await env.clock.advanceAsync(11_000);
+  expect(await waiting).toBe('miss 6 0');
 });
 
 test('the cache is bounded and evicts the least recently used entry', async () => {

@@ -10,7 +10,7 @@ import { type Blocking, follow } from '../lib/follow.ts';
 export type CacheKind = 'refresh' | 'simple';
 
 interface IndexedReply {
-  readonly meta: { readonly index: number; readonly isFiltered?: boolean | undefined };
+  readonly meta: { readonly index: number };
 }
 
 export interface CacheLookup<Reply> {
@@ -25,7 +25,7 @@ export interface CacheLookup<Reply> {
   readonly minIndex?: number;
   readonly waitMs?: number;
   readonly signal?: AbortSignal | undefined;
-  /** The maximum age of a simple entry. Undefined accepts any age. */
+  /** The maximum age of a simple entry. Defaults to `MAX_AGE_MS`, and then an older one is served if the fetch fails. */
   readonly maxAgeMs?: number | undefined;
   /** A simple entry younger than this is served if the fetch fails. Defaults to 0. */
   readonly staleIfErrorMs?: number;
@@ -40,7 +40,10 @@ export interface CachedReply<Reply> {
 
 const MAX_ENTRIES = 1024;
 const IDLE_MS = 3 * 24 * 3600_000;
-const REFRESH_WAIT_MS = 600_000;
+/** A response is fetched again within this time, even if no change is reported. */
+const MAX_AGE_MS = 60_000;
+/** Leaves room for the server's jitter and the round trip. */
+const REFRESH_WAIT_MS = 50_000;
 /** Like all blocking queries, these get up to 1/16 of their wait as jitter. */
 const JITTER_FRACTION = 16;
 
@@ -51,8 +54,8 @@ interface Entry<Reply> {
   /** The caller's permissions have changed, or a server refused the read. */
   isRevoked: boolean;
   lastUsedMs: number;
-  /** When the response was fetched or its refresh began failing. Undefined while the refresh is healthy. */
-  sinceMs: number | undefined;
+  /** When the response starts to age: at its fetch or, for a refresh entry, when its refresh fails or is overdue. */
+  agesFromMs: number;
   readonly stop: AbortController;
   readonly waiters: Set<() => void>;
 }
@@ -68,7 +71,12 @@ export class AgentCache<Reply extends IndexedReply> {
   /** @param idleMs entries unused for this long are evicted */
   constructor(env: Env, maxEntries = MAX_ENTRIES, idleMs = IDLE_MS) {
     this.#env = env;
-    this.#entries = new LruCache(maxEntries, { dispose: (entry) => entry.stop.abort() });
+    this.#entries = new LruCache(maxEntries, {
+      dispose: (entry) => {
+        entry.stop.abort();
+        wakeWaiters(entry);
+      },
+    });
     this.#idleMs = idleMs;
   }
 
@@ -85,7 +93,13 @@ export class AgentCache<Reply extends IndexedReply> {
       this.#used(key, entry);
       if (minIndex > 0) await this.#waitForChange(entry, lookup);
       // Permissions may have changed during the wait.
-      if (this.#authorized(key, entry, minIndex > 0 ? await lookup.epochStartMs() : epochStartMs))
+      const isAuthorized = this.#authorized(
+        key,
+        entry,
+        minIndex > 0 ? await lookup.epochStartMs() : epochStartMs,
+      );
+      // An entry that was evicted during the wait is no longer refreshed.
+      if (isAuthorized && (entry.reply.meta.index > minIndex || !entry.stop.signal.aborted))
         return { reply: entry.reply, isHit: entry === cached, ageMs: this.#ageMs(entry) };
     }
     const signal = lookup.signal ?? new AbortController().signal;
@@ -97,10 +111,10 @@ export class AgentCache<Reply extends IndexedReply> {
   /** Returns the cached response if its blocking query is alive and it belongs to the caller's permission epoch. */
   followed(key: string, epochStartMs: () => MaybePromise<number>): MaybePromise<Reply | undefined> {
     const entry = this.#entries.get(key);
-    if (entry === undefined || entry.sinceMs !== undefined) return undefined;
+    if (entry === undefined || !this.#isCurrent(entry)) return undefined;
     return chain(epochStartMs(), (startMs) => {
       // The entry may have failed or been evicted while the token was revalidated.
-      const isAlive = entry.sinceMs === undefined && !entry.stop.signal.aborted;
+      const isAlive = this.#isCurrent(entry) && !entry.stop.signal.aborted;
       if (!isAlive || !this.#authorized(key, entry, startMs)) return undefined;
       this.#used(key, entry);
       return entry.reply;
@@ -122,18 +136,18 @@ export class AgentCache<Reply extends IndexedReply> {
   #revoke(key: string, entry: Entry<Reply>): void {
     entry.isRevoked = true;
     if (this.#entries.get(key) === entry) this.#entries.delete(key);
-    for (const wake of [...entry.waiters]) wake();
+    wakeWaiters(entry);
   }
 
   async #load(lookup: CacheLookup<Reply>, cached: Entry<Reply> | undefined): Promise<Entry<Reply>> {
     if (cached === undefined) return this.#fetched(lookup);
-    const { key, kind, maxAgeMs = Number.POSITIVE_INFINITY, staleIfErrorMs = 0 } = lookup;
-    if (kind === 'refresh' || this.#ageMs(cached) < maxAgeMs) return cached;
+    const { key, kind, maxAgeMs, staleIfErrorMs = 0 } = lookup;
+    if (kind === 'refresh' || this.#ageMs(cached) < (maxAgeMs ?? MAX_AGE_MS)) return cached;
     try {
       return await this.#fetched(lookup);
     } catch (error) {
-      if (isRefusal(error)) this.#revoke(key, cached);
-      if (cached.isRevoked || this.#ageMs(cached) >= staleIfErrorMs) throw error;
+      if (isRefusal(error) || isNotFound(error)) this.#revoke(key, cached);
+      if (cached.isRevoked || (maxAgeMs !== undefined && this.#ageMs(cached) >= staleIfErrorMs)) throw error;
       return cached;
     }
   }
@@ -148,12 +162,21 @@ export class AgentCache<Reply extends IndexedReply> {
       entry.waiters.add(changed);
       return () => entry.waiters.delete(changed);
     };
-    while (!entry.isRevoked && entry.reply.meta.index <= minIndex && clock.monotonicMs() < endMs)
+    while (
+      !entry.isRevoked &&
+      !entry.stop.signal.aborted &&
+      entry.reply.meta.index <= minIndex &&
+      clock.monotonicMs() < endMs
+    )
       await until(clock, endMs - clock.monotonicMs(), listen, signal);
   }
 
-  #ageMs({ sinceMs }: Entry<Reply>): number {
-    return sinceMs === undefined ? 0 : this.#env.clock.monotonicMs() - sinceMs;
+  #isCurrent({ agesFromMs }: Entry<Reply>): boolean {
+    return this.#env.clock.monotonicMs() < agesFromMs;
+  }
+
+  #ageMs({ agesFromMs }: Entry<Reply>): number {
+    return Math.max(0, this.#env.clock.monotonicMs() - agesFromMs);
   }
 
   /** Concurrent first callers share one fetch. */
@@ -174,7 +197,7 @@ export class AgentCache<Reply extends IndexedReply> {
       createdMs,
       isRevoked: false,
       lastUsedMs: nowMs,
-      sinceMs: kind === 'simple' ? nowMs : undefined,
+      agesFromMs: kind === 'simple' ? nowMs : nowMs + MAX_AGE_MS,
       stop: new AbortController(),
       waiters: new Set(),
     };
@@ -195,18 +218,15 @@ export class AgentCache<Reply extends IndexedReply> {
       minIndex: entry.reply.meta.index,
       query: fetch,
       onReply: (reply) => {
-        entry.sinceMs = undefined;
-        const { meta } = entry.reply;
-        // ACL filtering can change the body without changing the index.
-        if (reply.meta.index !== meta.index || reply.meta.isFiltered || meta.isFiltered) {
-          entry.reply = reply;
-          for (const wake of [...entry.waiters]) wake();
-        }
+        entry.agesFromMs = clock.monotonicMs() + MAX_AGE_MS;
+        // The body can change without the index, for example by ACL filtering or in its order.
+        entry.reply = reply;
+        wakeWaiters(entry);
         dropIdle();
       },
       failed: (error) => {
         if (isRefusal(error)) return this.#revoke(key, entry);
-        entry.sinceMs ??= clock.monotonicMs();
+        entry.agesFromMs = Math.min(entry.agesFromMs, clock.monotonicMs());
         dropIdle();
       },
     });
@@ -217,6 +237,14 @@ export class AgentCache<Reply extends IndexedReply> {
     // Marks the entry as recently used.
     this.#entries.get(key);
   }
+}
+
+function wakeWaiters({ waiters }: Entry<unknown>): void {
+  for (const wake of [...waiters]) wake();
+}
+
+function isNotFound(error: unknown): boolean {
+  return error instanceof ConsulError && error.code === 'not-found';
 }
 
 function isRefusal(error: unknown): boolean {

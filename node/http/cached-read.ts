@@ -1,13 +1,14 @@
 /** Reads through the agent cache. */
 
 import { buffer } from 'node:stream/consumers';
-import type { CacheKind } from '../cache/agent-cache.ts';
 import type { JsonReply, ReadOptions, ReadReply } from '../rpc/backend.ts';
 import { ChunkedBody, chunksOf } from '../rpc/chunked-body.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
 import { type ParsedReadOptions, readOptions } from './read-options.ts';
 import type { HttpRequest } from './request.ts';
 import { readWanJson, translatesWan } from './wan-addresses.ts';
+
+type CachedEndpoint = Pick<ReadEndpoint<never, unknown>, 'isFollowable' | 'name'>;
 
 export function isCachedRequest(request: HttpRequest): boolean {
   return request.rawQuery !== '' && request.query.has('cached') && request.context.config.useCache;
@@ -17,27 +18,27 @@ export function readCached<Args, Result>(
   request: HttpRequest,
   endpoint: ReadEndpoint<Args, Result>,
   args: Args,
-  kind: CacheKind,
   parsed: ParsedReadOptions,
 ): Promise<CachedJson> {
   const { config, dependencies } = request.context;
   const { backend } = dependencies;
   // Only catalog and health endpoints are cached here, and both need WAN address translation.
   const isTranslated = translatesWan(config, parsed.options.datacenter);
-  return throughCache(request, [endpoint.name, args], kind, parsed, (options) =>
+  return throughCache(request, endpoint, args, parsed, (options) =>
     isTranslated ? readWanJson(backend, endpoint, args, options) : backend.readJson(endpoint, args, options),
   );
 }
 
-/** Caches a small JSON value, with background refresh, whether or not the request has `?cached`. */
+/** Caches a small JSON value that derives from an endpoint, whether or not the request has `?cached`. */
 export async function cachedValue<T>(
   request: HttpRequest,
-  query: readonly unknown[],
+  endpoint: CachedEndpoint,
+  args: unknown,
   fetch: (options: ReadOptions) => Promise<ReadReply<T>>,
 ): Promise<ReadReply<T> & Pick<CachedJson, 'headers'>> {
   const parsed = readOptions(request, {});
   const compact = { ...parsed, options: { ...parsed.options, pretty: false } };
-  const { headers, reply } = await throughCache(request, query, 'refresh', compact, async (options) => {
+  const { headers, reply } = await throughCache(request, endpoint, args, compact, async (options) => {
     const { meta, value } = await fetch(options);
     return { meta, body: Buffer.from(JSON.stringify(value)), isEmpty: false };
   });
@@ -51,13 +52,13 @@ export interface CachedJson {
 }
 
 /**
- * @param keyParts identifies the query; together with the read options it forms the cache key
+ * @param args with the endpoint and the read options, they form the cache key
  * @param staleIfErrorMs maximum age of a cached response that is served when the fetch fails
  */
 export async function throughCache(
   request: HttpRequest,
-  keyParts: readonly unknown[],
-  kind: CacheKind,
+  { isFollowable, name }: CachedEndpoint,
+  args: unknown,
   parsed: ParsedReadOptions,
   fetch: (options: ParsedReadOptions['options']) => Promise<JsonReply>,
   staleIfErrorMs = 0,
@@ -65,11 +66,11 @@ export async function throughCache(
   const { cache, tokenEpochs } = request.context;
   const { minIndex = 0, waitMs = 0, signal, ...plain } = parsed.options;
   const found = await cache.get({
-    key: JSON.stringify([...keyParts, plain]),
-    kind,
+    key: JSON.stringify([name, args, plain]),
+    kind: isFollowable ? 'refresh' : 'simple',
     epochStartMs: () => tokenEpochs(plain.token),
     fetch: async (blocking) => toCacheable(await fetch({ ...plain, ...blocking })),
-    minIndex: kind === 'refresh' ? minIndex : 0,
+    minIndex: isFollowable ? minIndex : 0,
     waitMs,
     signal,
     maxAgeMs: maxAgeMs(request),

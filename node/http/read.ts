@@ -4,7 +4,6 @@
 
 import { ConsulError } from '../../shared/errors.ts';
 import { renderJson } from '../../shared/json.ts';
-import type { CacheKind } from '../cache/agent-cache.ts';
 import { emptyJson } from '../lib/go-json.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../rpc/backend.ts';
 import type { AnyEndpoint, ReadEndpoint } from '../rpc/endpoint.ts';
@@ -33,14 +32,14 @@ export interface ServeStyle extends ReadStyle {
   readonly effectiveConsistency?: boolean;
   /** Falls back to a stale read if there is no leader. */
   readonly staleWithoutLeader?: boolean;
-  /** The cache type for `?cached`. If undefined, the parameter is ignored. */
-  readonly cache?: CacheKind;
+  /** Whether `?cached` uses the agent cache. Otherwise the parameter is ignored. */
+  readonly isCacheable?: boolean;
 }
 
 /** Catalog and health. */
 export const DISCOVERY: ServeStyle = { isDiscovery: true, meta: true, effectiveConsistency: true };
 /** Catalog and health endpoints that support the agent cache. */
-export const CACHED_DISCOVERY: ServeStyle = { ...DISCOVERY, cache: 'refresh' };
+export const CACHED_DISCOVERY: ServeStyle = { ...DISCOVERY, isCacheable: true };
 /** Sessions and coordinates. */
 export const PLAIN_READ: ServeStyle = { meta: true };
 /** KV: errors carry no meta headers. */
@@ -59,8 +58,8 @@ export function serveRead<Args, Result>(
   const parsed = readOptions(request, style);
   if (style.isDiscovery === true && namesPeer(request)) render = emptyResultRenderer(request, endpoint);
   const failed = (error: unknown) => failedRead(request.interruption ?? error, style);
-  if (style.cache !== undefined && isCachedRequest(request))
-    return readCached(request, endpoint, args, style.cache, parsed).then(
+  if (style.isCacheable === true && isCachedRequest(request))
+    return readCached(request, endpoint, args, parsed).then(
       ({ reply, headers }) => render(reply, [...successHeaders(reply.meta, parsed, style), ...headers]),
       failed,
     );

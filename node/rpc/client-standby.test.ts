@@ -6,7 +6,7 @@ import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { createClientBackend } from './client-backend.ts';
 import { kvApply } from './endpoints.ts';
 import { listenForRpc } from './listener.ts';
-import { sendReply } from './messages.ts';
+import { sendReply, unpackRequest } from './messages.ts';
 import { tcpNetwork } from './network.ts';
 
 async function startServer(name: string) {
@@ -15,7 +15,13 @@ async function startServer(name: string) {
     port: 0,
     env: realEnv,
     log: silentLogger,
-    admit: () => ({ request: (stream) => sendReply(stream, { kind: 'write', result: listener.port }) }),
+    admit: () => ({
+      request(stream, _, body) {
+        const { kind, minIndex } = unpackRequest(body);
+        const meta = { index: 1, knownLeader: true, lastContactMs: 0 };
+        if (minIndex === 0) sendReply(stream, { kind, result: listener.port, reply: { meta, value: null } });
+      },
+    }),
   });
   onTestFinished(() => listener.stop());
   const port = String(listener.port);

@@ -31,6 +31,8 @@ interface Endpoint<Args, Result> {
 
 export interface ReadEndpoint<Args, Result> extends Endpoint<Args, Result> {
   readonly kind: 'read';
+  /** Whether a blocking query can keep a copy current. Set by `followable`. */
+  readonly isFollowable?: true;
 }
 
 export interface WriteEndpoint<Args, Result> extends Endpoint<Args, Result> {
@@ -47,6 +49,11 @@ export function readEndpoint<Args extends Fields | Schema, Result>(
   level: ProtocolLevel = BASE_LEVEL,
 ): ReadEndpoint<ArgsOf<Args>, Result> {
   return { kind: 'read', name, args: shapeOf(args), result, level };
+}
+
+/** Declares that every change of the result, apart from an order by distance, raises its index and wakes blocking queries. */
+export function followable<Args, Result>(endpoint: ReadEndpoint<Args, Result>): ReadEndpoint<Args, Result> {
+  return { ...endpoint, isFollowable: true };
 }
 
 export function writeEndpoint<Args extends Fields | Schema, Result>(

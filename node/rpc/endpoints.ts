@@ -64,7 +64,7 @@ import { SESSION_FIELDS, Session } from '../../shared/model/session.ts';
 import { TxnOp, type TxnOutcome } from '../../shared/model/txn.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../../shared/model/ui.ts';
 import type { ResolvedToken } from '../acl/authorizer-cache.ts';
-import { readEndpoint, writeEndpoint } from './endpoint.ts';
+import { followable, readEndpoint, writeEndpoint } from './endpoint.ts';
 import { ExchangeRequest, ExchangeResponse, RelayedHeartbeat } from './floating-messages.ts';
 
 export * from './acl-endpoints.ts';
@@ -109,16 +109,20 @@ const changesArgs = { kind: choice('', 'service'), since: int() };
 const changesOf = <Entry>(entry: Schema<Entry>): Schema<InstanceChanges<Entry>> =>
   struct('', { Since: int(), Visibility: text(), Changed: listOf(InstanceName), Nodes: listOf(entry) });
 
-export const catalogListNodes = readEndpoint('Catalog.ListNodes', ListModifiers, listOf(Node));
-export const catalogListServices = readEndpoint(
-  'Catalog.ListServices',
-  {
-    nodeMeta: modifiers.nodeMeta,
-    filter: text('A filter expression over instances in the form of `Catalog.ServiceNodes`.', SINCE_1_16),
-  },
-  mapOf(listOf(text())),
+export const catalogListNodes = followable(readEndpoint('Catalog.ListNodes', ListModifiers, listOf(Node)));
+export const catalogListServices = followable(
+  readEndpoint(
+    'Catalog.ListServices',
+    {
+      nodeMeta: modifiers.nodeMeta,
+      filter: text('A filter expression over instances in the form of `Catalog.ServiceNodes`.', SINCE_1_16),
+    },
+    mapOf(listOf(text())),
+  ),
 );
-export const catalogServiceNodes = readEndpoint('Catalog.ServiceNodes', ServiceArgs, listOf(ServiceNode));
+export const catalogServiceNodes = followable(
+  readEndpoint('Catalog.ServiceNodes', ServiceArgs, listOf(ServiceNode)),
+);
 export const catalogServiceChanges = readEndpoint(
   'Catalog.ServiceChanges',
   { ...ServiceArgs.fields, ...changesArgs },
@@ -126,7 +130,9 @@ export const catalogServiceChanges = readEndpoint(
   4,
 );
 /** null when the node is unknown. */
-export const catalogNodeServices = readEndpoint('Catalog.NodeServices', nodeArgs, orNull(NodeWithServices));
+export const catalogNodeServices = followable(
+  readEndpoint('Catalog.NodeServices', nodeArgs, orNull(NodeWithServices)),
+);
 export const catalogNodeServiceList = readEndpoint('Catalog.NodeServiceList', nodeArgs, NodeWithServiceList);
 /** Never blocks and needs no leader. */
 export const catalogListDatacenters = readEndpoint('Catalog.ListDatacenters', {}, listOf(text()));
@@ -145,7 +151,9 @@ export const healthChecksInState = readEndpoint(
   { ...modifiers, state: text() },
   listOf(HealthCheck),
 );
-export const healthServiceNodes = readEndpoint('Health.ServiceNodes', HealthServiceArgs, listOf(HealthEntry));
+export const healthServiceNodes = followable(
+  readEndpoint('Health.ServiceNodes', HealthServiceArgs, listOf(HealthEntry)),
+);
 export const healthServiceChanges = readEndpoint(
   'Health.ServiceChanges',
   { ...HealthServiceArgs.fields, ...changesArgs },
@@ -277,7 +285,7 @@ export const configEntryList = readEndpoint(
   unchecked<ConfigEntry[]>(),
 );
 
-export const connectCaRoots = readEndpoint('ConnectCA.Roots', {}, CaRoots);
+export const connectCaRoots = followable(readEndpoint('ConnectCA.Roots', {}, CaRoots));
 /** Returns null until the CA exists. */
 export const connectCaConfiguration = readEndpoint('ConnectCA.ConfigurationGet', {}, orNull(CaConfiguration));
 export const connectCaConfigure = writeEndpoint('ConnectCA.ConfigurationSet', CaConfigurationUpdate, bool());
@@ -288,7 +296,9 @@ export const connectCaSign = writeEndpoint(
   3,
 );
 /** The intentions that apply to a destination, highest precedence first. */
-export const intentionMatch = readEndpoint('Intention.Match', { destination: text() }, listOf(Intention), 3);
+export const intentionMatch = followable(
+  readEndpoint('Intention.Match', { destination: text() }, listOf(Intention), 3),
+);
 
 /** A client agent's certificate request. */
 export const SigningRequest = struct('', {
@@ -347,7 +357,9 @@ export const internalNodeDump = readEndpoint(
 /** `[]` when the node is unknown, else one. */
 export const internalNodeInfo = readEndpoint('Internal.NodeInfo', { node: text() }, listOf(NodeInfo));
 /** The name of the first service instance with exactly this address of its own, '' when there is none. */
-export const catalogServiceAtAddress = readEndpoint('Catalog.ServiceAtAddress', { address: text() }, text());
+export const catalogServiceAtAddress = followable(
+  readEndpoint('Catalog.ServiceAtAddress', { address: text() }, text()),
+);
 
 /** History entries, newest first. */
 export const historyList = readEndpoint('History.List', HistoryQuery, listOf(HistoryEntry));

@@ -2,10 +2,11 @@ import { describe, expect, test } from 'vitest';
 import { listOf, text } from '../../shared/model/schema.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import type { ReadOptions, ReadReply } from './backend.ts';
-import { readEndpoint } from './endpoint.ts';
+import { followable, readEndpoint } from './endpoint.ts';
+import { preparedQueryExecute } from './endpoints.ts';
 import { FollowedReads } from './followed-reads.ts';
 
-const services = readEndpoint('Test.Services', { name: text() }, listOf(text()));
+const services = followable(readEndpoint('Test.Services', { name: text() }, listOf(text())));
 
 /** A fake server whose blocking queries are resolved by the test. */
 function fakeServer() {
@@ -44,7 +45,7 @@ function setUp(limit = 2, epochs = () => Number.NEGATIVE_INFINITY) {
 }
 
 describe('a frequent read', () => {
-  test('is refreshed by one blocking query and returns the same object until it changes', async () => {
+  test('is refreshed by one blocking query and returns the same object between responses', async () => {
     const { clock, server, ask, askOften } = setUp();
     expect(askOften('web')).toEqual([undefined, undefined, undefined]);
     expect(server.pending).toHaveLength(1);
@@ -57,7 +58,7 @@ describe('a frequent read', () => {
     expect(server.latest().options).toMatchObject({ minIndex: 5, consistency: 'stale' });
     server.latest().answer(5, ['a']);
     await clock.advanceAsync(1000);
-    expect(ask('web')).toBe(first);
+    expect(ask('web')).toEqual(first);
     server.latest().answer(9, ['b']);
     await clock.advanceAsync(0);
     expect(ask('web')).toEqual(['b']);
@@ -116,6 +117,12 @@ describe('a frequent read', () => {
     await clock.advanceAsync(0);
     expect(server.latest().options.minIndex).toBe(0);
   });
+});
+
+test('a read that is not declared followable is never cached', () => {
+  const { server, reads } = setUp();
+  for (let i = 0; i < 10; i++) expect(reads.get(preparedQueryExecute, { query: 'q' }, '')).toBeUndefined();
+  expect(server.pending).toHaveLength(0);
 });
 
 test('an infrequent read is not cached', async () => {

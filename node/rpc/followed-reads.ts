@@ -34,12 +34,13 @@ export class FollowedReads {
     this.#cache = new AgentCache(env, maxFollowed, IDLE_MS);
   }
 
-  /** Returns the cached response, or undefined on a miss. Frequent misses add the read to the cache. */
+  /** Returns the cached response, or undefined on a miss. Frequent misses add a followable read to the cache. */
   get<Args, Result>(
     endpoint: ReadEndpoint<Args, Result>,
     args: Args,
     token: string,
   ): MaybePromise<ReadReply<Result> | undefined> {
+    if (!endpoint.isFollowable) return undefined;
     const key = `${endpoint.name} ${JSON.stringify([args, token])}`;
     const epochStartMs = () => this.#epochs(token);
     const followed = this.#cache.followed(key, epochStartMs);

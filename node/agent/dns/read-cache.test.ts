@@ -46,6 +46,18 @@ function start() {
 }
 
 describe("a worker's read result", () => {
+  test('expires after 10 s, although its stamp still holds', async () => {
+    const { advance, asked, cacheValidity, found, known, read, settle } = start();
+    const value = read();
+    await settle();
+    asked[0].answer(found('web', 1, cacheValidity.allocate()));
+    await value;
+    advance(9999);
+    expect(known()).toBe('web');
+    advance(1);
+    expect(known()).toBeUndefined();
+  });
+
   test('is delegated for a while if it is too large', async () => {
     const { advance, asked, found, known, read, settle } = start();
     const first = read();

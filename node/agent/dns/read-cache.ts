@@ -14,6 +14,8 @@ const MAX_VALUES = 8192;
 const MAX_BYTES = 8 << 20;
 /** How long an oversized read is delegated to the main thread before it is tried again. */
 const TOO_LONG_MS = 10_000;
+/** Bounds the effect of a missed invalidation. The main thread confirms an unchanged value without resending it. */
+const MAX_AGE_MS = 10_000;
 
 interface CacheEntry {
   readonly value: unknown;
@@ -22,6 +24,7 @@ interface CacheEntry {
   readonly bytes: number;
   /** Undefined if the value is not cacheable. */
   readonly isValid: ValidityCheck | undefined;
+  readonly expiresAtMs: number;
 }
 
 type ReadFromMain = (request: ReadRequest, version: number) => Promise<ReadResult | Failure | TooLong>;
@@ -85,8 +88,8 @@ export class ReadCache implements Pick<Backend, 'read' | 'readLocal'> {
     return pending;
   }
 
-  #replyIfValid<Result>({ meta, isValid, value }: CacheEntry): ReadReply<Result> | undefined {
-    if (isValid?.() !== true) return undefined;
+  #replyIfValid<Result>({ expiresAtMs, meta, isValid, value }: CacheEntry): ReadReply<Result> | undefined {
+    if (isValid?.() !== true || this.#clock.monotonicMs() >= expiresAtMs) return undefined;
     // The key includes the endpoint name, which determines the result type.
     return { meta: { ...meta, lastContactMs: this.#validity.lastContactMs() }, value: value as Result };
   }
@@ -94,6 +97,7 @@ export class ReadCache implements Pick<Backend, 'read' | 'readLocal'> {
   /** Rejects with a ConsulError. */
   async #fetch(key: string, request: ReadRequest): Promise<CacheEntry> {
     const taken = this.#validity.capture(true);
+    const expiresAtMs = this.#clock.monotonicMs() + MAX_AGE_MS;
     const cached = this.#values.get(key);
     const found = await this.#readFromMain(request, cached?.version ?? 0);
     if ('isTooLong' in found) {
@@ -106,8 +110,8 @@ export class ReadCache implements Pick<Backend, 'read' | 'readLocal'> {
     const isValid = stamp === undefined ? undefined : taken(stamp);
     const entry: CacheEntry =
       text === undefined && cached !== undefined
-        ? { ...cached, meta, isValid }
-        : { value: parse(text), meta, version, bytes: text?.length ?? 0, isValid };
+        ? { ...cached, meta, isValid, expiresAtMs }
+        : { value: parse(text), meta, version, bytes: text?.length ?? 0, isValid, expiresAtMs };
     this.#values.set(key, entry);
     return entry;
   }

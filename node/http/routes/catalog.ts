@@ -32,7 +32,7 @@ import { callOptions, decodeCatalogBody, requiredPathParameter, withoutNamespace
 
 export const catalogHandlers = {
   catalogDatacenters: (request: HttpRequest) =>
-    serveRead(request, catalogListDatacenters, {}, { ...NO_META, cache: 'simple' }),
+    serveRead(request, catalogListDatacenters, {}, { ...NO_META, isCacheable: true }),
   catalogNodes: (request: HttpRequest) =>
     serveRead(request, catalogListNodes, listModifiers(request), DISCOVERY),
   exportedServices: emptyList,

@@ -72,7 +72,7 @@ async function authorize(request: HttpRequest): Promise<Reply> {
       `ClientCertURI not a valid ${uri.startsWith('spiffe://') ? 'Service' : 'Connect'} identifier`,
     );
   await permit(request, 'meshAuthorize', [destination]);
-  const { headers, value } = await cachedValue(request, [intentionMatch.name, destination], (options) =>
+  const { headers, value } = await cachedValue(request, intentionMatch, destination, (options) =>
     dependencies.backend.read(intentionMatch, { destination }, options),
   );
   return jsonReply(authorizeConnection(value, source, config), request.isPretty, headers);
@@ -85,7 +85,8 @@ async function leaf(request: HttpRequest): Promise<Reply> {
   await permit(request, 'meshAgentLeaf', [service]);
   const { headers, meta, value } = await cachedValue(
     request,
-    ['leaf', service],
+    connectCaRoots,
+    { leaf: service },
     leafQuery(backend, env, service),
   );
   if (Date.parse(value.ValidBefore) <= env.clock.nowMs())
@@ -118,7 +119,7 @@ async function roots(request: HttpRequest): Promise<Reply> {
 /** Always uses the agent cache, even without `?cached`. */
 async function agentRoots(request: HttpRequest): Promise<Reply> {
   const { backend } = request.context.dependencies;
-  const { headers, meta, value } = await cachedValue(request, [connectCaRoots.name], (options) =>
+  const { headers, meta, value } = await cachedValue(request, connectCaRoots, {}, (options) =>
     readRoots(backend, options),
   );
   return jsonReply(value, request.isPretty, [...metaHeaders(meta, undefined), ...headers]);

@@ -13,6 +13,7 @@ import { executeQuery } from '../../prepared-query/execution.ts';
 import type { JsonReply, ReadMeta } from '../../rpc/backend.ts';
 import {
   preparedQueryApply,
+  preparedQueryExecute,
   preparedQueryExplain,
   preparedQueryGet,
   preparedQueryList,
@@ -120,14 +121,7 @@ async function execute(request: HttpRequest, query: string): Promise<Reply> {
   const fetch = () => executed(request, wanted, parsed);
   try {
     const { reply, headers } = isCachedRequest(request)
-      ? await throughCache(
-          request,
-          ['PreparedQuery.Execute', wanted],
-          'simple',
-          parsed,
-          fetch,
-          staleIfErrorMs(request),
-        )
+      ? await throughCache(request, preparedQueryExecute, wanted, parsed, fetch, staleIfErrorMs(request))
       : { reply: await fetch(), headers: [] };
     return rawJsonReply(reply.body, [
       ...metaHeaders(reply.meta, parsed.effective),

@@ -93,3 +93,13 @@ test('editing a shared policy invalidates all callers at once and interrupts the
 test('blocking queries with more tokens than the cache holds do not interrupt each other', () => {
   expect(setUp(16_400).queries.some(({ signal }) => signal.isCancelled)).toBe(false);
 });
+
+test('a deleted token is refused within 30 s even if the notification is missed', () => {
+  const { harness, tokens } = setUp();
+  harness.store.watches.touch = () => undefined;
+  harness.apply(deleteObjects('acl-tokens', '0'));
+  const caller = tokens.callerOf('secret-0');
+  expect(caller).toBeDefined();
+  harness.env.clock.advance(30_000);
+  expect([tokens.isCurrent('secret-0', caller), tokens.callerOf('secret-0')]).toEqual([false, undefined]);
+});

@@ -19,6 +19,8 @@ import type { Tables } from '../../state/tables.ts';
 import { type AclTable, type Topic, topic } from '../../state/topics.ts';
 
 const MAX_CACHED = 16_384;
+/** Bounds the effect of a missed invalidation. */
+const MAX_AGE_MS = 30_000;
 /** Editing a policy that thousands of tokens share must not keep the leader from sending heartbeats. */
 const ABORTS_PER_TURN = 32;
 const PERMISSION_TABLES = ['acl-tokens', 'acl-policies', 'acl-roles'] as const;
@@ -28,6 +30,7 @@ export const PERMISSION_TOPICS = PERMISSION_TABLES.map(topic.acl);
 interface CacheEntry {
   readonly caller: Caller;
   readonly endsMs: number | undefined;
+  readonly expiresAtMs: number;
   readonly topics: readonly Topic[];
   readonly stopWatching: () => void;
 }
@@ -71,7 +74,7 @@ export class StoredTokens {
 
   /** Whether the secret certainly still resolves to this caller, which never expires. */
   isCurrent(secret: string, caller: Caller): boolean {
-    return caller.isCacheable === true && this.#cache.get(secret || ANONYMOUS_SECRET)?.caller === caller;
+    return caller.isCacheable === true && this.#cached(secret || ANONYMOUS_SECRET)?.caller === caller;
   }
 
   /**
@@ -100,8 +103,15 @@ export class StoredTokens {
     if (this.#pendingAborts.length > 0) setImmediate(() => this.#abortPending());
   }
 
-  #entryOf(secret: string): CacheEntry | undefined {
+  #cached(secret: string): CacheEntry | undefined {
     const cached = this.#cache.get(secret);
+    if (cached === undefined || this.#clock.monotonicMs() < cached.expiresAtMs) return cached;
+    this.#cache.delete(secret);
+    return undefined;
+  }
+
+  #entryOf(secret: string): CacheEntry | undefined {
+    const cached = this.#cached(secret);
     if (cached !== undefined) return cached;
     const { topics, value: token } = resolveSecret(this.#store.tables, secret);
     if (token === null) return undefined;
@@ -109,6 +119,7 @@ export class StoredTokens {
     return this.#cache.put(secret, {
       caller: { ...this.#authorizers.callerOf(token), isCacheable: endsMs === undefined },
       endsMs,
+      expiresAtMs: this.#clock.monotonicMs() + MAX_AGE_MS,
       topics,
       stopWatching: this.#store.watches.watch(topics, () => this.#cache.delete(secret)),
     });

@@ -1,6 +1,4 @@
-/** The eviction policy for cached results without waiters: bounded by count, size and idle time. */
-
-import type { Clock, Timer } from '../../../shared/env.ts';
+/** The eviction policy for cached results without waiters: bounded by count and size. */
 
 export interface IdleLimits {
   readonly maxEntries: number;
@@ -10,28 +8,22 @@ export interface IdleLimits {
 
 interface IdleEntry {
   readonly key: string;
-  /** Whether the entry was used since the last sweep. */
+  /** Whether the entry was used since eviction last passed it. */
   isUsed: boolean;
   /** Estimated size. */
   bytes: number;
 }
 
-/** The sweep interval. An entry unused for a whole interval is evicted. */
-const SWEEP_INTERVAL_MS = 60_000;
-
-/** Invariants: `#bytes` is the sum over the entries. There is a timer while there are any. */
+/** Invariant: `#bytes` is the sum over the entries. */
 export class IdleEntries<Entry extends IdleEntry> {
   readonly #limits: IdleLimits;
-  readonly #clock: Clock;
   readonly #forget: (entry: Entry) => void;
   readonly #entries = new Map<string, Entry>();
   #bytes = 0;
-  #timer: Timer | undefined;
 
   /** @param forget evicts an entry from the owning cache, and must call `delete` */
-  constructor(limits: IdleLimits, clock: Clock, forget: (entry: Entry) => void) {
+  constructor(limits: IdleLimits, forget: (entry: Entry) => void) {
     this.#limits = limits;
-    this.#clock = clock;
     this.#forget = forget;
   }
 
@@ -42,7 +34,6 @@ export class IdleEntries<Entry extends IdleEntry> {
   add(entry: Entry): void {
     this.#entries.set(entry.key, entry);
     this.#bytes += entry.bytes;
-    this.#timer ??= this.#clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep());
     this.#evict(entry);
   }
 
@@ -58,14 +49,6 @@ export class IdleEntries<Entry extends IdleEntry> {
     if (this.#entries.get(entry.key) !== entry) return;
     this.#bytes += bytes;
     this.#evict(entry);
-  }
-
-  #sweep(): void {
-    for (const entry of this.#entries.values())
-      if (entry.isUsed) entry.isUsed = false;
-      else this.#forget(entry);
-    this.#timer =
-      this.#entries.size === 0 ? undefined : this.#clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep());
   }
 
   /**

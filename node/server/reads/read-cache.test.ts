@@ -166,13 +166,30 @@ describe('read results', () => {
     state.set('b', 1, 1);
     state.current('a');
     state.current('b');
-    for (let minute = 0; minute < 3; minute++) {
-      state.env.clock.advance(60_000);
-      state.current('a');
-    }
-    expect([state.readCache.size, state.asked]).toEqual([1, 2]);
-    state.env.clock.advance(200_000);
+    state.env.clock.advance(29_000);
+    state.current('a');
+    expect([state.readCache.size, state.asked]).toEqual([2, 2]);
+    state.env.clock.advance(1000);
     expect([state.readCache.size, state.readCache.idleBytes]).toEqual([0, 0]);
+    expect(state.env.clock.nextDueMs()).toBeUndefined();
+  });
+
+  test.each([false, true])('a missed change is served within 30 s, with a waiter: %s', async (hasWaiter) => {
+    const state = new Cells();
+    state.set('a', 'old', 5);
+    const waiter = hasWaiter && state.block('a', { minIndex: 5, waitMs: 100_000 });
+    for (const value of ['newer', 'newest']) {
+      state.current('a');
+      state.cells.set('a', { ...state.cells.get('a'), value });
+      for (let second = 0; second < 30; second++) {
+        expect(state.current('a').found.value).not.toBe(value);
+        await state.env.clock.advanceAsync(1000);
+      }
+      expect(state.current('a').found.value).toBe(value);
+    }
+    state.cells.set('a', { ...state.cells.get('a'), value: 'last' });
+    await state.env.clock.advanceAsync(50_000);
+    if (waiter) expect((await waiter).found.value).toBe('last');
   });
 
   test('the number of entries and their memory stay within limits', () => {

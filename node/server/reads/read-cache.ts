@@ -3,7 +3,7 @@
  * coalesces identical blocking queries, so that each change is evaluated and rendered once for all waiters.
  */
 
-import type { Clock, Env } from '../../../shared/env.ts';
+import type { Clock, Env, Timer } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
 import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
 import type { CacheValidity } from '../../cache/cache-validity.ts';
@@ -40,6 +40,9 @@ const DEFAULT_LIMITS: ReadCacheLimits = {
 /** The time slice for waking waiters. It is short because sending their responses takes longer still. */
 const RELEASE_MS = 2;
 
+/** All results expire at this interval, which bounds the effect of a missed invalidation. */
+const MAX_AGE_MS = 30_000;
+
 /** The size assumed for a result without `weightBytes`. */
 const DEFAULT_WEIGHT_BYTES = 512;
 
@@ -60,7 +63,7 @@ interface Entry extends StateQuery {
   /** The validity stamps under which worker threads cache this result, if they do. */
   readonly shared: { [part in SharedPart]?: Shared | undefined };
   readonly waiters: Set<Waiter>;
-  /** Whether the entry was used since the last sweep of `#idle`. */
+  /** Whether the entry was used since `#idle` last considered evicting it. */
   isUsed: boolean;
   bytes: number;
 }
@@ -80,13 +83,14 @@ export class ReadCache {
   readonly #runner: QueryRunner;
   readonly #validity: CacheValidity | undefined;
   readonly #dirty = new Map<Entry, boolean>();
+  #expiry: Timer | undefined;
 
   /** @param validity shared memory through which worker threads validate their caches */
   constructor(store: Store, env: Env, limits: ReadCacheLimits = DEFAULT_LIMITS, validity?: CacheValidity) {
     this.#store = store;
     this.#validity = validity;
     this.#clock = env.clock;
-    this.#idle = new IdleEntries(limits, env.clock, (entry) => this.#evict(entry));
+    this.#idle = new IdleEntries(limits, (entry) => this.#evict(entry));
     this.#waits = new BlockingQueries(env, limits.maxWaiters);
     this.#slices = new TimeSlicer(env.clock);
     this.#runner = new QueryRunner(store, this.#slices, {
@@ -192,6 +196,7 @@ export class ReadCache {
   close(): void {
     this.#endWaits(new ConsulError('shutting-down', 500, 'agent is shutting down'), () => true);
     for (const entry of this.#entries.values()) this.#evict(entry);
+    this.#expiry?.cancel();
   }
 
   /**
@@ -237,8 +242,19 @@ export class ReadCache {
       this.#entries.set(key, entry);
       this.#watch(entry);
       this.#idle.add(entry);
+      this.#expiry ??= this.#clock.setTimer(MAX_AGE_MS, () => this.#expireAll());
     }
     return entry;
+  }
+
+  /** All at once, because a filtered result is as old as the one it derives from. Waiters keep waiting. */
+  #expireAll(): void {
+    for (const entry of this.#entries.values()) {
+      entry.version = -1;
+      this.#touched(entry, 'forgotten');
+    }
+    this.#expiry =
+      this.#entries.size === 0 ? undefined : this.#clock.setTimer(MAX_AGE_MS, () => this.#expireAll());
   }
 
   /** Returns the cached result if it is unchanged since `moment`, and therefore valid for it. */
