@@ -17,9 +17,9 @@ async function startServer(name: string) {
     log: silentLogger,
     admit: () => ({
       request(stream, _, body) {
-        const { kind, minIndex } = unpackRequest(body);
+        const { kind } = unpackRequest(body);
         const meta = { index: 1, knownLeader: true, lastContactMs: 0 };
-        if (minIndex === 0) sendReply(stream, { kind, result: listener.port, reply: { meta, value: null } });
+        sendReply(stream, { kind, result: listener.port, reply: { meta, value: null } });
       },
     }),
   });
