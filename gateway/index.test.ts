@@ -150,6 +150,15 @@ test('ignores CF-Connecting-IP outside Workers', async () => {
   expect(pool.node('s1').lastHeaders['x-forwarded-for']).toBe('192.0.2.1');
 });
 
+test("DNS over HTTPS takes a prepared query's client address from a trusted proxy", async () => {
+  const bindings = { incoming: { socket: { remoteAddress: '192.0.2.1' } } };
+  const { app } = open({ GATEWAY_TRUSTED_PROXIES: '192.0.2.1', GATEWAY_DATACENTER: 'dc1' });
+  const headers = { 'X-Forwarded-For': '192.0.2.2' };
+  await app.request('/resolve?name=near.query.consul', { headers }, bindings);
+  const asked = pool.nodes.find(({ requests }) => requests.at(-1)?.includes('/query/near/execute'));
+  expect(asked?.lastHeaders['x-forwarded-for']).toBe('192.0.2.2');
+});
+
 test('close() completes blocking queries', async () => {
   const { app, close } = open({ GATEWAY_DRAIN: '2m' });
   pool.cluster.put('held', 'v');

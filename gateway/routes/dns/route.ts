@@ -2,6 +2,7 @@
 
 import type { Handler } from 'hono';
 import type { DnsResolvers } from '../../cache/dns-resolvers.ts';
+import { addressOf } from '../../http/caller.ts';
 import { exchangeOf } from '../../http/context.ts';
 import { headerOf } from '../../http/message.ts';
 import type { Upstream } from '../../upstream/attempt.ts';
@@ -10,7 +11,7 @@ import { answerDohRequest, type DohRequest } from './doh.ts';
 export function dnsOverHttps(resolvers: DnsResolvers, { settings, poller }: Upstream): Handler {
   const hasOriginPolicy = settings.localOnly || settings.corsOrigins.length > 0;
   return async (c) => {
-    const { method, target, body, clientAddress } = exchangeOf(c);
+    const { method, target, headers, body, clientAddress } = exchangeOf(c);
     const request: DohRequest = {
       method,
       url: `http://gateway${target}`,
@@ -21,7 +22,11 @@ export function dnsOverHttps(resolvers: DnsResolvers, { settings, poller }: Upst
     const allowedOrigin = hasOriginPolicy
       ? headerOf(poller.commonHeaders(), 'access-control-allow-origin')
       : '*';
-    const response = await answerDohRequest(request, resolver, clientAddress);
+    const response = await answerDohRequest(
+      request,
+      resolver,
+      addressOf(clientAddress, headers, settings.trustedProxies),
+    );
     if (allowedOrigin !== undefined) response.headers.set('Access-Control-Allow-Origin', allowedOrigin);
     return response;
   };
