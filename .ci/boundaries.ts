@@ -82,6 +82,7 @@ const GATEWAY_LAYERS = [
   ['telemetry'],
   ['cache'],
   ['upstream'],
+  ['setting-warnings.ts'],
   ['settings.ts', 'rate-limits.ts'],
   ['http', 'counters.ts', 'gauge.ts', 'in-parallel.ts', 'rate-limiter.ts', 'setting-types.ts'],
 ];

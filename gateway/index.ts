@@ -15,5 +15,6 @@ export type { Gateway, GatewayOptions };
  * const app = new Hono().route('/registry', gateway.app);
  */
 export function createGateway(options: GatewayOptions): Gateway {
-  return embedGateway(webRuntime(variablesOf(options, ['all'])));
+  const variables = variablesOf(options, ['all']);
+  return embedGateway(webRuntime(variables), variables);
 }

@@ -305,7 +305,7 @@ const SETTINGS = {
     ],
   }),
   localOnly: setting('GATEWAY_LOCAL_ONLY', {
-    help: 'Refuse browser requests from origins that CORS does not allow and, on a loopback listener, for host names other than localhost.',
+    help: 'Refuse browser requests from origins that CORS does not allow and, unless the standalone gateway listens beyond loopback, for host names other than localhost.',
     type: flag,
     default: 'false',
   }),
@@ -392,11 +392,7 @@ export function parseSettings(
 ): GatewaySettings {
   const flags = parseFlags(args);
   const read = ({ type: [must, parse], ...setting }: Setting) => {
-    const given = [
-      ...setting.flags.map((name) => [name, flags.get(name)]),
-      ...setting.variables.map((name) => [name, variables[name] || undefined]),
-      ...setting.variables.map((name) => [name, runtimeDefaults[name]]),
-    ].find(([, value]) => value !== undefined);
+    const given = findGiven(setting, variables, flags) ?? findGiven(setting, runtimeDefaults);
     if (given === undefined && setting.required) throw new SettingsError(NO_NODES);
     const [source, value = setting.default ?? ''] = given ?? [];
     const parsed = parse(value);
@@ -411,6 +407,27 @@ export function parseSettings(
   requireBoth('HTTPS needs', 'tls', tlsCertPath, tlsKeyPath, ', or neither for clear text');
   requireBoth('Mutual TLS with agents needs', 'nodes', nodesCertPath, nodesKeyPath, ', or neither');
   return Object.freeze({ ...settings, telemetryEndpoint: otlpEndpoint(variables, 'TRACES') });
+}
+
+/** The settings that have a flag or variable, each with the name under which it was given. */
+export function givenSettings(variables: Variables, args: readonly string[]) {
+  const flags = parseFlags(args);
+  return Object.entries<Setting>(SETTINGS).flatMap(([key, setting]) => {
+    const [source, value] = findGiven(setting, variables, flags) ?? [];
+    if (source === undefined || value === undefined) return [];
+    return [{ key: key as keyof GatewaySettings, scope: setting.scope ?? 'all', source, value }];
+  });
+}
+
+function findGiven(
+  setting: Pick<Setting, 'flags' | 'variables'>,
+  variables: Variables,
+  flags?: ReadonlyMap<string, string>,
+) {
+  return [
+    ...setting.flags.map((name) => [name, flags?.get(name)]),
+    ...setting.variables.map((name) => [name, variables[name] || undefined]),
+  ].find(([, value]) => value !== undefined);
 }
 
 /** Reads only `-config-file`, since the other settings may come from that file. */

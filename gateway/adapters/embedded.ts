@@ -9,6 +9,7 @@ import { createMemoryState } from '../cache/store.ts';
 import { untilIdle } from '../gauge.ts';
 import { errorHandler } from '../middleware/error-handler.ts';
 import { createServices, type Runtime } from '../services.ts';
+import { type Deployment, settingWarnings } from '../setting-warnings.ts';
 import {
   type GatewaySettings,
   requireSupported,
@@ -23,7 +24,14 @@ declare const PROCONSUL_UI: Readonly<Record<string, string>> | undefined;
 
 const STORE_BYTES = 16 * 1024 * 1024;
 
-export function embedGateway(runtime: Runtime): Gateway {
+/** @param variables as given, to report those without an effect */
+export function embedGateway(
+  runtime: Runtime,
+  variables: Variables,
+  deployment: Deployment = runtime.sharesWork ? 'library' : 'workers library',
+): Gateway {
+  for (const warning of settingWarnings(runtime.settings, deployment, variables))
+    runtime.logger.warn(warning);
   const services = createServices(runtime);
   const app = mountable(createApp(services, { mayBeMounted: true }));
   app.onError(errorHandler(services.logger));

@@ -10,7 +10,8 @@ test('docs/gateway-settings.md lists every setting', async () => {
   await expect(`# Gateway settings
 
 Flags take precedence over environment variables. If a setting is invalid or a required one is missing, the gateway prints an
-explanation and exits with status 2. \`proconsul-gateway -help\` prints the same descriptions.
+explanation and exits with status 2. It logs a warning for a setting that cannot take effect, such as \`-dns-token\` without
+\`-dns-listen\`. \`proconsul-gateway -help\` prints the same descriptions.
 
 ## All runtimes
 

@@ -6,13 +6,17 @@ import { embeddedRuntime, embedGateway, variablesOf } from '../embedded.ts';
 import { openRedis, openTransport } from './backends.ts';
 
 export function createGateway(options: GatewayOptions): Gateway {
-  const settings = parseSettings(variablesOf(options, ['all', 'node']));
+  const variables = variablesOf(options, ['all', 'node']);
+  const settings = parseSettings(variables);
   const runtime = embeddedRuntime(settings);
   const { clock } = runtime.env;
-  return embedGateway({
-    ...runtime,
-    transport: openTransport(settings, clock),
-    ...(settings.redisUrl !== '' && openRedis(settings.redisUrl, clock, runtime.logger)),
-    sharesWork: true,
-  });
+  return embedGateway(
+    {
+      ...runtime,
+      transport: openTransport(settings, clock),
+      ...(settings.redisUrl !== '' && openRedis(settings.redisUrl, clock, runtime.logger)),
+      sharesWork: true,
+    },
+    variables,
+  );
 }

@@ -36,6 +36,17 @@ test('logs its address, serves requests and exits 0 on a signal', async () => {
   await pool.stop();
 });
 
+test('warns once about a setting without an effect, and starts', async () => {
+  const pool = await FakePool.start(['s1']);
+  const args = [`-nodes=${pool.node('s1').url}`, '-listen=127.0.0.1:0', '-processes=2', '-dns-token=t'];
+  const { child, output, closed } = run(args);
+  while (output.stdout.split('gateway is listening').length < 3) await once(child.stdout, 'data');
+  child.kill('SIGTERM');
+  await closed;
+  expect(output.stdout.match(/-dns-token has no effect/g)).toHaveLength(1);
+  await pool.stop();
+});
+
 test('reports a missing setting and its remedy on stderr', async () => {
   const { output, closed } = run([]);
   expect(await closed).toEqual([2, null]);

@@ -5,6 +5,7 @@ import { availableParallelism } from 'node:os';
 import { realEnv } from '../../../shared/env.ts';
 import { createLogger, formatLogLine, isAtLeast, type LogLevel, type LogSink } from '../../../shared/log.ts';
 import { tuneV8 } from '../../../shared/node/v8-tuning.ts';
+import { settingWarnings } from '../../setting-warnings.ts';
 import { describeSettings, parseSettings, SettingsError } from '../../settings.ts';
 import { withEnvFile } from './env-file.ts';
 import { runProcesses, STARTED, settingsPerProcess } from './processes.ts';
@@ -30,6 +31,8 @@ async function main(args: readonly string[]): Promise<number | undefined> {
   if (cluster.isPrimary) Object.assign(process.env, withEnvFile(process.env, args));
   const settings = parseSettings(process.env, args);
   const logger = createLogger('gateway', [consoleSink(settings.logLevel)], () => realEnv.clock.nowMs());
+  if (cluster.isPrimary)
+    for (const warning of settingWarnings(settings, 'standalone', process.env, args)) logger.warn(warning);
   // Without a listener Node would open its debugger.
   process.on('SIGUSR1', (signal) =>
     logger.info('signal ignored; metrics are available at GET /metrics', { signal }),

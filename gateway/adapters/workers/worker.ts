@@ -13,7 +13,7 @@ let gateway: Gateway | undefined;
 export default {
   fetch(request: Request, bindings: object, context?: ExecutionContext): Response | Promise<Response> {
     try {
-      gateway ??= embedGateway(webRuntime(variablesOf(bindings)));
+      gateway ??= start(variablesOf(bindings));
     } catch (error) {
       if (!(error instanceof SettingsError)) throw error;
       return new Response(`The gateway is not configured. ${error.message}`, { status: 500 });
@@ -22,9 +22,14 @@ export default {
   },
 };
 
+function start(variables: Variables): Gateway {
+  // The Worker has no use for it, so not even an invalid value stops the start.
+  return embedGateway(webRuntime({ ...variables, REDIS_URL: undefined }), variables, 'worker');
+}
+
 /** Wrangler passes numbers, booleans, arrays and tables as JSON values. */
 function variablesOf(bindings: object): Variables {
   const textOf = (value: unknown) => (isRecord(value) ? JSON.stringify(value) : String(value ?? ''));
-  const settings = Object.entries(bindings).filter(([name]) => /^(GATEWAY|OTEL)_/.test(name));
+  const settings = Object.entries(bindings).filter(([name]) => /^(GATEWAY_|OTEL_|REDIS_URL$)/.test(name));
   return Object.fromEntries(settings.map(([name, value]) => [name, textOf(value)]));
 }

@@ -1,0 +1,82 @@
+/** Finds the settings that were given but cannot take effect, so that the gateway can say so at start. */
+
+import { DNS_SETTINGS } from '../shared/dns/config.ts';
+import { leavesOf, readTree, valueIn } from '../shared/model/read-tree.ts';
+import { type GatewaySettings, givenSettings, type Scope, type Variables } from './settings.ts';
+
+/** `worker` is `proconsul/worker`, and `workers library` is `createGateway` on the same platform. */
+export type Deployment = 'standalone' | 'library' | 'workers library' | 'worker';
+
+/** @returns why a setting has no effect, or false if it has one */
+type Obstacle = (settings: GatewaySettings, deployment: Deployment) => string | false;
+
+const SCOPES: Readonly<Record<Scope, string | false>> = {
+  all: false,
+  node: 'it applies only on Node.js',
+  server: 'it applies only to the standalone gateway',
+};
+
+const needsSharedWork: Obstacle = (_, deployment) =>
+  deployment.startsWith('worker') && 'on Workers, requests share no connections or pending reads';
+const needsHttps: Obstacle = ({ nodes }) =>
+  !nodes.some((url) => url.startsWith('https:')) &&
+  'GATEWAY_NODES has no https:// URL, so connections to agents are not encrypted';
+const needsDnsListener: Obstacle = ({ dnsListen }, deployment) =>
+  (deployment !== 'standalone' || dnsListen === 'none') &&
+  'the gateway has no DNS listener (GATEWAY_DNS_LISTEN)';
+const needsRecursors: Obstacle = (settings, deployment) =>
+  needsDnsListener(settings, deployment) ||
+  (settings.dnsRecursors.length === 0 && 'GATEWAY_DNS_RECURSORS is not set');
+
+const OBSTACLES: { readonly [Key in keyof GatewaySettings]?: Obstacle } = {
+  nodesCaPath: needsHttps,
+  nodesCertPath: needsHttps,
+  nodesKeyPath: needsHttps,
+  nodesTlsNames: needsHttps,
+  telemetryEndpoint: (_, deployment) =>
+    deployment === 'worker' && 'mount the gateway in a Worker that registers an OpenTelemetry SDK',
+  maxBlockingQueries: needsSharedWork,
+  coalesce: needsSharedWork,
+  maxViews: needsSharedWork,
+  drainMs: (_, deployment) => deployment === 'worker' && 'the platform stops a Worker',
+  dnsToken: needsDnsListener,
+  dnsRecursors: needsDnsListener,
+  accessLogPath: ({ accessLog }) => accessLog === 'off' && 'GATEWAY_ACCESS_LOG is off',
+};
+
+/** By key of `dns_config`. */
+const DNS_OBSTACLES: Readonly<Record<string, Obstacle>> = {
+  udp_answer_limit: needsDnsListener,
+  recursor_strategy: needsRecursors,
+  recursor_timeout: needsRecursors,
+  // The resolver reports the opposite case, `always` without a locality.
+  locality_aware_lookup: ({ dns, localityRegion, localityZone }) =>
+    dns.localityAwareLookup === 'off' &&
+    localityRegion + localityZone !== '' &&
+    'GATEWAY_LOCALITY_ZONE and GATEWAY_LOCALITY_REGION turn it on',
+};
+
+/** @param settings the result of `parseSettings` for these variables and arguments */
+export function settingWarnings(
+  settings: GatewaySettings,
+  deployment: Deployment,
+  variables: Variables,
+  args: readonly string[] = [],
+): string[] {
+  const warning = (name: string, reason: string | false | undefined) =>
+    reason ? [`${name} has no effect: ${reason}`] : [];
+  return givenSettings(variables, args).flatMap(({ key, scope, source, value }) => {
+    // The library refuses a setting outside its scope.
+    const reason = (deployment === 'worker' && SCOPES[scope]) || OBSTACLES[key]?.(settings, deployment);
+    if (key !== 'dns') return warning(source, reason);
+    const { tree } = readTree(DNS_SETTINGS, JSON.parse(value));
+    return leavesOf(DNS_SETTINGS)
+      .filter((leaf) => (valueIn(tree, leaf.key) ?? null) !== null)
+      .flatMap(({ key: name, shape }) =>
+        warning(
+          `${name} in ${source}`,
+          shape.notes.withoutEffect ?? DNS_OBSTACLES[name]?.(settings, deployment),
+        ),
+      );
+  });
+}
