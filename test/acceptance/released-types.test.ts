@@ -1,7 +1,7 @@
 /** Released types are frozen: programs that use or implement them compile against the shipped declarations. */
 
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '../e2e/agent-process.ts';
@@ -9,6 +9,7 @@ import { RELEASES, releaseBuild } from '../releases.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const PROGRAMS = join(ROOT, 'test/surface/released-types');
+const GENERIC = ['Answer', 'ConfigOptions', 'ConfigSchema', 'LiveConfig'];
 
 /** @param packages checkouts by the name under which they are imported @returns the compiler's errors */
 function compile(packages: Record<string, string>, sources: Record<string, string>): string {
@@ -19,9 +20,12 @@ function compile(packages: Record<string, string>, sources: Record<string, strin
     const manifest = { ...JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')), name };
     const target = join(cwd, 'node_modules', name);
     mkdirSync(target, { recursive: true });
-    cpSync(join(root, 'dist/client'), join(target, 'dist/client'), { recursive: true });
+    for (const folder of ['dist/client', 'dist/gateway-library'])
+      if (existsSync(join(root, folder)))
+        cpSync(join(root, folder), join(target, folder), { recursive: true });
     writeFileSync(join(target, 'package.json'), JSON.stringify(manifest));
   }
+  symlinkSync(join(ROOT, 'node_modules/hono'), join(cwd, 'node_modules/hono'));
   for (const [file, source] of Object.entries(sources)) writeFileSync(join(cwd, file), source);
   const options = '--noEmit --strict --exactOptionalPropertyTypes --module nodenext --target esnext';
   const tsc = join(ROOT, 'node_modules/.bin/tsc');
@@ -52,10 +56,46 @@ test.each(Object.keys(RELEASES).slice(2))(
     expect(types.length).toBeGreaterThan(80);
     const lines = types.flatMap(([, module, name]) => {
       const [released, current] = ['released', 'proconsul'].map(
-        (each) => `import('${each}/${module}').${name}${name === 'Answer' ? '<string>' : ''}`,
+        (each) => `import('${each}/${module}').${name}${GENERIC.includes(name) ? '<string>' : ''}`,
       );
       return [`(value: ${released}): ${current} => value;`, `(value: ${current}): ${released} => value;`];
     });
     expect(compile({ proconsul: ROOT, released: root }, { 'a.mts': lines.join('\n') })).toBe('');
   },
 );
+
+/** A program that infers types from every exported function of a release, and passes them that release's doubles. */
+function inferringProgram(root) {
+  const listing = readFileSync(join(root, 'test/surface/surface.txt'), 'utf8');
+  const lines = [
+    'type Result<F> = F extends (...args: never) => infer R ? Awaited<R> : never;',
+    'type Arguments<F> = F extends (...args: infer A) => unknown ? A : never;',
+  ];
+  for (const [, module, name] of listing.matchAll(
+    /^export proconsul\/(client|gateway|testing) ([a-z]\w+)/gm,
+  )) {
+    const [released, current] = ['released', 'proconsul'].map(
+      (each) => `typeof import('${each}/${module}').${name}`,
+    );
+    lines.push(
+      `(double: Result<${released}>): Result<${current}> => double;`,
+      `(real: Result<${current}>): Result<${released}> => real;`,
+      `(args: Arguments<${released}>): Arguments<${current}> => args;`,
+    );
+  }
+  expect(lines.join()).toContain('.createClient>');
+  return { 'a.mts': lines.join('\n') };
+}
+
+test.each(Object.keys(RELEASES).slice(3))('types inferred from the functions of %s still fit', (version) => {
+  const { root } = releaseBuild(version);
+  expect(compile({ proconsul: ROOT, released: root }, inferringProgram(root))).toBe('');
+});
+
+test('the inferring program finds the break of 0.4.0 that docs/upgrading.md names', () => {
+  const [released, proconsul] = ['0.3.0', '0.4.0'].map((version) => releaseBuild(version).root);
+  expect(compile({ proconsul: released, released }, inferringProgram(released))).toBe('');
+  expect(compile({ proconsul, released }, inferringProgram(released))).toMatch(
+    /TS2739: Type 'Client' is missing/,
+  );
+});
