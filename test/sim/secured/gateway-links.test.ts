@@ -94,10 +94,8 @@ test.each([5000, 25_000, 45_000, 80_000, 110_000])(
   'an agent is in use within 10 s after a cut of %i ms',
   (cutMs) =>
     SecuredCluster.run(async (cluster) => {
-      const missing = async () => {
-        const { headers } = await cluster.call('GET', 'agent/services');
-        return headers.includes('client1');
-      };
+      await cluster.ok('PUT', 'agent/service/register', { via: 'client1', body: { Name: 'web' } });
+      const missing = async () => !('web' in (await cluster.ok('GET', 'agent/services')));
       const link = [cluster.ipOf('gateway'), cluster.ipOf('client1')];
       cluster.links.cut(...link);
       expect(await missing()).toBe(true);
