@@ -1,6 +1,6 @@
 /** The broken-links scenario: one agent loses its check targets and the gateway loses the other, under observation. */
 
-import { execFile, execFileSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { promisify } from 'node:util';
@@ -81,8 +81,8 @@ export async function runBrokenLinks({
 
   const cutMs = performance.now();
   const repairs = [
-    drop(network, BLIND, 'output', `tcp dport ${FIRST_PORT}-${MORTAL.port}`),
-    drop(network, UNREACHABLE, 'input', `ip saddr ${HUB_ADDRESS} tcp dport 8501`),
+    network.drop(BLIND, 'output', `tcp dport ${FIRST_PORT}-${MORTAL.port}`),
+    network.drop(UNREACHABLE, 'input', `ip saddr ${HUB_ADDRESS} tcp dport 8501`),
   ];
   const isMovedAway = ({ Node, Type }: HealthCheck) => Type !== 'http' || Node !== 'client1';
   await eventually(async () => (await checks()).every(isMovedAway), 'the HTTP checks to leave client1');
@@ -169,14 +169,6 @@ async function signalsOf(cluster: Installation): Promise<CheckResult[]> {
     results.push({ name, passed: true, text: await eventually(matches, `the ${name} to name the agents`) });
   }
   return results;
-}
-
-/** Drops an agent's packets. @returns the repair */
-function drop(network: Network, agent: number, hook: 'input' | 'output', match: string): () => void {
-  const nft = (input: string) =>
-    execFileSync('ip', ['netns', 'exec', network.namespaceOf(agent), 'nft', '-f', '-'], { input });
-  nft(`table ip cut {\nchain ${hook} {\ntype filter hook ${hook} priority 0\n${match} drop\n}\n}\n`);
-  return () => nft('delete table ip cut\n');
 }
 
 /** Runs a check at an interval until cleanup. @returns the growing list of its outcomes; undefined is a success */

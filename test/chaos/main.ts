@@ -13,6 +13,7 @@ import { parseArgs } from 'node:util';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { findPrometheus } from '../e2e/tools.ts';
 import { runBrokenLinks } from './broken-links.ts';
+import { runCutLinks } from './cut-links.ts';
 import { FAULT_KINDS, type FaultKind, type FaultStep, randomFaults } from './faults.ts';
 import { canMakeNamespaces, Network } from './network.ts';
 import { AGENTS } from './outage/installation.ts';
@@ -30,6 +31,7 @@ Without --script or --no-heavy, extra clients continuously list tens of thousand
   npm run chaos -- [--servers 3|5] [--minutes M] [--seed S] [--faults kill,pause,cut] [--through gateway|servers]
   npm run chaos -- --outage kill|pause [--minutes M]
   npm run chaos -- --broken-links
+  npm run chaos -- --cut-links
   npm run chaos -- --check FILE
 
   --servers   number of servers (default: 3)
@@ -43,6 +45,8 @@ Without --script or --no-heavy, extra clients continuously list tens of thousand
   --broken-links
               cuts one agent from its check targets and the gateway from another; checks DNS and Prometheus;
               requires network namespaces, nft, dig and Prometheus
+  --cut-links cuts single links between servers, client agents and gateways; measures how long DNS, the catalog and
+              connections take to recover; requires network namespaces and nft
   --keep      writes the history to this file even if all checks pass
   --logs      writes server and gateway logs to this directory
   --check     verifies a saved history
@@ -58,6 +62,7 @@ const { values } = parseArgs({
     minutes: { type: 'string' },
     outage: { type: 'string' },
     'broken-links': { type: 'boolean', default: false },
+    'cut-links': { type: 'boolean', default: false },
     seed: { type: 'string' },
     faults: { type: 'string' },
     through: { type: 'string', default: 'gateway' },
@@ -74,6 +79,7 @@ try {
   else if (values.check !== undefined) process.exitCode = check(values.check);
   else if (values.outage !== undefined) process.exitCode = await startOutage(values.outage);
   else if (values['broken-links']) process.exitCode = await startBrokenLinks();
+  else if (values['cut-links']) process.exitCode = await startCutLinks();
   else process.exitCode = await start();
 } catch (error) {
   console.error(error instanceof Error ? error.message : error);
@@ -152,6 +158,17 @@ async function startBrokenLinks(): Promise<number> {
   const results = await runBrokenLinks({ network, prometheus, logs: values.logs });
   console.log(verdictLines(results));
   return results.every(({ passed }) => passed) ? 0 : 1;
+}
+
+async function startCutLinks(): Promise<number> {
+  if (values.inside === undefined) return runInside(AGENTS.length);
+  const network = new Network(values.inside, AGENTS.length);
+  let status = 0;
+  for await (const result of runCutLinks({ network, logs: values.logs })) {
+    console.log(verdictLines([result]));
+    if (!result.passed) status = 1;
+  }
+  return status;
 }
 
 /** Runs this program in new network namespaces and always removes them afterwards. */

@@ -32,6 +32,7 @@ export function canMakeNamespaces(): boolean {
 export class Network implements Disposable {
   readonly hub: string;
   readonly #servers: readonly string[];
+  #tables = 0;
 
   /** @param hub the hub namespace from an earlier `create`, possibly in another process */
   constructor(hub: string, servers: number) {
@@ -78,6 +79,19 @@ export class Network implements Disposable {
     // Deleting the entry restores ARP resolution. Failure is ignored, because the entry may have disappeared
     // with its link.
     spawnSync('ip', ['-n', this.#spaceOf(from), 'neigh', 'del', addressOf(to), 'dev', 'eth0']);
+  }
+
+  /**
+   * Drops a server's packets that match an nftables expression. Requires `nft`.
+   *
+   * @returns the repair
+   */
+  drop(server: number, hook: 'input' | 'output', match: string, verdict = 'drop'): () => void {
+    const nft = (input: string) =>
+      execFileSync('ip', ['netns', 'exec', this.namespaceOf(server), 'nft', '-f', '-'], { input });
+    const table = `table ip cut${++this.#tables}`;
+    nft(`${table} {\nchain ${hook} {\ntype filter hook ${hook} priority 0\n${match} ${verdict}\n}\n}\n`);
+    return () => void nft(`delete ${table}\n`);
   }
 
   /** Sets the server's link up or down. Unlike a partition, a link that is down fails immediately. */

@@ -1,6 +1,6 @@
 /** The clients of the outage scenario. Each call returns 'ok', or what was wrong with the response. */
 
-import { Resolver } from 'node:dns/promises';
+import { NODATA, NOTFOUND, Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { buildQuery, plainAnswer } from '../../../shared/dns/testing/fake-catalog.ts';
@@ -17,10 +17,16 @@ const DNS_TIMEOUT_MS = 5000;
 /** Longer than the gateway's retry deadline. */
 const HTTP_TIMEOUT_MS = 40_000;
 
-export function send(method: string, path: string, token: string, body?: unknown): Promise<Response> {
+export function send(
+  method: string,
+  path: string,
+  token: string,
+  body?: unknown,
+  headers = {},
+): Promise<Response> {
   return fetch(GATEWAY_URL + path, {
     method,
-    headers: { 'X-Consul-Token': token },
+    headers: { 'X-Consul-Token': token, ...headers },
     body: body === undefined ? null : JSON.stringify(body),
     signal: AbortSignal.timeout(HTTP_TIMEOUT_MS),
   });
@@ -35,11 +41,16 @@ export async function outcomeOf(pending: Promise<Response>, ...expected: readonl
 }
 
 export async function lookUpOverUdp({ name, address }: Service): Promise<string> {
-  // A new resolver has no cache.
-  const resolver = new Resolver({ timeout: DNS_TIMEOUT_MS, tries: 1 });
-  resolver.setServers([`127.0.0.1:${DNS_PORT}`]);
-  const found = await resolver.resolve4(`${name}.service.consul`);
+  const found = await resolveOverUdp(`${name}.service.consul`, `127.0.0.1:${DNS_PORT}`);
   return found.join() === address ? 'ok' : 'wrong answer';
+}
+
+/** Like `resolveOverUdp`, but returns no address for a name that has none. */
+export function addressesOverUdp(name: string, server: string): Promise<string[]> {
+  return resolveOverUdp(name, server).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== NOTFOUND && error.code !== NODATA) throw error;
+    return [];
+  });
 }
 
 export async function lookUpOverTcp(service: Service): Promise<string> {
@@ -68,6 +79,13 @@ export async function lookUpOverHttp(service: Service, token: string): Promise<s
     signal: AbortSignal.timeout(DNS_TIMEOUT_MS),
   });
   return response.ok ? verdictOn(await response.bytes(), service) : `status ${response.status}`;
+}
+
+function resolveOverUdp(name: string, server: string): Promise<string[]> {
+  // A new resolver has no cache.
+  const resolver = new Resolver({ timeout: DNS_TIMEOUT_MS, tries: 1 });
+  resolver.setServers([server]);
+  return resolver.resolve4(name);
 }
 
 function queryFor({ name }: Service): Uint8Array {

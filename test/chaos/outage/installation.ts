@@ -16,12 +16,17 @@ export const AGENTS = [...SERVERS, 3, 4];
 export const GATEWAY_URL = 'http://127.0.0.1:8500';
 export const DNS_PORT = 8600;
 
+export function nameOf(agent: number): string {
+  return SERVERS.includes(agent) ? `server${agent + 1}` : `client${agent + 1 - SERVERS.length}`;
+}
+
 export class Installation {
   readonly #folder = mkdtempSync(join(tmpdir(), 'proconsul-outage-'));
   readonly #network: Network;
   readonly #logs: string | undefined;
   readonly #agents = new Map<number, LocalProcess>();
   readonly #https: Agent;
+  readonly #otherGateways: LocalProcess[] = [];
   #gateway: LocalProcess | undefined;
 
   /** @param logs the directory for one log file per process */
@@ -39,9 +44,9 @@ export class Installation {
     return readFileSync(join(this.#folder, `${name}.token`), 'utf8').trim();
   }
 
-  startAgent(agent: number): void {
+  startAgent(agent: number, ...flags: string[]): void {
     const isServer = SERVERS.includes(agent);
-    const name = isServer ? `server${agent + 1}` : `client${agent + 1 - SERVERS.length}`;
+    const name = nameOf(agent);
     const args = [
       AGENT_PROGRAM,
       'agent',
@@ -49,6 +54,7 @@ export class Installation {
       `-data-dir=${join(this.#folder, 'data', name)}`,
       `-node=${name}`,
       '-retry-interval=1s',
+      ...flags,
     ];
     const wrapper = ['ip', 'netns', 'exec', this.#network.namespaceOf(agent)];
     this.#agents.set(agent, startProcess({ name, args, wrapper, onOutput: this.#logTo(name) }));
@@ -65,16 +71,19 @@ export class Installation {
 
   /** Adds to `gateway.env` only what Compose adds for DNS, and a second process. */
   startGateway(): void {
-    this.#gateway = startProcess({
-      name: 'gateway',
-      args: [GATEWAY_PROGRAM, '-config-file', join(this.#folder, 'gateway/gateway.env')],
-      env: {
-        GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT}`,
-        GATEWAY_DNS_TOKEN: this.token('discovery'),
-        GATEWAY_PROCESSES: '2',
-      },
-      onOutput: this.#logTo('gateway'),
-    });
+    this.#gateway = this.#startGateway('gateway', { GATEWAY_PROCESSES: '2' });
+  }
+
+  /** @param offset is added to the ports of the first gateway */
+  startOtherGateway(offset: number, dnsConfig: string): void {
+    const name = `gateway${offset + 1}`;
+    const env = {
+      GATEWAY_LISTEN: `127.0.0.1:${Number(new URL(GATEWAY_URL).port) + offset}`,
+      GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT + offset}`,
+      GATEWAY_DNS_CONFIG: dnsConfig,
+      GATEWAY_STATE_DIR: join(this.#folder, 'data', name),
+    };
+    this.#otherGateways.push(this.#startGateway(name, env));
   }
 
   /** Simulates a crash, so the gateway saves nothing on its way out. Its workers exit with the primary. */
@@ -97,10 +106,23 @@ export class Installation {
   async stop(): Promise<void> {
     await Promise.all([
       this.killGateway(),
-      ...[...this.#agents.values()].map((each) => each.stop('SIGKILL')),
+      ...[...this.#agents.values(), ...this.#otherGateways].map((each) => each.stop('SIGKILL')),
     ]);
     await this.#https.destroy();
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 3 });
+  }
+
+  #startGateway(name: string, env: Readonly<Record<string, string>>): LocalProcess {
+    return startProcess({
+      name,
+      args: [GATEWAY_PROGRAM, '-config-file', join(this.#folder, 'gateway/gateway.env')],
+      env: {
+        GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT}`,
+        GATEWAY_DNS_TOKEN: this.token('discovery'),
+        ...env,
+      },
+      onOutput: this.#logTo(name),
+    });
   }
 
   #logTo(name: string): (text: string) => void {
