@@ -65,7 +65,7 @@ test('opens on failure, reopens after a failed trial and recovers with slow star
   `);
 });
 
-test('backs off exponentially up to 4 s and counts simultaneous failures once', () => {
+test('backs off exponentially up to 2 s and counts simultaneous failures once', () => {
   expect(
     transcript(`
       0 broken
@@ -85,11 +85,11 @@ test('backs off exponentially up to 4 s and counts simultaneous failures once', 
        499 broken    open until 500 (1), admits none
        500 broken    open until 1500 (2), admits none
       1500 broken    open until 3500 (3), admits none
-      3500 broken    open until 7500 (4), admits none
-      7500 broken    open until 11500 (5), admits none
-     15500 broken    open until 19500 (6), admits none
-     31500 broken    open until 35500 (7), admits none
-     61500 broken    open until 65500 (8), admits none"
+      3500 broken    open until 5500 (4), admits none
+      7500 broken    open until 9500 (5), admits none
+     15500 broken    open until 17500 (6), admits none
+     31500 broken    open until 33500 (7), admits none
+     61500 broken    open until 63500 (8), admits none"
   `);
 });
 

@@ -36,8 +36,8 @@ export type CircuitEvent = 'answered' | 'broken' | 'silent' | 'slow' | 'trial' |
 
 export const CLOSED: Circuit = { state: 'closed', timeouts: 0, recoveredAtMs: undefined };
 
-/** With a failed trial and the wait for a poll, the maximum keeps the return over a healed link within 10 s. */
-const OPEN_PERIOD: Backoff = { initialMs: 500, maxMs: 4000, jitter: [0.8, 1.2] };
+/** Replacing a dead connection takes up to 6 s. With the maximum and the wait for a poll, its agent returns within 10 s. */
+const OPEN_PERIOD: Backoff = { initialMs: 500, maxMs: 2000, jitter: [0.8, 1.2] };
 const SLOW_START_MS = 10_000;
 /** A single timeout does not eject an agent. */
 const MAX_TIMEOUTS = 3;
@@ -74,7 +74,7 @@ function onResponse(circuit: Circuit, nowMs: number): Circuit {
   return { state: 'closed', timeouts: 0, recoveredAtMs: nowMs };
 }
 
-/** Opens for 0.5 s, doubling up to 4 s, ± 20%. Failures while already open do not extend the backoff. */
+/** Opens for 0.5 s, doubling up to 2 s, ± 20%. Failures while already open do not extend the backoff. */
 function opened(circuit: Circuit, nowMs: number, jitter: number, isSlow: boolean): Circuit {
   if (circuit.state === 'open' && !circuit.isSlow && nowMs < circuit.untilMs) return circuit;
   const trips = circuit.state === 'closed' ? 1 : circuit.trips + 1;

@@ -72,7 +72,7 @@ export const cutGateways: Fault = async (world) => {
       ?.node ?? '';
   if (world.isSingleFault) await expectFinding(world, node, 'gateway-unreachable');
   for (const repair of repairs) repair();
-  // A gateway tries an ejected agent again within 36 s.
+  // The next fault may begin before or after the gateways have tried the ejected agents again.
   await cluster.sleep(between(random, 1000, 36_000));
 };
 
