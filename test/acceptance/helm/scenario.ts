@@ -49,9 +49,8 @@ async function installs(): Promise<void> {
   await sh(`kubectl create namespace proconsul
     kubectl label namespace proconsul pod-security.kubernetes.io/enforce=restricted`);
   appendFileSync('values.yaml', `${imageValues}servers:\n  antiAffinity: preferred\n`);
-  // `doctor` also exits with 1 for the test machine's own faults, such as a slow disk.
-  const report = await sh(`${install.trimEnd()} || true`);
-  assert.match(report, /^All is well|^[a-z-]+: proconsul-server/m);
+  const report = await sh(install);
+  assert.match(report, /^All is well/m);
   assert.doesNotMatch(report, /Not checked/);
   await until(`${connect.replace('curl', 'curl --fail')}`);
   token = await sh(`${connect} echo; echo $CONSUL_HTTP_TOKEN`).then((out) => out.split('\n').at(-1) ?? '');
@@ -141,6 +140,8 @@ async function createVolumes(prefix: string): Promise<void> {
       nodeAffinity: { required: { nodeSelectorTerms: [everywhere] } },
     };
     const volume = JSON.stringify({ apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name }, spec });
+    // In memory, because `doctor` would report the test machine's disk if it is slow or nearly full.
+    await sh(`mount --mkdir -t tmpfs -o mode=755 tmpfs ${spec.local.path}`);
     await sh(`mkdir -p ${spec.local.path}/lost+found; echo '${volume}' | kubectl create -f -`);
   }
 }
