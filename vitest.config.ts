@@ -1,4 +1,8 @@
 import { defineConfig } from 'vitest/config';
+import { fileTimes } from './test/file-times.ts';
+
+/** The product's main job on a secured cluster behind the gateway: the part of `npm test` that spawns processes. */
+const SMOKE = ['test/e2e/core-workflow.test.ts'];
 
 /** Tests that spawn processes. */
 const E2E = [
@@ -16,7 +20,19 @@ const ACCEPTANCE = [
   'test/sim/{world,reachability/reachability}.test.ts',
 ];
 
+/** Scenarios that allow no failed request while they inject faults, and therefore run one at a time. */
+const FAULTS = ['test/acceptance/{broken-links,cut-links,outage}.test.ts', 'test/e2e/chaos.test.ts'];
+
 const globalSetup = 'test/e2e/global-setup.ts';
+const withProcesses = { globalSetup, setupFiles: 'test/e2e/setup.ts' };
+// Installations take minutes with a cold package cache.
+const withInstallations = {
+  globalSetup,
+  setupFiles: 'test/acceptance/setup.ts',
+  testTimeout: 900_000,
+  hookTimeout: 900_000,
+};
+const timesFile = process.env.PROCONSUL_TEST_TIMES;
 
 export default defineConfig({
   test: {
@@ -26,33 +42,31 @@ export default defineConfig({
     expect: { poll: { timeout: 120_000 } },
     // May exceed the core count, because e2e tests mostly wait.
     maxWorkers: 4,
+    ...(timesFile !== undefined && { reporters: ['default', fileTimes(timesFile)] }),
     tags: [
       {
         name: 'long',
-        description: 'Simulates, fuzzes or fills memory for long; not in `npm run test:quick`.',
+        description: 'Simulates, fuzzes or fills memory for long; not in `npm test`.',
       },
     ],
     projects: [
+      { extends: true, test: { name: 'smoke', include: SMOKE, ...withProcesses } },
       {
         extends: true,
-        test: {
-          name: 'e2e',
-          include: E2E,
-          exclude: ACCEPTANCE,
-          globalSetup,
-          setupFiles: 'test/e2e/setup.ts',
-        },
+        test: { name: 'e2e', include: E2E, exclude: [...SMOKE, ...ACCEPTANCE], ...withProcesses },
+      },
+      {
+        extends: true,
+        test: { name: 'acceptance', include: ACCEPTANCE, exclude: FAULTS, ...withInstallations },
       },
       {
         extends: true,
         test: {
-          name: 'acceptance',
-          include: ACCEPTANCE,
-          globalSetup,
-          setupFiles: 'test/acceptance/setup.ts',
-          // Installations take minutes with a cold package cache.
-          testTimeout: 900_000,
-          hookTimeout: 900_000,
+          name: 'faults',
+          include: FAULTS,
+          maxWorkers: 1,
+          sequence: { groupOrder: 1 },
+          ...withInstallations,
         },
       },
       {

@@ -11,8 +11,19 @@ permissions:
 
 jobs:
   linux:
+    name: ${{ matrix.suites }} ${{ matrix.shard }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - suites: source test go-client
+          - suites: slow
+          - suites: faults
+          - { suites: acceptance, shard: 1/3 }
+          - { suites: acceptance, shard: 2/3 }
+          - { suites: acceptance, shard: 3/3 }
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
@@ -23,15 +34,26 @@ jobs:
         with:
           micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
           init-shell: none
+      # The pinned peers and the builds of earlier releases.
+      - uses: actions/cache@v4
+        with:
+          path: .cache
+          key: peers-${{ hashFiles('.ci/run', 'test/releases.ts', 'test/acceptance/programs/spring/**', 'test/go-client/**/go.sum') }}
+          restore-keys: peers-
       # .ci/run needs Debian, and its tests create network namespaces and containers.
       # /tmp is a volume because those containers cannot stack overlayfs on overlayfs.
       # The Helm test creates its cgroup below the root, the only one that has both processes and controllers to pass on.
-      - name: Run all checks
+      - name: Run the suites
+        env:
+          SUITES: ${{ matrix.suites }}
+          SHARD: ${{ matrix.shard }}
         run: |
-          docker run --rm --init --privileged --cgroupns host --env CI --volume /tmp --tmpfs /run:exec \
+          docker run --rm --init --privileged --cgroupns host --env CI --env SUITES --env SHARD --volume /tmp --tmpfs /run:exec \
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" \
             --volume "$PWD:/src" --workdir /src node:26-bookworm \
-            sh -c 'git config --global safe.directory "*" && .ci/run'
+            sh -c 'git config --global safe.directory "*" && .ci/run $SUITES'
+      # The container's root owns the files, and the cache action runs as the runner's user.
+      - run: sudo chown -R "$USER" .cache
 
   smoke:
     strategy:

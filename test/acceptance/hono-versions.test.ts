@@ -61,11 +61,13 @@ const token = '${TOKEN}';
 const gateway = createGateway({ nodes: ['${agent.url}'], token, logLevel: 'err' });
 const app = new Hono().use(etag(), compress());
 `;
+const JEST = 'jest@30.5.2';
 const MOUNT = "app.route('/registry', gateway.app);\n";
 
+// The first case deliberately installs the newest release. Every other peer of the tests is pinned.
 describe.each([
-  { hono: 'hono@latest', others: ['other-hono@npm:hono@4'] },
-  { hono: 'hono@4', others: ['jest'] },
+  { hono: 'hono@latest', others: ['other-hono@npm:hono@4.13.28'] },
+  { hono: 'hono@4.13.28', others: [JEST] },
 ])('beside $hono', ({ hono, others }) => {
   const project = join(folder.path, hono);
   const write = (name: string, source: string) => writeFileSync(join(project, name), source);
@@ -75,7 +77,7 @@ describe.each([
   beforeAll(async () => {
     mkdirSync(project);
     write('package.json', '{}');
-    await run(project, 'npm', 'install', '--no-audit', tarball, hono, 'typescript@5', ...others);
+    await run(project, 'npm', 'install', '--no-audit', tarball, hono, 'typescript@5.9.3', ...others);
   });
 
   test("the manual's example type-checks and runs", async () => {
@@ -113,11 +115,11 @@ describe.each([
       Promise.resolve(app.request('/registry/v1/status/leader')).then(({ status }) => console.log(status)).then(gateway.close);`,
     );
     // Hono 5 has only ES modules, which node16 does not let CommonJS import.
-    await compile('--module', hono === 'hono@4' ? 'node16' : 'nodenext', 'common.cts');
+    await compile('--module', hono === 'hono@latest' ? 'nodenext' : 'node16', 'common.cts');
     expect(await run(project, 'node', 'common.cjs')).toBe('200');
   });
 
-  if (others.includes('jest'))
+  if (others.includes(JEST))
     test('Jest can require the gateway', async () => {
       write(
         'gateway.test.js',

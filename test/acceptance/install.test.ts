@@ -58,7 +58,7 @@ describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('in
   beforeAll(async () => {
     await run(22, folder.path, 'git', 'clone', '--quiet', ROOT, clone);
     tarball = join(clone, await run(22, clone, 'npm', 'pack', '--silent'));
-    await run(22, project, 'npm', 'install', tarball, 'typescript@5');
+    await run(22, project, 'npm', 'install', tarball, 'typescript@5.9.3');
     cpSync(join(clone, 'docs/examples'), project, { recursive: true });
   });
 
@@ -115,7 +115,7 @@ describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('in
     };
 
     beforeAll(async () => {
-      await run(26, tools, 'npm', 'install', 'npm@12');
+      await run(26, tools, 'npm', 'install', 'npm@12.2.3');
       expect(await shell(tools, 'npm --version')).toMatch(/^12\./);
     });
 
