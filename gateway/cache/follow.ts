@@ -92,10 +92,7 @@ export function follow(options: FollowOptions): () => void {
     const found = indexOf(response);
     if (response.status >= 500 || response.status === 429) throw failed(response);
     if (found === undefined || (response.status !== 200 && response.status !== 404)) return refuse(response);
-    const isEarly = minIndex > 0 && found === index && tookMs <= waitMs / 2;
-    // A server also ends its blocking queries when it loses the leader.
-    const hasLeader = headerOf(response.headers, 'x-consul-knownleader') !== 'false';
-    earlyReturns = isEarly ? (hasLeader ? earlyReturns + 1 : 1) : 0;
+    earlyReturns = minIndex > 0 && found === index && tookMs <= waitMs / 2 ? earlyReturns + 1 : 0;
     if (earlyReturns > MAX_EARLY_RETURNS) return refuse(response);
     // A lower index means a lagging agent or a restore. A read from the leader settles which.
     needsLeader = found < index && !needsLeader && mayBeStale(options.target);
