@@ -71,6 +71,14 @@ describe('a watch', () => {
     expect(live.value).toBe('two');
   });
 
+  test('shows a change that came without a new index', async () => {
+    const live = watch();
+    await last().respond('one', 7);
+    await env.clock.advanceAsync(1000);
+    await last().respond('two', 7);
+    expect(live.value).toBe('two');
+  });
+
   test('polls if blocking is not allowed', async () => {
     mayWait = false;
     watch();

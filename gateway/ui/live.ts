@@ -47,6 +47,7 @@ export function watchLive<T>(options: LiveOptions<T>): Live<T> {
   const { env, call, onChange } = options;
   let current: AbortController | undefined;
   let isClosed = false;
+  let shownText: string | undefined;
   const state: { -readonly [K in 'value' | 'error' | 'retryAtMs' | 'isLeaderKnown']: Live<T>[K] } = {
     value: options.initial,
     error: undefined,
@@ -73,11 +74,10 @@ export function watchLive<T>(options: LiveOptions<T>): Live<T> {
       },
       onReply([response, sentIndex]) {
         const { index, text } = response;
-        // An unchanged index means that the blocking query timed out, so there is nothing new to render.
-        if (index !== sentIndex) {
-          state.value = options.read(response);
-          state.isLeaderKnown = response.isLeaderKnown;
-        }
+        // A blocking query that times out usually has nothing new to render.
+        if (index !== sentIndex || text !== shownText) state.value = options.read(response);
+        shownText = text;
+        state.isLeaderKnown = response.isLeaderKnown;
         state.error = undefined;
         state.retryAtMs = undefined;
         onChange();

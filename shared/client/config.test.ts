@@ -39,6 +39,17 @@ test.each(Object.keys(SCHEMAS))('%s converts values, and only valid changes are 
   expect(await updates).toEqual([{ db: { port: 2 } }]);
 });
 
+test('a change without a new index is loaded', async () => {
+  const states = ['1', '2'].map((value) => ({
+    status: 200,
+    index: '5',
+    body: entriesOf({ 'app/a': value }),
+  }));
+  const { env, config } = await follow({}, ...states);
+  await elapse(env, 1000);
+  expect(config.value).toEqual({ a: '2' });
+});
+
 test('an outage and a denial keep the value, and a late loop gets the latest', async () => {
   const states = [
     { 'app/a': '1' },

@@ -97,11 +97,14 @@ export async function liveConfig<T>(
     });
 
     async function follow(prefix: string): Promise<void> {
+      let loadedText = '';
       // Reloading is part of the read, so that the watch retries its failures too.
       const read = async (each: ReadOptions) => {
         const answer = await readEntries<KvEntry>(calls, prefixPath(prefix), { recurse: true }, each);
         if (answer.index === 0n) throw new Error(`the response for ${prefix} has no X-Consul-Index header`);
-        if (answer.index !== each.index) await reload(answer.value);
+        const text = renderJson(answer.value, false);
+        if (answer.index !== each.index || text !== loadedText) await reload(answer.value);
+        loadedText = text;
         readFailures.delete(prefix);
         return answer;
       };

@@ -36,6 +36,13 @@ describe('a watch', () => {
     ]);
   });
 
+  test('yields a value that has changed without its index', async () => {
+    const bodies = ['a', 'a', 'b'].map((value) => ({ index: '5', body: entry(value) }));
+    const { changes } = watching([...bodies, { index: '6', body: entry('c') }]);
+    (await changes.next()).value.value.Value = 'changed by the caller';
+    expect((await changes.next()).value.value.Value).toBe(btoa('b'));
+  });
+
   test('yields the state after the index goes backwards and blocks on the new index', async () => {
     const { server, changes } = watching([
       { index: '90', body: entry('old') },

@@ -2,6 +2,7 @@
 
 import { blockingLoop } from '../blocking-loop.ts';
 import type { Env } from '../env.ts';
+import { renderJson } from '../json.ts';
 import { type BackoffOptions, backoffOf, rateLimiter } from './pacing.ts';
 import { type Answer, type ReadOptions, RequestError } from './transport.ts';
 
@@ -21,7 +22,7 @@ export interface WatchOptions extends Omit<ReadOptions, 'index'> {
 export const LIVE_WATCH = { waitMs: 30_000, backoff: { maxMs: 5000 } } as const;
 
 /**
- * Yields the first response and each later one with a different index, until the caller leaves the loop or
+ * Yields the first response and each later one with a different index or value, until the caller leaves the loop or
  * aborts `signal`.
  *
  * @param mayRetry selects the errors that are retried with backoff; the others are thrown
@@ -36,6 +37,7 @@ export async function* watch<T>(
   const backoff = backoffOf(delays);
   const nextTurn = rateLimiter(env, minIntervalMs, signal);
   let yieldedIndex: bigint | undefined;
+  let yieldedText = '';
   let wasRefused = false;
   const responses = blockingLoop<Answer<T>, bigint, Answer<T>>(env, {
     signal,
@@ -47,7 +49,10 @@ export async function* watch<T>(
       return read({ ...options, index });
     },
     onReply(response) {
-      const isNew = response.index !== yieldedIndex;
+      // Permissions, or a cache that missed a change, can alter the value alone.
+      const text = renderJson(response.value, false);
+      const isNew = response.index !== yieldedIndex || text !== yieldedText;
+      yieldedText = text;
       // An overloaded server may refuse only the queries that block.
       const keepsBackoff = wasRefused && !isNew;
       wasRefused = false;
