@@ -88,7 +88,12 @@ export class FloatingCoordinator {
   constructor(parts: LeaderContext) {
     this.#o = parts;
     this.#mailboxes = new Mailboxes(parts.env);
-    this.#relocator = new Relocator(parts, this.#mailboxes, this.#findings);
+    this.#relocator = new Relocator(
+      parts,
+      this.#mailboxes,
+      this.#findings,
+      (node) => this.#hostOf(node)?.isDraining === true,
+    );
   }
 
   start(): void {

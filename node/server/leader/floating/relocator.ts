@@ -5,7 +5,7 @@ import { toConsulError } from '../../../../shared/errors.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import type { FloatingCheck, FloatingMove } from '../../../../shared/model/floating.ts';
 import { floatingAssign } from '../../../rpc/endpoints.ts';
-import { isWorse, SECOND_OPINION_MS, type Task } from '../../../rpc/floating-messages.ts';
+import { isWorse, type Observation, SECOND_OPINION_MS, type Task } from '../../../rpc/floating-messages.ts';
 import { nameKey } from '../../../state/byte-text.ts';
 import { currentParts } from '../../../state/floating-records.ts';
 import { isSameData } from '../../../state/interning.ts';
@@ -24,13 +24,20 @@ export class Relocator {
   readonly #o: LeaderContext;
   readonly #mailboxes: Mailboxes;
   readonly #findings: LinkFindings;
+  readonly #isDraining: (node: string) => boolean;
   readonly #moves = new Map<string, Promise<boolean>>();
   /** The moves between the release of their TTL checks and their commit. */
   readonly #handovers = new Map<string, Promise<boolean>>();
   readonly #uncommitted: { readonly move: FloatingMove; readonly done: (isMoved: boolean) => void }[] = [];
   #isCommitting = false;
 
-  constructor(parts: LeaderContext, mailboxes: Mailboxes, findings: LinkFindings) {
+  constructor(
+    parts: LeaderContext,
+    mailboxes: Mailboxes,
+    findings: LinkFindings,
+    isDraining: (node: string) => boolean,
+  ) {
+    this.#isDraining = isDraining;
     this.#o = parts;
     this.#mailboxes = mailboxes;
     this.#findings = findings;
@@ -85,10 +92,22 @@ export class Relocator {
       if (result === undefined) return false;
       const isPassed = !isWorse(result.status, check.Status);
       if (isPassed) this.#findings.agreed(node, check.CheckID);
+      else if (await this.#failsOnDrainingOwner(record, definition, result.status)) return true;
       else this.#findings.disagreed(node, check.CheckID, this.#o.env.clock.monotonicMs());
       return isPassed;
     });
     return (await Promise.all(trials)).every(Boolean);
+  }
+
+  /** An instance that has just failed does so on every agent, which must neither hold up a drain nor count against one. */
+  async #failsOnDrainingOwner(
+    { node }: FloatingRecord,
+    definition: CheckDefinition | null,
+    status: Observation['status'],
+  ): Promise<boolean> {
+    if (!this.#isDraining(node)) return false;
+    const own = await this.#mailboxes.ask(node, probeTask(definition, false), probeLimitMs(definition));
+    return own !== undefined && !isWorse(status, own.status);
   }
 
   /** A move takes its statuses from the catalog, so the catalog must have each TTL check's last update. */
