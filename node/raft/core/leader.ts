@@ -142,6 +142,8 @@ export function tickLeader(state: CoreState, leadership: Leadership): void {
   if (!wasPaused && state.nowMs - contact >= timing.electionMs + (timing.replyGraceMs ?? 0)) {
     state.outbox.notice({ kind: 'lost-quorum', term: state.term });
     becomeFollower(state, state.term, undefined);
+    // Another server may have led since, so `max_stale` counts from there.
+    state.lastLeaderContactMs = contact;
     return;
   }
   if (leadership.transfer !== undefined && state.nowMs >= leadership.transfer.deadlineMs) {
