@@ -94,7 +94,7 @@ export function outcomeOf(thrown: unknown): Exclude<Outcome, 'done'> {
 
 /** The catalog rejected a check because its service is not registered. */
 export function isMissingService(thrown: unknown): boolean {
-  return toConsulError(thrown).message.includes('Missing service registration');
+  return /Unknown service ID '.*' for check ID/s.test(toConsulError(thrown).message);
 }
 
 /** The floating service is placed on another agent or under another generation. */

@@ -121,7 +121,8 @@ export class FakeBackend implements Backend {
     const checks = [...(request.Checks ?? []), ...(request.Check === null ? [] : [request.Check])];
     for (const check of checks) {
       const service = this.services.get(check.ServiceID);
-      if (check.ServiceID !== '' && service === undefined) throw refused('Missing service registration');
+      if (check.ServiceID !== '' && service === undefined)
+        throw refused(`Unknown service ID '${check.ServiceID}' for check ID '${check.CheckID}'`);
       this.checks.set(check.CheckID, {
         ...check,
         ServiceName: service?.Service ?? '',
