@@ -244,7 +244,7 @@ class RemoteBackend implements ClientBackend {
         }
         if (isTransportFailure(error)) this.#onServerFailed(server.address, method, error);
         // This server alone may be cut off from the leader.
-        else if (error.code === 'no-leader') this.#servers.failed(server.address);
+        else if (error.code === 'no-leader') this.#route.suspect();
         hold.checkRetry(error, retryAs);
       }
       attempts++;
@@ -293,8 +293,7 @@ class RemoteBackend implements ClientBackend {
   #armRebalance(): void {
     const delayMs = REBALANCE_MIN_MS + this.#o.env.random.next() * REBALANCE_SPREAD_MS;
     this.#rebalanceTimer = this.#o.env.clock.setTimer(delayMs, () => {
-      this.#servers.rebalance();
-      void this.#route.ready();
+      void this.#route.rebalance();
       this.#armRebalance();
     });
   }

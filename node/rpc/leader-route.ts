@@ -1,6 +1,6 @@
 /** Keeps a client agent on a server through which it reaches the leader. */
 
-import { type Env, pause } from '../../shared/env.ts';
+import { type Env, pause, randomInt } from '../../shared/env.ts';
 import { toConsulError } from '../../shared/errors.ts';
 import type { ReadMeta } from './backend.ts';
 import { catalogNodeServices, statusLeader } from './endpoints.ts';
@@ -76,9 +76,20 @@ export class LeaderRoute {
     return this.#confirmation?.promise;
   }
 
-  /** Checks the route, because a request has taken `SLOW_MS`. */
+  /** Checks the route, because a request has taken `SLOW_MS` or found no leader. */
   suspect(): void {
     if (this.#options.servers.size > 1) void this.#find(SLOW_MS);
+  }
+
+  /** Moves to a random server if that reaches the leader, which spreads the load again after restarts. Never rejects. */
+  async rebalance(): Promise<void> {
+    const { env, servers } = this.#options;
+    const rank = randomInt(env.random, servers.size);
+    const address = servers.addresses()[rank];
+    if (rank === 0 || address === undefined || !(await this.#reachesLeader(address, this.#stop.signal)))
+      return;
+    servers.prefer(address);
+    this.#watchCurrent();
   }
 
   stop(): void {

@@ -1,4 +1,4 @@
-/** A client agent's server selection: sticky until a failure, with periodic rebalancing. */
+/** A client agent's server selection: sticky until a failure or another choice. */
 
 import { type Env, randomInt, shuffle } from '../../shared/env.ts';
 import type { ServerMember } from './server-members.ts';
@@ -58,10 +58,5 @@ export class ServerRotation {
   prefer(address: string): void {
     const rank = this.#order.findIndex((server) => server.address === address);
     if (rank > 0) this.#order = [...this.#order.slice(rank), ...this.#order.slice(0, rank)];
-  }
-
-  /** Shuffles the servers, which spreads the load again after restarts. */
-  rebalance(): void {
-    shuffle(this.#env.random, this.#order);
   }
 }

@@ -41,6 +41,36 @@ async function report(cluster, verb, status) {
   return cluster.nowMs - startMs;
 }
 
+test('a changed check brings back an instance that was removed from the catalog', () =>
+  SecuredCluster.run(async (cluster) => {
+    await registerEverywhere(cluster);
+    await cluster.ok('PUT', 'catalog/deregister', { body: { Node: 'client1', ServiceID: 'client1' } });
+    await cluster.ok('PUT', 'agent/check/fail/service:client1', { via: 'client1' });
+    await cluster.sleep(1000);
+    expect(await statusOf(cluster, 'client1')).toBe('critical');
+  }));
+
+test('a client agent stays on the only server that it reaches, although that has no leader', () =>
+  SecuredCluster.run(async (cluster) => {
+    const [leader, [reachable, other]] = [leaderOf(cluster), followersOf(cluster)];
+    cut(cluster, leader, reachable);
+    for (const server of [leader, other]) cut(cluster, 'client1', server);
+    await cluster.sleep(20_000);
+    for (const endMs = cluster.nowMs + 400_000; cluster.nowMs < endMs; await cluster.sleep(1000)) {
+      const startMs = cluster.nowMs;
+      await cluster.ok('GET', 'catalog/services?stale', { via: 'client1' });
+      expect(cluster.nowMs - startMs).toBeLessThan(100);
+    }
+  }));
+
+test('a deposed leader counts its last contact from the last response of a quorum', () =>
+  SecuredCluster.run(async (cluster) => {
+    const leader = leaderOf(cluster);
+    for (const follower of followersOf(cluster)) cut(cluster, leader, follower);
+    await cluster.sleep(15_000);
+    expect(cluster.agent(leader).server.raft.status().lastContactMs).toBeGreaterThan(14_900);
+  }));
+
 const LINKS = {
   'the leader and its first follower': (cluster) => [leaderOf(cluster), followersOf(cluster)[0]],
   'the leader and its second follower': (cluster) => [leaderOf(cluster), followersOf(cluster)[1]],
