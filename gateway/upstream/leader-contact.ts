@@ -64,7 +64,7 @@ export function startLeaderProbes(options: LeaderProbeOptions): Timer {
     if (hasLeader && isCutOff(node, nowMs)) logger.info('agent has a leader again', { node: node.name });
     if (hasLeader || !poller.hasLeader()) node.cutOffUntilMs = Number.NEGATIVE_INFINITY;
     if (!hasLeader && node.isLeader) await poller.refresh();
-    // Followers also lose a leader that has failed, so it has to confirm its office in the same round.
+    // Followers also lose a leader that has failed, so it has to confirm its leadership in the same round.
     const leader = pool.leader(clock.monotonicMs());
     const isConfirmed = leader === undefined ? [...reports.values()].includes(true) : reports.get(leader);
     if (!isConfirmed || !poller.hasLeader()) return;
