@@ -77,7 +77,15 @@ export async function throughCache(
     staleIfErrorMs,
   });
   const age = String(Math.floor(found.ageMs / 1000));
-  return { reply: found.reply, headers: found.isHit ? ['X-Cache', 'HIT', 'Age', age] : ['X-Cache', 'MISS'] };
+  if (!found.isHit) return { reply: found.reply, headers: ['X-Cache', 'MISS'] };
+  return { reply: withLeaderContact(request, found.reply), headers: ['X-Cache', 'HIT', 'Age', age] };
+}
+
+/** A server notices the loss of the leader long before the blocking query that refreshes the response fails. */
+function withLeaderContact({ context }: HttpRequest, reply: JsonReply): JsonReply {
+  const lastContactMs = context.dependencies.backend.leaderlessMs?.();
+  if (lastContactMs === undefined) return reply;
+  return { ...reply, meta: { ...reply.meta, knownLeader: false, lastContactMs } };
 }
 
 /** Makes a streamed body reusable, since a cached response has many readers. */

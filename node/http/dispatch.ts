@@ -110,7 +110,13 @@ export function createDispatcher(
         else {
           // Disable worker caching while requests are logged, because only the main thread logs them.
           const sent = isLogged && reply.stamp !== undefined ? { ...reply, stamp: undefined } : reply;
-          sendReply(incoming, response, closingWhenDone(sent), rules.headers, true);
+          sendReply(
+            incoming,
+            response,
+            closingWhenDone(reportingLostLeader(request, sent)),
+            rules.headers,
+            true,
+          );
         }
       } catch (error) {
         // For example, an invalid configured header. Fail this request without crashing the agent.
@@ -130,6 +136,13 @@ export function createDispatcher(
     } catch (error) {
       respond(failureReply(error));
     }
+  }
+
+  /** A stale read shows that its server has lost the leader, even if the endpoint has no query metadata. */
+  function reportingLostLeader({ rawQuery }: HttpRequest, reply: Reply): Reply {
+    if (!STALE_PARAMETER.test(rawQuery) || dependencies.backend.leaderlessMs?.() === undefined) return reply;
+    if (reply.headers.includes('X-Consul-Knownleader')) return reply;
+    return { ...reply, headers: [...reply.headers, 'X-Consul-Knownleader', 'false'] };
   }
 
   /** Disables keep-alive during shutdown. */
@@ -152,6 +165,8 @@ export function createDispatcher(
 
   return { dispatch, count };
 }
+
+const STALE_PARAMETER = /(?:^|&)(?:max_)?stale(?:[=&]|$)/;
 
 /** Gateways send the original client address in this header. Spoofing it can only restrict access further. */
 const CLIENT_ADDRESS_HEADER = 'x-proconsul-client-address';

@@ -96,6 +96,9 @@ export interface Backend {
     token: string,
   ): Promise<JsonReply | undefined>;
 
+  /** The milliseconds since this server's last leader contact, while it knows no leader. Servers only. */
+  leaderlessMs?(): number | undefined;
+
   write<Args, Result>(
     endpoint: WriteEndpoint<Args, Result>,
     args: Args,

@@ -267,6 +267,11 @@ class RunningServer implements Server {
     return this.#running?.core.reads.shared(endpoint.name, args, token);
   }
 
+  leaderlessMs(): number | undefined {
+    const contact = this.#running?.core.leadership.contact();
+    return contact?.knownLeader === false ? Math.trunc(contact.ms ?? 0) : undefined;
+  }
+
   async write<Args, Result>(
     endpoint: WriteEndpoint<Args, Result>,
     args: Args,

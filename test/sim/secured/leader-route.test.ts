@@ -1,6 +1,7 @@
 /** The time bounds of agents' routes to the leader, with one link cut. */
 
 import { describe, expect, test } from 'vitest';
+import { headerOf } from '../../../gateway/http/message.ts';
 import { sendQuery } from '../../../shared/dns/testing/fake-catalog.ts';
 import { CLIENTS, NODES, SERVERS, SecuredCluster } from './cluster.ts';
 
@@ -136,3 +137,39 @@ test.each([0, 1])('client agents leave follower %i within 2 s of its losing the 
       for (const via of CLIENTS) expect(await addresses(via), via).toEqual(Array(4).fill('10.1.0.2'));
   }),
 );
+
+test('a server that has lost the leader says so in `?cached` responses', () =>
+  SecuredCluster.run(async (cluster) => {
+    const [via] = followersOf(cluster);
+    const contact = async () => {
+      const { headers } = await cluster.call('GET', 'catalog/services?cached', { via });
+      return [
+        headerOf(headers, 'x-consul-knownleader'),
+        Number(headerOf(headers, 'x-consul-lastcontact')) > 500,
+      ];
+    };
+    expect(await contact()).toEqual(['true', false]);
+    const heal = cut(cluster, leaderOf(cluster), via);
+    while (cluster.agent(via).server.raft.status().leader !== undefined) await cluster.sleep(10);
+    await cluster.sleep(100);
+    expect(await contact()).toEqual(['false', true]);
+    heal();
+    await cluster.eventually(async () => expect(await contact()).toEqual(['true', false]));
+  }));
+
+test('a server that has lost the leader says so in stale responses without query metadata', () =>
+  SecuredCluster.run(async (cluster) => {
+    const [via] = followersOf(cluster);
+    const paths = ['query/new/execute?stale', 'connect/intentions/check?source=a&destination=b&stale'];
+    const marks = () =>
+      Promise.all(
+        paths.map(async (path) =>
+          headerOf((await cluster.call('GET', path, { via })).headers, 'x-consul-knownleader'),
+        ),
+      );
+    expect(await marks()).toEqual([undefined, undefined]);
+    cut(cluster, leaderOf(cluster), via);
+    while (cluster.agent(via).server.raft.status().leader !== undefined) await cluster.sleep(10);
+    await cluster.sleep(100);
+    expect(await marks()).toEqual(['false', 'false']);
+  }));
