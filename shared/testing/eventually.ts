@@ -1,7 +1,7 @@
 /** Polling helpers with which tests wait for real sockets, files and processes, instead of fixed sleeps. */
 
 /** Long enough that only a hang reaches it, even on a heavily loaded machine. */
-const HANG_MS = 120_000;
+export const HANG_MS = 120_000;
 const MAX_POLL_INTERVAL_MS = 50;
 
 /** Thrown by a probe to stop polling when the condition can no longer become true. */

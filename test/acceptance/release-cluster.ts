@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
-import { AGENT_PROGRAM, GATEWAY_PROGRAM, portFlags } from '../../launch/pool.ts';
+import { AGENT_PROGRAM, type AgentPorts, GATEWAY_PROGRAM, portFlags } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { readArchive } from '../../node/server/snapshot/archive-reader.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -19,6 +19,8 @@ export const CURRENT: Build = { agent: AGENT_PROGRAM, gateway: GATEWAY_PROGRAM }
 export interface Machine {
   readonly name: string;
   readonly url: string;
+  /** Undefined for a gateway. */
+  ports?: AgentPorts;
   process?: LocalProcess;
   /** Stops the running process, if any, and starts this build. */
   run(build: Build, signal?: NodeJS.Signals): Promise<void>;
@@ -75,10 +77,12 @@ export class ReleaseCluster {
     );
     this.#gossipAddresses.push(`127.0.0.1:${serfLan}`);
     this.#httpsUrls.push(`https://127.0.0.1:${https}`);
-    const flags = [`-config-file=${file}`, ...portFlags({ http, dns, server, serfLan, serfWan })];
+    const ports = { http, dns, server, serfLan, serfWan };
+    const flags = [`-config-file=${file}`, ...portFlags(ports)];
     const agent = this.#machine(name, http, (build) =>
       startProcess({ name, args: [build.agent, 'agent', ...flags, ...moreFlags] }),
     );
+    agent.ports = ports;
     this.#agents.push(agent);
     return agent;
   }

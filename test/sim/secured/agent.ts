@@ -21,6 +21,7 @@ import type { JsonReply } from '../../../node/rpc/backend.ts';
 import { createClientBackend } from '../../../node/rpc/client-backend.ts';
 import type { Server } from '../../../node/server/options.ts';
 import { createServer } from '../../../node/server/server.ts';
+import { newBuiltInCa } from '../../../node/tls/authority.ts';
 import { DEFAULT_DNS_CONFIG } from '../../../shared/dns/config.ts';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import type { Env } from '../../../shared/env.ts';
@@ -45,6 +46,7 @@ interface Machine {
   readonly config: Config;
   readonly disk: SimulatedDisk;
   readonly createProbe: LocalAgentOptions['createProbe'];
+  readonly hasCa: boolean;
 }
 
 const UNCOUNTED = { add: (): void => {} };
@@ -79,7 +81,10 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
   return { host, nodeId, server, dns, local, disk };
 }
 
-async function startServer({ around, config, disk, env, host, lan }: Machine, log: Logger): Promise<Server> {
+async function startServer(
+  { around, config, disk, env, hasCa, host, lan }: Machine,
+  log: Logger,
+): Promise<Server> {
   const server = createServer({
     ...config,
     dataDir: 'data',
@@ -89,6 +94,7 @@ async function startServer({ around, config, disk, env, host, lan }: Machine, lo
     env,
     log,
     metrics: new Metrics(),
+    ...(hasCa && { newAuthority: async (spec) => newBuiltInCa(spec) }),
     onFatal(error) {
       if (host.isUp) throw error;
     },

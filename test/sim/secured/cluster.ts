@@ -16,7 +16,13 @@ import { type Clock, randomUuid, sleep } from '../../../shared/env.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { SeededRandom, SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { announceRestart, endProcess, type SimulationContext, USUAL_DISK_MS } from '../world/agents.ts';
-import { directAccess, Gateway, type HttpRequestText, type HttpResponseText } from '../world/gateways.ts';
+import {
+  directAccess,
+  Gateway,
+  type HttpRequestText,
+  type HttpResponseText,
+  type RawAccess,
+} from '../world/gateways.ts';
 import { Host } from '../world/host.ts';
 import { HTTP_PORT, HttpNetwork } from '../world/http.ts';
 import { Links } from '../world/links.ts';
@@ -55,6 +61,9 @@ export interface Call {
 export interface ClusterOptions {
   readonly seed?: number;
   readonly hasSecondGateway?: boolean;
+  readonly gatewaySettings?: Readonly<Record<string, string>>;
+  /** Enables the Connect CA and network coordinates. */
+  readonly hasAllFeatures?: boolean;
   /** Replaces the probes of all agents. */
   readonly probe?: (node: string, definition: CheckDefinition) => CheckProbe;
 }
@@ -135,11 +144,14 @@ export class SecuredCluster {
     return agent;
   }
 
+  /** The route to an agent or gateway. */
+  access(via: string): RawAccess {
+    return this.#gateways.get(via) ?? directAccess(this.#user, () => this.agent(via).host, this.#around);
+  }
+
   call(method: HttpRequestText['method'], path: string, call: Call = {}): Promise<HttpResponseText> {
     const { via = 'gateway', token = MANAGEMENT, body, headers = [] } = call;
-    const access =
-      this.#gateways.get(via) ?? directAccess(this.#user, () => this.agent(via).host, this.#around);
-    return access.call({
+    return this.access(via).call({
       method,
       target: `/v1/${path}`,
       headers: ['X-Consul-Token', token, ...headers],
@@ -200,6 +212,11 @@ export class SecuredCluster {
     const { exempt } = this.#around.oracle;
     if (isKept) exempt.add(this.agent(node).host);
     else exempt.delete(this.agent(node).host);
+  }
+
+  /** Ends a gateway's pending requests to an agent. Simulated HTTP has no keepalive that would. */
+  closeConnections(gateway: string, node: string): void {
+    this.#around.http.closeConnections(this.ipOf(gateway), this.ipOf(node));
   }
 
   /** The address of an agent or gateway. */
@@ -267,7 +284,7 @@ export class SecuredCluster {
     for (const name of this.#options.hasSecondGateway ? ['gateway', 'gateway2'] : ['gateway']) {
       const gateway = new Gateway(this.#newHost(name), this.#around, seeds);
       this.#gateways.set(name, gateway);
-      gateway.boot({ GATEWAY_TOKEN });
+      gateway.boot({ GATEWAY_TOKEN, ...this.#options.gatewaySettings });
     }
     await this.untilRouted();
   }
@@ -277,7 +294,9 @@ export class SecuredCluster {
     const former = this.#agents.get(node)?.host;
     const host = ((isServer || kept) && former) || this.#newHost(node);
     const env = host.boot();
-    const config = configOf(host, kept?.nodeId ?? randomUuid(this.#random), isServer);
+    const { hasAllFeatures = false } = this.#options;
+    const nodeId = kept?.nodeId ?? randomUuid(this.#random);
+    const config = { ...configOf(host, nodeId, isServer), disableCoordinates: !hasAllFeatures };
     if (kept !== undefined) announceRestart(host, this.#around);
     const tags = isServer
       ? serverTags(config.nodeId, config.ports.server, SERVERS.length)
@@ -294,7 +313,16 @@ export class SecuredCluster {
     const createProbe = this.#options.probe?.bind(undefined, node);
     this.#agents.set(
       node,
-      await startAgent({ around: this.#around, host, env, lan, config, disk, createProbe }),
+      await startAgent({
+        around: this.#around,
+        host,
+        env,
+        lan,
+        config,
+        disk,
+        createProbe,
+        hasCa: hasAllFeatures,
+      }),
     );
   }
 
@@ -361,7 +389,6 @@ function configOf({ ip, name }: Host, nodeId: string, isServer: boolean): Config
     taggedAddresses: { lan: ip },
     dataDir: undefined,
     bootstrapExpect: SERVERS.length,
-    disableCoordinates: true,
     enableScriptChecks: name === CLIENTS[0],
     autopilot: { ...autopilot, ServerStabilizationTime: 500 },
     acl: { ...acl, enabled: true, defaultPolicy: 'deny', tokens },

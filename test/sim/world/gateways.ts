@@ -22,7 +22,7 @@ import type { Host } from './host.ts';
 import { HTTP_PORT } from './http.ts';
 
 export interface HttpRequestText {
-  readonly method: 'GET' | 'PUT' | 'DELETE';
+  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   readonly target: string;
   readonly headers?: HeaderList;
   readonly body?: string | undefined;
@@ -45,8 +45,13 @@ export interface Access {
   call(request: HttpRequestText): Promise<HttpResponseText>;
 }
 
+/** An access that also delivers binary and streamed bodies. */
+export interface RawAccess extends Access {
+  open(request: HttpRequestText): Promise<UpstreamResponse>;
+}
+
 /** Clients run on the gateway's machine, so only the links to the agents can fail. */
-export class Gateway implements Access {
+export class Gateway implements RawAccess {
   readonly host: Host;
   readonly #context: SimulationContext;
   readonly #agents: readonly Host[];
@@ -87,6 +92,14 @@ export class Gateway implements Access {
   }
 
   call(request: HttpRequestText): Promise<HttpResponseText> {
+    return this.#send(request, textOf);
+  }
+
+  open(request: HttpRequestText): Promise<UpstreamResponse> {
+    return this.#send(request, (response) => response);
+  }
+
+  #send<T>(request: HttpRequestText, convert: (response: UpstreamResponse) => T): Promise<T> {
     const { host } = this;
     const app = this.#app;
     if (app === undefined) return Promise.reject(new NotSent('the gateway is down'));
@@ -111,8 +124,7 @@ export class Gateway implements Access {
         };
         Promise.resolve(app.fetch(lazyRequest(exchange, body), { [EXCHANGE]: exchange })).then((response) => {
           // Discard responses from a process that has since exited.
-          if (this.#waiting.delete(reject))
-            host.run(incarnation, () => resolve(textOf(whole(partsOf(response)))));
+          if (this.#waiting.delete(reject)) host.run(incarnation, () => resolve(convert(partsOf(response))));
         }, reject);
       });
     });
@@ -124,30 +136,33 @@ export class Gateway implements Access {
  *
  * @param agentNow returns the agent, which changes only if the previous one is permanently gone
  */
-export function directAccess(host: Host, agentNow: () => Host, { http }: SimulationContext): Access {
+export function directAccess(host: Host, agentNow: () => Host, { http }: SimulationContext): RawAccess {
   const transport = http.transportOf(host);
+  const send = async <T>(
+    request: HttpRequestText,
+    convert: (response: UpstreamResponse) => T,
+  ): Promise<T> => {
+    try {
+      const answer = await transport.send(`http://${agentNow().ip}:${HTTP_PORT}`, {
+        method: request.method,
+        target: request.target,
+        headers: request.headers ?? [],
+        body: bodyOf(request),
+        delivery: 'whole',
+        isBlockingQuery: false,
+        timeoutMs: 0,
+      });
+      return convert(answer);
+    } catch (error) {
+      throw error instanceof UpstreamError && error.kind === 'not-sent' ? new NotSent(error.message) : error;
+    }
+  };
   return {
     get name() {
       return `${host.name} at ${agentNow().name}`;
     },
-    call: async (request) => {
-      try {
-        const answer = await transport.send(`http://${agentNow().ip}:${HTTP_PORT}`, {
-          method: request.method,
-          target: request.target,
-          headers: request.headers ?? [],
-          body: bodyOf(request),
-          delivery: 'whole',
-          isBlockingQuery: false,
-          timeoutMs: 0,
-        });
-        return textOf(whole(answer));
-      } catch (error) {
-        throw error instanceof UpstreamError && error.kind === 'not-sent'
-          ? new NotSent(error.message)
-          : error;
-      }
-    },
+    call: (request) => send(request, textOf),
+    open: (request) => send(request, (response) => response),
   };
 }
 
@@ -163,6 +178,7 @@ function whole(answer: UpstreamResponse): BufferedResponse {
   return { ...answer, body: EMPTY };
 }
 
-function textOf({ status, headers, body }: BufferedResponse): HttpResponseText {
+function textOf(response: UpstreamResponse): HttpResponseText {
+  const { status, headers, body } = whole(response);
   return { status, headers, text: Buffer.from(body).toString('utf8') };
 }

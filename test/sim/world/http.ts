@@ -71,6 +71,11 @@ export class HttpNetwork {
     for (const call of [...this.#open]) call.agentGone(host);
   }
 
+  /** Fails the requests from one machine to another, as the keepalive of a real transport does on a dead link. */
+  closeConnections(from: string, to: string): void {
+    for (const call of [...this.#open]) call.closeIfBetween(from, to);
+  }
+
   settled(call: HttpCall): void {
     this.#open.delete(call);
   }
@@ -136,6 +141,12 @@ class HttpCall {
     if (this.#servedBy?.host !== host || this.#servedBy.incarnation === host.incarnation) return;
     const { host: caller, ip } = this.#parts;
     this.#travel(ip, caller.ip, () => this.#fail(new UpstreamError('broken', `${ip} closed the connection`)));
+  }
+
+  closeIfBetween(from: string, to: string): void {
+    const { host, ip } = this.#parts;
+    if (host.ip === from && ip === to)
+      this.#fail(new UpstreamError('broken', `${ip} does not respond to pings`));
   }
 
   #arrive(target: Host, incarnation: number): void {

@@ -1,0 +1,5 @@
+/** Instruments an agent or gateway process and its worker threads, through `--import`. */
+
+import { instrument } from './instruments.ts';
+
+instrument(JSON.parse(process.env.PROCONSUL_INSTRUMENTATION ?? ''));
