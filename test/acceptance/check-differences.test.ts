@@ -10,6 +10,7 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { findConsul } from '../e2e/tools.ts';
 import { Dice } from '../fuzz/dice.ts';
+import { requestText } from '../request.ts';
 import { http2, redirect, request, response, type Scenario, tlsHost } from './check-differences/generated.ts';
 import { differences, sinceConsul116 } from './check-differences/listed.ts';
 import { startTargets, type Targets } from './check-differences/targets.ts';
@@ -55,13 +56,8 @@ describe.runIf(consul !== undefined)('health checks', () => {
 
   /** Registers the checks, waits for the first result of each, and removes them. */
   async function run(agent: string, scenarios: readonly Scenario[]): Promise<Result[]> {
-    const put = async (path: string, body?: object) => {
-      const reply = await fetch(`${agent}/v1/agent/service/${path}`, {
-        method: 'PUT',
-        body: JSON.stringify(body),
-      });
-      expect(await reply.text()).toBe('');
-    };
+    const put = async (path: string, body?: object) =>
+      expect(await requestText(`${agent}/v1/agent/service/${path}`, { method: 'PUT', body })).toBe('');
     for (const { script = {} } of scenarios)
       for (const [target, scripted] of Object.entries(script)) targets.script.set(target, scripted);
     const results: Result[] = [];

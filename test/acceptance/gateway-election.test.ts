@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { fetchJson, freePorts, startPool, waitUntilReady } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
+import { request } from '../request.ts';
 
 // Without client agents, the killed leader also holds a third of the services.
 test.each([1, 0])('no registration or deregistration fails with %i client agents', async (clients) => {
@@ -27,12 +28,8 @@ test.each([1, 0])('no registration or deregistration fails with %i client agents
 
   const errors: string[] = [];
   const put = async (path: string, body?: object) => {
-    const response = await fetch(`${api}/agent/service/${path}`, {
-      method: 'PUT',
-      body: JSON.stringify(body),
-    });
-    const text = await response.text();
-    if (!response.ok) errors.push(`${path}: ${response.status} ${text}`);
+    const { status, text } = await request(`${api}/agent/service/${path}`, { method: 'PUT', body });
+    if (status !== 200) errors.push(`${path}: ${status} ${text}`);
   };
   const kept: string[] = [];
   let started = 0;

@@ -14,6 +14,7 @@ import { startTestGateway, type TestGateway } from '../e2e/gateway-process.ts';
 import { startPrometheusWith } from '../e2e/prometheus.ts';
 import { createToken, useSecuredCluster } from '../e2e/security.ts';
 import { findConsul, findConsulExporter, findPrometheus, hasTool } from '../e2e/tools.ts';
+import { requestText } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';
 
 useSecuredCluster();
@@ -48,17 +49,9 @@ async function startCluster(program?: string): Promise<{ agent: DevAgent; gatewa
   return { agent, gateway };
 }
 
-async function put(url: string, body?: object): Promise<void> {
-  const response = await fetch(url, { method: 'PUT', body: JSON.stringify(body ?? {}) });
-  expect([response.status, await response.text()]).toEqual([200, expect.any(String)]);
-}
+const put = (url: string, body: object = {}) => requestText(url, { body });
 
-async function scrape(url: string, token: string = TOKENS.discovery): Promise<string> {
-  const response = await fetch(url, { headers: { 'X-Consul-Token': token } });
-  const text = await response.text();
-  expect(response.status, text).toBe(200);
-  return text;
-}
+const scrape = (url: string, token: string = TOKENS.discovery) => requestText(url, { token });
 
 const samples = (text: string, pattern: RegExp) =>
   text

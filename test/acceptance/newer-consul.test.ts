@@ -7,6 +7,7 @@ import { fetchJson } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
 import { createToken, useSecuredCluster } from '../e2e/security.ts';
+import { request } from '../request.ts';
 
 useSecuredCluster();
 const folder = temporaryFolder();
@@ -28,11 +29,7 @@ afterAll(async () => {
 });
 
 const put = (path: string, body: unknown, token?: string) =>
-  fetch(`${server.url}/v1/${path}`, {
-    method: 'PUT',
-    body: JSON.stringify(body),
-    headers: token === undefined ? {} : { 'X-Consul-Token': token },
-  });
+  request(`${server.url}/v1/${path}`, { body, token });
 
 test('a client agent manages the keys of the WAN and LAN pools', async () => {
   const key = Buffer.alloc(32, 7).toString('base64');

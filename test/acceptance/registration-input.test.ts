@@ -5,6 +5,7 @@ import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { configEntrySchema } from '../../shared/model/config-entry.ts';
 import { CONFIG_ENTRY_FIELDS } from '../../shared/model/config-entry-fields.ts';
 import { startTarget, type Target, UNEXPECTED } from '../fuzz/target.ts';
+import { request } from '../request.ts';
 
 let target: Target;
 beforeAll(async () => {
@@ -15,12 +16,9 @@ afterAll(() => target?.stop());
 const [SERVER, CLIENT, GATEWAY] = [0, 1, 2];
 
 async function send(front, method, path, body) {
-  const response = await fetch(`http://127.0.0.1:${target.http[front]}/v1/${path}`, {
-    method,
-    headers: { 'X-Consul-Token': target.token },
-    body: JSON.stringify(body),
-  });
-  return { status: response.status, text: await response.text() };
+  const url = `http://127.0.0.1:${target.http[front]}/v1/${path}`;
+  const { status, text } = await request(url, { method, token: target.token, body: JSON.stringify(body) });
+  return { status, text };
 }
 const get = async (path) => JSON.parse((await send(SERVER, 'GET', path)).text);
 

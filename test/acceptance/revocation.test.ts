@@ -7,6 +7,7 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
 import { startTestGateway, type TestGateway } from '../e2e/gateway-process.ts';
 import { createToken, putJson, useSecuredCluster } from '../e2e/security.ts';
+import { request } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';
 
 useSecuredCluster({ httpThreads: true });
@@ -178,8 +179,7 @@ test('a global token works at once in the secondary datacenter that created it',
 async function expectKeysAcrossDatacenters(url: string): Promise<void> {
   const send = async (method: string, path: string, key?: string, body?: object) => {
     const headers = key === undefined ? {} : { 'X-Proconsul-Request-Id': key };
-    const response = await fetch(`${url}/v1/${path}`, { method, headers, body: JSON.stringify(body) });
-    return response.text();
+    return (await request(`${url}/v1/${path}`, { method, headers, body })).text;
   };
   const open = async (query: string) =>
     JSON.parse(await send('PUT', `internal/proconsul/write-session${query}`)).ID;

@@ -12,6 +12,7 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { documentedCommands } from '../e2e/documented-commands.ts';
 import { releaseBuild } from '../releases.ts';
+import { requestJson } from '../request.ts';
 
 /** Machine 0 is the server. The others are clients, all named `client`. */
 const [SERVER, CLIENT, OTHER] = [0, 1, 2];
@@ -26,16 +27,9 @@ async function createSite(overrides: object = {}) {
   const management = () => readFileSync(join(etc, 'management.token'), 'utf8').trim();
   const dataDir = (machine: number) => join(folder.path, `data${machine}`);
 
-  async function call<T>(machine: number, method: string, path: string, body?: object): Promise<T> {
-    const headers = { 'X-Consul-Token': management(), 'X-Proconsul-Floating': '1' };
-    const response = await fetch(`${urlOf(machine)}/v1/${path}`, {
-      method,
-      headers,
-      body: body ? JSON.stringify(body) : null,
-    });
-    const text = await response.text();
-    if (!response.ok) throw new Error(`${path}: ${response.status} ${text}`);
-    return JSON.parse(text || 'true');
+  function call<T>(machine: number, method: string, path: string, body?: object): Promise<T> {
+    const headers = { 'X-Proconsul-Floating': '1' };
+    return requestJson(`${urlOf(machine)}/v1/${path}`, { method, token: management(), headers, body });
   }
   function shell(commands: string) {
     const script = `proconsul() { "${process.execPath}" "${AGENT_PROGRAM}" "$@"; }\n${commands.replaceAll('/etc/proconsul', etc)}`;

@@ -2,6 +2,7 @@
 
 import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { requestText } from '../request.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 
 const ROOT = '10000000-0000-4000-8000-000000000001';
@@ -22,16 +23,8 @@ afterAll(async () => {
   await agent?.close();
 });
 
-async function call(method: string, path: string, body?: object): Promise<Response> {
-  const sent = body instanceof Uint8Array ? body : JSON.stringify(body);
-  const response = await fetch(agent.address + path, {
-    method,
-    headers: { 'X-Consul-Token': ROOT },
-    body: sent,
-  });
-  expect(response.status).toBe(200);
-  return response;
-}
+const call = (method: string, path: string, body?: object) =>
+  requestText(agent.address + path, { method, token: ROOT, body });
 
 async function read(url: string, token: string) {
   const response = await fetch(url + PATH, {
@@ -51,9 +44,10 @@ test('responses follow changes to the data, the index, the permissions and the w
   const register = (Node: string, Port: number) =>
     call('PUT', '/v1/catalog/register', { Node, Address: '192.0.2.1', Service: { Service: 'web', Port } });
   for (let i = 0; i < 10; i++) await register(`n${i}`, 1);
-  const { ID } = await (await call('PUT', '/v1/acl/policy', { Name: 'reader', Rules: RULES })).json();
+  const { ID } = JSON.parse(await call('PUT', '/v1/acl/policy', { Name: 'reader', Rules: RULES }));
   await call('PUT', '/v1/acl/token', { AccessorID: ID, SecretID: READER, Policies: [{ ID }] });
-  const archive = await (await call('GET', '/v1/snapshot')).bytes();
+  const saved = await fetch(`${agent.address}/v1/snapshot`, { headers: { 'X-Consul-Token': ROOT } });
+  const archive = await saved.bytes();
   await compare();
   const metrics = await fetch(`${gateway.url}/metrics`, { headers: { 'X-Consul-Token': ROOT } });
   const retainedBytes = /^proconsul_gateway_view_bytes\{.*"views"\} (\d+)/m.exec(await metrics.text())?.[1];

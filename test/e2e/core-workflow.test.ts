@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { fetchJson, freePorts, type LocalPool, startPool, waitUntilReady } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { request } from '../request.ts';
 import { type Prometheus, startPrometheus } from './prometheus.ts';
 import { allowAnonymousDiscovery, useSecuredCluster, waitUntilSecured } from './security.ts';
 import { dig, findPrometheus, hasTool } from './tools.ts';
@@ -37,10 +38,7 @@ function registration(): unknown {
   };
 }
 
-async function send(method: string, path: string, body?: string): Promise<{ status: number; text: string }> {
-  const response = await fetch(`${gateway}${path}`, { method, ...(body === undefined ? {} : { body }) });
-  return { status: response.status, text: await response.text() };
-}
+const send = (method: string, path: string, body?: string) => request(gateway + path, { method, body });
 
 beforeAll(async () => {
   exporter = http.createServer((_, response) => response.end('up 1\n'));
@@ -158,7 +156,7 @@ describe.runIf(prometheusProgram !== undefined)('Prometheus with the gateway as 
     });
     expect(await prometheus.targets()).toHaveLength(1);
 
-    expect(await send('PUT', '/v1/agent/service/deregister/node-exporter')).toEqual({
+    expect(await send('PUT', '/v1/agent/service/deregister/node-exporter')).toMatchObject({
       status: 200,
       text: '',
     });

@@ -9,6 +9,7 @@ import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { requestJson } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';
 
 const EXTERNAL = 'node-meta=external-node:true&node-meta=external-probe:true';
@@ -28,12 +29,7 @@ afterAll(async () => {
   await server?.close();
 });
 
-async function put<T>(path: string, body: unknown): Promise<T> {
-  const response = await fetch(`${server.address}/v1/${path}`, { method: 'PUT', body: JSON.stringify(body) });
-  const text = await response.text();
-  if (!response.ok) throw new Error(`${path}: ${response.status} ${text}`);
-  return JSON.parse(text) as T;
-}
+const put = <T>(path: string, body: unknown) => requestJson<T>(`${server.address}/v1/${path}`, { body });
 
 interface Check {
   readonly Node: string;

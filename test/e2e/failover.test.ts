@@ -10,6 +10,7 @@ import {
   waitUntilReady,
 } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { requestText } from '../request.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { useSecuredCluster, waitUntilSecured } from './security.ts';
 
@@ -50,12 +51,7 @@ interface Entry {
   readonly Value: string;
 }
 
-async function send(method: string, path: string, body = ''): Promise<string> {
-  const response = await fetch(`${gateway}${path}`, { method, ...(body === '' ? {} : { body }) });
-  const text = await response.text();
-  if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
-  return text;
-}
+const send = (method: string, path: string, body?: string) => requestText(gateway + path, { method, body });
 
 const entryOf = async (key: string) => (JSON.parse(await send('GET', `/v1/kv/${key}`)) as Entry[])[0];
 

@@ -17,6 +17,7 @@ import {
 } from '../../launch/pool.ts';
 import { startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { request } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';
 import { useSecuredCluster, waitUntilSecured } from './security.ts';
 
@@ -49,12 +50,8 @@ interface Entry {
   readonly Checks: readonly { readonly CheckID: string; readonly Status: string }[];
 }
 
-const put = async (path: string, body?: unknown): Promise<number> => {
-  const sent = body === undefined ? {} : { body: JSON.stringify(body) };
-  const response = await fetch(`${gateway}${path}`, { method: 'PUT', ...sent });
-  await response.arrayBuffer();
-  return response.status;
-};
+const put = async (path: string, body?: object) =>
+  (await request(gateway + path, { method: 'PUT', body })).status;
 const instances = async (name: string, query = '') =>
   (await fetchJson<Entry[]>(`${gateway}/v1/health/service/${name}${query}`)) ?? [];
 const ownersOf = async (name: string) => (await instances(name)).map(({ Node }) => Node.Node);

@@ -3,6 +3,7 @@
 import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { request } from '../request.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 
 const ROOT = '10000000-0000-4000-8000-000000000001';
@@ -13,18 +14,14 @@ const READER = '10000000-0000-4000-8000-000000000003';
 let agent: TestServer;
 let gateway: TestGateway;
 
-async function request(url: string, token: string, path: string, method = 'GET', body?: unknown) {
-  const headers: Record<string, string> = token === '' ? {} : { 'X-Consul-Token': token };
-  const sent = body === undefined ? {} : { body: JSON.stringify(body) };
-  const response = await fetch(url + path, { method, headers, ...sent });
-  return { status: response.status, text: await response.text() };
-}
+const send = (url: string, token: string, path: string, method = 'GET', body?: unknown) =>
+  request(url + path, { method, token, body });
 
 async function createToken(secret: string, rules: string): Promise<string> {
   const name = `for-${secret.slice(-1)}`;
-  await request(agent.address, ROOT, '/v1/acl/policy', 'PUT', { Name: name, Rules: rules });
+  await send(agent.address, ROOT, '/v1/acl/policy', 'PUT', { Name: name, Rules: rules });
   const wish = { SecretID: secret, Policies: [{ Name: name }] };
-  const { text } = await request(agent.address, ROOT, '/v1/acl/token', 'PUT', wish);
+  const { text } = await send(agent.address, ROOT, '/v1/acl/token', 'PUT', wish);
   return (JSON.parse(text) as { AccessorID: string }).AccessorID;
 }
 
@@ -41,17 +38,17 @@ afterAll(async () => {
 
 test('the gateway discovers the pool with its own token and restricts built-in endpoints to operators', async () => {
   expect(gateway.process.output()).not.toMatch(/lacks permission to list the pool/);
-  const metrics = async (token: string) => (await request(gateway.url, token, '/metrics')).status;
+  const metrics = async (token: string) => (await send(gateway.url, token, '/metrics')).status;
   expect([await metrics(ROOT), await metrics(OWN), await metrics('')]).toEqual([200, 200, 403]);
-  expect((await request(gateway.url, '', '/v1/kv/a')).status).toBe(403);
-  expect((await request(gateway.url, '', '/v1/agent/members')).text).toBe('[]\n');
+  expect((await send(gateway.url, '', '/v1/kv/a')).status).toBe(403);
+  expect((await send(gateway.url, '', '/v1/agent/members')).text).toBe('[]\n');
 });
 
 test("a refused registration does not name another team's service", async () => {
   const team = '10000000-0000-4000-8000-000000000009';
   await createToken(team, 'service_prefix "b-" { policy = "write" } service "a-known" { policy = "read" }');
   for (const [n, url] of [gateway.url, agent.address].entries()) {
-    const register = (token, service) => request(url, token, '/v1/agent/service/register', 'PUT', service);
+    const register = (token, service) => send(url, token, '/v1/agent/service/register', 'PUT', service);
     const Check = { CheckID: `check-${n}`, TTL: '1h' };
     await register(ROOT, { ID: `hidden-${n}`, Name: 'a-hidden', Check });
     await register(ROOT, { ID: `known-${n}`, Name: 'a-known' });
@@ -65,7 +62,7 @@ test("a refused registration does not name another team's service", async () => 
 });
 
 test('no response under /v1 may be stored by a shared cache', async () => {
-  await request(agent.address, ROOT, '/v1/kv/app/targets.csv', 'PUT', 'a,b');
+  await send(agent.address, ROOT, '/v1/kv/app/targets.csv', 'PUT', 'a,b');
   const paths = [
     'kv/app/targets.csv?raw',
     'kv/app/targets.csv?stale',
@@ -90,28 +87,28 @@ test('no response under /v1 may be stored by a shared cache', async () => {
 
 test('a narrowed policy also applies to cached responses', async () => {
   await createToken(CHANGING, 'key_prefix "" { policy = "read" }');
-  const read = async () => (await request(gateway.url, CHANGING, '/v1/kv/a?stale')).status;
+  const read = async () => (await send(gateway.url, CHANGING, '/v1/kv/a?stale')).status;
   for (let i = 0; i < 50; i++) expect(await read()).toBe(200);
-  const { text } = await request(agent.address, ROOT, '/v1/acl/policy/name/for-4');
+  const { text } = await send(agent.address, ROOT, '/v1/acl/policy/name/for-4');
   const policy = { ...(JSON.parse(text) as object), Rules: 'key_prefix "" { policy = "deny" }' };
   const { ID } = policy as unknown as { ID: string };
-  expect((await request(agent.address, ROOT, `/v1/acl/policy/${ID}`, 'PUT', policy)).status).toBe(200);
+  expect((await send(agent.address, ROOT, `/v1/acl/policy/${ID}`, 'PUT', policy)).status).toBe(200);
   await eventually(async () => (await read()) === 403, 'the key to be hidden');
 });
 
 test('cached responses are denied to revoked tokens, and to all tokens while the agents are down', async () => {
   const accessor = await createToken(READER, 'key_prefix "" { policy = "read" }');
-  const read = async () => (await request(gateway.url, READER, '/v1/kv/a?stale')).status;
+  const read = async () => (await send(gateway.url, READER, '/v1/kv/a?stale')).status;
   await eventually(async () => {
     expect(await read()).toBe(200);
-    const { text } = await request(gateway.url, ROOT, '/metrics');
+    const { text } = await send(gateway.url, ROOT, '/metrics');
     return /views_total\{event="hit"\} [1-9]/.test(text);
   }, 'a cached response');
-  await request(agent.address, ROOT, `/v1/acl/token/${accessor}`, 'DELETE');
+  await send(agent.address, ROOT, `/v1/acl/token/${accessor}`, 'DELETE');
   await eventually(async () => (await read()) === 403, 'the token to be refused');
-  expect((await request(gateway.url, READER, '/v1/watch?kv=a')).status).toBe(403);
+  expect((await send(gateway.url, READER, '/v1/watch?kv=a')).status).toBe(403);
 
-  const readAsRoot = async () => (await request(gateway.url, ROOT, '/v1/kv/a?stale')).status;
+  const readAsRoot = async () => (await send(gateway.url, ROOT, '/v1/kv/a?stale')).status;
   for (let i = 0; i < 50; i++) expect(await readAsRoot()).toBe(200);
   await agent.close();
   expect(await read()).toBeGreaterThanOrEqual(403);

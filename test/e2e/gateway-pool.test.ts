@@ -16,6 +16,7 @@ import {
   waitUntilReady,
 } from '../../launch/pool.ts';
 import { AbortPolling, eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
+import { request } from '../request.ts';
 import { waitUntilSecured } from './security.ts';
 
 const IDS = Array.from({ length: 20 }, (_, i) => `api-${i}`);
@@ -48,12 +49,8 @@ interface Check {
   readonly Output: string;
 }
 
-async function put(path: string, body?: unknown): Promise<number> {
-  const sent = body === undefined ? {} : { body: JSON.stringify(body) };
-  const response = await fetch(`${gateway}${path}`, { method: 'PUT', ...sent });
-  await response.arrayBuffer();
-  return response.status;
-}
+const put = async (path: string, body?: object) =>
+  (await request(gateway + path, { method: 'PUT', body })).status;
 
 const register = (ID: string, Port = 80) =>
   put('/v1/agent/service/register', { ID, Name: 'api', Port, Check: { TTL: '10m' } });

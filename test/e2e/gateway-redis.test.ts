@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { request } from '../request.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { hasTool } from './tools.ts';
 
@@ -45,32 +46,32 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
       const metrics = await (await fetch(`${gateway.url}/metrics`)).text();
       return metrics.includes(`proconsul_gateway_redis{state="${state}"} 1\n`);
     }, `Redis ${state}`);
-  const request = (gateway: TestGateway | undefined, path: string, token?: string) =>
-    fetch(`${gateway?.url}${path}`, token === undefined ? {} : { headers: { 'X-Consul-Token': token } });
+  const get = (gateway: TestGateway | undefined, path: string, token?: string) =>
+    request(`${gateway?.url}${path}`, { token });
   const spend = async (token: string): Promise<number[]> => {
     const statuses: number[] = [];
     for (let i = 0; i < 20; i++)
-      statuses.push((await request(gateways[i % 2], '/v1/status/leader', token)).status);
+      statuses.push((await get(gateways[i % 2], '/v1/status/leader', token)).status);
     return statuses;
   };
 
   test("a token's rate limit is shared by all gateways, and per gateway without Redis", async () => {
     expect((await spend('one')).filter((status) => status === 200)).toHaveLength(6);
-    const refused = await request(gateways[0], '/v1/status/leader', 'one');
+    const refused = await get(gateways[0], '/v1/status/leader', 'one');
     expect([refused.status, await refused.text()]).toEqual([
       429,
       expect.stringContaining('Too many requests with this ACL token'),
     ]);
     expect(Number(refused.headers.get('retry-after'))).toBeGreaterThan(1);
     for (const path of ['/health', '/ready', '/metrics'])
-      expect((await request(gateways[0], path, 'one')).status).toBe(200);
+      expect((await get(gateways[0], path, 'one')).status).toBe(200);
   });
 
   test('a response cached by one gateway is served by the other when the agents are down', async () => {
     await fetch(`${gateways[0]?.url}/v1/kv/kept`, { method: 'PUT', body: 'v' });
-    expect(await (await request(gateways[0], '/v1/kv/kept?raw&stale')).text()).toBe('v');
+    expect((await get(gateways[0], '/v1/kv/kept?raw&stale')).text).toBe('v');
     await agent.close();
-    const recalled = await request(gateways[1], '/v1/kv/kept?raw&stale');
+    const recalled = await get(gateways[1], '/v1/kv/kept?raw&stale');
     expect(await recalled.text()).toBe('v');
     expect(recalled.headers.get('x-proconsul-stale')).toBe('true');
     expect(recalled.headers.get('age')).toMatch(/^\d+$/);
@@ -79,11 +80,11 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
   test('a Redis outage and recovery are each logged once and fail no requests', async () => {
     await redis.stop('SIGKILL');
     await Promise.all(gateways.map((gateway) => redisIs(gateway, 'degraded')));
-    const own = await request(gateways[0], '/v1/kv/kept?raw&stale');
+    const own = await get(gateways[0], '/v1/kv/kept?raw&stale');
     expect([own.status, await own.text(), own.headers.get('x-proconsul-stale')]).toEqual([200, 'v', 'true']);
-    expect((await request(gateways[0], '/ready')).status).toBe(503);
+    expect((await get(gateways[0], '/ready')).status).toBe(503);
     for (const gateway of gateways) {
-      const asked = Array.from({ length: 8 }, () => request(gateway, '/v1/status/leader', 'two'));
+      const asked = Array.from({ length: 8 }, () => get(gateway, '/v1/status/leader', 'two'));
       const statuses = (await Promise.all(asked)).map(({ status }) => status);
       // All agents are down, so requests within the rate limit get 503.
       expect(statuses.filter((status) => status === 429)).toHaveLength(2);

@@ -9,6 +9,7 @@ import { AGENT_PROGRAM, freePorts, portFlags } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { STAND_IN_META } from '../../node/cli/commands/migration/placeholder-node.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { requestText } from '../request.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { findConsul } from './tools.ts';
 
@@ -52,18 +53,8 @@ describe.runIf(consul !== undefined)('a Consul server and a Proconsul server, bo
       args: [...before, 'agent', ...flags, ...portFlags(ports)],
     });
     const url = `http://127.0.0.1:${ports.http}`;
-    const send = async (method: string, at: string, body?: unknown, by = token) => {
-      const text = typeof body === 'string' ? body : JSON.stringify(body);
-      const headers = { 'X-Consul-Token': by };
-      const response = await fetch(`${url}${at}`, {
-        method,
-        headers,
-        ...(body !== undefined && { body: text }),
-      });
-      const answer = await response.text();
-      if (!response.ok) throw new Error(`${method} ${at}: ${response.status} ${answer}`);
-      return answer;
-    };
+    const send = (method: string, at: string, body?: unknown, by = token) =>
+      requestText(url + at, { method, token: by, body });
     await eventually(() => send('GET', '/v1/acl/token/self').catch(() => undefined), `${name} to lead`);
     return { url, process, send };
   }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/pool.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
+import { request } from '../request.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 import { dig, hasTool } from './tools.ts';
 
@@ -17,10 +18,8 @@ async function start(name: string, ...flags: string[]): Promise<TestAgent> {
   return agent;
 }
 
-async function raw(agent: TestAgent, method: string, path: string, body?: string): Promise<string> {
-  const response = await fetch(`${agent.url}${path}`, { method, ...(body === undefined ? {} : { body }) });
-  return response.text();
-}
+const raw = async (agent: TestAgent, method: string, path: string, body?: string) =>
+  (await request(agent.url + path, { method, body })).text;
 
 /** Member names with their status as `members` prints them. */
 async function members(agent: TestAgent): Promise<Record<string, string>> {

@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePorts, type LocalPool, startPool } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { request } from '../request.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { useSecuredCluster, waitUntilSecured } from './security.ts';
 
@@ -28,38 +29,33 @@ afterAll(async () => {
   folder.remove();
 });
 
-async function request(url: string, method: string, path: string, body?: string) {
-  const response = await fetch(`${url}${path}`, { method, ...(body === undefined ? {} : { body }) });
-  return { status: response.status, text: await response.text(), headers: response.headers };
-}
-
 test.each(['server1', 'client1'])('at %s', async (name) => {
   const url = pool.agents.find((agent) => agent.name === name)?.url ?? '';
   const running = pool.agents.filter((agent) => agent.process.isRunning()).length;
   if (running === 4) {
     for (const agent of pool.agents) {
       for (const mode of ['', '&stale', '&consistent']) {
-        await request(url, 'PUT', '/v1/kv/kept', 'value');
+        await request(`${url}/v1/kv/kept`, { body: 'value' });
         const read = eventually(async () => {
-          const { text } = await request(agent.url, 'GET', `/v1/kv/kept?raw${mode}`);
+          const { text } = await request(`${agent.url}/v1/kv/kept?raw${mode}`);
           return text === 'value';
         }, `${agent.name}${mode}`);
         expect(await read).toBe(true);
       }
     }
     await Promise.all([pool.agents[1]?.process.stop('SIGKILL'), pool.agents[2]?.process.stop('SIGKILL')]);
-    await eventually(async () => (await request(url, 'GET', '/v1/status/leader')).text === '""', 'no leader');
+    await eventually(async () => (await request(`${url}/v1/status/leader`)).text === '""', 'no leader');
   }
   const refusal = { status: 500, text: 'No cluster leader' };
-  expect(await request(url, 'GET', '/v1/kv/kept')).toMatchObject(refusal);
-  expect(await request(url, 'GET', '/v1/kv/kept?consistent')).toMatchObject(refusal);
-  expect(await request(url, 'PUT', '/v1/kv/kept', 'other')).toMatchObject(refusal);
-  const stale = await request(url, 'GET', '/v1/kv/kept?raw&stale');
+  expect(await request(`${url}/v1/kv/kept`)).toMatchObject(refusal);
+  expect(await request(`${url}/v1/kv/kept?consistent`)).toMatchObject(refusal);
+  expect(await request(`${url}/v1/kv/kept`, { body: 'other' })).toMatchObject(refusal);
+  const stale = await request(`${url}/v1/kv/kept?raw&stale`);
   expect(stale).toMatchObject({ status: 200, text: 'value' });
   expect(stale.headers.get('x-consul-knownleader')).toBe('false');
   // Agent-local endpoints keep working.
-  expect(await request(url, 'PUT', '/v1/agent/service/register', '{"Name": "local"}')).toMatchObject({
+  expect(await request(`${url}/v1/agent/service/register`, { body: '{"Name": "local"}' })).toMatchObject({
     status: 200,
   });
-  expect((await request(url, 'GET', '/v1/agent/services')).text).toContain('"local"');
+  expect((await request(`${url}/v1/agent/services`)).text).toContain('"local"');
 });

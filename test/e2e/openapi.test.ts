@@ -9,6 +9,7 @@ import { type JsonSchema, SchemaCollection } from '../../shared/model/api/json-s
 import type { Operation } from '../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { requestJson } from '../request.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { checkSchema, type SchemaCheck } from './schema-check.ts';
 
@@ -40,13 +41,8 @@ const QUERIES: Readonly<Record<string, string>> = {
 const SECRET = '6e3b1c5a-0f4d-4f63-9e59-6f2f0f1b7a10';
 const headers = { 'X-Consul-Token': SECRET };
 
-async function put(path: string, body: unknown, method = 'PUT', base = agent.url): Promise<unknown> {
-  const text = typeof body === 'string' ? body : JSON.stringify(body);
-  const response = await fetch(`${base}${path}`, { method, headers, body: text });
-  const answer = await response.text();
-  if (response.status !== 200) throw new Error(`${path}: ${response.status} ${answer}`);
-  return answer === '' ? undefined : JSON.parse(answer);
-}
+const put = (path: string, body: unknown, method = 'PUT', base = agent.url) =>
+  requestJson(base + path, { method, headers, body });
 
 beforeAll(async () => {
   const flags = ['-hcl=acl { enabled = true }', `-encrypt=${randomBytes(32).toString('base64')}`];

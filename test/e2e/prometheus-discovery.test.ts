@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
 import { freePorts } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { requestJson } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { type Prometheus, startPrometheusWith } from './prometheus.ts';
@@ -219,13 +220,13 @@ describe.runIf(withHttp !== undefined)('http_sd_configs', () => {
   });
 
   test('serves unchanged data without upstream requests, and picks up changes', async () => {
-    const scrape = async (query = '') => {
-      const response = await fetch(`${gateway.url}/v1/prometheus/sd${query}`, {
-        headers: { Authorization: `Bearer ${TOKENS.discovery}` },
-      });
-      if (response.status !== 200) throw new Error(`${response.status}: ${await response.text()}`);
-      return (await response.json()) as { targets: string[]; labels: Record<string, string> }[];
-    };
+    const scrape = (query = '') =>
+      requestJson<{ targets: string[]; labels: Record<string, string> }[]>(
+        `${gateway.url}/v1/prometheus/sd${query}`,
+        {
+          headers: { Authorization: `Bearer ${TOKENS.discovery}` },
+        },
+      );
     expect((await scrape()).length).toBe(SERVICES + 1);
     await eventually(async () => proxy.waits().size === SERVICES + 2, 'views of all');
     const before = proxy.requests();

@@ -18,6 +18,7 @@ import {
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { setIn, type Tree } from '../../shared/model/read-tree.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { requestText } from '../request.ts';
 import { cli, temporaryFolder } from './agent-process.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../docs/security.md'), 'utf8');
@@ -101,35 +102,23 @@ function startLoad() {
   const failures: string[] = [];
   let done = 0;
   let isOver = false;
-  async function request(path: string, body?: string): Promise<string> {
-    const headers: Record<string, string> = known.token === '' ? {} : { 'X-Consul-Token': known.token };
-    const method = body === undefined ? 'GET' : 'PUT';
-    try {
-      const response = await fetch(`${known.gateway}${path}`, {
-        method,
-        headers,
-        ...(body !== undefined && { body }),
-      });
-      const text = await response.text();
-      if (response.status !== 200) failures.push(`${method} ${path}: ${response.status} ${text}`);
-      return text;
-    } catch (error) {
-      failures.push(`${method} ${path}: ${error}`);
+  const send = (path: string, body?: string) =>
+    requestText(known.gateway + path, { token: known.token || undefined, body }).catch((error) => {
+      failures.push(`${path}: ${error}`);
       return '';
-    }
-  }
+    });
   const writing = (async () => {
     while (!isOver) {
       const text = String(++done);
-      await request('/v1/kv/count', text);
-      const found = await request('/v1/kv/count?raw');
+      await send('/v1/kv/count', text);
+      const found = await send('/v1/kv/count?raw');
       if (found !== text) failures.push(`wrote ${text}, read ${found}`);
-      await request('/v1/agent/service/register', '{"Name":"web","Port":80}');
+      await send('/v1/agent/service/register', '{"Name":"web","Port":80}');
     }
   })();
   const reading = (async () => {
     while (!isOver) {
-      const found = await request('/v1/health/service/consul?passing');
+      const found = await send('/v1/health/service/consul?passing');
       if (!found.includes('"ServiceName":"consul"') && !found.includes('"Service":"consul"'))
         failures.push(found);
     }

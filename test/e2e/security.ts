@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { inject, vi } from 'vitest';
 import { type LocalPool, waitUntilReady } from '../../launch/pool.ts';
 import { ANONYMOUS_ACCESSOR } from '../../shared/model/acl.ts';
+import { requestJson } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';
 
 const plainFetch = globalThis.fetch;
@@ -64,12 +65,8 @@ export async function createToken(url: string, Rules: string, fields: object = {
 }
 
 /** Sends a PUT with the management token. @throws Error unless it succeeds */
-export async function putJson<T>(url: string, body: unknown): Promise<T> {
-  const response = await fetchAsOperator(url, { method: 'PUT', body: JSON.stringify(body) });
-  const text = await response.text();
-  if (!response.ok) throw new Error(`PUT ${url}: ${response.status} ${text}`);
-  return JSON.parse(text || 'null') as T;
-}
+export const putJson = <T>(url: string, body: unknown): Promise<T> =>
+  requestJson(url, { token: TOKENS.management, body });
 
 function fetchAsOperator(input: string | URL | Request, init?: RequestInit): Promise<Response> {
   const headers = new Headers(init?.headers ?? (input instanceof Request ? input.headers : undefined));

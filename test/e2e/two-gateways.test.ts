@@ -9,6 +9,7 @@ import { type Change, createClient, valueText } from '../../shared/client/client
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { KvEntry } from '../../shared/model/kv.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { requestText } from '../request.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { useSecuredCluster, waitUntilSecured } from './security.ts';
 
@@ -177,8 +178,7 @@ test('changes arrive once and in order across a leader crash and a gateway repla
 test('service registration, health changes and deregistration produce events', async () => {
   const following = follow();
   await eventually(async () => following.told.length === 3, 'the snapshots');
-  const put = (path: string, body?: object) =>
-    fetch(urlOf(0) + path, { method: 'PUT', ...(body === undefined ? {} : { body: JSON.stringify(body) }) });
+  const put = (path: string, body?: object) => requestText(urlOf(0) + path, { method: 'PUT', body });
   const statuses = () =>
     following.of('health:told').map((change) => {
       const entry = change.kind === 'put' ? (change.value as HealthEntry) : undefined;

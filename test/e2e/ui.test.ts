@@ -5,6 +5,7 @@ import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startDevAgent } from '../../launch/dev-agent.ts';
 import { freePorts, startPool, waitUntilReady } from '../../launch/pool.ts';
+import { request, requestText } from '../request.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { type Browser, type BrowserPage, startBrowser, violations } from './browser.ts';
 import { FAST_TIMING_FLAGS } from './server-group.ts';
@@ -34,8 +35,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       `document.querySelector('main')?.innerText.includes(${JSON.stringify(text)})`,
     );
   const stored = async (path: string) => (await fetch(`${registry.agentAddress}/v1/kv/${path}?raw`)).text();
-  const put = (path: string, body: string) =>
-    fetch(`${registry.agentAddress}/v1/${path}`, { method: 'PUT', body });
+  const put = (path: string, body: string) => request(`${registry.agentAddress}/v1/${path}`, { body });
   const button = (label: string) =>
     `[...document.querySelectorAll('button')].find((b) => b.innerText === '${label}')`;
   /** Waits until the button with this label is enabled, and clicks it. */
@@ -225,7 +225,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
   });
 
   test('a lock is found from its key, and released', async () => {
-    const { ID } = JSON.parse(await (await put('session/create', '{"Name":"export"}')).text());
+    const { ID } = JSON.parse((await put('session/create', '{"Name":"export"}')).text);
     await put('session/create', '{"Name":"another"}');
     await put(`kv/locked?acquire=${ID}`, 'x');
     await page.open(`${registry.address}/ui/dc1/kv/locked/edit`);
@@ -317,7 +317,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       await waitUntilReady(pool);
       const [server, client] = pool.agents;
       const register = (Name: string) =>
-        fetch(`${client?.url}/v1/agent/service/register`, { method: 'PUT', body: JSON.stringify({ Name }) });
+        request(`${client?.url}/v1/agent/service/register`, { body: { Name } });
       await Promise.all(['web', 'db'].map(register));
       await fetch(`${server?.url}/v1/kv/config/limits`, { method: 'PUT', body: '1' });
       await page.open(`${server?.url}/ui/dc1/`);
@@ -339,11 +339,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       `-hcl=acl { enabled = true, tokens { initial_management = "${secret}" } }`,
     ]);
     const set = (what: string, body: object) =>
-      fetch(`${closed.url}/v1/acl/${what}`, {
-        method: 'PUT',
-        headers: { 'X-Consul-Token': secret },
-        body: JSON.stringify(body),
-      });
+      requestText(`${closed.url}/v1/acl/${what}`, { token: secret, body });
     await set('policy', { Name: 'no-keys', Rules: 'key_prefix "" { policy = "deny" }' });
     await set('token/00000000-0000-0000-0000-000000000002', { Policies: [{ Name: 'no-keys' }] });
     try {

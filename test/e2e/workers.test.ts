@@ -7,6 +7,7 @@ import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GATEWAY_PROGRAM } from '../../launch/pool.ts';
+import { request } from '../request.ts';
 import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 
 const WORKER_BUNDLE = GATEWAY_PROGRAM.replace('server.js', 'worker.js');
@@ -78,7 +79,7 @@ test('serves a registration, a catalog query and a DoH lookup', async () => {
 });
 
 test('a blocking query spanning several upstream requests returns on a change and on timeout', async () => {
-  const put = (value: string) => fetch(`${url}/v1/kv/watched`, { method: 'PUT', body: value });
+  const put = (body: string) => request(`${url}/v1/kv/watched`, { body });
   await put('one');
   const index = (await fetch(`${url}/v1/kv/watched`)).headers.get('x-consul-index') ?? '';
   const waiting = fetch(`${url}/v1/kv/watched?raw&index=${index}&wait=30s`).then((response) =>

@@ -3,11 +3,10 @@
 import assert from 'node:assert/strict';
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { request } from '../../request.ts';
 import { CACHE, runScenario } from './scenario.ts';
 
-async function read(path: string): Promise<string> {
-  return (await fetch(`http://127.0.0.1:8080/${path}`)).text();
-}
+const read = async (path: string): Promise<string> => (await request(`http://127.0.0.1:8080/${path}`)).text;
 
 await runScenario(
   'Spring Cloud Consul',

@@ -3,18 +3,16 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
+import { request } from '../../request.ts';
 import { runScenario } from './scenario.ts';
 
 const [FIRST, SECOND] = [8200, 8210];
 let rootToken = '';
 
 async function vault(port: number, path: string, body?: object): Promise<Record<string, unknown>> {
-  const response = await fetch(`http://127.0.0.1:${port}/v1/${path}`, {
-    headers: { 'X-Vault-Token': rootToken },
-    ...(body && { method: 'PUT', body: JSON.stringify(body) }),
-  });
-  const text = await response.text();
-  assert.ok(response.ok, `${path}: ${text}`);
+  const headers = { 'X-Vault-Token': rootToken };
+  const { status, text } = await request(`http://127.0.0.1:${port}/v1/${path}`, { headers, body });
+  assert.ok(status < 300, `${path}: ${text}`);
   return JSON.parse(text || '{}');
 }
 
