@@ -62,7 +62,7 @@ afterAll(async () => {
 describe('a registration through the gateway', () => {
   test('is accepted and read back with every field in ?pretty format', async () => {
     const put = await send('PUT', '/v1/agent/service/register', JSON.stringify(registration()));
-    expect(put).toEqual({ status: 200, text: '' });
+    expect(put).toMatchObject({ status: 200, text: '' });
     const { text } = await send('GET', `/v1/catalog/service/${SERVICE}?pretty`);
     const instances = JSON.parse(text) as Record<string, unknown>[];
     expect(instances).toHaveLength(1);

@@ -53,7 +53,7 @@ test("a refused registration does not name another team's service", async () => 
     await register(ROOT, { ID: `hidden-${n}`, Name: 'a-hidden', Check });
     await register(ROOT, { ID: `known-${n}`, Name: 'a-known' });
     for (const service of [{ ID: `hidden-${n}` }, { Check }])
-      expect(await register(team, { ...service, Name: 'b-web' })).toEqual({
+      expect(await register(team, { ...service, Name: 'b-web' })).toMatchObject({
         status: 403,
         text: 'Permission denied',
       });

@@ -58,7 +58,7 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
   test("a token's rate limit is shared by all gateways, and per gateway without Redis", async () => {
     expect((await spend('one')).filter((status) => status === 200)).toHaveLength(6);
     const refused = await get(gateways[0], '/v1/status/leader', 'one');
-    expect([refused.status, await refused.text()]).toEqual([
+    expect([refused.status, refused.text]).toEqual([
       429,
       expect.stringContaining('Too many requests with this ACL token'),
     ]);
@@ -72,7 +72,7 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
     expect((await get(gateways[0], '/v1/kv/kept?raw&stale')).text).toBe('v');
     await agent.close();
     const recalled = await get(gateways[1], '/v1/kv/kept?raw&stale');
-    expect(await recalled.text()).toBe('v');
+    expect(recalled.text).toBe('v');
     expect(recalled.headers.get('x-proconsul-stale')).toBe('true');
     expect(recalled.headers.get('age')).toMatch(/^\d+$/);
   });
@@ -81,7 +81,7 @@ describe.skipIf(!hasTool('redis-server'))('with Redis', () => {
     await redis.stop('SIGKILL');
     await Promise.all(gateways.map((gateway) => redisIs(gateway, 'degraded')));
     const own = await get(gateways[0], '/v1/kv/kept?raw&stale');
-    expect([own.status, await own.text(), own.headers.get('x-proconsul-stale')]).toEqual([200, 'v', 'true']);
+    expect([own.status, own.text, own.headers.get('x-proconsul-stale')]).toEqual([200, 'v', 'true']);
     expect((await get(gateways[0], '/ready')).status).toBe(503);
     for (const gateway of gateways) {
       const asked = Array.from({ length: 8 }, () => get(gateway, '/v1/status/leader', 'two'));
