@@ -1,5 +1,7 @@
+import { basename } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { fileTimes } from './test/file-times.ts';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { runSummary } from './test/run-summary.ts';
 
 /** The product's main job on a secured cluster behind the gateway: the part of `npm test` that spawns processes. */
 const SMOKE = ['test/e2e/core-workflow.test.ts'];
@@ -17,11 +19,26 @@ const ACCEPTANCE = [
   'test/acceptance/**/*.test.ts',
   'test/e2e/{chaos,consul-elections,docker,fuzz,import,majority-recovery,migration,packages,replacement-recovery,runbook,securing,ui,upgrade}.test.ts',
   'test/e2e/{lifecycle,prometheus-discovery,workers-limits}.test.ts',
-  'test/sim/{world,reachability/reachability}.test.ts',
 ];
 
 /** Scenarios that allow no failed request while they inject faults, and therefore run one at a time. */
 const FAULTS = ['test/acceptance/{broken-links,cut-links,outage}.test.ts', 'test/e2e/chaos.test.ts'];
+
+/** Slow tests that only compute, build or install. They have no deadlines, so CI runs them at a low priority. */
+const COMPUTE = [
+  'test/acceptance/{reachability-model,secured-model}.test.ts',
+  'test/sim/{world,reachability/reachability}.test.ts',
+];
+
+/** These files start first, so that no run ends with one of them on an otherwise idle machine. */
+const LONGEST = ['helm', 'docker', 'packages', 'install', 'programs', 'migration'];
+
+class LongestFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const isLong = ({ moduleId }: TestSpecification) => LONGEST.includes(basename(moduleId, '.test.ts'));
+    return (await super.sort(files)).sort((a, b) => Number(isLong(b)) - Number(isLong(a)));
+  }
+}
 
 const globalSetup = 'test/e2e/global-setup.ts';
 const withProcesses = { globalSetup, setupFiles: 'test/e2e/setup.ts' };
@@ -32,7 +49,7 @@ const withInstallations = {
   testTimeout: 900_000,
   hookTimeout: 900_000,
 };
-const timesFile = process.env.PROCONSUL_TEST_TIMES;
+const summaryFolder = process.env.PROCONSUL_TEST_SUMMARY;
 
 export default defineConfig({
   test: {
@@ -42,7 +59,8 @@ export default defineConfig({
     expect: { poll: { timeout: 120_000 } },
     // May exceed the core count, because e2e tests mostly wait.
     maxWorkers: 4,
-    ...(timesFile !== undefined && { reporters: ['default', fileTimes(timesFile)] }),
+    sequence: { sequencer: LongestFirst },
+    ...(summaryFolder !== undefined && { reporters: ['default', runSummary(summaryFolder)] }),
     tags: [
       {
         name: 'long',
@@ -53,12 +71,18 @@ export default defineConfig({
       { extends: true, test: { name: 'smoke', include: SMOKE, ...withProcesses } },
       {
         extends: true,
-        test: { name: 'e2e', include: E2E, exclude: [...SMOKE, ...ACCEPTANCE], ...withProcesses },
+        test: { name: 'e2e', include: E2E, exclude: [...SMOKE, ...ACCEPTANCE, ...COMPUTE], ...withProcesses },
       },
       {
         extends: true,
-        test: { name: 'acceptance', include: ACCEPTANCE, exclude: FAULTS, ...withInstallations },
+        test: {
+          name: 'acceptance',
+          include: ACCEPTANCE,
+          exclude: [...FAULTS, ...COMPUTE],
+          ...withInstallations,
+        },
       },
+      { extends: true, test: { name: 'compute', include: COMPUTE, ...withInstallations } },
       {
         extends: true,
         test: {
@@ -74,7 +98,7 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: ['{gateway,node,shared,bench,test}/**/*.test.{ts,tsx}'],
-          exclude: [...E2E, ...ACCEPTANCE],
+          exclude: [...E2E, ...ACCEPTANCE, ...COMPUTE],
           // Starting a process takes longer than running most test files.
           isolate: false,
         },

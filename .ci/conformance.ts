@@ -26,6 +26,8 @@ const allGroups = readFileSync(join(ROOT, '.ci/conformance-groups.txt'), 'utf8')
 const groups = onlyGroups.length > 0 ? onlyGroups : allGroups;
 const httpGroups = groups.filter((group) => !group.endsWith('cli'));
 const documented = documentedSteps(readFileSync(join(ROOT, 'docs/compatibility.md'), 'utf8'));
+/** The replayer's line for each step that differs. */
+const explanations = new Map<string, string>();
 
 // The replays mostly wait, so they run side by side.
 const [atAgent, atGateway] = await Promise.all([
@@ -37,6 +39,8 @@ const undocumented = [
   ...atGateway.filter((step) => !documented.has(step)).map((step) => `gateway:${step}`),
 ].filter((step) => !documented.has(step));
 if (undocumented.length > 0) {
+  for (const step of undocumented)
+    process.stdout.write(`FAIL ${explanations.get(step.replace(/^gateway:/, '')) ?? step}\n`);
   process.stdout.write(`differences that docs/compatibility.md does not list: ${undocumented.join(', ')}\n`);
   process.exitCode = 1;
 } else process.stdout.write('docs/compatibility.md lists every difference\n');
@@ -57,7 +61,9 @@ async function failedSteps(title: string, start: string, selected: readonly stri
     const args = [runner, '--start', start, '--cli', AGENT, ...filters, '--json', file];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     const [output, [status]] = await Promise.all([text(child.stdout), once(child, 'close')]);
-    process.stdout.write(`-- ${title}\n${output}`);
+    const difference = /^FAIL ((\S+ #\d+) .*)\n/gm;
+    for (const [, line = '', step = ''] of output.matchAll(difference)) explanations.set(step, line);
+    process.stdout.write(`-- ${title}\n${output.replaceAll(difference, '')}`);
     if (status === 0) return [];
     const report: Report = status === 1 ? JSON.parse(readFileSync(file, 'utf8')) : { cases: [] };
     const failed = report.cases.flatMap((result) =>

@@ -16,12 +16,12 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - suites: source test go-client
-          - suites: slow
+          - suites: source test conformance go-client
+          - suites: compute
           - suites: faults
-          - { suites: acceptance, shard: 1/3 }
-          - { suites: acceptance, shard: 2/3 }
-          - { suites: acceptance, shard: 3/3 }
+          - { suites: processes, shard: 1/3 }
+          - { suites: processes, shard: 2/3 }
+          - { suites: processes, shard: 3/3 }
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
@@ -48,6 +48,7 @@ jobs:
           SUITES: ${{ matrix.suites }}
           SHARD: ${{ matrix.shard }}
         run: |
+          mkdir -p .cache
           docker run --rm --init --privileged --cgroupns host --env CI --env SUITES --env SHARD --volume /tmp --tmpfs /run:exec \
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" \
             --volume "$PWD:/src" --workdir /src node:26-bookworm \

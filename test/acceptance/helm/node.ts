@@ -29,6 +29,8 @@ export const components: LocalProcess[] = [];
 export async function sh(script: string): Promise<string> {
   const { stdout } = await promisify(execFile)('bash', ['-eo', 'pipefail', '-c', script], {
     maxBuffer: 2 ** 25,
+  }).catch((error) => {
+    throw new Error(error.message + error.stdout.slice(-1000));
   });
   return stdout.trim();
 }

@@ -37,9 +37,10 @@ try {
   await restoresBackup();
   console.log('passed');
 } catch (error) {
+  console.error(error);
   for (const { name, output } of components) console.error(`== ${name}\n${output().slice(-1000)}`);
   const logs = `${KUBECTL} get pods -o wide; ${KUBECTL} logs --prefix --tail 25 -l app.kubernetes.io/name=proconsul`;
-  console.error(await sh(logs).catch(String), error);
+  console.error(await sh(logs).catch(String));
 }
 // The end of the PID namespace stops all components and pods.
 process.exit();
