@@ -41,11 +41,11 @@ class LongestFirst extends BaseSequencer {
 }
 
 const globalSetup = 'test/e2e/global-setup.ts';
-const withProcesses = { globalSetup, setupFiles: 'test/e2e/setup.ts' };
+const withProcesses = { globalSetup, setupFiles: ['test/setup.ts', 'test/e2e/setup.ts'] };
 // Installations take minutes with a cold package cache.
 const withInstallations = {
   globalSetup,
-  setupFiles: 'test/acceptance/setup.ts',
+  setupFiles: 'test/setup.ts',
   testTimeout: 900_000,
   hookTimeout: 900_000,
 };

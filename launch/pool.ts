@@ -13,7 +13,7 @@ export const AGENT_PROGRAM = fileURLToPath(new URL('../dist/node/main.js', impor
 export const GATEWAY_PROGRAM = fileURLToPath(new URL('../dist/gateway/server.js', import.meta.url));
 
 /** Request timeout. A process paused with SIGSTOP never responds. */
-const REQUEST_TIMEOUT_MS = 20_000;
+export const REQUEST_TIMEOUT_MS = 20_000;
 
 export interface AgentPorts {
   readonly http: number;
@@ -88,10 +88,10 @@ export function blockPorts(base: number): (index: number) => AgentPorts {
   };
 }
 
-/** Flags that bind an agent to these ports on loopback. */
-export function portFlags(ports: AgentPorts): string[] {
+/** Flags that bind an agent to these ports. */
+export function portFlags(ports: AgentPorts, address = '127.0.0.1'): string[] {
   return [
-    '-bind=127.0.0.1',
+    `-bind=${address}`,
     `-http-port=${ports.http}`,
     `-dns-port=${ports.dns}`,
     `-server-port=${ports.server}`,

@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { CURRENT } from '../../launch/member.ts';
 import { type RunOptions, runCli } from '../../node/cli/testing/run-cli.ts';
 import { realEnv } from '../../shared/env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -12,14 +13,13 @@ import { freePorts } from '../../shared/testing/ports.ts';
 import { startPrometheusWith } from '../e2e/prometheus.ts';
 import { findPrometheus, findPrometheusWithHttp } from '../e2e/tools.ts';
 import { releaseBuild } from '../releases.ts';
-import { CURRENT } from './release-cluster.ts';
 import { READ_RULES, startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
 
 let site: TargetsCluster;
 beforeAll(async () => {
   site = await startTargetsCluster();
 });
-afterAll(() => site?.cluster[Symbol.asyncDispose]());
+afterAll(() => site?.cluster.stop());
 
 function file(name: string, content: string | object = ''): string {
   const path = join(site.cluster.folder, name);

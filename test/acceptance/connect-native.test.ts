@@ -4,18 +4,19 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Agent, request } from 'undici';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT, type Member } from '../../launch/member.ts';
 import { ConnectionPool } from '../../node/rpc/connection-pool.ts';
 import { requestOf } from '../../node/rpc/messages.ts';
 import { secureNetwork } from '../../node/rpc/secure-network.ts';
 import { realEnv } from '../../shared/env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
 
-const cluster = new ReleaseCluster();
+const cluster = new LocalCluster();
 const initFile = (path) => readFileSync(join(cluster.folder, 'init', path), 'utf8');
-let server: Machine;
-let client: Machine;
-let gateway: Machine;
+let server: Member;
+let client: Member;
+let gateway: Member;
 let firstRoots: unknown;
 
 beforeAll(async () => {
@@ -34,7 +35,7 @@ beforeAll(async () => {
   firstRoots = await eventually(() => cluster.call(server, 'agent/connect/ca/roots'));
   for (const machine of [client, gateway]) await eventually(() => cluster.call(machine, 'catalog/nodes'));
 });
-afterAll(() => cluster[Symbol.asyncDispose]());
+afterAll(() => cluster.stop());
 
 const LEAF = 'agent/connect/ca/leaf';
 const tokenFor = (ServiceName) => cluster.call(server, 'acl/token', { ServiceIdentities: [{ ServiceName }] });
@@ -147,7 +148,7 @@ test('a rotation and a restore reissue watched leaves, and agents get certificat
 });
 
 test('config entries stay in their datacenter, with a warning in a secondary', async () => {
-  await using federation = new ReleaseCluster();
+  await using federation = new LocalCluster();
   const settings = { server: true, bootstrap: true, primary_datacenter: 'dc1', retry_join: [] };
   const primary = await federation.agent('primary', settings);
   const secondary = await federation.agent('secondary', { ...settings, datacenter: 'dc2' });

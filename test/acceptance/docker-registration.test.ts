@@ -10,6 +10,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT } from '../../launch/member.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { Network } from '../chaos/network.ts';
@@ -17,7 +19,6 @@ import { temporaryFolder } from '../e2e/agent-process.ts';
 import { DOCKER_PLUGINS, DockerDaemon } from '../e2e/docker-daemon.ts';
 import { documentedCommands } from '../e2e/documented-commands.ts';
 import { canUseNamespaces, hasTool } from '../e2e/tools.ts';
-import { CURRENT, ReleaseCluster } from './release-cluster.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const EXAMPLE = join(ROOT, 'docs/examples/docker');
@@ -76,7 +77,7 @@ describe.runIf(canRun)('Docker registration', () => {
   });
 
   test('follows containers across stops, pauses, and restarts of the daemon and the agent', async () => {
-    await using cluster = new ReleaseCluster();
+    await using cluster = new LocalCluster();
     await cluster.init(CURRENT, 1);
     const server = await cluster.agent('server1');
     await server.run(CURRENT);
@@ -134,14 +135,14 @@ describe.runIf(canRun)('Docker registration', () => {
     const third = 'client:app3:80 passing running';
     await states().toEqual([first, third]);
     expect(await entries('db')).toEqual([]);
-    expect(agent.process?.output().match(/cannot sync container .*/g)).toEqual([
+    expect(agent.process.output().match(/cannot sync container .*/g)).toEqual([
       expect.stringMatching(/container denied .*Permission denied/),
       expect.stringMatching(/container script .*SERVICE_CHECK_SCRIPT: labels cannot run scripts/),
     ]);
 
     // The agent restarts without changing the catalog, and then notices what it has missed.
     const before = [(await entries())[0]?.Service, (await checks())[0]];
-    await agent.process?.stop('SIGKILL');
+    await agent.process.stop('SIGKILL');
     await docker('kill --signal=QUIT app1');
     await docker('rename app3 app4');
     await agent.run(CURRENT);
@@ -163,10 +164,10 @@ describe.runIf(canRun)('Docker registration', () => {
     await expect.poll(local).toEqual([stale, stale]);
     const services = (await entries()).map(({ Service }) => Service);
     await agent.run(CURRENT, 'SIGKILL');
-    await eventually(() => agent.process?.output().includes('reading from Docker failed'));
+    await eventually(() => agent.process.output().includes('reading from Docker failed'));
     await expect.poll(local).toMatchObject([{ Status: 'passing' }, { Status: 'passing' }]);
     await daemon.start(network.hub, '--live-restore');
-    await eventually(() => agent.process?.output().includes('reading from Docker has resumed'));
+    await eventually(() => agent.process.output().includes('reading from Docker has resumed'));
     await docker('pause app4');
     await states().toMatchObject([
       expect.stringContaining('client:app1:80 passing'),

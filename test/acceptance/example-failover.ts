@@ -2,18 +2,19 @@
 
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import type { Member } from '../../launch/member.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { createClient } from '../../shared/client/client.ts';
 import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
-import { type Machine, ReleaseCluster } from './release-cluster.ts';
 
 /** @param project has the package installed and the examples copied into it */
 export async function expectExampleFailover(project: string, node: string): Promise<void> {
   const dist = join(project, 'node_modules/proconsul/dist');
   const build = { agent: join(dist, 'node/main.js'), gateway: join(dist, 'gateway/server.js') };
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   await cluster.init(build, 3);
-  const servers: Machine[] = [];
+  const servers: Member[] = [];
   for (const n of [1, 2, 3]) servers.push(await cluster.agent(`server${n}`));
   const gateway = await cluster.gateway('gateway');
   for (const machine of [...servers, gateway]) await machine.run(build);

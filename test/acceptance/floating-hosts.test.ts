@@ -3,10 +3,11 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT } from '../../launch/member.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { releaseBuild } from '../releases.ts';
-import { CURRENT, ReleaseCluster } from './release-cluster.ts';
 
 const PREVIOUS = releaseBuild('0.3.0');
 
@@ -45,7 +46,7 @@ test.each([
   ['client agents', [CURRENT, PREVIOUS, PREVIOUS, CURRENT], /refused$/],
   ['gateway', [CURRENT, CURRENT, CURRENT, PREVIOUS], /refused\nObserved by client\d and client\d\.$/],
 ])('failures and heartbeats are published beside the previous %s', async (_, builds, output) => {
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   const { call, checks, refused, register } = await start(cluster, builds);
   await register('a', refused);
   await register('b', { TTL: '1s' });
@@ -61,7 +62,7 @@ test.each([
 });
 
 test('an agent that opts out is drained, also after a restore, and gets its share back', async () => {
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   const { call, checks, clients, register, server } = await start(cluster, Array(4).fill(CURRENT));
   const optOut = async (isOut) => {
     const file = join(cluster.folder, 'client1.json');

@@ -2,10 +2,12 @@
 
 import { exportSPKI, generateKeyPair, SignJWT } from 'jose';
 import { expect, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT } from '../../launch/member.ts';
 import { levelOfSnapshot } from '../../node/state/snapshot.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { releaseBuild } from '../releases.ts';
-import { CURRENT, ReleaseCluster } from './release-cluster.ts';
+import { stateOf } from './server-state.ts';
 
 const PREVIOUS = releaseBuild('0.3.0');
 const SERVER = { autopilot: { cleanup_dead_servers: false }, performance: { raft_multiplier: 3 } };
@@ -14,7 +16,7 @@ const REFUSED = /^409 .*(?:Unknown write session|used for a different request|wa
 const VALUE = btoa('value-of-a');
 
 test('the keys of a 0.3.0 cluster leak nothing from the moment its leader is upgraded', async () => {
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   const { servers, gateway } = await start(cluster, PREVIOUS);
   const [first, second, third] = servers;
   const [a, b] = [await teamToken(cluster, gateway, 'a'), await teamToken(cluster, gateway, 'b')];
@@ -97,7 +99,7 @@ test('the keys of a 0.3.0 cluster leak nothing from the moment its leader is upg
     await server.run(CURRENT);
     await cluster.waitForAgents();
   }
-  await eventually(async () => levelOfSnapshot(await cluster.stateOf(first)) === 5);
+  await eventually(async () => levelOfSnapshot(await stateOf(cluster, first)) === 5);
   for (const stored of all) await expectNoLeak(stored);
   await expectGatewayWorks('upgraded');
   const upgraded = await writeAsA('upgraded');
@@ -106,11 +108,11 @@ test('the keys of a 0.3.0 cluster leak nothing from the moment its leader is upg
   await expectRetries(upgraded);
   for (const name of ['snapshot', 'upgraded'])
     await cluster.call(gateway, `agent/service/deregister/a-${name}`, {});
-  expect((await cluster.stateOf(second)).includes('check-of-a')).toBe(false);
+  expect((await stateOf(cluster, second)).includes('check-of-a')).toBe(false);
 });
 
 test('ACL writes and writes that name the local datacenter survive the loss of the leader', async () => {
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   const { servers, gateway } = await start(cluster, CURRENT);
   const call = (...args) => cluster.call(gateway, ...args);
   await expectEveryAclWriteReplayed(cluster, gateway, servers[1]);

@@ -2,13 +2,14 @@
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT, type Member } from '../../launch/member.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { startBrowser, violations } from '../e2e/browser.ts';
 import { hasTool } from '../e2e/tools.ts';
-import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
 
-const cluster = new ReleaseCluster();
-let gateway: Machine;
+const cluster = new LocalCluster();
+let gateway: Member;
 const call = (path: string, body?: unknown, method?: string) => cluster.call(gateway, path, body, method);
 const kv = async (...args: string[]) => (await cluster.cli(gateway, ['kv', ...args])).output;
 
@@ -20,7 +21,7 @@ beforeAll(async () => {
   await eventually(() => call('kv-versioning'));
   expect(await kv('versioning', 'enable', 'app/')).toContain('Success!');
 });
-afterAll(() => cluster[Symbol.asyncDispose]());
+afterAll(() => cluster.stop());
 
 async function createToken(Name: string, Rules: string): Promise<string> {
   await call('acl/policy', { Name, Rules });

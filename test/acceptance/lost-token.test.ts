@@ -4,6 +4,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT, type Member } from '../../launch/member.ts';
 import { fileNameOf } from '../../node/agent/local/registration.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
@@ -11,15 +13,14 @@ import { type Browser, type BrowserPage, startBrowser, violations } from '../e2e
 import { releaseBuild } from '../releases.ts';
 import { methodFor } from './oidc-cluster.ts';
 import { ADA, startProvider, type TestProvider } from './oidc-provider.ts';
-import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
 
 const EDITOR = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "write" }';
-const cluster = new ReleaseCluster();
+const cluster = new LocalCluster();
 const failing = new Set<string>();
 const application = createServer(({ url = '' }, response) =>
   response.writeHead(failing.has(url.slice(1)) ? 503 : 200).end(),
 );
-let [server, client, gateway]: Machine[] = [];
+let [server, client, gateway]: Member[] = [];
 let applicationPort: number;
 let provider: TestProvider;
 let browser: Browser;
@@ -53,7 +54,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   application.close().closeAllConnections();
-  await Promise.all([browser?.close(), provider?.[Symbol.asyncDispose](), cluster[Symbol.asyncDispose]()]);
+  await Promise.all([browser?.close(), provider?.[Symbol.asyncDispose](), cluster.stop()]);
 });
 
 /** Registers a passing instance at the client agent with a new service identity, and returns that token. */
@@ -95,7 +96,7 @@ const becomes = (name: string, status: 'passing' | 'critical') =>
     expect(Answer).toHaveLength(status === 'passing' ? 1 : 0);
   });
 
-async function signIn({ url }: Machine, path: string) {
+async function signIn({ url }: Member, path: string) {
   await page.open('about:blank');
   await page.send('Network.clearBrowserCookies');
   await page.send('Storage.clearDataForOrigin', { origin: url, storageTypes: 'local_storage' });
@@ -126,7 +127,7 @@ test('beside a 0.4.0 server the UI says that the agent cannot sync, until the up
 test('a TTL check expires after its token is deleted, and health survives a restart of the agent', async () => {
   await revoke(await register('job', { TTL: '2s' }));
   await becomes('job', 'critical');
-  await client.process?.stop('SIGKILL');
+  await client.process.stop('SIGKILL');
   failing.delete('old');
   await client.run(CURRENT);
   await becomes('old', 'passing');

@@ -8,10 +8,11 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT, type Member } from '../../launch/member.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { documentedCommands, documentedExamples, documentedPage } from '../e2e/documented-commands.ts';
 import { canUseNamespaces } from '../e2e/tools.ts';
-import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
 
 const PAGES = [
   'concepts.md',
@@ -27,11 +28,11 @@ const END_OF_EXAMPLE = '-- end of example --';
 const CI_PROGRAMS = join(import.meta.dirname, '../../.cache/conda/programs/bin');
 const CLI = join(import.meta.dirname, '../../packaging/proconsul.cjs');
 
-const cluster = new ReleaseCluster();
+const cluster = new LocalCluster();
 const bin = join(cluster.folder, 'bin');
 const watchesFile = join(cluster.folder, 'watches.hcl');
-let server: Machine;
-let gateway: Machine;
+let server: Member;
+let gateway: Member;
 
 beforeAll(async () => {
   mkdirSync(bin);
@@ -43,7 +44,7 @@ beforeAll(async () => {
   for (const machine of [server, gateway]) await machine.run(CURRENT);
   await eventually(() => cluster.call(gateway, 'agent/members'));
 });
-afterAll(() => cluster[Symbol.asyncDispose]());
+afterAll(() => cluster.stop());
 
 test.each(PAGES)('the examples of %s print what it shows', async (page) => {
   const examples = documentedExamples(page);
@@ -78,7 +79,7 @@ test('the watches of watches.md call their handlers after a reload', async () =>
 });
 
 test('the common policies of acl-rules.md suffice for their tasks', async () => {
-  const callerFor = async (task: string, machine: Machine) => {
+  const callerFor = async (task: string, machine: Member) => {
     const row = documentedPage('acl-rules.md').split(`\n| ${task}`)[1];
     const Rules = /\| `(.*)` \|/.exec(row)[1].replace('n7', server.name);
     const { ID } = await cluster.call(server, 'acl/policy', { Name: crypto.randomUUID(), Rules });

@@ -1,9 +1,10 @@
 /** A secured cluster with an `oidc` auth method, for the single sign-on tests. */
 
 import { join } from 'node:path';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT, type Member } from '../../launch/member.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { CLIENT } from './oidc-provider.ts';
-import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
 
 const READ = ['key', 'node', 'service', 'session'].map((name) => `${name}_prefix "" { policy = "read" }`);
 /** The rules of the role that each group gets. */
@@ -24,15 +25,13 @@ export function methodFor(Name: string, issuer: string, redirects: readonly stri
   return { Name, Type: 'oidc', Config };
 }
 
-export class OidcCluster extends ReleaseCluster {
+export class OidcCluster extends LocalCluster {
   readonly auditLog = join(this.folder, 'audit.json');
-  readonly servers: Machine[] = [];
 
   /** Three servers, a client agent with an audit log, and a gateway. */
-  async start(): Promise<{ readonly client: Machine; readonly gateway: Machine }> {
+  async setUp(): Promise<{ readonly client: Member; readonly gateway: Member }> {
     await this.init(CURRENT, 3);
-    for (const name of ['server1', 'server2', 'server3'])
-      this.servers.push(await this.agent(name, { log_level: 'debug' }));
+    for (const name of ['server1', 'server2', 'server3']) await this.agent(name, { log_level: 'debug' });
     const audit = { enabled: true, sink: { main: { path: this.auditLog } } };
     const client = await this.agent('client', { audit, ui_config: { enabled: true } });
     const gateway = await this.gateway('gateway');
@@ -47,7 +46,7 @@ export class OidcCluster extends ReleaseCluster {
   }
 
   /** Creates the method, with rules that turn groups into roles. */
-  async addMethod(via: Machine, method: { readonly Name: string }): Promise<void> {
+  async addMethod(via: Member, method: { readonly Name: string }): Promise<void> {
     await eventually(() => this.call(via, 'acl/auth-method', method));
     for (const BindName of Object.keys(ROLES)) {
       const Selector = `"${BindName}" in list.groups`;
@@ -67,7 +66,7 @@ export class OidcCluster extends ReleaseCluster {
       const { Name } = Servers.find(({ Leader }) => Leader) ?? {};
       return this.servers.find(({ name }) => name === Name);
     }, 'a leader');
-    await leader.process?.stop('SIGKILL');
+    await leader.process.stop('SIGKILL');
     try {
       return await action();
     } finally {
@@ -82,7 +81,7 @@ export class OidcCluster extends ReleaseCluster {
   }
 
   #health() {
-    return this.call(this.servers[0] as Machine, 'operator/autopilot/health') as Promise<{
+    return this.call(this.servers[0] as Member, 'operator/autopilot/health') as Promise<{
       FailureTolerance: number;
       Servers: { Name: string; Leader: boolean }[];
     }>;

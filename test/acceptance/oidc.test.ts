@@ -5,24 +5,24 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { CURRENT, type Member } from '../../launch/member.ts';
 import { startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { methodFor, OidcCluster } from './oidc-cluster.ts';
 import { ADA, CLIENT, signIn, startProvider, type TestProvider } from './oidc-provider.ts';
-import { CURRENT, type Machine } from './release-cluster.ts';
 
 const GO_CLIENT = join(import.meta.dirname, '../../.cache/programs/oidc-login');
 const [cliPort] = await freePorts(1);
 const REDIRECT = `http://127.0.0.1:${cliPort}/oidc/callback`;
 
 const cluster = new OidcCluster();
-let [client, gateway]: Machine[] = [];
+let [client, gateway]: Member[] = [];
 let provider: TestProvider;
 
 beforeAll(async () => {
   provider = await startProvider([REDIRECT]);
-  ({ client, gateway } = await cluster.start());
+  ({ client, gateway } = await cluster.setUp());
   await cluster.addMethod(gateway, {
     ...methodFor('sso', provider.issuer, [REDIRECT]),
     DisplayName: 'Company',

@@ -6,11 +6,13 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT } from '../../launch/member.ts';
 import { levelOfSnapshot } from '../../node/state/snapshot.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { documentedCommands } from '../e2e/documented-commands.ts';
 import { releaseBuild } from '../releases.ts';
-import { CURRENT, ReleaseCluster } from './release-cluster.ts';
+import { stateOf } from './server-state.ts';
 
 const [FIRST, PREVIOUS] = [releaseBuild('0.1.0'), releaseBuild('0.4.0')];
 /** Keeps a stopped server in the Raft configuration, and a busy machine from causing elections. */
@@ -20,7 +22,7 @@ const SERVER = {
 };
 
 test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each release', async () => {
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   await cluster.init(PREVIOUS, 3);
   const servers = [];
   for (const n of [1, 2, 3]) servers.push(await cluster.agent(`server${n}`, SERVER));
@@ -57,7 +59,7 @@ test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each re
     }
   });
 
-  await eventually(async () => levelOfSnapshot(await cluster.stateOf(last)) === 5);
+  await eventually(async () => levelOfSnapshot(await stateOf(cluster, last)) === 5);
   await exercise('servers');
   for (const machine of [client, gateway]) await machine.run(CURRENT);
   await eventually(async () => (await cluster.call(gateway, 'health/state/critical')).length === 0);
@@ -93,7 +95,7 @@ test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each re
 });
 
 test('a 0.1.0 cluster is refused a rolling upgrade, and works after all agents restart', async () => {
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   const servers = [];
   for (const n of [1, 2, 3])
     servers.push(await cluster.agent(`n${n}`, { server: true, bootstrap_expect: 3 }));
@@ -192,14 +194,14 @@ function keepWriting(cluster, fronts) {
 /** Waits until the replicas are identical to the byte. @returns their protocol level */
 function commonLevel(cluster, servers) {
   return eventually(async () => {
-    const states = await Promise.all(servers.map((server) => cluster.stateOf(server)));
+    const states = await Promise.all(servers.map((server) => stateOf(cluster, server)));
     return states.every((state) => state.equals(states[0])) && levelOfSnapshot(states[0]);
   }, 'identical replicas');
 }
 
 /** An archive of the new release would split a mixed cluster: only its new servers could read it. */
 async function expectArchiveRefused(cluster, server, text) {
-  await using other = new ReleaseCluster();
+  await using other = new LocalCluster();
   const source = await other.agent('source', { server: true, bootstrap: true });
   await source.run(CURRENT);
   await eventually(() => other.call(source, 'kv/a', 1));

@@ -5,12 +5,13 @@ import { join } from 'node:path';
 import { AwsV4Signer } from 'aws4fetch';
 import { Agent, request } from 'undici';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT } from '../../launch/member.ts';
 import { startProcess } from '../../launch/process.ts';
 import { xmlTexts } from '../../node/agent/cloud-join/cloud-api.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { createPki } from './private-pki.ts';
-import { CURRENT, ReleaseCluster } from './release-cluster.ts';
 
 const MINIO = join(import.meta.dirname, '../../.cache/conda/minio-server/bin/minio');
 const KEYS = { accessKeyId: 'backup', secretAccessKey: 'backup-secret' };
@@ -62,10 +63,10 @@ async function startMinio(folder: string) {
 }
 
 test('backs up to a bucket with Object Lock despite a failing destination, and restores from it', async () => {
-  const cluster = new ReleaseCluster();
+  const cluster = new LocalCluster();
   onTestFinished(async () => {
     vi.unstubAllEnvs();
-    await cluster[Symbol.asyncDispose]();
+    await cluster.stop();
   });
   const { url, caFile, s3 } = await startMinio(cluster.folder);
   await cluster.init(CURRENT, 1);
@@ -111,7 +112,7 @@ test('backs up to a bucket with Object Lock despite a failing destination, and r
   });
   await eventuallyHolds(async () => expect(await list()).not.toContain(downloaded));
   expect(readdirSync(path)).toContainEqual(expect.stringMatching(/\.snap$/));
-  expect(server.process?.output()).toContain('NoSuchBucket');
+  expect(server.process.output()).toContain('NoSuchBucket');
 
   await cluster.call(server, 'kv/order', 'overwritten');
   expect(await cluster.cli(server, ['snapshot', 'restore', file])).toMatchObject({ code: 0 });

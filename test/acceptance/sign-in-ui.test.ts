@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import axe from 'axe-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import type { Member } from '../../launch/member.ts';
 import type { LocalProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
@@ -11,10 +12,9 @@ import { type Browser, type BrowserPage, startBrowser } from '../e2e/browser.ts'
 import { installPackage, RUNTIMES } from './gateway-runtimes.ts';
 import { methodFor, OidcCluster } from './oidc-cluster.ts';
 import { ADA, startProvider, type TestProvider } from './oidc-provider.ts';
-import type { Machine } from './release-cluster.ts';
 
 const cluster = new OidcCluster();
-let [client, gateway]: Machine[] = [];
+let [client, gateway]: Member[] = [];
 let provider: TestProvider;
 let worker: LocalProcess;
 let workerUrl: string;
@@ -22,7 +22,7 @@ let browser: Browser;
 let page: BrowserPage;
 
 beforeAll(async () => {
-  ({ client, gateway } = await cluster.start());
+  ({ client, gateway } = await cluster.setUp());
   const project = join(cluster.folder, 'project');
   installPackage(project);
   const [port] = await freePorts(1);

@@ -4,15 +4,16 @@ import { Resolver } from 'node:dns/promises';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT } from '../../launch/member.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { sendRequest } from '../../node/lib/http-client.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { SAVED_FORMS } from '../../shared/testing/saved-forms.ts';
 import { createPki, type IssuedFiles } from './private-pki.ts';
-import { CURRENT, ReleaseCluster } from './release-cluster.ts';
 
-const cluster = new ReleaseCluster();
+const cluster = new LocalCluster();
 const { folder } = cluster;
 const issue = createPki(folder);
 const [own, sibling] = [issue('own'), issue('sibling')];
@@ -104,7 +105,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await Promise.all(processes.map((each) => each.stop('SIGKILL')));
-  await cluster[Symbol.asyncDispose]();
+  await cluster.stop();
 });
 
 test('RPC, the gateway, HTTPS checks and the CLI trust an intermediate CA', async () => {

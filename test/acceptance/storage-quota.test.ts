@@ -5,8 +5,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT } from '../../launch/member.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
-import { CURRENT, ReleaseCluster } from './release-cluster.ts';
 
 const smallKeys = (n) =>
   Array.from({ length: 64 }, (_, i) => ({
@@ -20,7 +21,7 @@ const FLOODS = [
 ];
 
 test('maintenance mode takes effect above the quota', async () => {
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   const { server, call } = await startWithSmallQuota(cluster);
   await call('agent/service/register', { Name: 'floating' });
   await cluster.call(server, 'agent/service/register', { Name: 'local' });
@@ -46,7 +47,7 @@ test('maintenance mode takes effect above the quota', async () => {
 test('an unchanged registration is accepted above the quota, which a reload can raise', async () => {
   await using target = createServer((_, response) => response.end('healthy')).listen(0, '127.0.0.1');
   await once(target, 'listening');
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   const { server, call } = await startWithSmallQuota(cluster);
   const Check = { HTTP: `http://127.0.0.1:${target.address().port}/`, Interval: '1s' };
   await call('agent/service/register', { Name: 'web', Check });
@@ -71,7 +72,7 @@ test('an unchanged registration is accepted above the quota, which a reload can 
 test('growth gets 507 while reads, deletes, health updates, renewals and snapshots continue', async () => {
   vi.stubEnv('NODE_OPTIONS', '--max-old-space-size=256');
   onTestFinished(() => void vi.unstubAllEnvs());
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   await cluster.init(CURRENT, 3);
   const servers = [];
   for (const n of [1, 2, 3])
@@ -121,7 +122,7 @@ test('growth gets 507 while reads, deletes, health updates, renewals and snapsho
 });
 
 test('a server loads data above a lowered quota', async () => {
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   const server = await cluster.agent('n1', { server: true, bootstrap: true });
   await server.run(CURRENT);
   await eventually(() => cluster.call(server, 'kv/a', 1));

@@ -1,9 +1,10 @@
 /** Data directories and archives written by the real builds of earlier releases open whole. */
 
 import { expect, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT } from '../../launch/member.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { RELEASES, releaseBuild } from '../releases.ts';
-import { CURRENT, ReleaseCluster } from './release-cluster.ts';
 
 const STATE = ['kv/?recurse', 'health/service/db', 'session/list', 'query', 'config/service-defaults'];
 const ACLS = ['acl/tokens', 'acl/policies', 'acl/roles'];
@@ -19,7 +20,7 @@ const cases = Object.keys(RELEASES).flatMap((version) => [
 test.each(cases)(
   'the archive and the data directory of %s, with the state in the %s',
   async (version, place) => {
-    await using cluster = new ReleaseCluster();
+    await using cluster = new LocalCluster();
     const hasAcls = version !== '0.1.0';
     if (hasAcls) await cluster.init(releaseBuild(version), 1);
     const single = { server: true, bootstrap_expect: 1, retry_join: [] };

@@ -1,15 +1,16 @@
 /** A cluster secured by `proconsul init` for the tests of `apply` and instance editing. */
 
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT, type Member } from '../../launch/member.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
 
 export const READ_RULES = 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }';
 
 export interface TargetsCluster {
-  readonly cluster: ReleaseCluster;
-  readonly servers: readonly Machine[];
-  readonly gateway: Machine;
+  readonly cluster: LocalCluster;
+  readonly servers: readonly Member[];
+  readonly gateway: Member;
   /** @returns the secret of a new token */
   token(rules: string): Promise<string>;
   instance(id: string): Promise<InstanceDefinition | undefined>;
@@ -17,10 +18,10 @@ export interface TargetsCluster {
 
 /** Starts three servers and a gateway. The first server has the service `from-file` in its configuration. */
 export async function startTargetsCluster(): Promise<TargetsCluster> {
-  const cluster = new ReleaseCluster();
+  const cluster = new LocalCluster();
   await cluster.init(CURRENT, 3);
   const services = [{ name: 'from-file', port: 1, token: cluster.token }];
-  const servers: Machine[] = [];
+  const servers: Member[] = [];
   for (const n of [1, 2, 3]) servers.push(await cluster.agent(`server${n}`, n === 1 ? { services } : {}));
   const gateway = await cluster.gateway('gateway');
   for (const machine of [...servers, gateway]) await machine.run(CURRENT);
@@ -34,10 +35,7 @@ export async function startTargetsCluster(): Promise<TargetsCluster> {
       if (!(await cluster.fetch(gateway, 'agent/self', { headers })).ok) return false;
     }
     return (await instance('from-file'))?.Source === 'agent';
-  }, 'the cluster to be ready').catch(async (error) => {
-    await cluster[Symbol.asyncDispose]();
-    throw error;
-  });
+  }, 'the cluster to be ready');
   let policies = 0;
   const token: TargetsCluster['token'] = async (Rules) => {
     const Name = `policy-${policies++}`;

@@ -5,13 +5,14 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Packr } from 'msgpackr';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { CURRENT, type Member } from '../../launch/member.ts';
 import { snapshotArchive } from '../../node/cli/testing/snapshot-archive.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { releaseBuild } from '../releases.ts';
-import { CURRENT, type Machine, ReleaseCluster } from './release-cluster.ts';
 
-const cluster = new ReleaseCluster();
-let server: Machine;
+const cluster = new LocalCluster();
+let server: Member;
 const oldFronts = [];
 
 beforeAll(async () => {
@@ -26,7 +27,7 @@ beforeAll(async () => {
     cluster.call(server, 'acl/role', { Name: 'dns', TemplatedPolicies: [{ TemplateName: 'builtin/dns' }] }),
   );
 });
-afterAll(() => cluster[Symbol.asyncDispose]());
+afterAll(() => cluster.stop());
 
 async function acl(command) {
   const { code, output } = await cluster.cli(server, ['acl', ...command.split(' ')]);

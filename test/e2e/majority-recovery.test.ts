@@ -3,48 +3,42 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import type { AgentMember } from '../../launch/member.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import {
-  createServerGroup,
-  type GroupServer,
-  joinFlags,
-  Ledger,
-  type ServerGroup,
-  startAll,
-  startThree,
-  untilVoters,
-} from './server-group.ts';
+import { cli } from './agent-process.ts';
+import { addServer, joinFlags, Ledger, startAll, startThree, untilVoters } from './server-group.ts';
 
-const peersFile = (server: GroupServer) => join(server.dataDir, 'raft', 'peers.json');
+const peersFile = (server: AgentMember) => join(server.dataDir, 'raft', 'peers.json');
 
 describe('two of three servers are permanently lost', () => {
   const ledger = new Ledger();
-  let group: ServerGroup;
-  let survivor: GroupServer;
-  let others: GroupServer[];
+  let cluster: LocalCluster;
+  let survivor: AgentMember;
+  let others: AgentMember[];
 
   beforeAll(async () => {
-    group = createServerGroup();
-    [survivor, ...others] = await startThree(group);
+    cluster = new LocalCluster();
+    [survivor, ...others] = await startThree(cluster);
     await ledger.write(survivor, 20);
     await waitForReplication(ledger, survivor);
     await Promise.all(others.map((server) => server.crash()));
   });
-  afterAll(() => group?.close());
+  afterAll(() => cluster?.stop());
 
   test('the survivor has no leader and rejects writes, but serves stale reads', async () => {
     await eventually(async () => {
       const response = await fetch(`${survivor.url}/v1/kv/x`, { method: 'PUT', body: 'x' });
       return response.status === 500;
     }, 'the leader to be gone');
-    const listed = await survivor.cli('operator', 'raft', 'list-peers', '-stale');
+    const listed = await cli(survivor, 'operator', 'raft', 'list-peers', '-stale');
     expect(listed.code).toBe(0);
     for (const server of [survivor, ...others]) expect(listed.stdout).toContain(server.rpcAddress);
     expect(await ledger.missing(survivor, 'stale')).toEqual([]);
   });
 
   test('recovery is refused while the survivor runs', async () => {
-    const refused = await survivor.cli('operator', 'raft', 'recover', `-data-dir=${survivor.dataDir}`);
+    const refused = await cli(survivor, 'operator', 'raft', 'recover', `-data-dir=${survivor.dataDir}`);
     expect(refused).toMatchObject({
       code: 1,
       stderr: `Error recovering: data_dir "${survivor.dataDir}" is in use by another agent\n`,
@@ -54,9 +48,10 @@ describe('two of three servers are permanently lost', () => {
 
   test('a dry run prints the plan and changes nothing', async () => {
     await survivor.crash();
-    const check = await survivor.cli('operator', 'storage', 'check', `-data-dir=${survivor.dataDir}`);
+    const check = await cli(survivor, 'operator', 'storage', 'check', `-data-dir=${survivor.dataDir}`);
     expect(check.code).toBeLessThanOrEqual(1);
-    const dry = await survivor.cli(
+    const dry = await cli(
+      survivor,
       'operator',
       'raft',
       'recover',
@@ -70,7 +65,7 @@ describe('two of three servers are permanently lost', () => {
   });
 
   test('after recovery the survivor leads and has every acknowledged write', async () => {
-    const done = await survivor.cli('operator', 'raft', 'recover', `-data-dir=${survivor.dataDir}`);
+    const done = await cli(survivor, 'operator', 'raft', 'recover', `-data-dir=${survivor.dataDir}`);
     expect(done).toMatchObject({ code: 0, stderr: '' });
     const id = readFileSync(join(survivor.dataDir, 'node-id'), 'utf8');
     expect(JSON.parse(readFileSync(peersFile(survivor), 'utf8'))).toEqual([
@@ -85,8 +80,8 @@ describe('two of three servers are permanently lost', () => {
   });
 
   test('new servers join and replicate all data', async () => {
-    const four = await group.place({ name: 's4', address: '127.0.0.31', disk: 'disk4' });
-    const five = await group.place({ name: 's5', address: '127.0.0.32', disk: 'disk5' });
+    const four = await addServer(cluster, 's4', '127.0.0.31');
+    const five = await addServer(cluster, 's5', '127.0.0.32');
     for (const server of [four, five]) server.start(joinFlags([survivor], server));
     const all = [survivor, four, five];
 
@@ -97,7 +92,7 @@ describe('two of three servers are permanently lost', () => {
   });
 
   test('two of three servers recover with the same peers.json', async () => {
-    const [four, lost] = others as [GroupServer, GroupServer];
+    const [four, lost] = others as [AgentMember, AgentMember];
     await Promise.all([survivor, four, lost].map((server) => server.crash()));
     const rows = [survivor, four].map((server) => ({
       id: readFileSync(join(server.dataDir, 'node-id'), 'utf8'),
@@ -113,7 +108,7 @@ describe('two of three servers are permanently lost', () => {
 });
 
 /** Waits for replication to `server`, because an acknowledged write may be on only two of three servers. */
-async function waitForReplication(ledger: Ledger, server: GroupServer): Promise<void> {
+async function waitForReplication(ledger: Ledger, server: AgentMember): Promise<void> {
   await eventually(
     async () => (await ledger.missing(server, 'stale')).length === 0,
     'replication to the survivor',

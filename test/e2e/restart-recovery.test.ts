@@ -3,36 +3,31 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import type { AgentMember } from '../../launch/member.ts';
+import { freePorts } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import {
-  createServerGroup,
-  type GroupServer,
-  Ledger,
-  leaderOf,
-  type ServerGroup,
-  startAll,
-  startThree,
-  untilVoters,
-} from './server-group.ts';
+import { cli } from './agent-process.ts';
+import { Ledger, startAll, startThree, untilVoters } from './server-group.ts';
 
 describe('restarting all three servers', () => {
   const ledger = new Ledger();
-  let group: ServerGroup;
-  let servers: [GroupServer, GroupServer, GroupServer];
+  let cluster: LocalCluster;
+  let servers: [AgentMember, AgentMember, AgentMember];
 
   beforeAll(async () => {
-    group = createServerGroup();
-    servers = await startThree(group);
+    cluster = new LocalCluster();
+    servers = await startThree(cluster);
     await ledger.write(servers[0], 20);
   });
-  afterAll(() => group?.close());
+  afterAll(() => cluster?.stop());
 
   test('list-peers shows replication progress', async () => {
     const row = (name: string, more: string) =>
       new RegExp(`^${name} +[0-9a-f-]{36} .* true +3 +\\d+ +${more}$`, 'm');
     await eventually(async () => {
-      const leader = await leaderOf(servers);
-      const { stdout } = await servers[0].cli('operator', 'raft', 'list-peers');
+      const leader = await cluster.leader();
+      const { stdout } = await cli(servers[0], 'operator', 'raft', 'list-peers');
       const isEven = servers.every(({ name }) =>
         row(name, name === leader.name ? '-' : '0 commits').test(stdout),
       );
@@ -41,7 +36,7 @@ describe('restarting all three servers', () => {
   });
 
   test('no acknowledged write is lost when all servers crash during writes', async () => {
-    const stop = ledger.keepWriting(await leaderOf(servers));
+    const stop = ledger.keepWriting(await cluster.leader());
     const before = ledger.size;
     await eventually(async () => ledger.size > before + 20, 'some writes');
     await Promise.all(servers.map((server) => server.crash()));
@@ -55,7 +50,8 @@ describe('restarting all three servers', () => {
 
   test('servers keep their identity and data at new addresses', async () => {
     await Promise.all(servers.map((server) => server.crash()));
-    for (const [i, server] of servers.entries()) await server.moveTo(`127.0.0.${11 + i}`);
+    for (const [i, server] of servers.entries())
+      Object.assign(server, { address: `127.0.0.${11 + i}`, ports: (await freePorts(1))(0) });
 
     startAll(servers);
     await untilVoters(servers, servers);
@@ -84,7 +80,7 @@ describe('restarting all three servers', () => {
     startAll(servers, [], [victim]);
     expect(await victim.process.exited).toMatchObject({ code: 1 });
     expect(victim.process.output()).toContain(`raft log ${log} is damaged at offset `);
-    const check = await victim.cli('operator', 'storage', 'check', `-data-dir=${victim.dataDir}`);
+    const check = await cli(victim, 'operator', 'storage', 'check', `-data-dir=${victim.dataDir}`);
     expect(check.code).toBe(2);
     expect(check.stdout).toMatch(/^raft\/log-0+1\.wal: damaged at offset \d+: checksum does not match/m);
 
@@ -96,7 +92,7 @@ describe('restarting all three servers', () => {
   });
 
   test('the cluster re-forms after all servers leave gracefully', async () => {
-    const left = await Promise.all(servers.map((server) => server.cli('leave')));
+    const left = await Promise.all(servers.map((server) => cli(server, 'leave')));
     expect(left.map(({ code }) => code)).toEqual([0, 0, 0]);
     // Some leave cleanly and others time out waiting for a leader to remove them. Both must be safe.
     await Promise.all(servers.map((server) => server.process.exited));

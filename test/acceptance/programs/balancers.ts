@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { isDeepStrictEqual, parseEnv } from 'node:util';
-import { CURRENT } from '../release-cluster.ts';
+import { CURRENT } from '../../../launch/member.ts';
 import { runScenario, UNPRIVILEGED } from './scenario.ts';
 import { addresses, register, startInstances } from './web-instances.ts';
 

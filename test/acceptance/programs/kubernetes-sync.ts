@@ -5,12 +5,12 @@ import { once } from 'node:events';
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { request } from 'undici';
+import { CURRENT } from '../../../launch/member.ts';
 import { createApiClient } from '../../../node/cli/api-client.ts';
 import { CatalogNode } from '../../../node/cli/commands/sync/catalog-node.ts';
 import { realEnv } from '../../../shared/env.ts';
 import type { HealthEntry, NodeWithServiceList } from '../../../shared/model/catalog.ts';
 import { eventuallyHolds } from '../../../shared/testing/eventually.ts';
-import { CURRENT } from '../release-cluster.ts';
 import { ADMIN_TOKEN, type Kubernetes, startKubernetes } from './kubernetes-cluster.ts';
 import {
   createNode,
@@ -173,7 +173,7 @@ async function steps(scenario: Scenario): Promise<void> {
 
   // An outage of the registry, and the loss of the node.
   await api('catalog/deregister', { Node: 'k8s-sync-prod' });
-  await gateway.process?.stop('SIGKILL');
+  await gateway.process.stop('SIGKILL');
   await prod.call('DELETE', `${DEFAULT_NAMESPACE}/services/filler-1`);
   await until(async () => !(await isReady(writer)));
   await gateway.run(CURRENT);

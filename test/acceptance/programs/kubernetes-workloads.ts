@@ -2,9 +2,9 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { CURRENT } from '../../../launch/member.ts';
 import { type LocalProcess, startProcess } from '../../../launch/process.ts';
 import { freePorts } from '../../../shared/testing/ports.ts';
-import { CURRENT } from '../release-cluster.ts';
 import type { Kubernetes } from './kubernetes-cluster.ts';
 import type { Scenario } from './scenario.ts';
 

@@ -6,9 +6,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { LocalCluster } from '../../../launch/local-cluster.ts';
+import { CURRENT, type Member } from '../../../launch/member.ts';
 import { type LocalProcess, startProcess } from '../../../launch/process.ts';
 import { AbortPolling, eventually } from '../../../shared/testing/eventually.ts';
-import { CURRENT, type Machine, ReleaseCluster } from '../release-cluster.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 export const CACHE = join(ROOT, '.cache');
@@ -18,9 +19,9 @@ const PROGRAM_DIRS = ['conda/programs/bin', 'conda/nginx/bin', 'programs'];
 export const UNPRIVILEGED = 'unshare --map-user=65534 --map-group=65534 env';
 
 export interface Scenario {
-  readonly cluster: ReleaseCluster;
-  readonly servers: readonly Machine[];
-  readonly gateway: Machine;
+  readonly cluster: LocalCluster;
+  readonly servers: readonly Member[];
+  readonly gateway: Member;
   /** The section's shell blocks. Its other blocks are in the working directory, named by their first line. */
   readonly commands: readonly string[];
   /** Runs with the management token. @returns standard output */
@@ -42,7 +43,7 @@ export async function runScenario(
   steps: (scenario: Scenario) => Promise<void>,
 ): Promise<never> {
   assert.deepEqual(Object.keys(networkInterfaces()), ['lo'], 'run this through programs.test.ts');
-  const cluster = new ReleaseCluster();
+  const cluster = new LocalCluster();
   process.chdir(cluster.folder);
   const PATH = [...PROGRAM_DIRS.map((dir) => join(CACHE, dir)), process.env.PATH].join(':');
   Object.assign(process.env, {
@@ -53,7 +54,7 @@ export async function runScenario(
     DBUS_SESSION_BUS_ADDRESS: 'disabled:',
   });
   await cluster.init(CURRENT, serverCount);
-  const servers: Machine[] = [];
+  const servers: Member[] = [];
   for (let n = 1; n <= serverCount; n++) servers.push(await cluster.agent(`server${n}`));
   const [agent, gateway] = [await cluster.agent('client'), await cluster.gateway('gateway')];
   const machines = [...servers, agent, gateway];
@@ -98,13 +99,13 @@ export async function runScenario(
     await steps(scenario);
     console.log('passed');
   } catch (error) {
-    for (const each of [...cluster.processes(), ...programs])
-      console.error(`== ${each.name}\n${each.output().slice(-3000)}`);
+    cluster.printLogs();
+    for (const each of programs) console.error(`== ${each.name}\n${each.output().slice(-3000)}`);
     console.error(error);
     process.exitCode = 1;
   }
   await Promise.all(programs.map((program) => program.stop('SIGKILL')));
-  await cluster[Symbol.asyncDispose]();
+  await cluster.stop();
   process.exit();
 }
 
@@ -116,7 +117,7 @@ async function killLeader({ api, servers, until }: Scenario, during?: () => Prom
     'operator/raft/configuration',
   );
   const leader = servers.find(({ name }) => Servers.some(({ Leader, Node }) => Leader && Node === name));
-  assert.ok(leader?.process);
+  assert.ok(leader);
   await leader.process.stop('SIGKILL');
   await during?.();
   await until(
@@ -126,7 +127,7 @@ async function killLeader({ api, servers, until }: Scenario, during?: () => Prom
 }
 
 /** Writes the section's files. @returns its shell blocks */
-function extractSection(title: string, agent: Machine, gateway: Machine): string[] {
+function extractSection(title: string, agent: Member, gateway: Member): string[] {
   const page = readFileSync(join(ROOT, 'docs/integrations.md'), 'utf8')
     .replaceAll('127.0.0.1:8500', new URL(agent.url).host)
     .replaceAll('gateway.example:8500', new URL(gateway.url).host)

@@ -3,11 +3,12 @@
 import { fileURLToPath } from 'node:url';
 import { partsOf } from '../../../gateway/adapters/node/lazy-messages.ts';
 import { toHeaders } from '../../../gateway/http/message.ts';
+import { LocalCluster } from '../../../launch/local-cluster.ts';
+import type { AgentMember, Member } from '../../../launch/member.ts';
 import { realEnv } from '../../../shared/env.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import { createRecursor } from '../../../shared/node/dns/recursor.ts';
 import { eventually, HANG_MS } from '../../../shared/testing/eventually.ts';
-import { type Machine, ReleaseCluster } from '../../acceptance/release-cluster.ts';
 import { type Deployment, GATEWAY } from './deployment.ts';
 import type { Instrumentation } from './instruments.ts';
 import type { Scenario } from './simulator.ts';
@@ -24,7 +25,7 @@ export async function inProcesses(
   serverCount: number,
   instrumentation: Instrumentation,
 ): Promise<void> {
-  await using cluster = new ReleaseCluster();
+  await using cluster = new LocalCluster();
   await cluster.init(SOURCE, serverCount);
   process.env.NODE_OPTIONS = `--import=${import.meta.resolve('./preload.ts')}`;
   process.env.PROCONSUL_INSTRUMENTATION = JSON.stringify(instrumentation);
@@ -32,29 +33,20 @@ export async function inProcesses(
     performance: { http_threads: 1, raft_multiplier: 10 },
     limits: { http_max_conns_per_client: 5000 },
   };
-  const servers: Machine[] = [];
-  for (let i = 1; i <= serverCount; i++) servers.push(await cluster.agent(`server${i}`, settings));
+  for (let i = 1; i <= serverCount; i++) await cluster.agent(`server${i}`, settings);
+  const { servers } = cluster;
   const gateway = await cluster.gateway(GATEWAY);
-  try {
-    for (const machine of [...servers, gateway]) await machine.run(SOURCE);
-  } catch (cause) {
-    const outputs = cluster.processes().map((each) => `${each.name}:\n${each.output()}`);
-    throw new Error(`the cluster did not start\n${outputs.join('\n')}`, { cause });
-  }
+  for (const machine of [...servers, gateway]) await machine.run(SOURCE);
   for (const server of servers) await cluster.call(server, 'agent/token/dns', { Token: cluster.token });
   await eventually(() => cluster.call(gateway, 'agent/services'));
   await scenario(deploymentOf(cluster, servers, gateway), PLAIN_EPISODES);
 }
 
-function deploymentOf(cluster: ReleaseCluster, servers: readonly Machine[], gateway: Machine): Deployment {
+function deploymentOf(cluster: LocalCluster, servers: readonly AgentMember[], gateway: Member): Deployment {
   const machines = [...servers, gateway];
-  const named = (name: string) => machines.find((machine) => machine.name === name) as Machine;
+  const named = (name: string) => machines.find((machine) => machine.name === name) as Member;
   const dns = createRecursor({ env: realEnv, log: silentLogger });
-  const leader = () =>
-    eventually(async () => {
-      const address = await cluster.call(servers[0] as Machine, 'status/leader');
-      return servers.find(({ ports }) => address === `127.0.0.1:${ports?.server}`)?.name;
-    });
+  const leader = async () => (await cluster.leader()).name;
   const snapshot = async (init?: RequestInit) => {
     const response = await cluster.fetch(named(await leader()), 'snapshot', init);
     if (!response.ok) throw new Error(`snapshot: ${response.status} ${await response.text()}`);
@@ -70,7 +62,8 @@ function deploymentOf(cluster: ReleaseCluster, servers: readonly Machine[], gate
       const init = { method, headers: toHeaders(headers), body: body ?? null, signal: signal ?? null };
       return partsOf(await fetch(named(via).url + target, init));
     },
-    resolve: (via, query) => dns.exchange(`127.0.0.1:${named(via).ports?.dns}`, query, 'udp', HANG_MS),
+    resolve: (via, query) =>
+      dns.exchange(`127.0.0.1:${(named(via) as AgentMember).ports.dns}`, query, 'udp', HANG_MS),
     save: () => snapshot(),
     restore: async (archive) => void (await snapshot({ method: 'PUT', body: Buffer.from(archive) })),
   };

@@ -1,0 +1,34 @@
+/** Prints the logs of a test file's clusters when a test or hook fails, and stops those that the file leaves running. */
+
+import { aroundAll, beforeEach, type RunnerTask } from 'vitest';
+import { forgetStoppedClusters, printClusterLogs, stopClusters } from '../launch/local-cluster.ts';
+
+let reportedErrors = 0;
+
+beforeEach(({ task, onTestFailed }) => {
+  reportNewErrors(task.file);
+  onTestFailed(() => reportNewErrors(task.file));
+});
+
+// Unlike `afterAll`, this also runs after another `afterAll` hook has failed.
+// biome-ignore lint/correctness/noEmptyPattern: Vitest requires a destructuring pattern for the fixtures.
+aroundAll(async (runFile, {}, file) => {
+  try {
+    await runFile();
+  } finally {
+    reportNewErrors(file);
+    await stopClusters();
+  }
+});
+
+function reportNewErrors(file: RunnerTask): void {
+  const errors = countErrors(file);
+  if (errors > reportedErrors) printClusterLogs();
+  reportedErrors = errors;
+  forgetStoppedClusters();
+}
+
+function countErrors(task: RunnerTask): number {
+  const children = task.type === 'suite' ? task.tasks : [];
+  return children.reduce((sum, child) => sum + countErrors(child), task.result?.errors?.length ?? 0);
+}
