@@ -11,12 +11,14 @@ export class AbortPolling extends Error {}
  * @param probe polled until it returns a value other than undefined or false; an exception counts as "not
  * yet"
  * @param description describes the condition; defaults to the probe's source text
+ * @param minIntervalMs spaces out a probe that is expensive, such as one that starts a process
  * @returns the probe's value
  * @throws Error on timeout, with the last failure as its cause
  */
 export async function eventually<T>(
   probe: () => T | Promise<T>,
   description = String(probe),
+  minIntervalMs = 0,
 ): Promise<Exclude<T, undefined | false>> {
   const startMs = performance.now();
   let last: unknown;
@@ -33,7 +35,7 @@ export async function eventually<T>(
       if (error instanceof AbortPolling) throw error;
       last = error;
     }
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    await new Promise((resolve) => setTimeout(resolve, Math.max(pauseMs, minIntervalMs)));
   }
   throw new Error(`condition not met within ${HANG_MS / 1000} s: ${description}`, { cause: last });
 }
