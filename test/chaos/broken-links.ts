@@ -9,7 +9,7 @@ import { messageOf } from '../../shared/errors.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { type Prometheus, startPrometheusWith } from '../e2e/prometheus.ts';
-import { pause } from './kv-clients.ts';
+import { atRate } from '../timing.ts';
 import { HUB_ADDRESS, type Network } from './network.ts';
 import { outcomeOf, send } from './outage/clients.ts';
 import { AGENTS, DNS_PORT, GATEWAY_URL, Installation, SERVERS } from './outage/installation.ts';
@@ -22,9 +22,8 @@ const PROBED = Array.from({ length: 12 }, (_, n) => ({ id: `http-${n}`, port: FI
 const BEATING = Array.from({ length: 12 }, (_, n) => ({ id: `ttl-${n}`, port: FIRST_PORT + 100 + n }));
 const MORTAL = { id: 'mortal', port: FIRST_PORT + PROBED.length };
 const HEALTHY = [...PROBED, ...BEATING];
-/** Longer than `DeregisterCriticalServiceAfter` plus the reaper's interval. */
-const CUT_MS = 100_000;
 const HEARTBEAT_MS = 5000;
+const SAMPLE_MS = 500;
 
 export interface BrokenLinksOptions {
   readonly network: Network;
@@ -70,37 +69,45 @@ export async function runBrokenLinks({
   await eventually(
     () => allList((ports) => ports.length === HEALTHY.length + 1),
     'all instances to be discovered',
+    SAMPLE_MS,
   );
   const [dns = [], targets = []] = sources.map((source) =>
-    watch(cleanup, 500, async () => {
+    watch(cleanup, SAMPLE_MS, async () => {
       const ports = await source();
       return HEALTHY.find(({ port }) => !ports.includes(port))?.id.concat(' is missing');
     }),
   );
   const before = await placement();
 
-  const cutMs = performance.now();
-  const repairs = [
-    network.drop(BLIND, 'output', `tcp dport ${FIRST_PORT}-${MORTAL.port}`),
-    network.drop(UNREACHABLE, 'input', `ip saddr ${HUB_ADDRESS} tcp dport 8501`),
-  ];
+  const repairProbes = network.drop(BLIND, 'output', `tcp dport ${FIRST_PORT}-${MORTAL.port}`);
+  const repairGateway = network.drop(UNREACHABLE, 'input', `ip saddr ${HUB_ADDRESS} tcp dport 8501`);
   const isMovedAway = ({ Node, Type }: HealthCheck) => Type !== 'http' || Node !== 'client1';
-  await eventually(async () => (await checks()).every(isMovedAway), 'the HTTP checks to leave client1');
-  const signals = await signalsOf(cluster);
+  await eventually(
+    async () => (await checks()).every(isMovedAway),
+    'the HTTP checks to leave client1',
+    SAMPLE_MS,
+  );
   close(mortal);
   await eventually(
     () => allList((ports) => !ports.includes(MORTAL.port)),
     'the stopped instance to leave discovery',
+    SAMPLE_MS,
   );
   const output = (await checks()).find(({ ServiceID }) => ServiceID === MORTAL.id)?.Output ?? '';
-  await pause(Math.max(0, cutMs + CUT_MS - performance.now()));
+  const signals = await signalsOf(cluster);
 
-  for (const repair of repairs) repair();
-  await eventually(async () => (await placement()) === before, 'the services to return');
+  // The return waits for the leader's next scan, and the removal for its minimum delay, so the two overlap.
+  repairProbes();
+  // This shows that the gateway's link has been broken for longer than `DeregisterCriticalServiceAfter`.
   await eventually(
-    async () => (await checks()).length === HEALTHY.length,
+    async () => (await checks()).every(({ ServiceID }) => ServiceID !== MORTAL.id),
     'the stopped instance to be removed',
+    SAMPLE_MS,
   );
+  repairGateway();
+  const beats = heartbeats.length;
+  await eventually(async () => (await placement()) === before, 'the services to return', SAMPLE_MS);
+  await eventually(() => heartbeats.length > beats, 'heartbeats after the repair');
   return [
     verdictOf('DNS lists every healthy instance', dns),
     verdictOf('Prometheus keeps every healthy target', targets),
@@ -161,12 +168,15 @@ async function signalsOf(cluster: Installation): Promise<CheckResult[]> {
   const results: CheckResult[] = [];
   for (const [name, read, ...patterns] of signals) {
     const matches = async () => {
-      await pause(1000);
       const text = await read();
       const found = patterns.map((pattern) => pattern.exec(text)?.[0]);
       return found.every(Boolean) && found.join('; ');
     };
-    results.push({ name, passed: true, text: await eventually(matches, `the ${name} to name the agents`) });
+    results.push({
+      name,
+      passed: true,
+      text: await eventually(matches, `the ${name} to name the agents`, 1000),
+    });
   }
   return results;
 }
@@ -178,8 +188,7 @@ function watch(
   check: () => Promise<string | undefined>,
 ): (string | undefined)[] {
   const outcomes: (string | undefined)[] = [];
-  const timer = setInterval(async () => outcomes.push(await check().catch(messageOf)), intervalMs);
-  cleanup.defer(() => clearInterval(timer));
+  cleanup.use(atRate(intervalMs, async () => outcomes.push(await check().catch(messageOf))));
   return outcomes;
 }
 

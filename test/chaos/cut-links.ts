@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { messageOf } from '../../shared/errors.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
-import { pause } from './kv-clients.ts';
+import { atRate, pace } from '../timing.ts';
 import { HUB_ADDRESS, type Network, serverAddress } from './network.ts';
 import { addressesOverUdp, outcomeOf, send } from './outage/clients.ts';
 import { AGENTS, DNS_PORT, GATEWAY_URL, Installation, nameOf, SERVERS } from './outage/installation.ts';
@@ -27,10 +27,8 @@ const RESOLVERS = [
 const FAILOVER_LIMIT_MS = 7000;
 /** For dead connections, which must not wait for TCP. */
 const RECONNECT_LIMIT_MS = 20_000;
-/** TCP retransmits after about 53 s, and next after about 106 s. */
-const LONG_CUT_MS = 57_000;
-/** A follower has noticed the loss of its leader by then, and readers have had 2 s to leave it. */
-const NOTICE_MS = 4000;
+/** For a change to reach DNS. Readers have 2 s to leave a follower that has lost its leader. */
+const DNS_LIMIT_MS = 4000;
 const GIVE_UP_MS = 30_000;
 
 export interface CutLinksOptions {
@@ -104,7 +102,6 @@ async function* whileGatewayIsCut(
   await call('PUT', `agent/service/deregister/${added}`);
   await eventually(() => listsAllAgents(scene), 'the gateway to reach all agents');
 
-  const cutMs = performance.now();
   const repair = network.drop(UNREACHABLE, 'input', FROM_GATEWAY);
   const register = (id: string) => call('PUT', 'agent/service/register', { ...service(id), Port: 2 });
   const changes = {
@@ -120,7 +117,6 @@ async function* whileGatewayIsCut(
   const wasChanged = await isAsChanged();
   using _ = keepAgentsBusy(scene);
   yield* meanwhile();
-  await pause(Math.max(0, cutMs + LONG_CUT_MS - performance.now()));
   repair();
   const isBack = holds(() => listsAllAgents(scene));
   yield await timed('the gateway uses a healed link', RECONNECT_LIMIT_MS, isBack);
@@ -175,7 +171,8 @@ async function* followerCutFromLeader(scene: Scene, checked: readonly string[]):
     network.drop(leader, 'input', `ip saddr ${serverAddress(follower)}`),
     network.drop(follower, 'input', `ip saddr ${serverAddress(leader)}`),
   ];
-  await pause(NOTICE_MS);
+  const hasLostLeader = async () => (await cluster.leaderSeenBy(follower)) === undefined;
+  await eventually(hasLostLeader, 'the follower to notice the cut');
   const reported = reportFailures(scene, checked, "the client agent's server is cut from the leader");
   await Promise.all([
     ...failing.map((name) => put(name, 'critical')),
@@ -188,15 +185,15 @@ async function* followerCutFromLeader(scene: Scene, checked: readonly string[]):
       // A healthy server may lag briefly too, so only late answers count.
       const wrong = { early: 0, late: 0 };
       const lateRounds = 4;
-      for (let done = 0; done < lateRounds; await pause(1000)) {
-        const isLate = performance.now() - changedMs > NOTICE_MS;
+      for (let done = 0; done < lateRounds; await pace(1000)) {
+        const isLate = performance.now() - changedMs > DNS_LIMIT_MS;
         wrong[isLate ? 'late' : 'early'] += await wrongAnswers(server, names, added);
         if (isLate) done++;
       }
       return {
         name: `DNS of ${name} is current while a follower is cut from the leader`,
         passed: wrong.late === 0,
-        text: `${wrong.late} of ${lateRounds * names.length} answers wrong, and ${wrong.early} in the first ${NOTICE_MS} ms`,
+        text: `${wrong.late} of ${lateRounds * names.length} answers wrong, and ${wrong.early} in the first ${DNS_LIMIT_MS} ms`,
       };
     }),
   );
@@ -276,8 +273,7 @@ function reportFailures(scene: Scene, ids: readonly string[], fault: string): Pr
 
 /** Sends each agent requests that give up after 2 s, with pauses between them. */
 function keepAgentsBusy(scene: Scene): Disposable {
-  const timer = setInterval(() => listsAllAgents(scene).catch(messageOf), 2500);
-  return { [Symbol.dispose]: () => clearInterval(timer) };
+  return atRate(2500, () => listsAllAgents(scene).catch(messageOf));
 }
 
 async function listsAllAgents({ call }: Scene): Promise<boolean> {

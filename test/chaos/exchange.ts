@@ -2,6 +2,7 @@
 
 import { Agent, request } from 'undici';
 import { operatorHeaders } from '../../launch/pool.ts';
+import { deadline } from '../timing.ts';
 
 export type Outcome =
   | { readonly kind: 'answered'; readonly status: number; readonly text: string; readonly index: number }
@@ -37,7 +38,7 @@ export class Connections implements Disposable {
   /** Never throws. A 5xx response is indeterminate unless its message rules out an effect. */
   async send(base: string, exchange: Exchange): Promise<Outcome> {
     const { method, path, body, timeoutMs, signal } = exchange;
-    const limit = AbortSignal.timeout(timeoutMs);
+    const limit = deadline(timeoutMs);
     try {
       const response = await request(`${base}${path}`, {
         method,

@@ -1,8 +1,9 @@
 /** Fault schedules, random or scripted, and their injection. */
 
 import { type Random, randomInt, shuffle } from '../../shared/env.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { runFor } from '../timing.ts';
 import type { Cluster } from './cluster.ts';
-import { pause } from './kv-clients.ts';
 import type { Network } from './network.ts';
 import type { Recorder } from './recorder.ts';
 
@@ -22,14 +23,15 @@ export type Fault =
   | { readonly kind: 'kill' | 'pause'; readonly victims: Victims }
   | { readonly kind: 'cut'; readonly cut: Partition; readonly victims: Victims };
 
+/** A part of the user's `--minutes`, or the time that the workload needs for a number of acknowledged writes. */
+export type Span = { readonly ms: number } | { readonly writes: number };
+
 export interface FaultStep {
   /** Faults that are injected together. */
   readonly faults: readonly Fault[];
-  readonly holdMs: number;
-  /** The recovery time after the faults are healed. */
-  readonly restMs: number;
-  /** Extends the recovery until this many more writes are acknowledged, for at most a minute. Default: 0. */
-  readonly restWrites?: number;
+  readonly hold: Span;
+  /** The recovery after the faults are healed. One that is counted in writes starts when the cluster is ready. */
+  readonly rest: Span;
 }
 
 /** Generates an endless random schedule. */
@@ -37,7 +39,8 @@ export function* randomFaults(random: Random, kinds: readonly FaultKind[]): Gene
   for (;;) {
     const count = random.next() < 0.2 ? 2 : 1;
     const faults = Array.from({ length: count }, () => randomFault(random, kinds));
-    yield { faults, holdMs: 500 + random.next() ** 2 * 8000, restMs: 500 + random.next() ** 2 * 6000 };
+    const span = (spreadMs: number) => ({ ms: 500 + random.next() ** 2 * spreadMs });
+    yield { faults, hold: span(8000), rest: span(6000) };
   }
 }
 
@@ -69,24 +72,26 @@ export async function injectFaults(
   steps: Iterable<FaultStep>,
   untilMs: number,
 ): Promise<void> {
-  const { recorder } = injector;
-  for (const { faults, holdMs, restMs, restWrites = 0 } of steps) {
+  const { cluster, recorder } = injector;
+  for (const { faults, hold, rest } of steps) {
     if (recorder.now() >= untilMs) return;
     const undone: (() => void)[] = [];
     for (const fault of faults) undone.push(await apply(injector, fault));
-    await pause(Math.max(0, Math.min(holdMs, untilMs - recorder.now())));
+    await pass(injector, hold, untilMs);
     for (const undo of undone) undo();
     if (faults.length > 0) recorder.fault('healed');
-    await pause(Math.max(0, Math.min(restMs, untilMs - recorder.now())));
-    await untilWritten(recorder, recorder.acknowledged + restWrites);
+    if ('writes' in rest) await cluster.untilReady();
+    await pass(injector, rest, untilMs);
   }
 }
 
-const REST_LIMIT_MS = 60_000;
-
-async function untilWritten(recorder: Recorder, acknowledged: number): Promise<void> {
-  const limit = recorder.now() + REST_LIMIT_MS;
-  while (recorder.acknowledged < acknowledged && recorder.now() < limit) await pause(50);
+async function pass({ cluster, recorder }: Injector, span: Span, untilMs: number): Promise<void> {
+  if ('ms' in span) return runFor(Math.min(span.ms, untilMs - recorder.now()));
+  const acknowledged = recorder.acknowledged + span.writes;
+  await eventually(
+    () => recorder.acknowledged >= acknowledged || cluster.crashes.length > 0,
+    `${span.writes} writes after ${recorder.faults.at(-1)?.text ?? 'the start'}`,
+  );
 }
 
 /** @returns a function that heals the fault */

@@ -1,8 +1,9 @@
 /** Background load that repeatedly reads the largest listings. */
 
 import { operatorHeaders } from '../../launch/pool.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { pace } from '../timing.ts';
 import type { Cluster } from './cluster.ts';
-import { pause } from './kv-clients.ts';
 
 const KEYS = 50_000;
 const OPERATIONS = 64;
@@ -13,16 +14,17 @@ const READS = [
   '/v1/internal/ui/nodes',
   '/v1/health/state/any?filter=Output+matches+".*x.*"',
 ];
-/** Fault-free period. An election during it means that a read stalled a server. */
-const FAULT_FREE_MS = 10_000;
+/** The reads before the first fault. An election during them means that one stalled a server. */
+const FAULT_FREE_READS = 10 * READS.length;
 
 /** @returns a description of the election that the reads caused, if any */
 export async function readHeavily(cluster: Cluster, stop: AbortSignal): Promise<string | undefined> {
   const [url = ''] = cluster.urls();
   for (let i = 0; i < KEYS; i += OPERATIONS) await fill(url, i);
-  for (let reader = 0; reader < READERS; reader++) void read(cluster, reader, stop);
   const before = await cluster.term();
-  await pause(FAULT_FREE_MS);
+  let completed = 0;
+  for (let reader = 0; reader < READERS; reader++) void read(cluster, reader, stop, () => completed++);
+  await eventually(() => completed >= FAULT_FREE_READS, 'the large listings to be read');
   const after = await cluster.term();
   return before === after ? undefined : `election without an injected fault: term ${before} became ${after}`;
 }
@@ -40,7 +42,7 @@ async function fill(url: string, first: number): Promise<void> {
   await response.arrayBuffer();
 }
 
-async function read(cluster: Cluster, reader: number, stop: AbortSignal): Promise<void> {
+async function read(cluster: Cluster, reader: number, stop: AbortSignal, onRead: () => void): Promise<void> {
   for (let turn = reader; !stop.aborted; turn++) {
     const urls = cluster.urls();
     try {
@@ -49,9 +51,10 @@ async function read(cluster: Cluster, reader: number, stop: AbortSignal): Promis
         signal: stop,
       });
       for await (const _ of response.body ?? []) if (stop.aborted) return;
+      onRead();
     } catch {
       // Requests are expected to fail during fault injection.
-      await pause(100);
+      await pace(100);
     }
   }
 }

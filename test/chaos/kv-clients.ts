@@ -2,6 +2,7 @@
 
 import { type Random, randomInt } from '../../shared/env.ts';
 import type { KvOutput } from '../checkers/kv-model.ts';
+import { pace } from '../timing.ts';
 import type { Recorder } from './recorder.ts';
 import type { ChaosInput } from './run-history.ts';
 import type { Target } from './target.ts';
@@ -34,7 +35,7 @@ export async function runKvClient(workload: Workload, client: number): Promise<v
     const input = pickInput(random, `c${client}-${turn}`, seen.get(key) ?? 0);
     const output = await sendKv(workload, client, key, input);
     if (output?.kind === 'value') seen.set(key, output.modifyIndex);
-    await pause(random.next() * 2 * PAUSE_MS);
+    await pace(random.next() * 2 * PAUSE_MS);
   }
 }
 
@@ -118,8 +119,4 @@ function pickInput(random: Random, value: string, seenIndex: number): ChaosInput
   // A check-and-set delete with index 0 is meaningless and is rejected.
   if (chance < 0.95 && seenIndex > 0) return { kind: 'delete-cas', index: seenIndex };
   return { kind: 'delete' };
-}
-
-export function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -7,7 +7,8 @@
  */
 
 import { randomInt } from '../../shared/env.ts';
-import { kvRequest, parseKv, pause, sendKv, type Workload } from './kv-clients.ts';
+import { pace } from '../timing.ts';
+import { kvRequest, parseKv, sendKv, type Workload } from './kv-clients.ts';
 import type { ChaosInput } from './run-history.ts';
 
 const LOCKS = 2;
@@ -30,13 +31,13 @@ export async function runLockClient(workload: Workload, client: number): Promise
   let session: Session | undefined;
   for (let turn = 0; !stop.aborted; turn++) {
     session ??= await createSession(workload);
-    if (session === undefined) await pause(200);
+    if (session === undefined) await pace(200);
     else {
       const key = `lock/${Math.floor(recorder.now() / GENERATION_MS)}/${randomInt(random, LOCKS)}`;
       const isValid = await tryLock(workload, client, session, key, turn);
       if (!isValid) session = undefined;
     }
-    await pause(random.next() * 2 * PAUSE_MS);
+    await pace(random.next() * 2 * PAUSE_MS);
   }
   if (session !== undefined) await endSession(workload, session);
 }
@@ -82,7 +83,7 @@ async function hold(
   const until = from + random.next() * 3000;
   let isValid = true;
   while (isValid && recorder.now() < until && !stop.aborted) {
-    await pause(RENEWAL_MS * random.next());
+    await pace(RENEWAL_MS * random.next());
     if (random.next() < 0.5) isValid = await renew(workload, session);
     else await sendKv(workload, client, key, { kind: 'get', isConsistent: true });
   }

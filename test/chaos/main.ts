@@ -35,7 +35,7 @@ Without --script or --no-heavy, extra clients continuously list tens of thousand
   npm run chaos -- --check FILE
 
   --servers   number of servers (default: 3)
-  --minutes   duration (default: 2; with --outage, the time without a quorum, default 0.5)
+  --minutes   duration (default: 2; with --outage, the minimum time without a quorum, default 0)
   --seed      seed for faults and workload (default: from the clock)
   --faults    fault kinds (default: all available); cut requires network namespaces (iproute2, root)
   --through   send requests through a gateway (default) or directly to random servers
@@ -140,8 +140,8 @@ async function start(): Promise<number> {
 
 async function startOutage(given: string): Promise<number> {
   const fault = oneOf('outage', given, ['kill', 'pause'] as const);
-  const minutes = Number(values.minutes ?? 0.5);
-  if (!(minutes > 0)) throw new Error('--minutes must be a number');
+  const minutes = Number(values.minutes ?? 0);
+  if (!(minutes >= 0)) throw new Error('--minutes must be a number');
   if (values.inside === undefined) return runInside(AGENTS.length);
   const network = new Network(values.inside, AGENTS.length);
   const run = await runOutage({ network, fault, phaseMs: (minutes * 60_000) / 3, logs: values.logs });

@@ -2,12 +2,15 @@
  * One run: starts the servers, records a workload under faults, heals the cluster and reads the final state.
  */
 
+import { messageOf } from '../../shared/errors.ts';
+import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
+import { atRate, runFor } from '../timing.ts';
 import { Cluster } from './cluster.ts';
 import { Connections } from './exchange.ts';
 import { type FaultStep, injectFaults } from './faults.ts';
 import { readHeavily } from './heavy-readers.ts';
-import { pause, runKvClient, sendKv, type Workload } from './kv-clients.ts';
+import { runKvClient, sendKv, type Workload } from './kv-clients.ts';
 import { runLockClient } from './lock-clients.ts';
 import type { Network } from './network.ts';
 import { Recorder } from './recorder.ts';
@@ -87,7 +90,7 @@ async function record(options: RunOptions, cluster: Cluster, connections: Connec
   };
   const agentClients = Array.from({ length: AGENT_SERVICES }, (_, i) => new AgentServiceClient(workload, i));
   const watches = startWatchGroups(workload, WATCHERS);
-  const progress = setInterval(() => onProgress?.(recorder), PROGRESS_MS);
+  using _progress = atRate(PROGRESS_MS, () => onProgress?.(recorder));
   const clients = startClients(workload, agentClients);
   // Stop at a crash, so that later events do not obscure it.
   const isOver = () =>
@@ -99,7 +102,7 @@ async function record(options: RunOptions, cluster: Cluster, connections: Connec
   );
   try {
     // A client that throws ends the run at once.
-    await Promise.race([Promise.all([faults, untilOver(recorder, durationMs ?? 0, isOver)]), clients]);
+    await Promise.race([Promise.all([faults, runFor(durationMs ?? 0, isOver)]), clients]);
     stopping.abort();
     await clients;
     return {
@@ -117,7 +120,6 @@ async function record(options: RunOptions, cluster: Cluster, connections: Connec
       reasons: recorder.reasons,
     };
   } finally {
-    clearInterval(progress);
     stopping.abort();
     for (const group of watches) group.end();
     // Wait for pending faults, which would otherwise restart servers after the shutdown.
@@ -134,10 +136,6 @@ async function startClients(workload: Workload, agentClients: readonly AgentServ
     ...start(LOCK_CLIENTS, 20, runLockClient),
     ...agentClients.map((client) => client.run()),
   ]);
-}
-
-async function untilOver(recorder: Recorder, durationMs: number, isOver: () => boolean): Promise<void> {
-  while (recorder.now() < durationMs && !isOver()) await pause(100);
 }
 
 function* stoppable(steps: Iterable<FaultStep>, isOver: () => boolean): Generator<FaultStep> {
@@ -173,8 +171,7 @@ async function readBack(
 async function readOnce(workload: Workload, key: string): Promise<void> {
   const { recorder, target, random, timeoutMs } = workload;
   const input = { kind: 'get', isConsistent: true } as const;
-  const until = recorder.now() + SETTLE_MS;
-  while (recorder.now() < until) {
+  const read = async () => {
     const output = key.startsWith('service/')
       ? (
           await recorder.operation(
@@ -184,17 +181,17 @@ async function readOnce(workload: Workload, key: string): Promise<void> {
           )
         ).output
       : await sendKv(workload, LAST_CLIENT, key, input);
-    if (output !== undefined) return;
-    await pause(100);
-  }
-  throw new Error(`${key} could not be read after all faults were healed`);
+    return output !== undefined;
+  };
+  // A read throws only for a response that a correct server never sends, which must not be retried.
+  const abort = (error: unknown) => Promise.reject(new AbortPolling(messageOf(error)));
+  await eventually(() => read().catch(abort), `${key} to be read after all faults were healed`);
 }
 
-async function untilConverged(clients: readonly AgentServiceClient[]): Promise<RunHistory['agentServices']> {
+function untilConverged(clients: readonly AgentServiceClient[]): Promise<RunHistory['agentServices']> {
   const until = performance.now() + SETTLE_MS;
-  for (;;) {
+  return eventually(async () => {
     const services = await Promise.all(clients.map((client) => client.result()));
-    if (services.every(hasAllowedState) || performance.now() > until) return services;
-    await pause(300);
-  }
+    return (services.every(hasAllowedState) || performance.now() > until) && services;
+  }, 'the agent services to converge');
 }

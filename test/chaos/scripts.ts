@@ -2,24 +2,24 @@
 
 import type { FaultStep } from './faults.ts';
 
+/** More than the clients have in flight, so a fault that stops the leader lasts until its successor serves. */
+const PROGRESS = { writes: 20 };
+const NONE = { writes: 0 };
+
 export const SCRIPTS: Readonly<Record<string, readonly FaultStep[]>> = {
   /** Process faults: kill the leader, pause it until another is elected, then kill all servers. */
   processes: [
-    { faults: [], holdMs: 0, restMs: 0, restWrites: 20 },
-    { faults: [{ kind: 'kill', victims: 'leader' }], holdMs: 1200, restMs: 500, restWrites: 20 },
-    { faults: [{ kind: 'pause', victims: 'leader' }], holdMs: 2500, restMs: 500, restWrites: 20 },
-    { faults: [{ kind: 'kill', victims: 'all' }], holdMs: 200, restMs: 500, restWrites: 20 },
+    { faults: [], hold: NONE, rest: PROGRESS },
+    { faults: [{ kind: 'kill', victims: 'leader' }], hold: PROGRESS, rest: PROGRESS },
+    { faults: [{ kind: 'pause', victims: 'leader' }], hold: PROGRESS, rest: PROGRESS },
+    { faults: [{ kind: 'kill', victims: 'all' }], hold: NONE, rest: PROGRESS },
   ],
   /** Network faults: isolate the leader, drop its incoming packets, then separate it from one follower. */
   network: [
-    { faults: [], holdMs: 0, restMs: 0, restWrites: 20 },
-    {
-      faults: [{ kind: 'cut', cut: 'isolate', victims: 'leader' }],
-      holdMs: 3000,
-      restMs: 500,
-      restWrites: 20,
-    },
-    { faults: [{ kind: 'cut', cut: 'deaf', victims: 'leader' }], holdMs: 2500, restMs: 500, restWrites: 20 },
-    { faults: [{ kind: 'cut', cut: 'apart', victims: 'leader' }], holdMs: 1500, restMs: 500, restWrites: 20 },
+    { faults: [], hold: NONE, rest: PROGRESS },
+    { faults: [{ kind: 'cut', cut: 'isolate', victims: 'leader' }], hold: PROGRESS, rest: PROGRESS },
+    { faults: [{ kind: 'cut', cut: 'deaf', victims: 'leader' }], hold: PROGRESS, rest: PROGRESS },
+    // Writes continue, and this many outlast the follower's election timeout.
+    { faults: [{ kind: 'cut', cut: 'apart', victims: 'leader' }], hold: { writes: 150 }, rest: PROGRESS },
   ],
 };

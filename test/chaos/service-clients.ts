@@ -1,8 +1,10 @@
 /** Clients that register, deregister and read services through the catalog and agent APIs. */
 
 import { type Random, randomInt } from '../../shared/env.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
 import type { KvOutput } from '../checkers/kv-model.ts';
-import { pause, type Workload } from './kv-clients.ts';
+import { pace } from '../timing.ts';
+import type { Workload } from './kv-clients.ts';
 import type { AgentService, ChaosInput } from './run-history.ts';
 
 const GENERATION_MS = 30_000;
@@ -25,7 +27,7 @@ export async function runCatalogClient(workload: Workload, client: number): Prom
       () => target.send({ ...catalogRequest(name, input, random), timeoutMs }),
       (status, text) => parseCatalog(input, status, text),
     );
-    await pause(random.next() * 2 * PAUSE_MS);
+    await pace(random.next() * 2 * PAUSE_MS);
   }
 }
 
@@ -112,7 +114,7 @@ export class AgentServiceClient {
     const { random, stop } = this.#workload;
     while (!stop.aborted) {
       await this.#setPort(random.next() < 0.2 ? null : this.#port++);
-      await pause(200 + random.next() * 600);
+      await pace(200 + random.next() * 600);
     }
   }
 
@@ -121,7 +123,8 @@ export class AgentServiceClient {
    * up with the service if its owner was considered failed. The deregistration removes every copy.
    */
   async settle(): Promise<void> {
-    for (const port of [null, this.#port++]) while (!(await this.#setPort(port))) await pause(200);
+    for (const port of [null, this.#port++])
+      await eventually(() => this.#setPort(port), `${this.id} to be changed`);
     this.#open = [];
   }
 

@@ -1,8 +1,10 @@
 /** Watchers that use blocking queries and resume from their last index after any failure. */
 
+import { eventually } from '../../shared/testing/eventually.ts';
 import type { WatchEvent, WatchView } from '../checkers/watch.ts';
+import { pace } from '../timing.ts';
 import type { Outcome } from './exchange.ts';
-import { type KvEntry, pause, WATCHED_PREFIX, type Workload } from './kv-clients.ts';
+import { type KvEntry, WATCHED_PREFIX, type Workload } from './kv-clients.ts';
 import type { Watch } from './run-history.ts';
 import { serviceRecord, WATCHED_SERVICE } from './service-clients.ts';
 
@@ -42,11 +44,10 @@ export class WatchGroup {
    */
   async finish(timeoutMs: number): Promise<Watch> {
     const until = performance.now() + timeoutMs;
-    let final = await this.#read();
-    while (!this.#haveAllSeen(final) && performance.now() < until) {
-      await pause(200);
-      final = await this.#read();
-    }
+    const { final } = await eventually(async () => {
+      const final = await this.#read();
+      return (this.#haveAllSeen(final) || performance.now() > until) && { final };
+    }, 'the watchers to see the final state');
     this.end();
     await Promise.all(this.#running);
     return { target: this.#watchTarget.path, watchers: Object.fromEntries(this.#events), final: final ?? {} };
@@ -90,7 +91,7 @@ export class WatchGroup {
       } else {
         if (outcome.kind !== 'answered') recorder.note(outcome);
         server++;
-        await pause(100);
+        await pace(100);
       }
     }
   }

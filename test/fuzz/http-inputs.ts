@@ -7,6 +7,7 @@ import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { QUERY_PARAMETERS, type QueryParameter } from '../../shared/model/api/parameters.ts';
 import { ConfigEntryDefinition } from '../../shared/model/config-entry.ts';
 import type { Schema } from '../../shared/model/schema.ts';
+import { destroyAtDeadline } from '../timing.ts';
 import type { Dice } from './dice.ts';
 import type { Input } from './input.ts';
 import { IDS, largeValue, randomFilter, randomText, randomValue } from './values.ts';
@@ -87,8 +88,7 @@ export function sendRequest(
     );
     outgoing.on('error', () => resolve({ status: 0, text: '' }));
     outgoing.setTimeout(timeoutMs, () => outgoing.destroy());
-    const limit = setTimeout(() => outgoing.destroy(), 3 * timeoutMs);
-    outgoing.on('close', () => clearTimeout(limit));
+    destroyAtDeadline(outgoing, 3 * timeoutMs);
     outgoing.end(body);
   });
 }

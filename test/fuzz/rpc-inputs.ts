@@ -17,6 +17,7 @@ import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { FrameWriter, KIND } from '../../shared/wire/frames.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
+import { deadline, destroyAtDeadline } from '../timing.ts';
 import type { Dice } from './dice.ts';
 import type { Input } from './input.ts';
 import { randomJson, randomText, randomValue } from './values.ts';
@@ -70,7 +71,7 @@ export function rpcInputs({
     const pool = pools.get(networkFor(dice)) as ConnectionPool;
     return {
       what,
-      send: () => pool.request(address, '', body, AbortSignal.timeout(TIMEOUT_MS)).then(() => '', messageOf),
+      send: () => pool.request(address, '', body, deadline(TIMEOUT_MS)).then(() => '', messageOf),
     };
   };
 
@@ -107,9 +108,7 @@ export function rpcInputs({
       send() {
         const pool = pools.get(member) as ConnectionPool;
         const upload = (stream: Stream) => void stream.writeAll([content]);
-        return pool
-          .request(address, head, NO_BYTES, AbortSignal.timeout(5000), upload)
-          .then(() => '', messageOf);
+        return pool.request(address, head, NO_BYTES, deadline(5000), upload).then(() => '', messageOf);
       },
     };
   };
@@ -128,13 +127,10 @@ export function rpcInputs({
       send: () =>
         new Promise((resolve) => {
           const socket = network.connect('127.0.0.1', port);
-          const limit = setTimeout(() => socket.destroy(), TIMEOUT_MS / 3);
+          destroyAtDeadline(socket, TIMEOUT_MS / 3);
           socket.on('error', () => undefined);
           socket.on('data', () => undefined);
-          socket.on('close', () => {
-            clearTimeout(limit);
-            resolve('');
-          });
+          socket.on('close', () => resolve(''));
           socket.write(bytes);
         }),
     };

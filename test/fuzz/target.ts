@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { freePorts, startPool } from '../../launch/pool.ts';
 import type { LocalProcess } from '../../launch/process.ts';
 import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
+import { deadline } from '../timing.ts';
 import type { RpcTarget } from './rpc-inputs.ts';
 import { IDS } from './values.ts';
 
@@ -71,7 +72,7 @@ export async function startTarget(): Promise<Target> {
   );
   const urls = [...pool.agents, pool.gateway].map((each) => each?.url ?? '');
   const request = (url: string, init: RequestInit = {}) =>
-    fetch(url, { ...init, headers: { 'X-Consul-Token': TOKEN }, signal: AbortSignal.timeout(20_000) });
+    fetch(url, { ...init, headers: { 'X-Consul-Token': TOKEN }, signal: deadline(20_000) });
   const [server] = pool.agents;
   const target = {
     token: TOKEN,

@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { buildQuery, plainAnswer } from '../../../shared/dns/testing/fake-catalog.ts';
 import { FrameReader, framePrefix } from '../../../shared/node/dns/tcp-frames.ts';
+import { deadline } from '../../timing.ts';
 import { DNS_PORT, GATEWAY_URL } from './installation.ts';
 
 export interface Service {
@@ -28,7 +29,7 @@ export function send(
     method,
     headers: { 'X-Consul-Token': token, ...headers },
     body: body === undefined ? null : JSON.stringify(body),
-    signal: AbortSignal.timeout(HTTP_TIMEOUT_MS),
+    signal: deadline(HTTP_TIMEOUT_MS),
   });
 }
 
@@ -56,7 +57,7 @@ export function addressesOverUdp(name: string, server: string): Promise<string[]
 export async function lookUpOverTcp(service: Service): Promise<string> {
   const query = queryFor(service);
   const socket = connect(DNS_PORT, '127.0.0.1');
-  const signal = AbortSignal.timeout(DNS_TIMEOUT_MS);
+  const signal = deadline(DNS_TIMEOUT_MS);
   const frames = new FrameReader();
   socket.on('data', (chunk: Buffer) => frames.push(chunk));
   try {
@@ -76,7 +77,7 @@ export async function lookUpOverHttp(service: Service, token: string): Promise<s
     method: 'POST',
     headers: { 'Content-Type': 'application/dns-message', 'X-Consul-Token': token },
     body: Buffer.from(queryFor(service)),
-    signal: AbortSignal.timeout(DNS_TIMEOUT_MS),
+    signal: deadline(DNS_TIMEOUT_MS),
   });
   return response.ok ? verdictOn(await response.bytes(), service) : `status ${response.status}`;
 }

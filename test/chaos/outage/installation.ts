@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { Agent, request } from 'undici';
 import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../../launch/process.ts';
+import { deadline } from '../../timing.ts';
 import { type Network, serverAddress } from '../network.ts';
 
 export const SERVERS = [0, 1, 2];
@@ -95,7 +96,7 @@ export class Installation {
   async leaderSeenBy(server: number): Promise<number | undefined> {
     const text = await request(`https://${serverAddress(server)}:8501/v1/status/leader`, {
       dispatcher: this.#https,
-      signal: AbortSignal.timeout(1000),
+      signal: deadline(1000),
     }).then(
       ({ body }) => body.text(),
       () => '',

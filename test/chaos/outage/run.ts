@@ -2,7 +2,7 @@
 
 import { messageOf } from '../../../shared/errors.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { pause } from '../kv-clients.ts';
+import { pace, runFor } from '../../timing.ts';
 import type { Network } from '../network.ts';
 import { lookUpOverHttp, lookUpOverTcp, lookUpOverUdp, outcomeOf, type Service, send } from './clients.ts';
 import { AGENTS, GATEWAY_URL, Installation, SERVERS } from './installation.ts';
@@ -12,7 +12,7 @@ export interface OutageOptions {
   readonly network: Network;
   /** `kill` resets the servers' connections. `pause` leaves them silent, like a failed machine or switch. */
   readonly fault: 'kill' | 'pause';
-  /** The duration of each phase without a quorum. */
+  /** The minimum duration of each phase without a quorum. */
   readonly phaseMs: number;
   readonly logs: string | undefined;
 }
@@ -30,7 +30,20 @@ const SERVICES: readonly Service[] = Array.from({ length: 60 }, (_, i) => ({
 /** These send heartbeats, and are looked up often enough to get views. The others have no check. */
 const BUSY = SERVICES.slice(0, 10);
 const RARE = SERVICES.slice(BUSY.length);
-const SETTLE_MS = 3000;
+/**
+ * The requests that each phase needs, in rounds: a round is what the clients send in a second at full speed.
+ * The phase without servers outlasts the 5 s in which a gateway still waits for them, and the three phases without
+ * a quorum outlast the checks' TTL.
+ */
+const ROUNDS: Readonly<Record<Phase, number>> = {
+  'warm-up': 1,
+  healthy: 1,
+  'cut leader': 1,
+  'quorum loss': 4,
+  'no servers': 8,
+  'gateway restart': 4,
+  recovery: 2,
+};
 
 /** @throws Error if the cluster fails to start or to recover; all processes are stopped first */
 export async function runOutage(options: OutageOptions): Promise<OutageRun> {
@@ -42,9 +55,9 @@ export async function runOutage(options: OutageOptions): Promise<OutageRun> {
     cluster.startGateway();
     const tokens = await populate(cluster);
     startClients(load, tokens);
-    await pause(SETTLE_MS);
+    await load.untilExercised();
     load.phase = 'healthy';
-    await pause(SETTLE_MS);
+    await load.untilExercised();
     const cut = await cutLeader(cluster, load, options.network);
     await loseServers(cluster, load, options);
     await load.stop();
@@ -60,6 +73,7 @@ class Load {
   /** Undefined while no requests are sent. */
   phase: Phase | undefined = 'warm-up';
   readonly #pending = new Map<Promise<void>, Client>();
+  readonly #intervalsMs = new Map<Client, number>();
   #isStopped = false;
 
   /** Only writes wait for the previous response. A slow response must not hide the requests that it would delay. */
@@ -68,11 +82,10 @@ class Load {
     client: Client,
     request: (count: number) => Promise<string>,
   ): Promise<void> {
-    for (let count = 0; !this.#isStopped; await pause(intervalMs)) {
+    this.#intervalsMs.set(client, intervalMs);
+    for (let count = 0; !this.#isStopped; await pace(intervalMs)) {
       const { phase } = this;
-      // Stored responses other than those for DNS and Prometheus do not survive a restart.
-      const isLost = client === 'stale read' && (phase === 'gateway restart' || phase === 'recovery');
-      if (phase === undefined || isLost) continue;
+      if (phase === undefined || !isActive(client, phase)) continue;
       const startMs = performance.now();
       const done: Promise<void> = request(count++)
         .catch(messageOf)
@@ -96,11 +109,31 @@ class Load {
     return this.suspend();
   }
 
+  /** Waits until every client but the writer, which needs a leader, has completed the current phase's rounds. */
+  async untilExercised(): Promise<void> {
+    const { phase } = this;
+    if (phase === undefined) throw new Error('the load is suspended');
+    const first = this.samples.length;
+    const isDone = ([client, intervalMs]: [Client, number]) => {
+      if (client === 'write' || !isActive(client, phase)) return true;
+      const completed = this.samples
+        .slice(first)
+        .filter((each) => each.client === client && each.phase === phase);
+      return completed.length >= (ROUNDS[phase] * 1000) / intervalMs;
+    };
+    await eventually(() => this.#intervalsMs.entries().every(isDone), `the requests of the phase ${phase}`);
+  }
+
   async untilWritten(afterMs: number): Promise<void> {
     const isWritten = ({ client, outcome, startMs }: Sample) =>
       client === 'write' && outcome === 'ok' && startMs > afterMs;
     await eventually(() => this.samples.some(isWritten), 'a write to succeed');
   }
+}
+
+/** Stored responses other than those for DNS and Prometheus do not survive a restart. */
+function isActive(client: Client, phase: Phase): boolean {
+  return client !== 'stale read' || (phase !== 'gateway restart' && phase !== 'recovery');
 }
 
 /** Registers the services through the gateway, and looks each name up once. */
@@ -139,12 +172,13 @@ function heartbeat({ name }: Service, token: string): Promise<string> {
 
 function startClients(load: Load, { application, discovery, monitoring }: Tokens): void {
   const nth = (services: readonly Service[], count: number) => services[count % services.length] as Service;
-  const service = (count: number) =>
-    count % 20 === 0 ? nth(RARE, count / 20) : nth(BUSY, count + (count >> 3));
+  // The rare names take turns, so each is looked up every 5.5 s, which is too seldom for a view.
+  let rare = 0;
+  const service = (count: number) => (count % 10 === 0 ? nth(RARE, rare++) : nth(BUSY, count + (count >> 3)));
   const addresses = SERVICES.map(({ address }) => `${address}:80`);
   void load.every(20, 'udp', (count) => lookUpOverUdp(service(count)));
-  void load.every(50, 'tcp', (count) => lookUpOverTcp(service(count + 200)));
-  void load.every(50, 'doh', (count) => lookUpOverHttp(service(count + 600), discovery));
+  void load.every(50, 'tcp', (count) => lookUpOverTcp(service(count)));
+  void load.every(50, 'doh', (count) => lookUpOverHttp(service(count), discovery));
   void load.every(500, 'prometheus', () =>
     outcomeOf(send('GET', '/v1/prometheus/sd', discovery), ...addresses),
   );
@@ -169,7 +203,7 @@ async function cutLeader(cluster: Installation, load: Load, network: Network) {
   await untilLeader(cluster, followers);
   const electedMs = performance.now();
   await load.untilWritten(electedMs);
-  await pause(SETTLE_MS);
+  await load.untilExercised();
   for (const link of links) network.heal(...link);
   await untilHealthy(cluster);
   return { cutMs, electedMs };
@@ -185,11 +219,11 @@ async function loseServers(
   const fail = (server: number) => cluster.signalAgent(server, fault === 'kill' ? 'SIGKILL' : 'SIGSTOP');
   load.phase = 'quorum loss';
   for (const server of SERVERS) if (server !== survivor) fail(server);
-  await pause(phaseMs);
+  await Promise.all([load.untilExercised(), runFor(phaseMs)]);
 
   load.phase = 'no servers';
   fail(survivor);
-  await pause(phaseMs);
+  await Promise.all([load.untilExercised(), runFor(phaseMs)]);
 
   await load.suspend();
   await cluster.killGateway();
@@ -202,7 +236,7 @@ async function loseServers(
   cluster.startGateway();
   await eventually(isListening, 'the gateway to listen');
   load.phase = 'gateway restart';
-  await pause(phaseMs);
+  await Promise.all([load.untilExercised(), runFor(phaseMs)]);
 
   load.phase = 'recovery';
   for (const server of SERVERS) {
@@ -210,7 +244,7 @@ async function loseServers(
     else cluster.signalAgent(server, 'SIGCONT');
   }
   await load.untilWritten(performance.now());
-  await pause(SETTLE_MS);
+  await load.untilExercised();
 }
 
 /** Waits until one of `servers` reports that one of them leads. */
