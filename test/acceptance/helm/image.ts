@@ -3,47 +3,49 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { DEBIAN_MIRRORS } from '../../e2e/tools.ts';
+import { containerRoot } from '../../cache.ts';
 
 const SCRIPT = `
-mmdebstrap --quiet --variant=extract --include=base-files,bash,coreutils,dash,libatomic1,libstdc++6 bookworm root "$@"
-opt=$PWD/root/opt/proconsul bin=$PWD/root/usr/local/bin
-mkdir -p $opt $bin root/consul/data root/consul/config root/consul/secrets
+opt=root/opt/proconsul bin=root/usr/local/bin
+mkdir -p $opt/node_modules $bin root/consul/data root/consul/config root/consul/secrets
 cp "$NODE" $bin/node
 ln -s /opt/proconsul/packaging/proconsul.cjs $bin/proconsul
 ln -s proconsul $bin/proconsul-gateway
 tar -xf "$(npm pack --silent --ignore-scripts "$ROOT")" -C $opt --strip-components 1
-(
-  cd "$ROOT"
-  cp docker/entrypoint docker/healthy $bin
-  cp docker/kubernetes-secret.ts $opt
-  npm ls --omit=dev --all --parseable | sed "1d; s#^$PWD/##" | xargs cp -r --parents -t $opt
-)
+cp "$ROOT"/docker/{entrypoint,healthy} $bin
+cp "$ROOT"/docker/kubernetes-secret.ts $opt
 chmod 0755 $opt/packaging/proconsul.cjs
 chown -R 1000:1000 root/consul
-tar -cf layer.tar -C root .
-rm -r root
+# Archives the production dependencies in place. A nested one is part of its parent's directory.
+(cd "$ROOT" && npm ls --omit=dev --all --parseable | sed "1d; s#^$PWD/##; /\\/node_modules\\//d") >dependencies
+tar -cf product.tar --transform 's#^node_modules#opt/proconsul/&#S' -C "$PWD/root" opt usr consul -C "$ROOT" -T "$PWD/dependencies"
+rm -r root dependencies
+ln -s "$DEBIAN" debian.tar
 
-layers='"os": "linux", "architecture": "'$(dpkg --print-architecture)'",
-  "rootfs": { "type": "layers", "diff_ids": ["sha256:'$(sha256sum <layer.tar | cut -d ' ' -f 1)'"] }'
-echo "{ $layers"', "config": { "User": "1000:1000", "WorkingDir": "/opt/proconsul", "Entrypoint": ["entrypoint"],
-  "Env": ["PATH=/usr/local/bin:/usr/bin:/bin", "NODE_ENV=production"] } }' >proconsul.json
-echo "{ $layers"', "config": { "Entrypoint": ["/bin/sleep", "infinity"] } }' >pause.json
-echo '[{ "Config": "proconsul.json", "Layers": ["layer.tar"], "RepoTags": ["registry.example/proconsul:'$VERSION'"] },
-  { "Config": "pause.json", "Layers": ["layer.tar"], "RepoTags": ["registry.example/pause:1"] }]' >manifest.json
-tar --remove-files -cf images.tar manifest.json proconsul.json pause.json layer.tar
+digest() { echo '"sha256:'$(openssl sha256 -r $1 | cut -d ' ' -f 1)'"'; }
+debian=$(digest debian.tar) product=$(digest product.tar)
+# image DIGESTS CONFIG
+image() {
+  echo '{ "os": "linux", "architecture": "'$(dpkg --print-architecture)'",
+    "rootfs": { "type": "layers", "diff_ids": ['"$1"'] }, "config": '"$2"' }'
+}
+image $debian,$product '{ "User": "1000:1000", "WorkingDir": "/opt/proconsul", "Entrypoint": ["entrypoint"],
+  "Env": ["PATH=/usr/local/bin:/usr/bin:/bin", "NODE_ENV=production"] }' >proconsul.json
+image $debian '{ "Entrypoint": ["/bin/sleep", "infinity"] }' >pause.json
+echo '[{ "Config": "proconsul.json", "Layers": ["debian.tar", "product.tar"], "RepoTags": ["registry.example/proconsul:'$VERSION'"] },
+  { "Config": "pause.json", "Layers": ["debian.tar"], "RepoTags": ["registry.example/pause:1"] }]' >manifest.json
+tar --dereference -cf images.tar manifest.json proconsul.json pause.json debian.tar product.tar
+rm manifest.json proconsul.json pause.json debian.tar product.tar
 `;
 
 /** Writes `images.tar` with `registry.example/proconsul:VERSION` and the pods' sandbox, `registry.example/pause:1`. */
 export async function writeImages(folder: string, version: string): Promise<void> {
   const env = {
     ...process.env,
+    DEBIAN: await containerRoot(),
     NODE: process.execPath,
     ROOT: join(import.meta.dirname, '../../..'),
     VERSION: version,
   };
-  await promisify(execFile)('bash', ['-eo', 'pipefail', '-c', SCRIPT, 'bash', ...DEBIAN_MIRRORS], {
-    cwd: folder,
-    env,
-  });
+  await promisify(execFile)('bash', ['-eo', 'pipefail', '-c', SCRIPT], { cwd: folder, env });
 }
