@@ -70,7 +70,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Raft log writes on {{ $labels.instance }} take {{ $value | printf "%.0f" }} ms on average.'
-          description: Disk latency delays every write. Put the data directory on a dedicated local SSD.
+          description: If the disk is busy, put the data directory on a dedicated local SSD. If it is idle, the server lacks CPU time.
 
       - alert: ProconsulCertificateEnds
         expr: consul_agent_tls_cert_expiry < 14 * 86400

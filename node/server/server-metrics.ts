@@ -170,7 +170,7 @@ const STORE_TIME = defineMetric(
   'sample',
   'raft.boltdb.storeLogs',
   'ms',
-  'Time that the disk took to write and sync a batch of log entries. No write is faster than this.',
+  'Time to write and sync a batch of log entries, including any wait for the CPU. No write is faster than this.',
 );
 
 /** Per-peer metrics are named by server ID. */

@@ -46,7 +46,7 @@ function start(command: string): LocalProcess {
 }
 
 export const until = (script: string): Promise<boolean> =>
-  eventually(() => sh(`sleep 0.3; ${script}`).then(() => true), script);
+  eventually(() => sh(script).then(() => true), script, 1000);
 
 /** Afterwards `kubectl` and `helm` work, and this process resolves names and reaches Services as a pod does. */
 export async function startKubernetes(images: string): Promise<void> {

@@ -5,7 +5,9 @@ import { appendFileSync, readFileSync, symlinkSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { AbortPolling, eventually } from '../../../shared/testing/eventually.ts';
 import { documentedCommands } from '../../e2e/documented-commands.ts';
+import { pace } from '../../timing.ts';
 import { components, restartDns, sh, startKubernetes, until } from './node.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
@@ -50,7 +52,9 @@ async function installs(): Promise<void> {
   await sh(`kubectl create namespace proconsul
     kubectl label namespace proconsul pod-security.kubernetes.io/enforce=restricted`);
   appendFileSync('values.yaml', `${imageValues}servers:\n  antiAffinity: preferred\n`);
-  const report = await sh(install);
+  const [helmInstall = '', doctor = ''] = install.split('\n');
+  await sh(helmInstall);
+  const report = await eventually(() => sh(doctor).catch(abortUnlessOverloaded), doctor, 5000);
   assert.match(report, /^All is well/m);
   assert.doesNotMatch(report, /Not checked/);
   await until(`${connect.replace('curl', 'curl --fail')}`);
@@ -60,6 +64,14 @@ async function installs(): Promise<void> {
   assert.equal(gatewayFiles, 'gateway');
   await assert.rejects(sh(`${KUBECTL} exec proconsul-server-0 -- touch /consul/x`), /Read-only file system/);
   assert.equal(await sh(`${KUBECTL} get roles,rolebindings -o name`), '');
+}
+
+/** Starting all pods at once can exhaust the host's CPUs, which `doctor` reports until the load ends. */
+function abortUnlessOverloaded(error: Error): never {
+  const findings = error.message.match(/^[a-z-]+(?=: )/gm) ?? ['unknown'];
+  throw findings.every((name) => ['slow-disk', 'late-gossip'].includes(name))
+    ? error
+    : new AbortPolling(error.message);
 }
 
 async function upgradesOneServerAtATime(): Promise<void> {
@@ -160,7 +172,7 @@ async function whileWriting(steps: () => Promise<void>): Promise<number[]> {
     const response = await api('PUT', `kv/${key}`).catch(() => undefined);
     if (response !== undefined) statuses.add(response.status);
     if (response?.status === 200) acknowledged.push(key);
-    await sh('sleep 0.1');
+    await pace(100);
   }
   await done;
   return [...statuses];

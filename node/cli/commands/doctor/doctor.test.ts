@@ -208,7 +208,7 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
       'floating-localhost-check': 'check "ping" of service "web" probes localhost',
     },
   ],
-  [second({ storeMs: 80.2 }), { 'slow-disk': 'n2: disk write latency is 80 ms' }],
+  [second({ storeMs: 80.2 }), { 'slow-disk': 'n2: Raft log writes take 80 ms' }],
   [
     { agents: [server('n1', { aheadMs: 400 }), server('n2', { aheadMs: -2100 }), server('n3')] },
     { 'clocks-differ': 'the clock of n1 is 2.5 s ahead of that of n2' },

@@ -269,10 +269,11 @@ export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'slow-disk',
     when: 'Raft log writes, including fsync, averaged 50 ms or more over the last ten seconds.',
-    remedy: 'Put the data directory on a dedicated local SSD: every write waits for the disk.',
+    remedy:
+      'If the disk is busy, put the data directory on a dedicated local SSD. If it is idle, the server lacks CPU time, which also delays its writes.',
     find: perAgent(({ metrics }) => {
       const took = metrics.Samples.find(({ Name }) => Name.endsWith('.raft.boltdb.storeLogs'));
-      return took !== undefined && took.Mean >= 50 && `disk write latency is ${Math.round(took.Mean)} ms`;
+      return took !== undefined && took.Mean >= 50 && `Raft log writes take ${Math.round(took.Mean)} ms`;
     }),
   },
   {
