@@ -8,13 +8,13 @@
  */
 
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { dump } from 'js-yaml';
 import { Client, interceptors } from 'undici';
-import { AGENT_PROGRAM, fetchJson, freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
+import { startCluster } from '../launch/local-cluster.ts';
+import { AGENT_PROGRAM, fetchJson } from '../launch/pool.ts';
 import { fileForm } from '../shared/apply/definition.ts';
 import { writeCsv } from '../shared/apply/tables/csv.ts';
 import { workbookOf } from '../shared/apply/testing/workbook.ts';
@@ -113,19 +113,15 @@ function service(i: number): ServiceDefinition {
 }
 
 async function onNewCluster<T>(count: number, run: (url: string, folder: string) => Promise<T>): Promise<T> {
-  const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-bench-'));
-  const portsOf = await freePorts(2);
-  const pool = startPool({ servers: 1, clients: 0, dataRoot, portsOf, gatewayPort: portsOf(1).http });
+  const pool = await startCluster({ servers: 1 });
   try {
-    await waitUntilReady(pool);
-    const url = pool.gateway?.url ?? '';
-    const result = await run(url, dataRoot);
+    const url = pool.firstGateway.url;
+    const result = await run(url, pool.folder);
     const registered = (await fetchJson<unknown[]>(`${url}/v1/catalog/service/node`))?.length;
     if (registered !== count) throw new Error(`${registered} of ${count} services were registered`);
     return result;
   } finally {
     await pool.stop();
-    rmSync(dataRoot, { recursive: true, force: true });
   }
 }
 

@@ -21,7 +21,7 @@ import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
 import { isNginxInstalled } from './nginx.ts';
 import { cpuUs } from './process-usage.ts';
 import { HEALTH_PATHS, INSTANCES, KEY_PATHS, populate, type Registry } from './registry-workload.ts';
-import { findLeader, startTargetsCluster } from './targets-cluster.ts';
+import { startTargetsCluster } from './targets-cluster.ts';
 import { median, randomIndex, VALUE, withNewValue } from './workloads.ts';
 
 interface Subject {
@@ -118,7 +118,7 @@ async function startCluster(
   const [frontEnd] = cluster.urls;
   const [client] = cluster.clients;
   if (frontEnd === undefined || client === undefined) throw new Error('the cluster is incomplete');
-  const leader = new URL((await findLeader(cluster)).url);
+  const leader = new URL((await cluster.leader()).url);
   const registry = await populate(cluster, consul === undefined ? frontEnd : leader);
   const at = (url: URL) => ({ url, pids: cluster.pids, registry });
   return { frontEnd: at(frontEnd), leader: at(leader), client: at(new URL(client.url)) };

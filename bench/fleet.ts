@@ -16,7 +16,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { parseArgs } from 'node:util';
 import { Agent, request } from 'undici';
-import { type LocalAgentProcess, operatorHeaders } from '../launch/pool.ts';
+import type { AgentMember } from '../launch/member.ts';
+import { operatorHeaders } from '../launch/pool.ts';
 import { buildConfig } from '../node/config/config.ts';
 import { Metrics } from '../node/lib/metrics.ts';
 import type { MemberView, PoolMember } from '../node/rpc/server-members.ts';
@@ -46,7 +47,7 @@ const FAILED_ATTEMPT = 'RPC failed to server';
 type Report = Map<string, number>;
 
 interface Run {
-  readonly servers: readonly LocalAgentProcess[];
+  readonly servers: readonly AgentMember[];
   /** The gateway. */
   readonly url: string;
   readonly agents: readonly SimulatedAgent[];
@@ -143,8 +144,8 @@ async function measure(size: number, isSecured: boolean, report: Report): Promis
 
 /** Takes the configuration and the gossip view of a real client agent. */
 async function fleetLike(
-  client: LocalAgentProcess,
-  leader: LocalAgentProcess,
+  client: AgentMember,
+  leader: AgentMember,
   size: number,
   log: Logger,
   cleanup: AsyncDisposableStack,
@@ -298,9 +299,7 @@ async function broadcast({ agents, url }: Run): Promise<void> {
   );
 }
 
-function leadership(
-  servers: readonly LocalAgentProcess[],
-): Promise<{ leader: LocalAgentProcess; term: number }> {
+function leadership(servers: readonly AgentMember[]): Promise<{ leader: AgentMember; term: number }> {
   return poll('a leader', async () => {
     for (const server of servers) {
       const { Stats } = await call<{ Stats: { raft: { state: string; term: string } } }>(
@@ -314,7 +313,7 @@ function leadership(
 }
 
 /** The servers' summed usage. `cpu` is in ms/s over the duration. */
-async function usageOf(servers: readonly LocalAgentProcess[], durationMs: number) {
+async function usageOf(servers: readonly AgentMember[], durationMs: number) {
   const pids = servers.map((server) => server.process.pid);
   const startUs = cpuUs(pids);
   await sleep(durationMs);

@@ -7,11 +7,8 @@
  * kv-get]
  */
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
+import { startCluster } from '../launch/local-cluster.ts';
 import { compare, fill, parsePeer, TABLE_HEAD, type Target, tableRow, WORKLOADS } from './workloads.ts';
 
 const { values: flags } = parseArgs({
@@ -24,11 +21,8 @@ const { values: flags } = parseArgs({
 });
 const options = { connections: Number(flags.connections), durationMs: Number(flags.seconds) * 1000 };
 
-const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-bench-'));
-const portsOf = await freePorts(6);
-const pool = startPool({ servers: 3, clients: 2, dataRoot, portsOf, gatewayPort: portsOf(5).http });
+const pool = await startCluster({ servers: 3, clients: 2 });
 try {
-  await waitUntilReady(pool);
   const targets = await chooseTargets();
   const [first] = targets;
   for (const target of targets)
@@ -45,20 +39,17 @@ try {
   }
 } finally {
   await pool.stop();
-  rmSync(dataRoot, { recursive: true, force: true });
 }
 
 /** The leader, a client, the gateway, then the peers. */
 async function chooseTargets(): Promise<Target[]> {
-  const leader = (await (await fetch(`${pool.agents[0]?.url}/v1/status/leader`)).json()) as string;
-  const server = pool.agents.find((agent) => leader.endsWith(`:${agent.ports.server}`)) ?? pool.agents[0];
-  const client = pool.agents.find((agent) => agent.role === 'client');
-  if (server === undefined || client === undefined || pool.gateway === undefined)
-    throw new Error('the pool is incomplete');
+  const server = await pool.leader();
+  const [client] = pool.clients;
+  if (client === undefined) throw new Error('the pool is incomplete');
   return [
     { name: 'server', url: new URL(server.url), dnsPort: server.ports.dns },
     { name: 'client', url: new URL(client.url), dnsPort: client.ports.dns },
-    { name: 'gateway', url: new URL(pool.gateway.url) },
+    { name: 'gateway', url: new URL(pool.firstGateway.url) },
     ...flags.peer.map(parsePeer),
   ];
 }

@@ -14,10 +14,11 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import type { LocalCluster } from '../launch/local-cluster.ts';
 import { eventually } from '../shared/testing/eventually.ts';
 import { startEtcd } from './etcd.ts';
 import { cpuUs } from './process-usage.ts';
-import { putsAtLeader, type RaftPool, startFloor, startRaftPool } from './raft-pool.ts';
+import { putsAtLeader, startFloor, startRaftPool } from './raft-pool.ts';
 import { alternate, printRounds } from './rounds.ts';
 
 /** V8 needs about 40,000 requests to finish optimizing. */
@@ -97,7 +98,7 @@ async function compareFailover(): Promise<void> {
   printRounds('From killing the leader to the next write', new Map(results));
 }
 
-async function failoverMs(pool: RaftPool): Promise<number> {
+async function failoverMs(pool: LocalCluster): Promise<number> {
   await sleep(SETTLE_MS);
   const leader = await pool.leader();
   const survivor = pool.servers.find((server) => server !== leader)?.url;
@@ -119,7 +120,7 @@ async function failoverMs(pool: RaftPool): Promise<number> {
     await sleep(FAILOVER_POLL_MS);
   }
   await Promise.all(attempts);
-  leader.restart();
+  leader.start();
   await eventually(
     async () => (await (await fetch(`${leader.url}/v1/kv/failover?stale&raw`)).text()) === 'after',
     `${leader.name} to catch up`,

@@ -11,9 +11,11 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Agent, interceptors, request } from 'undici';
-import { fetchJson, type LocalAgentProcess } from '../launch/pool.ts';
+import type { LocalCluster } from '../launch/local-cluster.ts';
+import type { AgentMember } from '../launch/member.ts';
+import { fetchJson } from '../launch/pool.ts';
 import { cpuUs, residentKib } from './process-usage.ts';
-import { type RaftPool, startRaftPool } from './raft-pool.ts';
+import { startRaftPool } from './raft-pool.ts';
 
 const INSTANCES_PER_NODE = 17;
 const INSTANCES_PER_SERVICE = 10;
@@ -79,7 +81,7 @@ for (const row of reports[0]?.keys() ?? [])
     reports.map((report) => Number(report.get(row)).toFixed(1)),
   );
 
-async function measure(pool: RaftPool, record: (row: string, value: number) => void): Promise<void> {
+async function measure(pool: LocalCluster, record: (row: string, value: number) => void): Promise<void> {
   const { servers } = pool;
   const leader = await pool.leader();
   const largestMib = (kibOf: (pid: number) => number) =>
@@ -113,7 +115,7 @@ async function measure(pool: RaftPool, record: (row: string, value: number) => v
 }
 
 /** Registers every node with transactions, the fastest route into both products. */
-async function load(leader: LocalAgentProcess): Promise<void> {
+async function load(leader: AgentMember): Promise<void> {
   let next = 0;
   const writer = async () => {
     while (next < nodes) {
@@ -149,11 +151,11 @@ function checkOperation(instance: number, Status: string, Output: string): objec
 }
 
 /** Changes a check of the service with this number. */
-function setOutput(leader: LocalAgentProcess, service: number, output: string): Promise<void> {
+function setOutput(leader: AgentMember, service: number, output: string): Promise<void> {
   return transact(leader, [checkOperation(service, 'warning', output)]);
 }
 
-async function transact({ url }: LocalAgentProcess, operations: readonly object[]): Promise<void> {
+async function transact({ url }: AgentMember, operations: readonly object[]): Promise<void> {
   const { body } = await request(`${url}/v1/txn`, {
     method: 'PUT',
     body: JSON.stringify(operations),
@@ -168,8 +170,8 @@ async function transact({ url }: LocalAgentProcess, operations: readonly object[
  * @returns the milliseconds from sending each change until its last watcher has it, sorted
  */
 async function propagate(
-  servers: readonly LocalAgentProcess[],
-  leader: LocalAgentProcess,
+  servers: readonly AgentMember[],
+  leader: AgentMember,
   query: string,
   output: string,
 ): Promise<number[]> {
@@ -209,8 +211,8 @@ async function download(url: string): Promise<void> {
 }
 
 /** Resolves when the server returns, from its own state, the change that was made while it was down. */
-async function restart(server: LocalAgentProcess): Promise<void> {
-  server.restart();
+async function restart(server: AgentMember): Promise<void> {
+  server.start();
   await until('the restarted server', async () => {
     await sleep(50);
     const checks = await fetchJson<{ Output: string }[]>(`${server.url}/v1/health/checks/service-0?stale`);
@@ -221,13 +223,13 @@ async function restart(server: LocalAgentProcess): Promise<void> {
   });
 }
 
-async function requireAllChecks({ url }: LocalAgentProcess): Promise<void> {
+async function requireAllChecks({ url }: AgentMember): Promise<void> {
   const { text } = await read(`${url}/v1/health/state/any?stale`);
   const count = text.split('"service:i-').length - 1;
   if (count !== nodes * INSTANCES_PER_NODE) throw new Error(`the restarted server has ${count} checks`);
 }
 
-function untilIdle(servers: readonly LocalAgentProcess[]): Promise<void> {
+function untilIdle(servers: readonly AgentMember[]): Promise<void> {
   return until('the servers to be idle', async () => {
     const startUs = cpuUs(pidsOf(servers));
     await sleep(1000);
@@ -246,7 +248,7 @@ async function secondsOf(work: () => Promise<unknown>): Promise<number> {
   return (performance.now() - startMs) / 1000;
 }
 
-function pidsOf(servers: readonly LocalAgentProcess[]): number[] {
+function pidsOf(servers: readonly AgentMember[]): number[] {
   return servers.map((server) => server.process.pid);
 }
 

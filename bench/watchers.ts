@@ -20,7 +20,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { startDevAgent } from '../launch/dev-agent.ts';
-import { freePorts, startPool, waitUntilReady } from '../launch/pool.ts';
+import { startCluster } from '../launch/local-cluster.ts';
+import { freePorts } from '../launch/pool.ts';
 import { startProcess } from '../launch/process.ts';
 import { baselineBuild } from '../test/releases.ts';
 import { isNginxInstalled, startNginx } from './nginx.ts';
@@ -92,21 +93,15 @@ async function measureAgent(name: string, program?: string, isBehindNginx = fals
 }
 
 async function measureGateway(): Promise<void> {
-  const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-watchers-'));
-  const portsOf = await freePorts(6);
   const given = Object.fromEntries(flags['gateway-env'].map((pair) => pair.split(/=(.*)/s).slice(0, 2)));
   // Use the gateway's default number of processes.
   const gatewayEnv = { GATEWAY_PROCESSES: '0', ...given };
-  const gatewayPort = portsOf(5).http;
-  const pool = startPool({ servers: 3, clients: 2, dataRoot, portsOf, gatewayPort, gatewayEnv });
+  const pool = await startCluster({ servers: 3, clients: 2, gatewayEnv });
   try {
-    await waitUntilReady(pool);
-    if (pool.gateway === undefined) throw new Error('the pool has no gateway');
-    const url = new URL(pool.gateway.url);
-    await wakeAll('a gateway', url, pool.gateway.process.pid, () => waitingAtGateway(url, watchers));
+    const url = new URL(pool.firstGateway.url);
+    await wakeAll('a gateway', url, pool.firstGateway.process.pid, () => waitingAtGateway(url, watchers));
   } finally {
     await pool.stop();
-    rmSync(dataRoot, { recursive: true, force: true });
   }
 }
 

@@ -1,9 +1,8 @@
 /** `npm run cluster`: runs three servers, two clients and a gateway locally until Ctrl-C. */
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { blockPorts, type LocalPool, requirePorts, startPool, waitUntilReady } from './pool.ts';
+import { LocalCluster } from './local-cluster.ts';
+import { LOOPBACK } from './member.ts';
+import { type AgentPorts, requirePorts } from './pool.ts';
 import { whenInterrupted } from './process.ts';
 
 const BASE_PORT = 8500;
@@ -16,40 +15,46 @@ if (others.length > 0 || (argument !== undefined && given === undefined)) {
   print('Usage: npm run cluster [-- -data-dir=DIRECTORY]\n');
   process.exit(1);
 }
-const portsOf = blockPorts(BASE_PORT);
 await requirePorts([GATEWAY_PORT, portsOf(0).http, DNS_PORT]);
-let isStopping = false;
 whenInterrupted(() => void stop(0));
-const dataRoot = given ?? mkdtempSync(join(tmpdir(), 'proconsul-'));
-print(`Starting 3 servers, 2 clients and a gateway; data in ${dataRoot}\n`);
-
-const pool = startPool({
-  servers: 3,
-  clients: 2,
-  dataRoot,
-  portsOf,
-  gatewayPort: GATEWAY_PORT,
-  gatewayEnv: { GATEWAY_LOCAL_ONLY: 'true', GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT}` },
+const cluster = new LocalCluster({
+  folder: given,
+  network: (index) => ({ address: LOOPBACK, ports: portsOf(index) }),
 });
+print(`Starting 3 servers, 2 clients and a gateway; data in ${cluster.folder}\n`);
+
+const gatewayEnv = {
+  GATEWAY_LISTEN: `127.0.0.1:${GATEWAY_PORT}`,
+  GATEWAY_LOCAL_ONLY: 'true',
+  GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT}`,
+};
 try {
-  await waitUntilReady(pool);
-  print(`${table(pool)}\n${hints(pool)}`);
+  await cluster.add({ servers: 3, clients: 2, gatewayEnv });
+  await cluster.start();
+  print(`${table(cluster)}\n${hints(cluster.firstGateway.url)}`);
 } catch (error) {
-  if (!isStopping) print(`${error instanceof Error ? error.message : String(error)}\n`);
+  if (!cluster.isStopped) {
+    cluster.printLogs();
+    print(`${error instanceof Error ? error.message : String(error)}\n`);
+  }
   await stop(1);
 }
 
+/** Ports in blocks of ten: 8501, 8511, … for HTTP and so on. */
+function portsOf(index: number): AgentPorts {
+  const at = BASE_PORT + index * 10;
+  return { http: at + 1, dns: at + 2, server: at + 3, serfLan: at + 4, serfWan: at + 5 };
+}
+
 async function stop(code: number): Promise<void> {
-  if (isStopping) return;
-  isStopping = true;
+  if (cluster.isStopped) return;
   print('\nStopping…\n');
-  await pool.stop();
-  if (given === undefined) rmSync(dataRoot, { recursive: true, force: true });
+  await cluster.stop();
   print('All processes have exited.\n');
   process.exit(code);
 }
 
-function table({ agents, gateway }: LocalPool): string {
+function table({ agents, firstGateway }: LocalCluster): string {
   const rows = agents.map(({ name, role, ports, process: { pid } }) => [
     name,
     role,
@@ -59,17 +64,8 @@ function table({ agents, gateway }: LocalPool): string {
     `127.0.0.1:${ports.serfLan}`,
     String(pid),
   ]);
-  if (gateway !== undefined) {
-    rows.push([
-      'gateway',
-      'gateway',
-      `127.0.0.1:${gateway.port}`,
-      `127.0.0.1:${DNS_PORT}`,
-      '-',
-      '-',
-      String(gateway.process.pid),
-    ]);
-  }
+  const [http, dns] = [`127.0.0.1:${GATEWAY_PORT}`, `127.0.0.1:${DNS_PORT}`];
+  rows.push(['gateway', 'gateway', http, dns, '-', '-', String(firstGateway.process.pid)]);
   const all = [['NAME', 'ROLE', 'HTTP', 'DNS', 'RPC', 'GOSSIP', 'PID'], ...rows];
   const widths = all[0]?.map((_, i) => Math.max(...all.map((row) => row[i]?.length ?? 0))) ?? [];
   return all
@@ -82,11 +78,11 @@ function table({ agents, gateway }: LocalPool): string {
     .join('\n');
 }
 
-function hints({ gateway }: LocalPool): string {
+function hints(url: string): string {
   return `
 Try:
-  curl ${gateway?.url}/v1/catalog/nodes?pretty
-  curl -X PUT --data '{"Name":"web","Port":80}' ${gateway?.url}/v1/agent/service/register
+  curl ${url}/v1/catalog/nodes?pretty
+  curl -X PUT --data '{"Name":"web","Port":80}' ${url}/v1/agent/service/register
   dig @127.0.0.1 -p ${DNS_PORT} web.service.consul SRV
   npx proconsul members
 

@@ -50,6 +50,8 @@ export interface Topology {
   readonly hasGateway?: boolean;
   /** Uses the TLS, gossip encryption and default-deny ACLs that `proconsul init` configures. */
   readonly isSecured?: boolean;
+  /** Every agent joins all servers, instead of the first. */
+  readonly joinsAll?: boolean;
   /** Added to every agent's configuration file. */
   readonly settings?: object;
   readonly flagsOf?: (agent: string) => readonly string[];
@@ -156,8 +158,8 @@ export class LocalCluster implements AsyncDisposable {
     }
     for (let n = 1; n <= clients; n++)
       await this.agent(`client${n}`, settings, 'client', flagsOf?.(`client${n}`));
-    if (!this.#isInstallation)
-      for (const agent of this.agents) agent.settings.retry_join = [this.agents[0]?.gossipAddress];
+    const seeds = this.servers.slice(0, topology.joinsAll ? servers : 1).map((each) => each.gossipAddress);
+    if (!this.#isInstallation) for (const agent of this.agents) agent.settings.retry_join = seeds;
     if (hasGateway) await this.gateway('gateway', topology.gatewayEnv);
   }
 

@@ -1,27 +1,18 @@
 /** Registrations through the gateway while the leader is killed. */
 
 import { expect, onTestFinished, test } from 'vitest';
-import { fetchJson, freePorts, startPool, waitUntilReady } from '../../launch/pool.ts';
+import { startCluster } from '../../launch/local-cluster.ts';
+import { fetchJson } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { temporaryFolder } from '../e2e/agent-process.ts';
 import { request } from '../request.ts';
 
 // Without client agents, the killed leader also holds a third of the services.
 test.each([1, 0])('no registration or deregistration fails with %i client agents', async (clients) => {
-  const folder = temporaryFolder();
-  const portsOf = await freePorts(5);
-  const pool = startPool({
-    servers: 3,
-    clients,
-    dataRoot: folder.path,
-    portsOf,
-    gatewayPort: portsOf(4).http,
-    // On a busy machine an election may exceed the default retry deadline.
-    gatewayEnv: { GATEWAY_RETRY_DEADLINE: '2m' },
-  });
-  onTestFinished(() => pool.stop().then(folder.remove));
-  await waitUntilReady(pool);
-  const api = `${pool.gateway?.url}/v1`;
+  // On a busy machine an election may exceed the default retry deadline.
+  const gatewayEnv = { GATEWAY_RETRY_DEADLINE: '2m' };
+  const pool = await startCluster({ servers: 3, clients, gatewayEnv });
+  onTestFinished(() => pool.stop());
+  const api = `${pool.firstGateway.url}/v1`;
   const address = await fetchJson<string>(`${api}/status/leader`);
   const leader = pool.agents.find(({ ports }) => address?.endsWith(`:${ports.server}`));
   if (leader === undefined) throw new Error(`no agent has the address ${address}`);

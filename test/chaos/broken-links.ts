@@ -38,7 +38,7 @@ export async function runBrokenLinks({
   prometheus: program,
 }: BrokenLinksOptions): Promise<CheckResult[]> {
   await using cleanup = new AsyncDisposableStack();
-  const cluster = cleanup.adopt(new Installation(network, logs), (started) => started.stop());
+  const cluster = cleanup.adopt(await Installation.create(network, logs), (started) => started.stop());
   for (const agent of AGENTS) cluster.startAgent(agent);
   await untilLeader(cluster, SERVERS);
   cluster.startGateway();

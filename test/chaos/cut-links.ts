@@ -46,12 +46,12 @@ interface Scene {
 /** Yields each result as soon as it is known. @throws Error if the setup fails; all processes are stopped first */
 export async function* runCutLinks({ logs, network }: CutLinksOptions): AsyncGenerator<CheckResult> {
   await using cleanup = new AsyncDisposableStack();
-  const cluster = cleanup.adopt(new Installation(network, logs), (started) => started.stop());
+  const cluster = cleanup.adopt(await Installation.create(network, logs), (started) => started.stop());
   const dns = `addresses { dns = "0.0.0.0" } acl { tokens { dns = "${cluster.token('discovery')}" } }`;
   for (const agent of AGENTS) cluster.startAgent(agent, `-hcl=${dns}`);
   await untilLeader(cluster, SERVERS);
   cluster.startGateway();
-  for (const [at, config] of DNS_CONFIGS.entries()) cluster.startOtherGateway(1 + at, config);
+  for (const [at, config] of DNS_CONFIGS.entries()) await cluster.startOtherGateway(1 + at, config);
   await untilHealthy(cluster);
   const call: Scene['call'] = async (method, path, body, agent) => {
     const headers = agent === undefined ? {} : { 'X-Proconsul-Node': nameOf(agent) };

@@ -10,6 +10,7 @@ import { spawn } from 'node:child_process';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { printClusterLogs } from '../../launch/local-cluster.ts';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { findPrometheus } from '../e2e/tools.ts';
 import { runBrokenLinks } from './broken-links.ts';
@@ -82,6 +83,7 @@ try {
   else if (values['cut-links']) process.exitCode = await startCutLinks();
   else process.exitCode = await start();
 } catch (error) {
+  printClusterLogs();
   console.error(error instanceof Error ? error.message : error);
   process.exitCode = 2;
 }

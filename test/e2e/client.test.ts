@@ -7,18 +7,18 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Client, createClient, RequestError, valueText } from 'proconsul/client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { LocalCluster } from '../../launch/local-cluster.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { useSecuredCluster } from './security.ts';
-import { type SmallPool, startSmallPool } from './small-pool.ts';
+import { startSecuredCluster, useSecuredCluster } from './security.ts';
 
 useSecuredCluster({ httpThreads: true });
 
-let pool: SmallPool;
+let pool: LocalCluster;
 let client: Client;
 
 beforeAll(async () => {
-  pool = await startSmallPool();
-  client = createClient({ address: pool.gateway });
+  pool = await startSecuredCluster({ servers: 1, clients: 1 });
+  client = createClient({ address: pool.firstGateway.url });
 });
 afterAll(() => pool?.stop());
 

@@ -1,25 +1,22 @@
 /** The core workflow through the gateway: registration, discovery, leader failover and deregistration. */
 
-import { mkdtempSync, rmSync } from 'node:fs';
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { fetchJson, freePorts, type LocalPool, startPool, waitUntilReady } from '../../launch/pool.ts';
+import type { LocalCluster } from '../../launch/local-cluster.ts';
+import { fetchJson, freePorts } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { request } from '../request.ts';
 import { type Prometheus, startPrometheus } from './prometheus.ts';
-import { allowAnonymousDiscovery, useSecuredCluster, waitUntilSecured } from './security.ts';
+import { allowAnonymousDiscovery, startSecuredCluster, useSecuredCluster } from './security.ts';
 import { dig, findPrometheus, hasTool } from './tools.ts';
 
 useSecuredCluster({ httpThreads: true });
 
 const SERVICE = 'node-exporter-172-16-0-1';
 
-let pool: LocalPool;
+let pool: LocalCluster;
 let gateway: string;
-let dataRoot: string;
 let exporter: http.Server;
 let exporterPort: number;
 
@@ -44,19 +41,15 @@ beforeAll(async () => {
   exporter = http.createServer((_, response) => response.end('up 1\n'));
   await new Promise<void>((resolve) => exporter.listen(0, '127.0.0.1', resolve));
   exporterPort = (exporter.address() as AddressInfo).port;
-  dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-e2e-'));
-  const portsOf = await freePorts(6);
   // On a busy machine an election may exceed the default retry deadline.
   const gatewayEnv = { GATEWAY_RETRY_DEADLINE: '2m' };
-  pool = startPool({ servers: 3, clients: 2, dataRoot, portsOf, gatewayPort: portsOf(5).http, gatewayEnv });
-  gateway = pool.gateway?.url ?? '';
-  await waitUntilSecured(pool);
+  pool = await startSecuredCluster({ servers: 3, clients: 2, gatewayEnv });
+  gateway = pool.firstGateway.url;
 });
 
 afterAll(async () => {
   await pool?.stop();
   exporter?.close();
-  rmSync(dataRoot, { recursive: true, force: true });
 });
 
 describe('a registration through the gateway', () => {
@@ -112,10 +105,10 @@ describe('a registration through the gateway', () => {
       const response = dig('@127.0.0.1', '-p', String(agent.ports.dns), '+short', name, 'SRV');
       expect(response).toBe(`1 10 ${exporterPort} 7f000001.addr.dc1.consul.`);
     }
-    const port = String(pool.gateway?.port);
+    const port = String(pool.firstGateway.port);
     const overHttp = () => dig('@127.0.0.1', '-p', port, '+http-plain=/dns-query', '+short', name, 'SRV');
     expect(overHttp()).toBe('');
-    await allowAnonymousDiscovery(`${pool.gateway?.url}`);
+    await allowAnonymousDiscovery(pool.firstGateway.url);
     for (const { url } of pool.agents)
       await eventually(async () => {
         const response = await fetch(`${url}/v1/catalog/services?stale`, {
@@ -137,7 +130,7 @@ describe.runIf(prometheusProgram !== undefined)('Prometheus with the gateway as 
 
   beforeAll(async () => {
     const { http: port } = (await freePorts(1))(0);
-    prometheus = startPrometheus(prometheusProgram ?? '', `127.0.0.1:${pool.gateway?.port}`, port);
+    prometheus = startPrometheus(prometheusProgram ?? '', `127.0.0.1:${pool.firstGateway.port}`, port);
   });
   afterAll(() => prometheus?.stop());
 
@@ -195,8 +188,8 @@ describe('leader failure', () => {
     // Only the write in flight at the crash may have an unknown outcome.
     expect(failed).toBeLessThanOrEqual(1);
 
-    leader.restart();
-    await waitUntilReady(pool);
+    leader.start();
+    await pool.waitUntilReady();
     const own = await eventually(async () => {
       const list = await fetchJson<unknown[]>(`${leader.url}/v1/kv/e2e/?recurse&stale`);
       return list?.length === entries?.length ? list : undefined;

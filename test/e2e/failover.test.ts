@@ -1,18 +1,12 @@
 /** Kills and pauses leaders under write load. Gateway clients see no errors and no write is applied twice. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import {
-  fetchJson,
-  freePorts,
-  type LocalAgentProcess,
-  type LocalPool,
-  startPool,
-  waitUntilReady,
-} from '../../launch/pool.ts';
+import type { LocalCluster } from '../../launch/local-cluster.ts';
+import type { AgentMember } from '../../launch/member.ts';
+import { fetchJson } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { requestText } from '../request.ts';
-import { temporaryFolder } from './agent-process.ts';
-import { useSecuredCluster, waitUntilSecured } from './security.ts';
+import { startSecuredCluster, useSecuredCluster } from './security.ts';
 
 useSecuredCluster({ httpThreads: true });
 
@@ -22,29 +16,22 @@ const ROUNDS_BETWEEN = 30;
 
 /** SIGKILL resets the leader's connections immediately; SIGSTOP leaves them open and unresponsive. */
 const FAULTS: readonly (readonly [name: string, strike: InjectFault, mend: Recover])[] = [
-  ['kill -9', (leader) => leader.process.stop('SIGKILL'), (leader) => leader.restart()],
+  ['kill -9', (leader) => leader.process.stop('SIGKILL'), (leader) => leader.start()],
   ['SIGSTOP', (leader) => leader.process.kill('SIGSTOP'), (leader) => leader.process.kill('SIGCONT')],
 ];
-type InjectFault = (leader: LocalAgentProcess) => Promise<void> | void;
-type Recover = (leader: LocalAgentProcess) => void;
+type InjectFault = (leader: AgentMember) => Promise<void> | void;
+type Recover = (leader: AgentMember) => void;
 
-const folder = temporaryFolder();
-let pool: LocalPool;
+let pool: LocalCluster;
 let gateway: string;
 
 beforeAll(async () => {
-  const portsOf = await freePorts(4);
   // On a busy machine an election may exceed the default retry deadline.
   const gatewayEnv = { GATEWAY_RETRY_DEADLINE: '2m' };
-  const gatewayPort = portsOf(3).http;
-  pool = startPool({ servers: 3, clients: 0, dataRoot: folder.path, portsOf, gatewayPort, gatewayEnv });
-  gateway = pool.gateway?.url ?? '';
-  await waitUntilSecured(pool);
+  pool = await startSecuredCluster({ servers: 3, gatewayEnv });
+  gateway = pool.firstGateway.url;
 });
-afterAll(async () => {
-  await pool?.stop();
-  folder.remove();
-});
+afterAll(() => pool?.stop());
 
 interface Entry {
   readonly ModifyIndex: number;
@@ -77,7 +64,7 @@ async function round(writer: string, turn: number, index: number): Promise<numbe
   return (await entryOf(key))?.ModifyIndex ?? 0;
 }
 
-async function leaderOf(): Promise<LocalAgentProcess> {
+async function leaderOf(): Promise<AgentMember> {
   const address = await eventually(() => fetchJson<string>(`${gateway}/v1/status/leader`), 'a leader');
   const leader = pool.agents.find(({ ports }) => address === `127.0.0.1:${ports.server}`);
   if (leader === undefined) throw new Error(`no agent listens on ${address}`);
@@ -117,7 +104,7 @@ test.each(FAULTS)('%s of the leader under write load', async (name, inject, reco
       'writes after the fault',
     );
     recover(leader);
-    await waitUntilReady(pool);
+    await pool.waitUntilReady();
   }
   isOver = true;
   const ended = await Promise.all(writers);

@@ -1,47 +1,33 @@
 /** Floating services survive their agents, always appear exactly once, and stay deregistered. */
 
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import {
-  AGENT_PROGRAM,
-  fetchJson,
-  freePorts,
-  type LocalAgentProcess,
-  type LocalPool,
-  startPool,
-  waitUntilReady,
-} from '../../launch/pool.ts';
+import type { LocalCluster } from '../../launch/local-cluster.ts';
+import type { AgentMember } from '../../launch/member.ts';
+import { AGENT_PROGRAM, fetchJson } from '../../launch/pool.ts';
 import { startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { request } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';
-import { useSecuredCluster, waitUntilSecured } from './security.ts';
+import { startSecuredCluster, useSecuredCluster } from './security.ts';
 
 useSecuredCluster({ httpThreads: true });
 
-let pool: LocalPool;
+let pool: LocalCluster;
 let gateway: string;
-let dataRoot: string;
 let application: Server;
 
 beforeAll(async () => {
-  dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-floating-'));
   application = createServer((_request, response) => response.end('well'));
   await new Promise<void>((resolve) => application.listen(0, '127.0.0.1', resolve));
-  const portsOf = await freePorts(6);
-  pool = startPool({ servers: 3, clients: 2, dataRoot, portsOf, gatewayPort: portsOf(5).http });
-  gateway = pool.gateway?.url ?? '';
-  await waitUntilSecured(pool);
+  pool = await startSecuredCluster({ servers: 3, clients: 2 });
+  gateway = pool.firstGateway.url;
 });
 
 afterAll(async () => {
   await pool?.stop();
   application.close();
-  rmSync(dataRoot, { recursive: true, force: true });
 });
 
 interface Entry {
@@ -71,7 +57,7 @@ function register(name: string): Promise<number> {
   });
 }
 
-async function agentOf(name: string): Promise<LocalAgentProcess> {
+async function agentOf(name: string): Promise<AgentMember> {
   const [owner] = await ownersOf(name);
   const agent = pool.agents.find((candidate) => candidate.name === owner);
   if (agent === undefined) throw new Error(`no agent owns ${name}`);
@@ -116,7 +102,7 @@ async function movedFrom(name: string, owner: string): Promise<string> {
   );
 }
 
-const kill = async (agent: LocalAgentProcess) => {
+const kill = async (agent: AgentMember) => {
   agent.process.kill('SIGKILL');
   await agent.process.exited;
 };
@@ -160,8 +146,8 @@ test('a restarted agent gets the service back, which stays passing and is never 
   if (back === undefined) throw new Error('a second client is expected');
   const watcher = watch('api');
   await eventually(async () => watcher.seen.length > 0, 'the watcher to begin');
-  back.restart();
-  await waitUntilReady(pool);
+  back.start();
+  await pool.waitUntilReady();
   await eventually(() => watcher.seen.length > 1, 'the watcher to see the move');
   expect(await heartbeat('api')).toBe(200);
   await watcher.stop();
@@ -173,8 +159,8 @@ test('a service deregistered while its agent is down does not reappear when the 
   await kill(dead);
   expect(await put('/v1/agent/service/deregister/api')).toBe(200);
   expect(await instances('api')).toEqual([]);
-  dead.restart();
-  await waitUntilReady(pool);
+  dead.start();
+  await pool.waitUntilReady();
   await eventually(async () => {
     const services = await fetchJson<object>(`${dead.url}/v1/agent/services`);
     return services === undefined ? undefined : true;

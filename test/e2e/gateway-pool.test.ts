@@ -3,40 +3,25 @@
  * kill -9.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import {
-  fetchJson,
-  freePorts,
-  type LocalAgentProcess,
-  type LocalPool,
-  startPool,
-  waitUntilReady,
-} from '../../launch/pool.ts';
+import type { LocalCluster } from '../../launch/local-cluster.ts';
+import type { AgentMember } from '../../launch/member.ts';
+import { fetchJson } from '../../launch/pool.ts';
 import { AbortPolling, eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { request } from '../request.ts';
-import { waitUntilSecured } from './security.ts';
+import { startSecuredCluster } from './security.ts';
 
 const IDS = Array.from({ length: 20 }, (_, i) => `api-${i}`);
 
-let pool: LocalPool;
+let pool: LocalCluster;
 let gateway: string;
-let dataRoot: string;
 
 beforeAll(async () => {
-  dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-pool-'));
-  const portsOf = await freePorts(6);
-  pool = startPool({ servers: 3, clients: 2, dataRoot, portsOf, gatewayPort: portsOf(5).http });
-  gateway = pool.gateway?.url ?? '';
-  await waitUntilSecured(pool);
+  pool = await startSecuredCluster({ servers: 3, clients: 2 });
+  gateway = pool.firstGateway.url;
 });
 
-afterAll(async () => {
-  await pool?.stop();
-  rmSync(dataRoot, { recursive: true, force: true });
-});
+afterAll(() => pool?.stop());
 
 interface Instance {
   readonly Node: string;
@@ -61,7 +46,7 @@ const ownersOf = async (id: string) =>
   (await catalog()).filter(({ ServiceID }) => ServiceID === id).map(({ Node }) => Node);
 const clients = () => pool.agents.filter(({ role }) => role === 'client');
 
-async function ownerOf(id: string): Promise<LocalAgentProcess> {
+async function ownerOf(id: string): Promise<AgentMember> {
   for (const agent of pool.agents) if ((await listed(agent.url)).includes(id)) return agent;
   throw new Error(`no agent has ${id}`);
 }
@@ -137,8 +122,8 @@ test('a crashed client blocks no requests, and its services move to another agen
 test('a restarted agent rejoins the virtual agent', async () => {
   const back = clients()[0];
   if (back === undefined) throw new Error('two clients are expected');
-  back.restart();
-  await waitUntilReady(pool);
+  back.start();
+  await pool.waitUntilReady();
   await eventually(async () => {
     const checks = await fetchJson<Check[]>(`${gateway}/v1/health/node/${back.name}`);
     return checks?.some(({ CheckID, Status }) => CheckID === 'serfHealth' && Status === 'passing');

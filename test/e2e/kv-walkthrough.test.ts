@@ -3,14 +3,14 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type SmallPool, startSmallPool } from './small-pool.ts';
+import { type LocalCluster, startCluster } from '../../launch/local-cluster.ts';
 import { hasTool } from './tools.ts';
 
 const run = promisify(execFile);
-let pool: SmallPool;
+let pool: LocalCluster;
 
 beforeAll(async () => {
-  pool = await startSmallPool({ isOpen: true });
+  pool = await startCluster({ servers: 1, clients: 1 });
 });
 afterAll(() => pool.stop());
 
@@ -31,7 +31,7 @@ interface Entry {
 test.skipIf(!hasTool('curl')).each(['the gateway', 'a client agent'])(
   'flags, cas, recursion and blocking queries at %s',
   async (where) => {
-    const url = where === 'the gateway' ? pool.gateway : pool.agents[1]?.url;
+    const url = where === 'the gateway' ? pool.firstGateway.url : pool.agents[1]?.url;
     if (url === undefined) throw new Error('no such agent');
     const { host } = new URL(url);
     const type = (line: string) => shell(line, host);

@@ -8,10 +8,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { LocalCluster } from '../../launch/local-cluster.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { LOCK_KEY, type LogLine, writeLog } from './lock-contender.ts';
-import { type SmallPool, startSmallPool } from './small-pool.ts';
+import { startSecuredCluster } from './security.ts';
 
 const PROGRAM = fileURLToPath(new URL('lock-contender.ts', import.meta.url));
 const PROCESSES = 4;
@@ -19,7 +20,7 @@ const CLIENTS_EACH = 5;
 const SECTIONS = 3;
 const DESTROYED = 6;
 
-let pool: SmallPool;
+let pool: LocalCluster;
 let folder: string;
 let log: string;
 let processes: LocalProcess[] = [];
@@ -28,7 +29,7 @@ beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'proconsul-lock-'));
   log = join(folder, 'log');
   writeFileSync(log, '');
-  pool = await startSmallPool();
+  pool = await startSecuredCluster({ servers: 1, clients: 1 });
 });
 afterAll(async () => {
   await Promise.all(processes.map((each) => each.stop('SIGKILL')));
@@ -43,7 +44,7 @@ function readLog(): LogLine[] {
 
 /** Returns the current lock holder. */
 async function holder(): Promise<{ session: string; client: string } | undefined> {
-  const response = await fetch(`${pool.gateway}/v1/kv/${LOCK_KEY}`);
+  const response = await fetch(`${pool.firstGateway.url}/v1/kv/${LOCK_KEY}`);
   if (response.status !== 200) return undefined;
   const [entry] = (await response.json()) as { Session?: string; Value: string | null }[];
   if (entry?.Session === undefined) return undefined;
@@ -79,7 +80,7 @@ test('the log and fencing indexes show one holder at a time, and every surviving
   processes = Array.from({ length: PROCESSES }, (_, i) =>
     startProcess({
       name: `p${i}`,
-      args: [PROGRAM, pool.gateway, log, `p${i}`, String(CLIENTS_EACH), String(SECTIONS)],
+      args: [PROGRAM, pool.firstGateway.url, log, `p${i}`, String(CLIENTS_EACH), String(SECTIONS)],
     }),
   );
   const destroyed = new Set<string>();
@@ -90,7 +91,7 @@ test('the log and fencing indexes show one holder at a time, and every surviving
     }, 'another client inside');
     destroyed.add(session);
     writeLog(log, { what: 'destroy', session });
-    await fetch(`${pool.gateway}/v1/session/destroy/${session}`, { method: 'PUT' });
+    await fetch(`${pool.firstGateway.url}/v1/session/destroy/${session}`, { method: 'PUT' });
   }
   const killed = await killHoldingProcess();
   const ends = await Promise.all(

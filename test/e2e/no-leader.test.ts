@@ -1,33 +1,24 @@
 /** Error messages and the endpoints that remain available after quorum loss. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePorts, type LocalPool, startPool } from '../../launch/pool.ts';
+import type { LocalCluster } from '../../launch/local-cluster.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { request } from '../request.ts';
-import { temporaryFolder } from './agent-process.ts';
-import { useSecuredCluster, waitUntilSecured } from './security.ts';
+import { startSecuredCluster, useSecuredCluster } from './security.ts';
 
 useSecuredCluster({ httpThreads: true });
 
-const folder = temporaryFolder();
-let pool: LocalPool;
+let pool: LocalCluster;
 
 beforeAll(async () => {
-  const portsOf = await freePorts(4);
-  pool = startPool({
+  pool = await startSecuredCluster({
     servers: 3,
     clients: 1,
-    dataRoot: folder.path,
-    portsOf,
-    gatewayPort: undefined,
-    extraAgentArgs: ['-hcl=performance { rpc_hold_timeout = "1s" }'],
+    hasGateway: false,
+    settings: { performance: { rpc_hold_timeout: '1s' } },
   });
-  await waitUntilSecured(pool);
 });
-afterAll(async () => {
-  await pool?.stop();
-  folder.remove();
-});
+afterAll(() => pool?.stop());
 
 test.each(['server1', 'client1'])('at %s', async (name) => {
   const url = pool.agents.find((agent) => agent.name === name)?.url ?? '';

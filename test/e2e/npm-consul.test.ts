@@ -2,10 +2,10 @@
 
 import Consul from 'consul';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { LocalCluster } from '../../launch/local-cluster.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { TOKENS } from '../secured-config.ts';
-import { useSecuredCluster } from './security.ts';
-import { type SmallPool, startSmallPool } from './small-pool.ts';
+import { startSecuredCluster, useSecuredCluster } from './security.ts';
 
 useSecuredCluster({ httpThreads: true });
 
@@ -13,15 +13,15 @@ useSecuredCluster({ httpThreads: true });
 const NO = undefined;
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
 
-let pool: SmallPool;
+let pool: LocalCluster;
 let consul: Consul;
 
 beforeAll(async () => {
-  pool = await startSmallPool();
+  pool = await startSecuredCluster({ servers: 1, clients: 1 });
   // The client moves a default token into the body of prepared queries, so the token goes in a header.
   consul = new Consul({
     host: '127.0.0.1',
-    port: pool.gatewayPort,
+    port: pool.firstGateway.port,
     headers: { 'x-consul-token': TOKENS.management },
   });
 });

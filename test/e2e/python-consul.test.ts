@@ -6,9 +6,9 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { LocalCluster } from '../../launch/local-cluster.ts';
 import { TOKENS } from '../secured-config.ts';
-import { useSecuredCluster } from './security.ts';
-import { type SmallPool, startSmallPool } from './small-pool.ts';
+import { startSecuredCluster, useSecuredCluster } from './security.ts';
 import { findPythonConsul } from './tools.ts';
 
 useSecuredCluster({ httpThreads: true });
@@ -33,9 +33,9 @@ const STEPS = [
 const python = findPythonConsul();
 
 describe.skipIf(python === undefined)('python3-consul', () => {
-  let pool: SmallPool;
+  let pool: LocalCluster;
   beforeAll(async () => {
-    pool = await startSmallPool();
+    pool = await startSecuredCluster({ servers: 1, clients: 1 });
   });
   afterAll(() => pool?.stop());
 
@@ -43,7 +43,7 @@ describe.skipIf(python === undefined)('python3-consul', () => {
     const { steps, errors } = await run(python ?? '', [
       SCRIPT,
       '127.0.0.1',
-      String(pool.gatewayPort),
+      String(pool.firstGateway.port),
       TOKENS.management,
     ]);
     expect({ steps, errors }).toEqual({ steps: STEPS, errors: '' });

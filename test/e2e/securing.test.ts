@@ -6,15 +6,9 @@ import { execFile } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import {
-  AGENT_PROGRAM,
-  freePorts,
-  GATEWAY_PROGRAM,
-  type LocalAgentProcess,
-  type LocalPool,
-  startPool,
-  waitUntilReady,
-} from '../../launch/pool.ts';
+import { type LocalCluster, startCluster } from '../../launch/local-cluster.ts';
+import type { AgentMember } from '../../launch/member.ts';
+import { AGENT_PROGRAM, freePorts, GATEWAY_PROGRAM } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { setIn, type Tree } from '../../shared/model/read-tree.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -41,7 +35,7 @@ const folder = temporaryFolder();
 const programs = join(folder.path, 'bin');
 const configFileOf = (name: string) => join(folder.path, `${name}.json`);
 const gateways: LocalProcess[] = [];
-let pool: LocalPool;
+let pool: LocalCluster;
 /** The gateway address and token that clients currently use. */
 const known = { gateway: '', token: '' };
 
@@ -51,18 +45,13 @@ beforeAll(async () => {
     mode: 0o755,
   });
   writeFileSync(join(programs, 'hostname'), '#!/bin/sh\necho $NODE_NAME\n', { mode: 0o755 });
-  const portsOf = await freePorts(5);
   for (const name of ['server1', 'server2', 'server3', 'client1']) writeFileSync(configFileOf(name), '{}');
-  pool = startPool({
+  pool = await startCluster({
     servers: 3,
     clients: 1,
-    dataRoot: folder.path,
-    portsOf,
-    gatewayPort: portsOf(4).http,
-    configFileOf,
+    flagsOf: (name) => [`-config-file=${configFileOf(name)}`],
   });
-  known.gateway = pool.gateway?.url ?? '';
-  await waitUntilReady(pool);
+  known.gateway = pool.firstGateway.url;
 });
 afterAll(async () => {
   await Promise.all(gateways.map((gateway) => gateway.stop('SIGKILL')));
@@ -71,7 +60,7 @@ afterAll(async () => {
 });
 
 /** Runs the guide's commands verbatim against the agent. */
-function shell(agent: LocalAgentProcess, commands: string, token = ''): Promise<string> {
+function shell(agent: AgentMember, commands: string, token = ''): Promise<string> {
   const env = {
     PATH: `${programs}:${process.env.PATH}`,
     NODE_NAME: agent.name,
@@ -89,7 +78,7 @@ async function configureAndRestart(tree: Tree): Promise<void> {
   for (const agent of pool.agents) writeFileSync(configFileOf(agent.name), JSON.stringify(tree));
   for (const agent of pool.agents) {
     await agent.process.stop('SIGTERM');
-    agent.restart();
+    agent.start();
     await eventually(async () => {
       const state = await shell(agent, 'proconsul operator autopilot state', known.token);
       return /^Failure Tolerance: +1$/m.test(state);
@@ -133,7 +122,7 @@ function startLoad() {
 }
 
 test('no request fails during the rollout, and anonymous requests are denied afterwards', async () => {
-  const [first] = pool.agents as [LocalAgentProcess];
+  const [first] = pool.agents as [AgentMember];
   const use = startLoad();
   const key = (await shell(first, 'proconsul keygen')).trim();
   await configureAndRestart(settingsAt(1, key));
@@ -152,7 +141,7 @@ test('no request fails during the rollout, and anonymous requests are denied aft
   const url = `http://127.0.0.1:${port}`;
   await eventually(async () => (await fetch(`${url}/ready`)).ok, 'the other gateway');
   Object.assign(known, { gateway: url, token: management });
-  await pool.gateway?.process.stop('SIGTERM');
+  await pool.firstGateway.process.stop('SIGTERM');
 
   await configureAndRestart(settingsAt(2, key));
   await configureAndRestart(settingsAt(3, key));

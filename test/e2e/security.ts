@@ -2,7 +2,12 @@
 
 import { randomUUID } from 'node:crypto';
 import { inject, vi } from 'vitest';
-import { type LocalPool, waitUntilReady } from '../../launch/pool.ts';
+import {
+  type ClusterOptions,
+  type LocalCluster,
+  startCluster,
+  type Topology,
+} from '../../launch/local-cluster.ts';
 import { ANONYMOUS_ACCESSOR } from '../../shared/model/acl.ts';
 import { requestJson } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';
@@ -27,16 +32,17 @@ export function useOpenCluster(): void {
   vi.unstubAllGlobals();
 }
 
-/** Waits for the pool, then replaces the shared agent token with one node-identity token per agent. */
-export async function waitUntilSecured(pool: LocalPool): Promise<void> {
-  await waitUntilReady(pool);
+/** Starts a cluster, then replaces the shared agent token with one node-identity token per agent. */
+export async function startSecuredCluster(options: ClusterOptions & Topology): Promise<LocalCluster> {
+  const cluster = await startCluster(options);
   await Promise.all(
-    pool.agents.map(async ({ name, url }) => {
+    cluster.agents.map(async ({ name, url }) => {
       const NodeIdentities = [{ NodeName: name, Datacenter: 'dc1' }];
       const { SecretID } = await putJson<TestToken>(`${url}/v1/acl/token`, { NodeIdentities });
       await putJson(`${url}/v1/agent/token/agent`, { Token: SecretID });
     }),
   );
+  return cluster;
 }
 
 /** Lets clients that cannot send a token, such as dig over HTTPS, read nodes and services. */

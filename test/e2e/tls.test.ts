@@ -7,15 +7,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import {
-  fetchJson,
-  freePorts,
-  GATEWAY_PROGRAM,
-  type LocalAgentProcess,
-  type LocalPool,
-  startPool,
-  waitUntilReady,
-} from '../../launch/pool.ts';
+import { type LocalCluster, startCluster } from '../../launch/local-cluster.ts';
+import type { AgentMember } from '../../launch/member.ts';
+import { fetchJson, GATEWAY_PROGRAM } from '../../launch/pool.ts';
 import { startProcess } from '../../launch/process.ts';
 import { ConnectionPool } from '../../node/rpc/connection-pool.ts';
 import { secureNetwork } from '../../node/rpc/secure-network.ts';
@@ -51,7 +45,6 @@ const paths = Object.fromEntries(
   ]),
 ) as Record<keyof typeof certified, { readonly cert: string; readonly key: string }>;
 
-const portsOf = await freePorts(6);
 const httpsPorts = await takePorts(6);
 const configFileOf = (name: string) => join(root, `${name}.hcl`);
 const NAMES = ['server1', 'server2', 'server3', 'client1', 'client2'];
@@ -83,23 +76,25 @@ auto_encrypt { ${isServer(name) ? 'allow_tls = true' : `tls = ${isAutomatic}`} }
   );
 }
 
-let pool: LocalPool;
+let pool: LocalCluster;
 beforeAll(async () => {
   for (const name of NAMES) configure(name, 'open');
-  const gatewayPort = portsOf(5).http;
-  pool = startPool({ servers: 3, clients: 2, dataRoot: root, portsOf, gatewayPort, configFileOf });
+  pool = await startCluster({
+    servers: 3,
+    clients: 2,
+    flagsOf: (name) => [`-config-file=${configFileOf(name)}`],
+  });
   cleanups.push(() => pool.stop());
-  await waitUntilReady(pool);
 });
 
 test('TLS is enabled on a running cluster without a failed write', async () => {
-  const writes = startWriteLoad(pool.gateway?.url ?? '');
+  const writes = startWriteLoad(pool.firstGateway.url);
   for (const step of ['able', 'outgoing', 'strict'] as const) {
     for (const agent of pool.agents) {
       configure(agent.name, step);
       expect(await cli(agent, 'reload')).toMatchObject({ code: 0 });
     }
-    await waitUntilReady(pool);
+    await pool.waitUntilReady();
   }
   const { failures, written } = await writes.stop();
   expect(failures).toEqual([]);
@@ -107,18 +102,18 @@ test('TLS is enabled on a running cluster without a failed write', async () => {
 });
 
 test('a server and an auto-encrypt client join over TLS only', async () => {
-  const [server, client] = [pool.agents[2], pool.agents[4]] as [LocalAgentProcess, LocalAgentProcess];
+  const [server, client] = [pool.agents[2], pool.agents[4]] as [AgentMember, AgentMember];
   configure(client.name, 'automatic');
   for (const agent of [server, client]) {
     await agent.process.stop('SIGINT');
-    agent.restart();
-    await waitUntilReady(pool);
+    agent.start();
+    await pool.waitUntilReady();
   }
   expect(client.process.output()).toContain('automatically upgraded to TLS');
 });
 
 test('unauthenticated peers are rejected, and client certificates cannot send Raft messages', async () => {
-  const [server] = pool.agents as [LocalAgentProcess];
+  const [server] = pool.agents as [AgentMember];
   const address = `127.0.0.1:${server.ports.server}`;
   expect(await call(address, undefined)).toContain('EOF');
   expect(await call(address, certified.client)).toBe('heard');

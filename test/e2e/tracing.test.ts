@@ -5,10 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
-import { freePorts, startPool } from '../../launch/pool.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
-import { waitUntilSecured } from './security.ts';
+import { startSecuredCluster } from './security.ts';
 import { type CollectedSpan, startTraceCollector, type TraceCollector } from './trace-collector.ts';
 
 let agent: DevAgent | undefined;
@@ -52,20 +51,16 @@ describe('with a collector', () => {
 
   test('trace context propagates between agents', async () => {
     const env = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.url, OTEL_BSP_SCHEDULE_DELAY: '50' };
-    const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-trace-'));
-    const portsOf = await freePorts(3);
-    const both = { agentEnv: env, gatewayEnv: env, gatewayPort: portsOf(2).http };
-    const pool = startPool({ servers: 1, clients: 1, dataRoot, portsOf, ...both });
+    const pool = await startSecuredCluster({ servers: 1, clients: 1, env });
     try {
-      await waitUntilSecured(pool);
       await eventually(async () => {
-        const text = await (await fetch(`${pool.gateway?.url}/metrics`)).text();
+        const text = await (await fetch(`${pool.firstGateway.url}/metrics`)).text();
         return text.includes('state="usable"} 2');
       }, 'the gateway to know the client agent');
       const traceId = 'c0'.repeat(16);
       const headers = { traceparent: `00-${traceId}-b7ad6b7169203331-01` };
       // The gateway routes session creation to a client agent, which forwards it to a server.
-      const created = await fetch(`${pool.gateway?.url}/v1/session/create`, { method: 'PUT', headers });
+      const created = await fetch(`${pool.firstGateway.url}/v1/session/create`, { method: 'PUT', headers });
       expect(created.status).toBe(200);
       const spans = await eventually(async () => {
         const ours = collector.spans.filter((span) => span.traceId === traceId);
@@ -81,7 +76,6 @@ describe('with a collector', () => {
       ]);
     } finally {
       await pool.stop();
-      rmSync(dataRoot, { recursive: true, force: true });
     }
   });
 

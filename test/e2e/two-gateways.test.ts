@@ -1,38 +1,31 @@
 /** Two independent gateways provide read-your-writes consistency and deliver each change once. */
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { fetchJson, freePorts, type LocalPool, startPool, waitUntilReady } from '../../launch/pool.ts';
+import type { LocalCluster } from '../../launch/local-cluster.ts';
+import { fetchJson } from '../../launch/pool.ts';
 import { type Change, createClient, valueText } from '../../shared/client/client.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { KvEntry } from '../../shared/model/kv.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { requestText } from '../request.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
-import { useSecuredCluster, waitUntilSecured } from './security.ts';
+import { startSecuredCluster, useSecuredCluster } from './security.ts';
 
 useSecuredCluster({ httpThreads: true });
 
-let pool: LocalPool;
+let pool: LocalCluster;
 let gateways: TestGateway[];
-let dataRoot: string;
 
 const nodes = () => pool.agents.map(({ url }) => url).join(',');
 
 beforeAll(async () => {
-  dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-two-'));
-  const portsOf = await freePorts(4);
-  pool = startPool({ servers: 3, clients: 1, dataRoot, portsOf, gatewayPort: undefined });
-  await waitUntilSecured(pool);
+  pool = await startSecuredCluster({ servers: 3, clients: 1, hasGateway: false });
   gateways = await Promise.all([startTestGateway(nodes()), startTestGateway(nodes())]);
 });
 
 afterAll(async () => {
   await Promise.all((gateways ?? []).map(({ process }) => process.stop('SIGKILL')));
   await pool?.stop();
-  rmSync(dataRoot, { recursive: true, force: true });
 });
 
 const urlOf = (turn: number) => gateways[turn % gateways.length]?.url ?? '';
@@ -170,9 +163,9 @@ test('changes arrive once and in order across a leader crash and a gateway repla
   const deletes = following.of('kv:told/').slice(keys.length);
   expect(deletes.every(({ kind }) => kind === 'delete')).toBe(true);
   await following.stop();
-  dying.restart();
+  dying.start();
   gateways[0] = await startTestGateway(nodes());
-  await waitUntilReady(pool);
+  await pool.waitUntilReady();
 });
 
 test('service registration, health changes and deregistration produce events', async () => {

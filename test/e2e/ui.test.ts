@@ -4,9 +4,8 @@ import { randomUUID } from 'node:crypto';
 import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startDevAgent } from '../../launch/dev-agent.ts';
-import { freePorts, startPool, waitUntilReady } from '../../launch/pool.ts';
+import { startCluster } from '../../launch/local-cluster.ts';
 import { request, requestText } from '../request.ts';
-import { temporaryFolder } from './agent-process.ts';
 import { type Browser, type BrowserPage, startBrowser, violations } from './browser.ts';
 import { FAST_TIMING_FLAGS } from './server-group.ts';
 import { hasTool } from './tools.ts';
@@ -302,19 +301,13 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
   });
 
   test('the overview shows a failed node and the changes that preceded the failure', async () => {
-    const dataRoot = temporaryFolder();
-    const extraAgentArgs = ['-ui', ...FAST_TIMING_FLAGS];
-    const portsOf = await freePorts(2);
-    const pool = startPool({
+    const pool = await startCluster({
       servers: 1,
       clients: 1,
-      dataRoot: dataRoot.path,
-      portsOf,
-      gatewayPort: undefined,
-      extraAgentArgs,
+      hasGateway: false,
+      flagsOf: () => ['-ui', ...FAST_TIMING_FLAGS],
     });
     try {
-      await waitUntilReady(pool);
       const [server, client] = pool.agents;
       const register = (Name: string) =>
         request(`${client?.url}/v1/agent/service/register`, { body: { Name } });
@@ -329,7 +322,6 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       await shows('2 failing · 1 without a check');
     } finally {
       await pool.stop();
-      dataRoot.remove();
     }
   });
 

@@ -2,10 +2,9 @@
  * The fuzz target: a default-deny server, a client agent and a gateway, with a gossip key and a small heap.
  */
 
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts, startPool } from '../../launch/pool.ts';
+import { startCluster } from '../../launch/local-cluster.ts';
 import type { LocalProcess } from '../../launch/process.ts';
 import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import { deadline } from '../timing.ts';
@@ -45,32 +44,22 @@ export interface Target extends RpcTarget {
 }
 
 export async function startTarget(): Promise<Target> {
-  const dataRoot = mkdtempSync(join(tmpdir(), 'proconsul-fuzz-'));
-  const portsOf = await freePorts(3);
-  const gatewayPort = portsOf(2).http;
   const loggedErrors: string[] = [];
   const acl = `disable_coordinates = true acl { enabled = true, default_policy = "deny", tokens { initial_management = "${TOKEN}", agent = "${TOKEN}" } }`;
-  const pool = startPool({
+  const pool = await startCluster({
     servers: 1,
     clients: 1,
-    dataRoot,
-    portsOf,
-    gatewayPort,
-    extraAgentArgs: [`-encrypt=${GOSSIP_KEY.toString('base64')}`, `-hcl=${acl}`],
-    agentEnv: MEMORY,
-    gatewayEnv: {
-      GATEWAY_TOKEN: TOKEN,
-      ...MEMORY,
-    },
+    token: TOKEN,
+    flagsOf: () => [`-encrypt=${GOSSIP_KEY.toString('base64')}`, `-hcl=${acl}`],
+    env: MEMORY,
+    gatewayEnv: { GATEWAY_TOKEN: TOKEN },
     onOutput(name, text) {
       const lines = text.split('\n').filter((line) => UNEXPECTED.test(line));
       loggedErrors.push(...lines.map((line) => `${name}: ${line}`));
     },
   });
-  const processes = [...pool.agents, pool.gateway].flatMap((each) =>
-    each === undefined ? [] : [each.process],
-  );
-  const urls = [...pool.agents, pool.gateway].map((each) => each?.url ?? '');
+  const processes = pool.processes();
+  const urls = [...pool.agents, pool.firstGateway].map(({ url }) => url);
   const request = (url: string, init: RequestInit = {}) =>
     fetch(url, { ...init, headers: { 'X-Consul-Token': TOKEN }, signal: deadline(20_000) });
   const [server] = pool.agents;
@@ -81,7 +70,7 @@ export async function startTarget(): Promise<Target> {
     http: urls.map((url) => Number(new URL(url).port)),
     gossip: [server?.ports.serfLan ?? 0, server?.ports.serfWan ?? 0, pool.agents[1]?.ports.serfLan ?? 0],
     dns: pool.agents.map(({ ports }) => ports.dns),
-    gateway: urls.at(-1) ?? '',
+    gateway: pool.firstGateway.url,
     processes,
     loggedErrors: () => loggedErrors.splice(0),
     alive: async () => {
@@ -96,18 +85,9 @@ export async function startTarget(): Promise<Target> {
           return Array.isArray(nodes) && nodes.length >= 1;
         }, `a response from ${url}`);
     },
-    async stop() {
-      await pool.stop();
-      rmSync(dataRoot, { recursive: true, force: true });
-    },
+    stop: () => pool.stop(),
   };
   try {
-    await target.alive();
-    // A gateway that started before the cluster adds no idempotency keys to registrations until its next poll.
-    await eventually(async () => {
-      const metrics = await (await request(`${target.gateway}/metrics`)).text();
-      return ['leader', 'client'].every((state) => metrics.includes(`pool_nodes{state="${state}"} 1\n`));
-    }, 'the gateway to discover the pool');
     for (const [method, path, body] of OBJECTS) {
       const response = await request(`${urls[0]}/v1/${path}`, { method, body: JSON.stringify(body) });
       IDS.push(((await response.json()) as { readonly ID: string }).ID);

@@ -1,12 +1,11 @@
 /** Three servers with realistic addresses and ports, and fake hosts that only take part in gossip. */
 
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { AGENT_PROGRAM } from '../../launch/pool.ts';
-import { startProcess } from '../../launch/process.ts';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import type { AgentMember } from '../../launch/member.ts';
 import { PRODUCT_VERSION } from '../../node/agent/product-version.ts';
 import { testConfig, testPool } from '../../node/gossip/testing/pool-fixture.ts';
 import { LAN_TIMERS } from '../../node/gossip/types.ts';
@@ -46,8 +45,7 @@ export async function startCluster(
 ): Promise<Cluster> {
   execFileSync('ip', ['link', 'set', 'lo', 'up']);
   execFileSync('ip', ['route', 'add', 'local', '10.20.0.0/16', 'dev', 'lo']);
-  const folder = mkdtempSync(join(tmpdir(), 'proconsul-screenshots-'));
-  const clockFile = join(folder, 'time');
+  const clockFile = join(tmpdir(), `proconsul-screenshots-${process.pid}.time`);
   const setTime = (to: string) => {
     // A server that read the file while it is being written would see the year 1970.
     writeFileSync(`${clockFile}.new`, String(Date.parse(to)));
@@ -55,37 +53,21 @@ export async function startCluster(
   };
   setTime(time);
   const first = servers[0]?.address ?? '';
-  const config = join(folder, 'agent.json');
-  writeFileSync(
-    config,
-    JSON.stringify({
+  const fixture = new LocalCluster({
+    network: (index) => ({ address: servers[index]?.address ?? '' }),
+    env: { NODE_OPTIONS: `--import=${import.meta.resolve('./clock.ts')}`, CLOCK_FILE: clockFile },
+    token: SECRET,
+  });
+  for (const [i, { name }] of servers.entries())
+    await fixture.agent(name, {
+      server: true,
+      bootstrap_expect: servers.length,
+      node_id: serverId(i),
       acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: SECRET } },
       ui_config: { enabled: true },
       // Prevent leader changes on a busy machine.
       performance: { raft_multiplier: 10 },
-    }),
-  );
-  const clock = fileURLToPath(new URL('clock.ts', import.meta.url));
-  const agents = servers.map(({ name, address }, i) =>
-    startProcess({
-      name,
-      env: { NODE_OPTIONS: `--import=${clock}`, CLOCK_FILE: clockFile },
-      args: [
-        AGENT_PROGRAM,
-        'agent',
-        '-server',
-        `-bootstrap-expect=${servers.length}`,
-        `-node=${name}`,
-        `-node-id=${serverId(i)}`,
-        `-data-dir=${join(folder, name)}`,
-        `-config-file=${config}`,
-        `-bind=${address}`,
-        `-client=${address}`,
-        `-retry-join=${first}`,
-        '-retry-interval=1s',
-      ],
-    }),
-  );
+    });
   const pools = new Map(
     hosts.map(({ name, address }, i) => {
       const id = `${String(i + 10).repeat(4)}-51bb-4d2e-9f30-0123456789ab`;
@@ -115,33 +97,24 @@ export async function startCluster(
       }, `${host} to be down`);
     },
     async stop() {
-      await Promise.all([
-        ...[...pools.values()].map((pool) => pool.shutdown()),
-        ...agents.map((agent) => agent.stop('SIGKILL')),
-      ]);
-      rmSync(folder, { recursive: true, force: true });
+      await Promise.all([...[...pools.values()].map((pool) => pool.shutdown()), fixture.stop()]);
+      rmSync(clockFile);
     },
   };
   try {
+    await fixture.start();
     for (const pool of pools.values()) {
       await pool.start();
       await eventually(() => pool.join([`${first}:8301`], true), 'a server to join');
     }
     await eventually(async () => {
-      const dead = agents.find((agent) => !agent.isRunning());
-      if (dead !== undefined) throw new Error(dead.output());
       const nodes = await cluster.get<unknown[]>('catalog/nodes');
       const health = await cluster.get<{ FailureTolerance: number }>('operator/autopilot/health');
       return nodes.length === servers.length + hosts.length && health.FailureTolerance > 0;
     }, 'all nodes to be in the catalog');
     // Make the first server the leader, so that screenshots are reproducible.
-    const leads = async () => (await cluster.get('status/leader')) === `${first}:8300`;
-    if (!(await leads())) {
-      await request(`operator/raft/transfer-leader?id=${serverId(0)}`, { method: 'POST' });
-      await eventually(leads, 'the first server to lead');
-    }
+    await fixture.transferLeader(fixture.servers[0] as AgentMember);
   } catch (error) {
-    process.stderr.write(agents[0]?.output() ?? '');
     await cluster.stop();
     throw error;
   }

@@ -1,13 +1,10 @@
 /** The cluster that `proconsul init` configures: three servers, two client agents and a gateway, in namespaces. */
 
-import { execFileSync } from 'node:child_process';
-import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Agent, request } from 'undici';
-import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../../launch/pool.ts';
-import { type LocalProcess, startProcess } from '../../../launch/process.ts';
+import { LocalCluster } from '../../../launch/local-cluster.ts';
+import type { GatewayMember } from '../../../launch/member.ts';
 import { deadline } from '../../timing.ts';
+import { hostsOf } from '../cluster.ts';
 import { type Network, serverAddress } from '../network.ts';
 
 export const SERVERS = [0, 1, 2];
@@ -22,74 +19,57 @@ export function nameOf(agent: number): string {
 }
 
 export class Installation {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'proconsul-outage-'));
-  readonly #network: Network;
-  readonly #logs: string | undefined;
-  readonly #agents = new Map<number, LocalProcess>();
+  readonly #cluster: LocalCluster;
   readonly #https: Agent;
-  readonly #otherGateways: LocalProcess[] = [];
-  #gateway: LocalProcess | undefined;
 
-  /** @param logs the directory for one log file per process */
-  constructor(network: Network, logs: string | undefined) {
-    this.#network = network;
-    this.#logs = logs;
-    if (logs !== undefined) mkdirSync(logs, { recursive: true });
-    const addresses = SERVERS.map((server) => `-address=${serverAddress(server)}`);
-    const folders = [`-out=${this.#folder}`, `-data-dir=${join(this.#folder, 'data')}`];
-    execFileSync(process.execPath, [AGENT_PROGRAM, 'init', ...folders, ...addresses]);
-    this.#https = new Agent({ connect: { ca: readFileSync(join(this.#folder, 'consul-agent-ca.pem')) } });
+  private constructor(cluster: LocalCluster) {
+    this.#cluster = cluster;
+    this.#https = new Agent({ connect: { ca: cluster.readInitFile('consul-agent-ca.pem') } });
+  }
+
+  /** Starts no process. @param logs the directory for one log file per process */
+  static async create(network: Network, logs: string | undefined): Promise<Installation> {
+    const cluster = new LocalCluster({ network: hostsOf(network), logs });
+    const clients = AGENTS.length - SERVERS.length;
+    await cluster.add({ servers: SERVERS.length, clients, isSecured: true, hasGateway: false });
+    const installation = new Installation(cluster);
+    await installation.#addGateway('gateway', 0, { GATEWAY_PROCESSES: '2' });
+    return installation;
   }
 
   token(name: 'management' | 'discovery'): string {
-    return readFileSync(join(this.#folder, `${name}.token`), 'utf8').trim();
+    return this.#cluster.readInitFile(`${name}.token`).trim();
   }
 
   startAgent(agent: number, ...flags: string[]): void {
-    const isServer = SERVERS.includes(agent);
-    const name = nameOf(agent);
-    const args = [
-      AGENT_PROGRAM,
-      'agent',
-      `-config-dir=${join(this.#folder, isServer ? name : 'client')}`,
-      `-data-dir=${join(this.#folder, 'data', name)}`,
-      `-node=${name}`,
-      '-retry-interval=1s',
-      ...flags,
-    ];
-    const wrapper = ['ip', 'netns', 'exec', this.#network.namespaceOf(agent)];
-    this.#agents.set(agent, startProcess({ name, args, wrapper, onOutput: this.#logTo(name) }));
+    this.#cluster.agents[agent]?.start(flags);
   }
 
   /** The recent log output of all processes. */
   output(): string {
-    return [...this.#agents.values(), this.#gateway].map((each) => each?.output()).join('\n');
+    return this.#cluster
+      .processes()
+      .map((each) => each.output())
+      .join('\n');
   }
 
   signalAgent(agent: number, signal: NodeJS.Signals): void {
-    this.#agents.get(agent)?.kill(signal);
+    this.#cluster.agents[agent]?.process.kill(signal);
   }
 
   /** Adds to `gateway.env` only what Compose adds for DNS, and a second process. */
   startGateway(): void {
-    this.#gateway = this.#startGateway('gateway', { GATEWAY_PROCESSES: '2' });
+    this.#cluster.firstGateway.start();
   }
 
   /** @param offset is added to the ports of the first gateway */
-  startOtherGateway(offset: number, dnsConfig: string): void {
-    const name = `gateway${offset + 1}`;
-    const env = {
-      GATEWAY_LISTEN: `127.0.0.1:${Number(new URL(GATEWAY_URL).port) + offset}`,
-      GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT + offset}`,
-      GATEWAY_DNS_CONFIG: dnsConfig,
-      GATEWAY_STATE_DIR: join(this.#folder, 'data', name),
-    };
-    this.#otherGateways.push(this.#startGateway(name, env));
+  async startOtherGateway(offset: number, dnsConfig: string): Promise<void> {
+    (await this.#addGateway(`gateway${offset + 1}`, offset, { GATEWAY_DNS_CONFIG: dnsConfig })).start();
   }
 
   /** Simulates a crash, so the gateway saves nothing on its way out. Its workers exit with the primary. */
-  async killGateway(): Promise<void> {
-    await this.#gateway?.stop('SIGKILL');
+  killGateway(): Promise<void> {
+    return this.#cluster.firstGateway.crash();
   }
 
   /** Returns the leader that a server reports, or undefined if it knows none or does not respond. */
@@ -105,28 +85,16 @@ export class Installation {
   }
 
   async stop(): Promise<void> {
-    await Promise.all([
-      this.killGateway(),
-      ...[...this.#agents.values(), ...this.#otherGateways].map((each) => each.stop('SIGKILL')),
-    ]);
+    await this.#cluster.stop();
     await this.#https.destroy();
-    rmSync(this.#folder, { recursive: true, force: true, maxRetries: 3 });
   }
 
-  #startGateway(name: string, env: Readonly<Record<string, string>>): LocalProcess {
-    return startProcess({
-      name,
-      args: [GATEWAY_PROGRAM, '-config-file', join(this.#folder, 'gateway/gateway.env')],
-      env: {
-        GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT}`,
-        GATEWAY_DNS_TOKEN: this.token('discovery'),
-        ...env,
-      },
-      onOutput: this.#logTo(name),
+  #addGateway(name: string, offset: number, env: Readonly<Record<string, string>>): Promise<GatewayMember> {
+    return this.#cluster.gateway(name, {
+      GATEWAY_LISTEN: `127.0.0.1:${Number(new URL(GATEWAY_URL).port) + offset}`,
+      GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT + offset}`,
+      GATEWAY_DNS_TOKEN: this.token('discovery'),
+      ...env,
     });
-  }
-
-  #logTo(name: string): (text: string) => void {
-    return (text) => this.#logs !== undefined && appendFileSync(join(this.#logs, `${name}.log`), text);
   }
 }

@@ -47,7 +47,7 @@ const ROUNDS: Readonly<Record<Phase, number>> = {
 
 /** @throws Error if the cluster fails to start or to recover; all processes are stopped first */
 export async function runOutage(options: OutageOptions): Promise<OutageRun> {
-  const cluster = new Installation(options.network, options.logs);
+  const cluster = await Installation.create(options.network, options.logs);
   const load = new Load();
   try {
     for (const agent of AGENTS) cluster.startAgent(agent);
