@@ -201,10 +201,18 @@ test.runIf(prometheus !== undefined && hasTool('prometheus-alertmanager'))(
       '--cluster.listen-address=',
     ];
     processes.push(startProcess({ name: 'alertmanager', program: 'prometheus-alertmanager', args }));
+    // The service in maintenance fails first, so its alert would also arrive first.
+    const failing = (Name: string) => ({ Name, Tags: [ODD], Check: { TCP: '127.0.0.1:1', Interval: '1s' } });
+    await put(`${gateway.url}/v1/agent/service/register`, failing('planned'));
+    await put(`${gateway.url}/v1/agent/service/maintenance/planned?enable=true`);
+    // service-alerts.test.ts checks how long each alert stays pending.
+    const rules = join(folder.path, 'service-alerts.yml');
+    const shipped = readFileSync(join(ROOT, 'monitoring/service-alerts.yml'), 'utf8');
+    writeFileSync(rules, shipped.replace('for: 1m', 'for: 3s'));
     const server = startPrometheusWith(
       prometheus ?? '',
-      `global: { scrape_interval: 5s, evaluation_interval: 5s }
-rule_files: ['${join(ROOT, 'monitoring/service-alerts.yml')}']
+      `global: { scrape_interval: 2s, evaluation_interval: 1s }
+rule_files: ['${rules}']
 alerting: { alertmanagers: [{ api_version: v2, static_configs: [{ targets: ['127.0.0.1:${managerPort}'] }] }] }
 scrape_configs:
   - job_name: proconsul-health
@@ -220,10 +228,6 @@ scrape_configs:
       return (await fetchJson<{ data: { result: unknown[] } }>(url))?.data.result;
     };
 
-    // The service in maintenance fails first, so its alert would also arrive first.
-    const failing = (Name: string) => ({ Name, Tags: [ODD], Check: { TCP: '127.0.0.1:1', Interval: '1s' } });
-    await put(`${gateway.url}/v1/agent/service/register`, failing('planned'));
-    await put(`${gateway.url}/v1/agent/service/maintenance/planned?enable=true`);
     await eventually(
       async () => (await query('proconsul_service_maintenance_failures == 1'))?.[0],
       'the failure in maintenance',
