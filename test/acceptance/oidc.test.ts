@@ -19,6 +19,8 @@ const REDIRECT = `http://127.0.0.1:${cliPort}/oidc/callback`;
 const cluster = new OidcCluster();
 let [client, gateway]: Member[] = [];
 let provider: TestProvider;
+/** A token that has written a key. It lasts the minimum of one minute, which passes during the other tests. */
+let brief: { AccessorID: string; SecretID: string };
 
 beforeAll(async () => {
   provider = await startProvider([REDIRECT]);
@@ -27,6 +29,11 @@ beforeAll(async () => {
     ...methodFor('sso', provider.issuer, [REDIRECT]),
     DisplayName: 'Company',
   });
+  await cluster.addMethod(gateway, { ...methodFor('brief', provider.issuer, [REDIRECT]), MaxTokenTTL: '1m' });
+  await cluster.cli(gateway, ['kv', 'versioning', 'enable', 'app/']);
+  await cluster.call(gateway, 'kv/app/limit', 1);
+  brief = await login('ada', { AuthMethod: 'brief' });
+  await send(brief.SecretID, 'PUT', 'kv/app/limit', 2, client);
 });
 beforeEach(() => {
   provider.tamper = {};
@@ -238,15 +245,12 @@ test('only acl:write sees the client secret, and no log has it or an ID token', 
 });
 
 test('the history, key versions and audit log name the person after expiry and after a restore', async () => {
-  await cluster.addMethod(gateway, { ...methodFor('brief', provider.issuer, [REDIRECT]), MaxTokenTTL: '1m' });
-  await cluster.cli(gateway, ['kv', 'versioning', 'enable', 'app/']);
-  await cluster.call(gateway, 'kv/app/limit', 1);
   const [lasting, reader] = [await login('ada'), await login('reader')];
-  const { AccessorID, SecretID } = await login('ada', { AuthMethod: 'brief' });
-  await send(SecretID, 'PUT', 'kv/app/limit', 2, client);
+  const { AccessorID } = brief;
   await eventually(
     async () => !(await cluster.fetch(gateway, `acl/token/${AccessorID}`)).ok,
     'the token to expire',
+    1000,
   );
   const output = async (...args: string[]) => (await cluster.cli(gateway, args)).output;
   const archive = join(cluster.folder, 'backup.snap');
