@@ -37,8 +37,8 @@ const SERVICES = [...MACHINES.map((name) => `web-${name}`), 'floating'];
 const [OLD, NEW] = [serverAddress(0), serverAddress(1)];
 const OLD_TOKEN = '11111111-1111-1111-1111-111111111111';
 const APP_TOKEN = '22222222-2222-2222-2222-222222222222';
-/** Consul's leader reconciles the catalog with gossip every 60 s. */
-const RECONCILIATION_MS = 65_000;
+/** For probes that start a program. */
+const POLL_MS = 1000;
 
 describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul cluster', () => {
   const folder = temporaryFolder();
@@ -112,12 +112,18 @@ describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul clu
     await eventually(
       async () => JSON.parse(await inCluster(`session/node/${name}`)).length === 0,
       'no sessions',
+      POLL_MS / 4,
     );
   }
+  /** Lookups continue past the next time that Consul's leader reconciles its catalog with gossip, once a minute. */
   async function keepLooking() {
-    const startMs = performance.now();
-    while (performance.now() - startMs < RECONCILIATION_MS)
-      await Promise.all(MACHINES.map((name) => says(name, 'looked')));
+    const reconciliations = async () => {
+      const metrics = await inOld('agent/metrics?format=prometheus');
+      return Number(/^consul_leader_reconcile_count (\d+)$/m.exec(metrics)[1]);
+    };
+    const before = await reconciliations();
+    await eventually(async () => (await reconciliations()) > before, "Consul's reconciliation", POLL_MS);
+    await Promise.all(MACHINES.map((name) => says(name, 'looked', 10)));
     expect(lost()).toEqual([]);
   }
 
@@ -176,7 +182,13 @@ describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul clu
           tokens: isServer ? { master: OLD_TOKEN, agent: OLD_TOKEN } : { default: APP_TOKEN },
         },
         ...(isServer
-          ? { server: true, bootstrap: true, ports: { https: 8501 }, addresses: { https: OLD } }
+          ? {
+              server: true,
+              bootstrap: true,
+              ports: { https: 8501 },
+              addresses: { https: OLD },
+              telemetry: { prometheus_retention_time: '1h' },
+            }
           : { retry_join: [OLD], retry_interval: '1s' }),
       };
       mkdirSync(at(name, 'consul.d'), { recursive: true });
@@ -192,7 +204,7 @@ describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul clu
     const Rules = ['node', 'service', 'key', 'session', 'query']
       .map((kind) => `${kind}_prefix "" { policy = "write" }`)
       .join(' ');
-    await eventually(() => inOld('acl/policy', { Name: 'discovery', Rules }));
+    await eventually(() => inOld('acl/policy', { Name: 'discovery', Rules }), 'Consul', POLL_MS / 4);
     await inOld('acl/token', { SecretID: APP_TOKEN, Policies: [{ Name: 'discovery' }] });
     await inOld('query', {
       Name: 'find-',
@@ -234,7 +246,7 @@ describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul clu
     });
     await run('hub', init);
     start('new', `mkdir -p $HOST; ${server.trim()} >$HOST/log 2>&1`);
-    await eventually(() => inNew('acl/token/self'));
+    await eventually(() => inNew('acl/token/self'), 'the new server', POLL_MS / 4);
     for (const name of ['m1.contend', 'm3.contend']) flag(name, true);
     await Promise.all([says('m1', 'wrote'), says('m3', 'wrote')]);
     flag('m3.hold', true);
@@ -248,7 +260,11 @@ describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul clu
     importer = await startImporter();
     expect(await run('hub', status)).toMatch(/running, lag/);
     expect(await inNew('acl/policy/name/discovery')).not.toContain('key_prefix');
-    await eventually(async () => (await run('hub', diff.replace(' diff', ' diff -only=catalog'))) === '');
+    await eventually(
+      async () => (await run('hub', diff.replace(' diff', ' diff -only=catalog'))) === '',
+      'equal catalogs',
+      POLL_MS,
+    );
     expect(await run('hub', diff.replace(' diff', ' diff -only=dns'), 1)).toContain('DNS was not compared');
     start('hub', gateway);
     const floating = { Name: 'floating', Address: '10.9.9.9', Check: { TTL: '1h', Status: 'passing' } };
@@ -283,7 +299,11 @@ describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul clu
     process.kill(Number(readFileSync(at('import.pid'), 'utf8')), 'SIGKILL');
     await inOld('kv/app/stray', 1);
     await inOld('kv/settings/flag', 2);
-    await eventually(async () => (await run('hub', 'proconsul doctor', 1)).includes('importer-stopped'));
+    await eventually(
+      async () => (await run('hub', 'proconsul doctor', 1)).includes('importer-stopped'),
+      'the finding',
+      3 * POLL_MS,
+    );
     importer = await startImporter();
     await eventually(() => importer.output().includes('Conflict: keys: app/stray: written in Consul'));
     await inNew('kv/app/stray', Number(await inOld('kv/app/stray?raw')));
