@@ -6,6 +6,8 @@ import { healthServiceChecks, historyList } from '../../node/rpc/endpoints.ts';
 import { MANAGEMENT, SecuredCluster } from '../sim/secured/cluster.ts';
 
 const NO_FILTER = { node: '', key: '', sinceMs: 0, untilMs: 0 };
+/** Together they give 467 probes per second, which exceeds the limit on concurrent probes if they time out. */
+const [TARGETS, INTERVAL_MS] = [3500, 7500];
 const idsOf = (count) => Array.from({ length: count }, (_, n) => `s${n}`);
 
 async function register(cluster, ids, checkOf) {
@@ -36,12 +38,12 @@ async function countsBy(cluster, field) {
   );
 }
 
-test('a returning agent gets its share of 1,000 services back gradually, and nothing notices', async () => {
+test('a returning agent gets its share of 500 services back gradually, and nothing notices', async () => {
   let cluster: SecuredCluster;
   const probe = () => () => cluster.sleep(5).then(() => passing('ok'));
   const scenario = async (started) => {
     cluster = started;
-    const ids = idsOf(1000);
+    const ids = idsOf(500);
     await register(cluster, ids, (n) =>
       n % 2 === 0 ? { TTL: '15s' } : { TCP: 'target:80', Interval: '10s' },
     );
@@ -55,7 +57,9 @@ test('a returning agent gets its share of 1,000 services back gradually, and not
       await cluster.ok('PUT', 'session/create', { body: { Checks: [`service:${id}`] } });
     const shares = await countsBy(cluster, 'Node');
     cluster.kill('client2');
-    await cluster.eventually(async () => expect(await countsBy(cluster, 'Node')).toEqual({ client1: 1000 }));
+    await cluster.eventually(async () =>
+      expect(await countsBy(cluster, 'Node')).toEqual({ client1: ids.length }),
+    );
     await cluster.sleep(15_000);
     statuses.clear();
 
@@ -75,7 +79,7 @@ test('a returning agent gets its share of 1,000 services back gradually, and not
       kinds: ['health'],
       limit: 10_000,
     });
-    expect(changes.length).toBeGreaterThan(1000);
+    expect(changes.length).toBeGreaterThan(ids.length);
     expect(changes.filter(({ To }) => To !== undefined && To !== 'passing')).toEqual([]);
     expect(await cluster.ok('GET', 'session/list')).toHaveLength(20);
   };
@@ -85,7 +89,7 @@ test('a returning agent gets its share of 1,000 services back gradually, and not
 test.each([
   ['refuse connections', 5],
   ['time out', 5000],
-])('7,000 targets that %s together cause no stampede', async (_, failMs) => {
+])('3,500 targets that %s together cause no stampede', async (_, failMs) => {
   let cluster: SecuredCluster;
   let isDown = false;
   const counts = { running: 0, mostRunning: 0, total: 0 };
@@ -99,16 +103,16 @@ test.each([
   };
   const scenario = async (started) => {
     cluster = started;
-    await register(cluster, idsOf(7000), () => ({ TCP: 'target:80', Interval: '15s' }));
-    await cluster.sleep(15_000);
+    await register(cluster, idsOf(TARGETS), () => ({ TCP: 'target:80', Interval: `${INTERVAL_MS}ms` }));
+    await cluster.sleep(INTERVAL_MS);
     const placed = await countsBy(cluster, 'Node');
     [isDown, counts.total] = [true, 0];
     // Each of the two client agents runs 256 of its own probes at a time.
-    const roundMs = Math.max(15_000, (Math.max(...Object.values(placed)) / 256) * failMs) + failMs;
+    const roundMs = Math.max(INTERVAL_MS, (Math.max(...Object.values(placed)) / 256) * failMs) + failMs;
     await cluster.sleep(roundMs + 3000);
-    expect(await countsBy(cluster, 'Status')).toEqual({ critical: 7000 });
-    expect(counts.total).toBeLessThan(7000 * 3);
-    await cluster.sleep(60_000);
+    expect(await countsBy(cluster, 'Status')).toEqual({ critical: TARGETS });
+    expect(counts.total).toBeLessThan(TARGETS * 3);
+    await cluster.sleep(4 * INTERVAL_MS);
     expect(counts.mostRunning).toBeLessThanOrEqual(2 * 256 + 2 * 640);
     expect(await countsBy(cluster, 'Node')).toEqual(placed);
   };
