@@ -107,8 +107,10 @@ test('growth gets 507 while reads, deletes, health updates, renewals and snapsho
     expect(await call(`kv/lock?acquire=${session.ID}`, 2)).toBe(true);
     if (round === 0) {
       // The metrics that doctor reads are those of the last complete interval.
-      await eventually(async () =>
-        (await cluster.cli(servers[0], ['doctor'])).output.includes('storage-quota: server1'),
+      await eventually(
+        async () => (await cluster.cli(servers[0], ['doctor'])).output.includes('storage-quota: server1'),
+        'the finding',
+        2000,
       );
       const body = await (await cluster.fetch(servers[0], 'snapshot')).arrayBuffer();
       const restored = await cluster.fetch(servers[0], 'snapshot', { method: 'PUT', body });
