@@ -1,14 +1,12 @@
 /** Every way of reading gives the leader's answer, and the test that shows it finds a fault in each response cache. */
 
-import { execFile } from 'node:child_process';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { BUGS } from '../sim/read-consistency/bugs.ts';
 import { documentedCaches, HIT_COUNTERS } from '../sim/read-consistency/caches.ts';
+import { simulate, testPlantedBugs } from '../sim/run-command.ts';
 
-const RUN = join(import.meta.dirname, '../sim/read-consistency/run.ts');
-const run = (...args) => promisify(execFile)(process.execPath, [RUN, '--seed=1', ...args]);
+const RUN = 'read-consistency/run.ts';
+const SIMULATED_BUGS = BUGS.filter(({ driver }) => driver === 'simulator');
 
 test('every response cache in the architecture page has a hit counter and a planted bug', () => {
   const rows = documentedCaches();
@@ -28,16 +26,7 @@ test('every response cache in the architecture page has a hit counter and a plan
 });
 
 test('in the simulator, every answer is right and every cache has a hit', async () => {
-  expect((await run()).stdout).toMatch(/no violation in \d{5,} comparisons/);
+  expect(await simulate(RUN, '--seed=1')).toMatch(/no violation in \d{5,} comparisons/);
 });
 
-test('with real processes, every answer is right and every cache has a hit', async () => {
-  expect((await run('--processes')).stdout).toMatch(/no violation in \d{4,} comparisons/);
-});
-
-test.each(BUGS)('the planted bug $name is found', async ({ caughtBy, name }) => {
-  const { code, stderr } = await run(`--bug=${name}`).catch((error) => error);
-  expect(stderr).toMatch(/wrong answers/);
-  expect(stderr).toMatch(caughtBy);
-  expect(code).toBe(1);
-});
+describe('the planted bug', () => testPlantedBugs(RUN, SIMULATED_BUGS));

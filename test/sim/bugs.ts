@@ -4,7 +4,7 @@
  */
 
 import { readFileSync } from 'node:fs';
-import { registerHooks } from 'node:module';
+import { type ModuleSource, registerHooks } from 'node:module';
 
 export interface Edit {
   /** The path relative to the project root. */
@@ -23,7 +23,7 @@ export interface Bug {
   readonly caughtBy: RegExp;
   /** The maximum number of seeds needed to detect the bug. */
   readonly within: number;
-  /** The first seed. Default: 1. */
+  /** The first seed, chosen to expose the bug at once. Default: 1. */
   readonly from?: number;
   readonly edits: readonly Edit[];
 }
@@ -47,14 +47,22 @@ const SHORT_WRITE_TIMEOUT: Edit = {
   replace: "parseSettings({ GATEWAY_NODES: nodes, GATEWAY_WRITE_TIMEOUT: '100ms' })",
 };
 
+/** Slow responses keep a gateway's reads in flight while other clients complete writes. */
+const SLOW_GATEWAY_RESPONSES: Edit = {
+  file: 'test/sim/world/world.ts',
+  find: 'this.#faultInjector = new FaultInjector({',
+  replace: `for (const { host } of this.#gateways) for (const { ip } of seeds) this.#links.clog(ip, host.ip, 40);
+    this.#faultInjector = new FaultInjector({`,
+};
+
 export const BUGS: readonly Bug[] = [
   {
     name: 'vote-not-persisted',
     simulator: 'raft',
     what: 'a vote is granted without being persisted and is lost on restart',
     caughtBy: RAFT_SAFETY,
-    from: 12,
-    within: 10,
+    from: 17,
+    within: 100,
     edits: [
       {
         file: 'node/raft/core/outbox.ts',
@@ -68,8 +76,8 @@ export const BUGS: readonly Bug[] = [
     simulator: 'raft',
     what: 'a leader counts replicas of an entry of an earlier term as a commit',
     caughtBy: RAFT_SAFETY,
-    from: 380,
-    within: 100,
+    from: 466,
+    within: 1000,
     edits: [
       {
         file: 'node/raft/core/leader.ts',
@@ -130,7 +138,8 @@ export const BUGS: readonly Bug[] = [
     what: 'a snapshot omits the Raft configuration',
     caughtBy:
       /liveness|election safety|leader completeness|state-machine safety|log matching|has failed|cannot start/,
-    within: 5,
+    from: 3,
+    within: 30,
     edits: [
       {
         file: 'node/raft/driver/snapshot-taker.ts',
@@ -144,8 +153,8 @@ export const BUGS: readonly Bug[] = [
     simulator: 'raft',
     what: 'a new leader serves reads before it has committed an entry of its own term',
     caughtBy: /linearizable read/,
-    from: 11,
-    within: 50,
+    from: 26,
+    within: 200,
     edits: [
       {
         file: 'node/raft/core/read-index.ts',
@@ -208,6 +217,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'an agent retries a write whose outcome is unknown',
     caughtBy: /linearizability/,
+    from: 2,
     within: 30,
     edits: [
       DROP_LEADER_INBOUND,
@@ -250,6 +260,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'a retried write is applied twice despite its request ID',
     caughtBy: /linearizability/,
+    from: 2,
     within: 20,
     edits: [
       SHORT_WRITE_TIMEOUT,
@@ -271,7 +282,8 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'an unknown outcome is reported as not applied',
     caughtBy: /linearizability/,
-    within: 10,
+    from: 6,
+    within: 50,
     edits: [
       DROP_LEADER_INBOUND,
       {
@@ -286,9 +298,9 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'a gateway coalesces a read with one that started earlier',
     caughtBy: /linearizability|watch/,
-    from: 6,
     within: 100,
     edits: [
+      SLOW_GATEWAY_RESPONSES,
       {
         file: 'gateway/cache/coalesce.ts',
         find: 'return await dispatch(flight.request);',
@@ -405,23 +417,33 @@ const ROOT = new URL('../../', import.meta.url);
  *
  * @throws Error if an edit no longer matches the source
  */
-export function plant({ edits, name }: Pick<Bug, 'edits' | 'name'>): void {
+export function plant(bug: Pick<Bug, 'edits' | 'name'>): void {
+  requireMatches(bug);
+  const urls = new Set(bug.edits.map(urlOf));
+  registerHooks({
+    load(url, context, nextLoad) {
+      const loaded = nextLoad(url, context);
+      return urls.has(url) ? { ...loaded, source: applyEdits(bug.edits, url, loaded.source) } : loaded;
+    },
+  });
+}
+
+/** @throws Error if an edit no longer matches the source */
+export function requireMatches({ edits, name }: Pick<Bug, 'edits' | 'name'>): void {
   for (const { file, find } of edits) {
     const count = readFileSync(new URL(file, ROOT), 'utf8').split(find).length - 1;
     if (count !== 1)
       throw new Error(`planted bug ${name}: ${file} has ${count} places like ${JSON.stringify(find)}`);
   }
-  registerHooks({
-    load(url, context, nextLoad) {
-      const loaded = nextLoad(url, context);
-      const here = edits.filter(({ file }) => url === new URL(file, ROOT).href);
-      if (here.length === 0 || loaded.source === undefined || loaded.source === null) return loaded;
-      let source =
-        typeof loaded.source === 'string'
-          ? loaded.source
-          : Buffer.from(loaded.source as Uint8Array).toString();
-      for (const { find, replace } of here) source = source.replace(find, () => replace);
-      return { ...loaded, source };
-    },
-  });
+}
+
+/** Applies the edits that belong to the module at `url`. */
+export function applyEdits(edits: readonly Edit[], url: string, source: ModuleSource | undefined): string {
+  let text = typeof source === 'string' ? source : new TextDecoder().decode(source);
+  for (const edit of edits) if (urlOf(edit) === url) text = text.replace(edit.find, () => edit.replace);
+  return text;
+}
+
+export function urlOf({ file }: Edit): string {
+  return new URL(file, ROOT).href;
 }

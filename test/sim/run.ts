@@ -4,9 +4,8 @@
  * Product code is imported dynamically, after any planted bug has been registered.
  */
 
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { parseArgs } from 'node:util';
+import { type Finding, searchBugs } from './bug-search.ts';
 import { BUGS, type Bug, bugNamed, plant } from './bugs.ts';
 import { regressionSeeds } from './regression-seeds.ts';
 import type { Shrunk } from './shrink.ts';
@@ -46,9 +45,10 @@ const MAX_SHRINK_RUNS = 120;
 const MAX_SHRINK_MS = 60_000;
 const PROGRESS_MS = 5000;
 const TRACE_LINES = 400;
+const RAFT_CHAOS_MS = 8000;
 
 if (values.help) console.log(HELP);
-else if (values.bugs) await verifyBugsDetected(BUGS);
+else if (values.bugs) await searchBugs(BUGS, loadSimulators, search);
 else await simulate();
 
 async function simulate(): Promise<void> {
@@ -91,7 +91,7 @@ async function simulate(): Promise<void> {
 async function simulateRaft(): Promise<void> {
   const { runWorld } = await import('./raft-world.ts');
   const trace = values.trace ? (line: string) => console.log(line) : undefined;
-  const chaosMs = Number(values['chaos-ms'] ?? 8000);
+  const chaosMs = Number(values['chaos-ms'] ?? RAFT_CHAOS_MS);
   let count = 0;
   let committed = 0;
   for (const { seed } of histories()) {
@@ -160,34 +160,22 @@ async function explain(world: WorldOptions, message: string): Promise<void> {
   console.error(`replay: npm run sim -- ${flags.join(' ')}`);
 }
 
-/** Runs each bug in its own process, because a planted bug cannot be unloaded. */
-async function verifyBugsDetected(bugs: readonly Bug[]): Promise<void> {
-  let isMissed = false;
-  for (const bug of bugs) {
-    const flags = [
-      '--bug',
-      bug.name,
-      '--seed',
-      String(bug.from ?? 1),
-      '--seeds',
-      String(bug.within),
-      '--no-shrink',
-    ];
-    const child = spawn(process.execPath, [import.meta.filename, ...flags]);
-    let output = '';
-    child.stderr.on('data', (chunk) => {
-      output += String(chunk);
-    });
-    child.stdout.resume();
-    await once(child, 'close');
-    const [, seed, text] = /^seed (\d+): (.*)/m.exec(output) ?? [];
-    const isCaught = text !== undefined && bug.caughtBy.test(text);
-    isMissed ||= !isCaught;
-    const found =
-      text === undefined ? output.slice(0, 300) || 'nothing' : `at seed ${seed}: ${text.slice(0, 110)}`;
-    console.log(`${isCaught ? 'caught' : 'MISSED'} ${bug.name} within ${bug.within}, ${found}`);
+async function loadSimulators() {
+  return { raft: await import('./raft-world.ts'), world: await import('./world/world.ts') };
+}
+
+async function search(
+  { raft, world }: Awaited<ReturnType<typeof loadSimulators>>,
+  { from = 1, simulator, within }: Bug,
+): Promise<Finding | undefined> {
+  for (let seed = from; seed < from + within; seed++) {
+    const run =
+      simulator === 'raft' ? raft.runWorld({ seed, chaosMs: RAFT_CHAOS_MS }) : world.runWorld({ seed });
+    const result = await run.catch((error: unknown) => error as Error);
+    if (result instanceof Error)
+      return { where: `seed ${seed}`, violation: result.message.replace(/^seed \d+: /, '') };
   }
-  if (isMissed) process.exit(1);
+  return undefined;
 }
 
 function show(totals: ReadonlyMap<string, number>): string {

@@ -4,35 +4,30 @@
  * @module-tag long
  */
 
-import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { BUGS } from './bugs.ts';
 import { regressionSeeds } from './regression-seeds.ts';
+import { simulate, testPlantedBugs } from './run-command.ts';
 import { shrink } from './shrink.ts';
 import { runWorld } from './world/world.ts';
 
 /** The tests use fixed seeds, and `npm run sim` explores others. A failure names its seed. */
 const SEEDS = 12;
-const BATCH = 4;
 
-const run = promisify(execFile);
-
-async function checked(seed: number, chaosMs?: number) {
-  return runWorld(chaosMs === undefined ? { seed } : { seed, chaosMs }).catch((error: unknown) => {
-    throw new Error(`seed ${seed}: ${String(error)}\n  replay: npm run sim -- --seed ${seed}`, {
-      cause: error,
-    });
-  });
+/** @returns the number of client operations in all histories */
+async function operationsOf(...flags: readonly string[]): Promise<number> {
+  const output = await simulate('run.ts', ...flags, '--no-shrink');
+  return Number(/no violation: operations (\d+)/.exec(output)?.[1]);
 }
 
 describe('a cluster under faults', () => {
-  const batches = Array.from({ length: SEEDS / BATCH }, (_, batch) => 1 + batch * BATCH);
-  it.each(batches)(`satisfies its invariants for ${BATCH} seeds from %i`, async (first) => {
-    let operations = 0;
-    for (let seed = first; seed < first + BATCH; seed++) operations += (await checked(seed)).operations;
-    expect(operations).toBeGreaterThan(BATCH * 20);
+  it(`satisfies its invariants for ${SEEDS} seeds`, async () => {
+    expect(await operationsOf('--seed=1', `--seeds=${SEEDS}`)).toBeGreaterThan(SEEDS * 20);
+  });
+
+  it('satisfies its invariants for the regression seeds', async () => {
+    expect(await operationsOf('--kept')).toBeGreaterThan(regressionSeeds().length * 20);
   });
 
   it('runs the same history twice for the same seed', async () => {
@@ -52,25 +47,7 @@ describe('a cluster under faults', () => {
   });
 });
 
-describe('regression seeds', () => {
-  it.each(regressionSeeds())('seed $seed: $reason', async ({ chaosMs, seed }) => {
-    expect((await checked(seed, chaosMs)).operations).toBeGreaterThan(0);
-  });
-});
-
-describe('a planted bug', { concurrent: true }, () => {
-  it.each(BUGS)('$name is noticed within $within seeds', async ({ caughtBy, from = 1, name, within }) => {
-    // Use a separate process, so that the bug does not affect the modules of other tests.
-    const flags = ['--bug', name, '--seed', String(from), '--seeds', String(within), '--no-shrink'];
-    const failed = await run(process.execPath, [`${import.meta.dirname}/run.ts`, ...flags]).then(
-      ({ stdout }) => ({ code: 0, stderr: stdout }),
-      (error: { code: number; stderr: string }) => error,
-    );
-    expect(failed.stderr).toMatch(/^seed \d+: /);
-    expect(failed.stderr).toMatch(caughtBy);
-    expect(failed.code).toBe(1);
-  });
-});
+describe('the planted bug', () => testPlantedBugs('run.ts', BUGS));
 
 describe('shrinking', () => {
   const fault = (atMs: number) => ({ atMs, kind: 'transfer' }) as const;

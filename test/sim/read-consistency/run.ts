@@ -1,6 +1,6 @@
 /**
  * Runs the read-consistency test: `node test/sim/read-consistency/run.ts [--seed N] [--seeds N] [--processes]
- * [--episode NAME] [--bug NAME] [--logs]`. It stops at the first violation.
+ * [--episode NAME] [--bug NAME] [--bugs] [--logs]`. It stops at the first violation.
  */
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -8,14 +8,13 @@ import { enableCompileCache } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { searchBugs } from '../bug-search.ts';
 import { BUGS } from './bugs.ts';
 import { HIT_COUNTERS } from './caches.ts';
 import { instrument } from './instruments.ts';
 import type { Scenario } from './simulator.ts';
 
-/** How often one episode is repeated, and how many steps a run may add to reach every cache. */
-const REPEATS = 20;
-const BUG_REPEATS = 200;
+const BUG_SEED = 1;
 
 const { values } = parseArgs({
   options: {
@@ -24,6 +23,7 @@ const { values } = parseArgs({
     processes: { type: 'boolean', default: false },
     episode: { type: 'string' },
     bug: { type: 'string' },
+    bugs: { type: 'boolean', default: false },
     logs: { type: 'boolean', default: false },
   },
 });
@@ -31,7 +31,6 @@ const bug = BUGS.find(({ name }) => name === values.bug);
 if (bug === undefined && values.bug !== undefined)
   throw new Error(`--bug must be one of ${BUGS.map(({ name }) => name).join(', ')}`);
 const driver = bug?.driver ?? (values.processes ? 'processes' : 'simulator');
-const only = values.episode ?? bug?.episode;
 const log = values.logs ? console.log : undefined;
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-reads-'));
@@ -43,10 +42,50 @@ process.env.NODE_COMPILE_CACHE ??= join(import.meta.dirname, '../../../node_modu
 enableCompileCache(process.env.NODE_COMPILE_CACHE);
 // With real processes, this only reports an edit that no longer matches before any of them starts.
 instrument(instrumentation);
-// Imported late, so that the product is loaded with the instruments.
-const { shuffle } = await import('../../../shared/env.ts');
-const { Violation } = await import('./oracle.ts');
-const { Workload } = await import('./workload.ts');
+
+if (values.bugs) await searchSimulatedBugs();
+else await runSeeds();
+// Readers that were waiting at a violation would keep the process alive.
+process.exit();
+
+async function runSeeds(): Promise<void> {
+  // Imported late, so that the product is loaded with the instruments.
+  const { runScenario } = await import('./scenario.ts');
+  const { episode } = values;
+  const first = Number(values.seed);
+  let total = 0;
+  for (let seed = first; seed < first + Number(values.seeds); seed++) {
+    const options = { seed, bug, episode, log, hasHitAllCaches };
+    const { comparisons, violation } = await runScenario((scenario) => drive(scenario, seed), options);
+    if (violation !== undefined) return fail(`seed ${seed}, ${violation}`);
+    total += comparisons;
+  }
+  if (episode === undefined && bug === undefined && !hasHitAllCaches())
+    return fail(`no hit in: ${cachesWithoutHit().join(', ')}`);
+  console.log(`${values.seeds} seeds from ${first}: no violation in ${total} comparisons`);
+}
+
+async function drive(scenario: Scenario, seed: number): Promise<void> {
+  if (driver === 'simulator') return (await import('./simulator.ts')).inSimulator(scenario, seed, log);
+  // A planted bug needs no follower.
+  return (await import('./processes.ts')).inProcesses(scenario, bug ? 1 : 2, instrumentation);
+}
+
+function searchSimulatedBugs(): Promise<void> {
+  return searchBugs(
+    BUGS.filter((each) => each.driver === 'simulator'),
+    async () => ({ ...(await import('./scenario.ts')), ...(await import('./simulator.ts')) }),
+    async ({ inSimulator, runScenario }, planted) => {
+      const options = { seed: BUG_SEED, bug: planted, hasHitAllCaches };
+      const { violation } = await runScenario((scenario) => inSimulator(scenario, BUG_SEED), options);
+      return violation?.includes('wrong answers') ? { where: `seed ${BUG_SEED}`, violation } : undefined;
+    },
+  );
+}
+
+function hasHitAllCaches(): boolean {
+  return cachesWithoutHit().length === 0;
+}
 
 function cachesWithoutHit(): string[] {
   const hits = readFileSync(instrumentation.hitsFile, 'utf8').split('\n');
@@ -55,45 +94,7 @@ function cachesWithoutHit(): string[] {
   );
 }
 
-let comparisons = 0;
-const scenarioOf =
-  (seed: number): Scenario =>
-  async (deployment, episodes) => {
-    const workload = await Workload.start(deployment, { seed, log, focus: bug?.caughtBy });
-    const names =
-      only === undefined
-        ? shuffle(workload.random, Object.keys(episodes))
-        : Array(bug ? BUG_REPEATS : REPEATS).fill(only);
-    for (const name of names) {
-      const episode = episodes[name];
-      if (episode === undefined)
-        throw new Error(`--episode must be one of ${Object.keys(episodes).join(', ')}`);
-      workload.trace(`episode ${name}`);
-      await episode(workload).catch((error: unknown) => {
-        throw error instanceof Violation ? new Violation(`seed ${seed}, ${name}: ${error.message}`) : error;
-      });
-    }
-    if (only === undefined)
-      for (let left = REPEATS; !workload.hasCoveredAll || (left > 0 && cachesWithoutHit().length > 0); left--)
-        await workload.step();
-    comparisons += workload.oracle.comparisons;
-  };
-
-try {
-  const first = Number(values.seed);
-  for (let seed = first; seed < first + Number(values.seeds); seed++) {
-    if (driver === 'simulator')
-      await (await import('./simulator.ts')).inSimulator(scenarioOf(seed), seed, log);
-    // A planted bug needs no follower.
-    else await (await import('./processes.ts')).inProcesses(scenarioOf(seed), bug ? 1 : 2, instrumentation);
-  }
-  const unused = only === undefined ? cachesWithoutHit() : [];
-  if (unused.length > 0) throw new Violation(`no hit in: ${unused.join(', ')}`);
-  console.log(`${values.seeds} seeds from ${first}: no violation in ${comparisons} comparisons`);
-} catch (error) {
-  if (!(error instanceof Violation)) throw error;
-  console.error(error.message);
+function fail(message: string): void {
+  console.error(message);
   process.exitCode = 1;
 }
-// Readers that were waiting at a violation would keep the process alive.
-process.exit();

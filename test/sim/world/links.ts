@@ -48,7 +48,7 @@ export class Links {
   }
 
   isCut(from: string, to: string): boolean {
-    return (this.#cuts.get(`${from}>${to}`) ?? 0) > 0;
+    return this.#cuts.size > 0 && this.#cuts.has(`${from}>${to}`);
   }
 
   isConnected(a: string, b: string): boolean {
@@ -58,7 +58,7 @@ export class Links {
   /** How long one message takes, milliseconds. */
   delayMs(from: string, to: string): number {
     const { minDelayMs, maxDelayMs } = this.weather;
-    const clogMs = this.#clogs.get(`${from}>${to}`) ?? 0;
+    const clogMs = this.#clogs.size === 0 ? 0 : (this.#clogs.get(`${from}>${to}`) ?? 0);
     return minDelayMs + this.random.next() * (maxDelayMs - minDelayMs) + clogMs;
   }
 
