@@ -13,8 +13,11 @@ export interface ReachabilityBug {
 const DOUBTS = 'node/agent/floating/doubts.ts';
 const HEALTH = 'node/agent/floating/floating-health.ts';
 const LEADER = 'node/server/leader/floating';
+const MOVER = 'node/server/leader/floating-mover.ts';
+const SYNC = 'node/agent/anti-entropy/messages.ts';
 const RELAY = 'gateway/routes/virtual-agent/relay.ts';
 const GATEWAY = 'gateway/routes/virtual-agent/virtual-agent.ts';
+const ASSIGN = 'for (const id of await this.#o.state.write(floatingAssign, { moves: batch })) moved.add(id);';
 
 function bug(
   name: string,
@@ -38,7 +41,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'no-deadline',
-    8,
+    0,
     /still in discovery/,
     'node/rpc/floating-messages.ts',
     'SECOND_OPINION_MS = 2000',
@@ -54,7 +57,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'silent-witness-not-replaced',
-    67,
+    147,
     /healthy \S+tcp\d is failing/,
     `${LEADER}/second-opinion.ts`,
     'MAX_WITNESSES = 3',
@@ -87,7 +90,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'expiry-without-grace',
-    4,
+    13,
     /healthy \S+ttl\d is failing|session was lost/,
     DOUBTS,
     'Math.min(ttlMs, MAX_HEARTBEAT_GRACE_MS)',
@@ -95,7 +98,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'removal-without-confirmation',
-    56,
+    9,
     /healthy \S+ was removed/,
     DOUBTS,
     "if (this.#contact === 'unsupported') return [{ kind: 'remove'",
@@ -103,7 +106,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'removal-after-outage',
-    36,
+    130,
     /removed right after an outage/,
     DOUBTS,
     'nowMs - this.#contactSinceMs < periodMs',
@@ -119,7 +122,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'move-without-trial',
-    13,
+    5,
     /keeps moving|has not settled/,
     `${LEADER}/relocator.ts`,
     'if (!(await this.#passesOn(node, record, passedCheck))) continue;',
@@ -133,14 +136,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     'else this.#released.set(task.check, this.#nowMs() + RELEASE_MS);',
     '',
   ),
-  bug(
-    'no-failover-grace',
-    17,
-    /moved without a reason/,
-    'node/server/leader/floating-mover.ts',
-    'since + floatingMoveAfterMs - nowMs',
-    '0',
-  ),
+  bug('no-failover-grace', 10, /moved without a reason/, MOVER, 'since + floatingMoveAfterMs - nowMs', '0'),
   bug(
     'opt-out-ignored',
     2,
@@ -151,7 +147,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'maintenance-before-drain',
-    18,
+    2,
     /healthy \S+ is failing/,
     'node/agent/local/maintenance-mode.ts',
     'await drain();',
@@ -182,4 +178,61 @@ export const BUGS: readonly ReachabilityBug[] = [
     'isConclusive || !poller',
     'direct || !poller',
   ),
+  bug(
+    'no-fencing',
+    26,
+    /registered twice|is back/,
+    SYNC,
+    '...(fence !== undefined && { Floating: fence }),',
+    '',
+  ),
+  bug(
+    'tidy-anti-entropy',
+    17,
+    /healthy \S+ was removed|registered \S+ was lost/,
+    SYNC,
+    'KeepFloating: true,',
+    '',
+  ),
+  {
+    name: 'move-in-two-commands',
+    seed: 8,
+    caughtBy: /healthy \S+ was removed|registered \S+ was lost/,
+    edits: [
+      {
+        file: MOVER,
+        find: 'import { floatingAssign,',
+        replace: `import { placedService } from '../../state/floating-records.ts';
+          import { floatingDeregister, floatingRegister,`,
+      },
+      {
+        file: MOVER,
+        find: ASSIGN,
+        replace: `for (const { id, node } of batch) {
+          const record = this.#o.tables().floating.get(nameKey(id));
+          if (record === undefined) continue;
+          const { parts } = placedService(this.#o.tables(), record);
+          await this.#o.state.write(floatingDeregister, { id, generation: 0, release: false });
+          const entry = { Datacenter: '', ID: '', Node: node, Address: '127.0.0.1', TaggedAddresses: null, NodeMeta: null,
+            Service: null, Check: null, Checks: null, SkipNodeUpdate: true };
+          await this.#o.state.write(floatingRegister, { node: entry, parts, replaceChecks: true });
+          moved.add(id);
+        }`,
+      },
+    ],
+  },
+  {
+    name: 'death-before-move',
+    seed: 8,
+    caughtBy: /healthy \S+ is failing on \S+ Agent not live/,
+    edits: [
+      { file: 'node/server/leader/catalog-reconciler.ts', find: ', UnlessFloating: isCleared', replace: '' },
+      {
+        file: MOVER,
+        find: ASSIGN,
+        replace: `this.#o.env.clock.setTimer(500, () => this.#o.state.write(floatingAssign, { moves: batch }).catch(() => {}));
+          for (const { id } of batch) moved.add(id);`,
+      },
+    ],
+  },
 ];

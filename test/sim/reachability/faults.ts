@@ -115,6 +115,30 @@ export const isolate: Fault = async (world) => {
   await cluster.sleep(20_000);
 };
 
+/** A client agent reaches nothing, and gossip declares it failed unless the partition heals first. */
+export const partition: Fault = async ({ cluster, oracle, random, trace }) => {
+  const node = pick(random, CLIENTS);
+  const forMs = between(random, 500, 20_000);
+  const set = (verb: 'cut' | 'heal') => {
+    trace(`${verb} all links of ${node}`);
+    for (const other of [...NODES, ...GATEWAYS].filter((each) => each !== node)) {
+      cluster.links[verb](cluster.ipOf(node), cluster.ipOf(other));
+      cluster.links[verb](cluster.ipOf(other), cluster.ipOf(node));
+    }
+  };
+  oracle.disturb(forMs);
+  set('cut');
+  await cluster.sleep(forMs);
+  set('heal');
+  await cluster.sleep(5000);
+};
+
+export const changeLeader: Fault = async ({ cluster, oracle, trace }) => {
+  trace('the leader changes');
+  oracle.disturb(0);
+  await cluster.changeLeader();
+};
+
 /** A gateway reaches only one client agent. */
 export const cornerGateway: Fault = async (world) => {
   const { cluster, random } = world;

@@ -59,7 +59,8 @@ export class Oracle {
   observe(entries: readonly HealthEntry[]): void {
     for (const instance of this.#instances) {
       const before = this.of(instance);
-      const entry = entries.find(({ Service }) => Service.ID === instance.id);
+      const [entry, second] = entries.filter(({ Service }) => Service.ID === instance.id);
+      if (second !== undefined) this.report(`${instance.id} is registered twice`);
       if (entry === undefined) {
         if (this.#published.delete(instance.id)) this.#checkRemoval(instance);
         continue;

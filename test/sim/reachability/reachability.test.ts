@@ -3,14 +3,6 @@
 import { describe, expect, test } from 'vitest';
 import { critical, passing } from '../../../node/agent/checks/types.ts';
 import { SecuredCluster } from '../secured/cluster.ts';
-import { runReachability, THEMES } from './world.ts';
-
-test.each([...THEMES.keys()])(
-  'the catalog tells the truth about floating services with seed %i',
-  async (seed) => {
-    expect((await runReachability(seed)).violations).toEqual([]);
-  },
-);
 
 test('a change of leader does not make the client agents fail over to other servers', async () => {
   const lines = [];

@@ -5,9 +5,11 @@ import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { MANAGEMENT, NODES, SERVERS, SecuredCluster } from '../secured/cluster.ts';
 import { createTeams } from '../secured/teams.ts';
+import { checkAgentsMatchCatalog, churn } from './churn.ts';
 import {
   between,
   blindAgent,
+  changeLeader,
   cornerGateway,
   crash,
   cutGateways,
@@ -17,6 +19,7 @@ import {
   GATEWAYS,
   isolate,
   outage,
+  partition,
   pick,
   refutedSuspicion,
   type World,
@@ -31,6 +34,8 @@ interface Theme {
   readonly probed?: readonly Behaviour[];
   readonly withTtl?: readonly Behaviour[];
   readonly forbidsMoves?: boolean;
+  /** The number of applications that register and deregister services during the faults. */
+  readonly churners?: number;
 }
 
 /** The seed modulo their number selects one. */
@@ -47,6 +52,7 @@ export const THEMES: readonly Theme[] = [
   { lanes: [], probed: ['flapping', 'secluded', 'secluded'] },
   { lanes: [[isolate]], probed: ['mortal', 'mortal'], withTtl: ['mortal'] },
   { lanes: [[cornerGateway]], forbidsMoves: true },
+  { lanes: [[crash, partition], [changeLeader]], churners: 4 },
 ];
 
 const STEADY: readonly Behaviour[] = ['steady', 'steady', 'steady'];
@@ -93,7 +99,7 @@ export async function runReachability(seed: number, log?: (line: string) => void
   return { violations: oracle.violations, moves: oracle.moves };
 }
 
-async function run(world: World, { forbidsMoves = false, lanes }: Theme): Promise<void> {
+async function run(world: World, { churners = 0, forbidsMoves = false, lanes }: Theme): Promise<void> {
   const { cluster, instances, oracle, random } = world;
   const token = (await createTeams(cluster)).a.SecretID;
   for (const { definition: body } of instances)
@@ -113,6 +119,7 @@ async function run(world: World, { forbidsMoves = false, lanes }: Theme): Promis
     if (instance.hasTtl && instance.behaviour !== 'toggled') void sendHeartbeats(world, instance, token);
   }
   const endMs = cluster.nowMs + FAULTS_MS;
+  for (let i = 0; i < churners; i++) void churn(world, `churn${i}`, token, endMs);
   const inject = async (lane: readonly Fault[]) => {
     do {
       await cluster.sleep(between(random, 1000, 15_000));
@@ -132,6 +139,7 @@ async function run(world: World, { forbidsMoves = false, lanes }: Theme): Promis
   }
   if (oracle.violations.length > 0) return;
   oracle.checkSettled(QUIET_MS);
+  await checkAgentsMatchCatalog(world);
   if ((await cluster.ok<unknown[]>('GET', 'session/list')).length !== sessions.length)
     oracle.report('a session was lost');
 }
