@@ -26,7 +26,7 @@ const FAULTS = ['test/acceptance/{broken-links,cut-links,outage}.test.ts', 'test
 
 /** Slow tests that only compute, build or install. They have no deadlines, so CI runs them at a low priority. */
 const COMPUTE = [
-  'test/acceptance/{reachability-model,secured-model}.test.ts',
+  'test/acceptance/{reachability-model,read-consistency,secured-model}.test.ts',
   'test/sim/{world,reachability/reachability}.test.ts',
 ];
 
