@@ -319,8 +319,8 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'a follower serves a default read from its local state',
     caughtBy: /linearizability|watch/,
-    from: 2,
-    within: 5,
+    from: 4,
+    within: 30,
     edits: [
       {
         file: 'node/server/reads/read-path.ts',

@@ -4,6 +4,8 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 
+const MAX_OUTPUT_BYTES = 64 << 20;
+
 export interface CommandResult {
   readonly isSuccess: boolean;
   /** Standard output, followed by standard error. */
@@ -14,7 +16,7 @@ export interface CommandResult {
 export function runCommand(script: string, ...args: readonly string[]): Promise<CommandResult> {
   return new Promise((resolve) => {
     const flags = ['--disable-warning=ExperimentalWarning', join(import.meta.dirname, script), ...args];
-    execFile(process.execPath, flags, (error, stdout, stderr) =>
+    execFile(process.execPath, flags, { maxBuffer: MAX_OUTPUT_BYTES }, (error, stdout, stderr) =>
       resolve({ isSuccess: error === null, output: stdout + stderr }),
     );
   });

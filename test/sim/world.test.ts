@@ -4,13 +4,11 @@
  * @module-tag long
  */
 
-import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { BUGS } from './bugs.ts';
 import { regressionSeeds } from './regression-seeds.ts';
 import { simulate, testPlantedBugs } from './run-command.ts';
 import { shrink } from './shrink.ts';
-import { runWorld } from './world/world.ts';
 
 /** The tests use fixed seeds, and `npm run sim` explores others. A failure names its seed. */
 const SEEDS = 12;
@@ -31,19 +29,14 @@ describe('a cluster under faults', () => {
   });
 
   it('runs the same history twice for the same seed', async () => {
-    const hashes = [];
-    for (let i = 0; i < 2; i++) {
-      const hash = createHash('sha256');
-      let lines = 0;
-      const trace = (line: string) => {
-        lines++;
-        hash.update(line);
-      };
-      await runWorld({ seed: 7, chaosMs: 2500, trace, withLogs: true });
-      expect(lines).toBeGreaterThan(100);
-      hashes.push(hash.digest('hex'));
-    }
-    expect(hashes[0]).toBe(hashes[1]);
+    const trace = async () => {
+      const output = await simulate('run.ts', '--seed=7', '--chaos-ms=2500', '--logs');
+      // Progress lines depend on real time.
+      return output.split('\n').filter((line) => !line.startsWith('1 histories, seed'));
+    };
+    const first = await trace();
+    expect(first.length).toBeGreaterThan(100);
+    expect(await trace()).toEqual(first);
   });
 });
 
