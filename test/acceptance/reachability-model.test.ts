@@ -10,4 +10,8 @@ test('two seeds of each theme satisfy the oracle', async () => {
   expect(await simulate(RUN, '--seed=0', '--seeds=18')).toMatch(/no violation, \d{3,} moves/);
 });
 
+test('regression seed 146: a drain moves a service that has just failed', async () => {
+  expect(await simulate(RUN, '--seed=146')).toContain('no violation');
+});
+
 describe('the planted bug', () => testPlantedBugs(RUN, BUGS));
