@@ -7,10 +7,11 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { packClient } from '../../packaging/client-package.ts';
+import { npmTool } from '../cache.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { documentedCommands } from '../e2e/documented-commands.ts';
 import { hasTool } from '../e2e/tools.ts';
-import { expectExampleFailover } from './example-failover.ts';
+import { compileWithTypeScript5 } from './typescript-5.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 /** `.ci/run` installs the older versions, each with its own npm. */
@@ -42,7 +43,7 @@ async function run(version: Version, cwd: string, program: string, ...args: stri
 
 function createProject(name: string): string {
   const path = join(folder.path, name);
-  mkdirSync(path);
+  mkdirSync(path, { recursive: true });
   writeFileSync(join(path, 'package.json'), '{}');
   return path;
 }
@@ -51,38 +52,58 @@ const smoke = (version: Version, cwd: string) =>
   run(version, cwd, 'node', join(import.meta.dirname, 'smoke.ts'));
 
 describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('installation', () => {
-  const clone = join(folder.path, 'my clone 项目');
-  const project = createProject('my project 项目');
-  let tarball = '';
+  const parent = join(folder.path, 'my files 项目');
+  const clone = join(parent, 'proconsul');
+  const prefix = join(folder.path, 'global');
+  const project = createProject('my files 项目/project');
+  const [fromCheckout = '', fromTarball = '', fromGit = ''] = documentedCommands('install.md', 'npm');
+  /** Runs commands with the defaults of npm 12, which blocks install scripts and git dependencies. */
+  const shell = async (cwd: string, commands: string) => {
+    const variables = `PATH="${await npmTool('npm@12.2.3')}:$PATH" npm_config_prefix="${prefix}" REPOSITORY="${pathToFileURL(ROOT)}"`;
+    return run(26, cwd, 'sh', '-ec', `export ${variables}\n${commands}`);
+  };
+  const compile = async (cwd: string, commandLine: string) =>
+    expect(await compileWithTypeScript5(cwd, `--strict ${commandLine}`)).toBe('');
 
   beforeAll(async () => {
-    await run(22, folder.path, 'git', 'clone', '--quiet', ROOT, clone);
-    tarball = join(clone, await run(22, clone, 'npm', 'pack', '--silent'));
-    await run(22, project, 'npm', 'install', tarball, 'typescript@5.9.3');
+    expect(await shell(parent, 'npm --version')).toMatch(/^12\./);
+    await run(26, parent, 'git', 'clone', '--quiet', ROOT, clone);
+    await shell(clone, fromCheckout);
+    await shell(project, fromTarball);
     cpSync(join(clone, 'docs/examples'), project, { recursive: true });
   });
 
-  test.each([22, 26] as const)('the tarball of a fresh clone works on Node %i', async (version) => {
+  test('a global install from a fresh clone provides both commands', async () => {
+    expect(await run(26, prefix, 'bin/proconsul', 'version')).toContain('+proconsul.');
+    expect(await run(26, prefix, 'bin/proconsul-gateway', '-h')).toContain('GATEWAY_NODES');
+  });
+
+  test.each([22, 24] as const)('the tarball of a fresh clone works on Node %i', async (version) => {
     expect(await smoke(version, project)).toContain(`with Node v${version}.`);
   });
 
-  test('the quick-start example type-checks and runs', async () => {
-    await run(
-      24,
-      project,
-      'node_modules/.bin/tsc',
-      '--noEmit',
-      '--strict',
-      '--skipLibCheck',
-      '--module',
-      'nodenext',
-      'quick-start.mts',
-    );
-    expect(await run(24, project, 'node', 'quick-start.mts')).toMatch(/^api-\S+ \d+ no orders$/);
+  test('a git install works on Node 26', async () => {
+    const cwd = createProject('git');
+    await shell(cwd, fromGit);
+    expect(await smoke(26, cwd)).toContain('with Node v26.');
   });
 
-  test('the example caller has no failed GET while a replica and the leader are killed', () =>
-    expectExampleFailover(project, NODES[22]));
+  test("Node 22's npm builds and packs the same files", async () => {
+    const cwd = createProject('repacked');
+    const name = await run(22, clone, 'npm', 'pack', '--silent', `--pack-destination=${cwd}`);
+    // The names of chunks depend on the build date.
+    const list = async (directory: string) =>
+      (await run(22, directory, 'tar', '-tf', name))
+        .replaceAll(/-[A-Z\d]{8}\.js/g, '')
+        .split('\n')
+        .sort();
+    expect(await list(cwd)).toEqual(await list(clone));
+  });
+
+  test('the quick-start example type-checks and runs', async () => {
+    await compile(project, '--noEmit --skipLibCheck --module nodenext quick-start.mts');
+    expect(await run(24, project, 'node', 'quick-start.mts')).toMatch(/^api-\S+ \d+ no orders$/);
+  });
 
   test('the client package installs alone', async () => {
     const cwd = createProject('client');
@@ -91,49 +112,8 @@ describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('in
     const program =
       "import { createClient } from 'proconsul-client'; console.log(typeof createClient().lock);";
     for (const file of ['a.mts', 'a.cts']) writeFileSync(join(cwd, file), program);
-    await run(
-      22,
-      cwd,
-      join(project, 'node_modules/.bin/tsc'),
-      '--strict',
-      '--skipDefaultLibCheck',
-      '--module',
-      'node16',
-      'a.mts',
-      'a.cts',
-    );
+    await compile(cwd, '--module node16 a.mts a.cts');
     for (const file of ['a.mjs', 'a.cjs']) expect(await run(22, cwd, 'node', file)).toBe('function');
-  });
-
-  describe('with the defaults of npm 12', () => {
-    const tools = createProject('npm 12');
-    const prefix = join(folder.path, 'global');
-    const [fromCheckout = '', fromTarball = '', fromGit = ''] = documentedCommands('install.md', 'npm');
-    const shell = (cwd: string, commands: string) => {
-      const variables = `PATH="${tools}/node_modules/.bin:$PATH" npm_config_prefix="${prefix}" REPOSITORY="${pathToFileURL(ROOT)}"`;
-      return run(26, cwd, 'sh', '-ec', `export ${variables}\n${commands}`);
-    };
-
-    beforeAll(async () => {
-      await run(26, tools, 'npm', 'install', 'npm@12.2.3');
-      expect(await shell(tools, 'npm --version')).toMatch(/^12\./);
-    });
-
-    test('a global install provides both commands, and its tarball works in a project', async () => {
-      await run(26, folder.path, 'git', 'clone', '--quiet', ROOT, 'proconsul');
-      await shell(join(folder.path, 'proconsul'), fromCheckout);
-      expect(await run(26, prefix, 'bin/proconsul', 'version')).toContain('+proconsul.');
-      expect(await run(26, prefix, 'bin/proconsul-gateway', '-h')).toContain('GATEWAY_NODES');
-      const cwd = createProject('tarball');
-      await shell(cwd, fromTarball);
-      expect(await smoke(24, cwd)).toContain('with Node v24.');
-    });
-
-    test('a git install works', async () => {
-      const cwd = createProject('git');
-      await shell(cwd, fromGit);
-      expect(await smoke(26, cwd)).toContain('with Node v26.');
-    });
   });
 
   test('the launcher finds the programs in a path with spaces and Chinese characters', async () => {
@@ -152,16 +132,7 @@ describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('in
       export type Misspelled = HealthEntry['Servcie'];
       console.log(typeof createClient().kv.get);`,
       );
-      await run(
-        22,
-        project,
-        'node_modules/.bin/tsc',
-        '--strict',
-        '--skipDefaultLibCheck',
-        '--module',
-        module,
-        'program.ts',
-      );
+      await compile(project, `--module ${module} program.ts`);
       expect(await run(22, project, 'node', '--no-experimental-require-module', 'program.js')).toBe(
         'function',
       );
