@@ -1,12 +1,14 @@
 /** The packed package beside the Hono that `npm install` gives an application today, rather than our lock file's. */
 
 import { execFile } from 'node:child_process';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { npmTool } from '../cache.ts';
 import { startAgent, type TestAgent, temporaryFolder } from '../e2e/agent-process.ts';
+import { compileWithTypeScript5 } from './typescript-5.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const TOKEN = '0b6f3c1e-52d4-4a7b-8e19-7c3a5d9f2e40';
@@ -15,6 +17,9 @@ const [, EXAMPLE = ''] =
 
 const folder = temporaryFolder();
 let agent: TestAgent;
+/** Shared by the cases, because installing the package's other dependencies takes most of the time. */
+const project = join(folder.path, 'project');
+const write = (name: string, source: string) => writeFileSync(join(project, name), source);
 let tarball = '';
 
 async function run(cwd: string, program: string, ...args: string[]): Promise<string> {
@@ -38,6 +43,7 @@ beforeAll(async () => {
     `--pack-destination=${folder.path}`,
   );
   tarball = join(folder.path, name);
+  mkdirSync(project);
   await eventually(
     async () =>
       (await fetch(`${agent.url}/v1/catalog/nodes?token=${TOKEN}`))
@@ -61,28 +67,30 @@ const token = '${TOKEN}';
 const gateway = createGateway({ nodes: ['${agent.url}'], token, logLevel: 'err' });
 const app = new Hono().use(etag(), compress());
 `;
-const JEST = 'jest@30.5.2';
 const MOUNT = "app.route('/registry', gateway.app);\n";
 
 // The first case deliberately installs the newest release. Every other peer of the tests is pinned.
 describe.each([
   { hono: 'hono@latest', others: ['other-hono@npm:hono@4.13.28'] },
-  { hono: 'hono@4.13.28', others: [JEST] },
+  { hono: 'hono@4.13.28', others: [] },
 ])('beside $hono', ({ hono, others }) => {
-  const project = join(folder.path, hono);
-  const write = (name: string, source: string) => writeFileSync(join(project, name), source);
-  const compile = (...args: string[]) =>
-    run(project, 'node_modules/.bin/tsc', '--strict', '--skipDefaultLibCheck', '--target', 'es2022', ...args);
+  const compile = async (module: string, file: string) =>
+    expect(await compileWithTypeScript5(project, `--strict --target es2022 --module ${module} ${file}`)).toBe(
+      '',
+    );
 
   beforeAll(async () => {
-    mkdirSync(project);
     write('package.json', '{}');
-    await run(project, 'npm', 'install', '--no-audit', tarball, hono, 'typescript@5.9.3', ...others);
+    // npm must choose a Hono for the package anew, as in a first installation.
+    for (const path of ['package-lock.json', 'node_modules/hono', 'node_modules/proconsul'])
+      rmSync(join(project, path), { recursive: true, force: true });
+    const flags = ['--no-audit', `--prefer-offline=${hono !== 'hono@latest'}`];
+    await run(project, 'npm', 'install', ...flags, tarball, hono, ...others);
   });
 
   test("the manual's example type-checks and runs", async () => {
     write('example.mts', EXAMPLE.replace('http://127.0.0.1:8500', agent.url));
-    await compile('--module', 'nodenext', 'example.mts');
+    await compile('nodenext', 'example.mts');
     expect(await run(project, 'node', 'example.mjs')).toMatch(/ \S*200\S* .*\n127\.0\.0\.1:\d+$/);
   });
 
@@ -115,11 +123,11 @@ describe.each([
       Promise.resolve(app.request('/registry/v1/status/leader')).then(({ status }) => console.log(status)).then(gateway.close);`,
     );
     // Hono 5 has only ES modules, which node16 does not let CommonJS import.
-    await compile('--module', hono === 'hono@latest' ? 'nodenext' : 'node16', 'common.cts');
+    await compile(hono === 'hono@latest' ? 'nodenext' : 'node16', 'common.cts');
     expect(await run(project, 'node', 'common.cjs')).toBe('200');
   });
 
-  if (others.includes(JEST))
+  if (others.length === 0)
     test('Jest can require the gateway', async () => {
       write(
         'gateway.test.js',
@@ -132,7 +140,7 @@ describe.each([
       );
       // Loading the gateway takes longer than Jest's default limit of 5 s on a busy machine.
       const flags = ['--json', '--silent', '--no-cache', '--testTimeout=300000'];
-      const report = JSON.parse(await run(project, 'node_modules/.bin/jest', ...flags));
+      const report = JSON.parse(await run(project, join(await npmTool('jest@30.5.2'), 'jest'), ...flags));
       expect(report).toMatchObject({ success: true, numPassedTests: 1 });
     });
   else
