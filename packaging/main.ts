@@ -31,8 +31,14 @@ const DEBIAN_NAMES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'a
 /** Worker thread entry points; see `node/threads.ts`. */
 const THREADS = ['http-thread', 'dns-thread', 'authority-thread'];
 
-/** Debian 11's dpkg cannot read zstd. The variable is dpkg-deb's own, which the flag would override. */
-const COMPRESSOR = process.env.DPKG_DEB_COMPRESSOR_TYPE ?? 'xz';
+/**
+ * Debian 11's dpkg cannot read zstd, and higher levels of xz take minutes. The variables are dpkg-deb's own, which the
+ * flags would override.
+ */
+const COMPRESSION = [
+  `-Z${process.env.DPKG_DEB_COMPRESSOR_TYPE ?? 'xz'}`,
+  `-z${process.env.DPKG_DEB_COMPRESSOR_LEVEL ?? 1}`,
+];
 
 const given = process.argv.slice(2);
 const work = mkdtempSync(join(tmpdir(), 'proconsul-package-'));
@@ -137,8 +143,7 @@ Description: ${manifest.description}
 `;
   writeFileSync(join(root, 'DEBIAN/control'), control);
   try {
-    // Higher levels of xz take minutes.
-    run('dpkg-deb', ['--root-owner-group', `-Z${COMPRESSOR}`, '-z1', '--build', root, OUT]);
+    run('dpkg-deb', ['--root-owner-group', ...COMPRESSION, '--build', root, OUT]);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     process.stderr.write('Skipping the Debian package: dpkg-deb is not installed.\n');

@@ -7,21 +7,19 @@ import { execFile, spawn } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePorts } from '../../launch/pool.ts';
 import manifest from '../../package.json' with { type: 'json' };
 import { eventually } from '../../shared/testing/eventually.ts';
+import { debianRoot } from '../cache.ts';
 import { Network, serverAddress } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { documentedCommands } from './documented-commands.ts';
-import { canUseNamespaces, DEBIAN_MIRRORS, hasTool } from './tools.ts';
+import { canUseNamespaces, hasTool } from './tools.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
-const PACKAGES = join(ROOT, 'dist/packages');
 const NEXT_VERSION = manifest.version.replace(/\d+$/, (patch) => `${Number(patch) + 1}`);
 const ARCH = process.arch === 'x64' ? 'amd64' : process.arch;
-/** Compression takes half a minute per package, so only the package that is installed first has it. */
-const UNCOMPRESSED = 'DPKG_DEB_COMPRESSOR_TYPE=none';
 
 const folder = temporaryFolder();
 afterAll(() => folder.remove());
@@ -108,7 +106,6 @@ while [ $(state ${address(2)}) = running ]; do sleep 1; done
 say "after leave: $(state ${address(2)}), $(proconsul operator raft list-peers | grep -c true) servers"
 ssh ${address(1)} dpkg --remove proconsul
 say "removed: $(ssh ${address(1)} systemctl is-active proconsul), left: $(ssh ${address(1)} ls -d /etc/proconsul.d/agent.json /var/lib/proconsul/raft | xargs)"
-say "from npm: $(/opt/bin/proconsul version | cut -c -13 | head -n 2 | xargs), $(/opt/bin/proconsul-gateway -h | head -n 1)"
 `;
 
 const UNIT = `
@@ -124,38 +121,45 @@ StandardOutput=file:/share/said
 `;
 
 /**
- * Builds the same code with a higher version number.
- * @returns the directory with its packages
+ * Runs `npm run package` in a copy of the checkout, because other tests run from its `dist`.
+ * @param compression a variable of dpkg-deb; the default takes half a minute per package
+ * @returns the directory with the packages
  */
-async function makeNextRelease(): Promise<string> {
-  const next = join(folder.path, 'next');
+async function makeRelease(version: string, compression: string, ...arches: string[]): Promise<string> {
+  const copy = join(folder.path, version);
   const isSource = (path: string) => !/\/(\.git|\.cache|dist|node_modules)$/.test(path);
-  cpSync(ROOT, next, { recursive: true, filter: isSource });
-  symlinkSync(join(ROOT, 'node_modules'), join(next, 'node_modules'));
-  writeFileSync(join(next, 'package.json'), JSON.stringify({ ...manifest, version: NEXT_VERSION }));
-  await run('env', UNCOMPRESSED, 'npm', `--prefix=${next}`, 'run', 'package', process.arch);
-  return join(next, 'dist/packages');
+  cpSync(ROOT, copy, { recursive: true, filter: isSource });
+  symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
+  writeFileSync(join(copy, 'package.json'), JSON.stringify({ ...manifest, version }));
+  await run('env', compression, 'npm', `--prefix=${copy}`, 'run', 'package', ...new Set(arches));
+  return join(copy, 'dist/packages');
 }
 
-/** Builds a root filesystem in which every account accepts the operator's SSH key. */
-async function makeRoot(root: string, debian: string): Promise<void> {
-  await run(
-    'mmdebstrap',
-    '--quiet',
-    '--variant=apt',
-    '--dpkgopt=force-unsafe-io',
-    '--hook-dir=/usr/share/mmdebstrap/hooks/file-mirror-automount',
-    `--include=systemd,openssh-server,${debian}`,
-    'bookworm',
-    root,
-    ...DEBIAN_MIRRORS,
-  );
+async function extract(archive: string, name: string): Promise<string> {
+  const directory = join(folder.path, name);
+  mkdirSync(directory);
+  await run('tar', '--extract', `--file=${archive}`, `--directory=${directory}`);
+  return directory;
+}
+
+/**
+ * Installs the package on a system that has only systemd, SSH and the package's declared dependencies, and in which
+ * every account accepts the operator's SSH key.
+ * @returns its root directory
+ */
+async function makeRoot(debian: string): Promise<string> {
+  const { stdout: depends } = await run('dpkg-deb', '--field', debian, 'Depends');
+  const include = `--include=systemd,openssh-server,${depends.replaceAll(/\(.*?\)|\s/g, '')}`;
+  const root = await extract(await debianRoot('--variant=apt', '--dpkgopt=force-unsafe-io', include), 'root');
+  cpSync(debian, join(root, 'tmp/proconsul.deb'));
+  await run('chroot', root, 'dpkg', '--install', '/tmp/proconsul.deb');
   const ssh = join(root, 'root/.ssh');
   mkdirSync(ssh, { recursive: true });
   await run('ssh-keygen', '-q', '-t', 'ed25519', '-N', '', '-f', join(ssh, 'id_ed25519'));
   cpSync(join(ssh, 'id_ed25519.pub'), join(ssh, 'authorized_keys'));
   writeFileSync(join(ssh, 'config'), 'StrictHostKeyChecking accept-new\n');
   writeFileSync(join(root, 'etc/systemd/system/steps.service'), UNIT);
+  return root;
 }
 
 const canInstall =
@@ -166,25 +170,39 @@ const canInstall =
   hasTool('ssh-keygen') &&
   canUseNamespaces();
 
+const canEmulate = process.platform === 'linux' && hasTool('mmdebstrap') && hasTool('qemu-aarch64');
+
+let current = '';
+/** The same code with a higher version number. */
+let next = '';
+
+beforeAll(async () => {
+  if (canInstall) current = await makeRelease(manifest.version, 'DPKG_DEB_COMPRESSOR_LEVEL=0', process.arch);
+  if (canInstall || canEmulate)
+    next = await makeRelease(NEXT_VERSION, 'DPKG_DEB_COMPRESSOR_TYPE=none', process.arch, 'arm64');
+});
+
+test.skipIf(!canInstall)("the release's npm tarball contains both commands", async () => {
+  const installed = join(await extract(join(current, `proconsul-${manifest.version}.tgz`), 'npm'), 'package');
+  symlinkSync(join(ROOT, 'node_modules'), join(installed, 'node_modules'));
+  const output = async (command: keyof typeof manifest.bin, argument: string) =>
+    (await run(join(installed, manifest.bin[command]), argument)).stdout;
+  expect(await output('proconsul', 'version')).toMatch(/^Consul v1\.16\..*\nBuild Date 20/);
+  expect(await output('proconsul-gateway', '-h')).toMatch(/^Usage: proconsul-gateway -nodes=/);
+});
+
 test.skipIf(!canInstall)(
   'a cluster on clean Debian systems is installed, backed up, restored and upgraded',
   { timeout: 1_200_000 },
   async () => {
-    const root = join(folder.path, 'root');
     const share = join(folder.path, 'share');
-    mkdirSync(share);
     const name = (version: string) => `proconsul_${version}_${ARCH}.deb`;
-    cpSync(join(await makeNextRelease(), name(NEXT_VERSION)), join(share, name(NEXT_VERSION)));
-    await run(process.execPath, 'packaging/main.ts', process.arch);
+    cpSync(join(next, name(NEXT_VERSION)), join(share, name(NEXT_VERSION)));
+    const debian = join(current, name(manifest.version));
     // Debian 11's dpkg reads only gzip and xz.
-    const members = readFileSync(join(PACKAGES, name(manifest.version)), 'latin1').match(
-      /(control|data)\.tar\.\w+/g,
-    );
+    const members = readFileSync(debian, 'latin1').match(/(control|data)\.tar\.\w+/g);
     expect(members).toEqual(['control.tar.xz', 'data.tar.xz']);
-    await makeRoot(root, join(PACKAGES, name(manifest.version)));
-    const fromNpm = ['--global', '--silent', `--prefix=${root}/opt`];
-    await run('npm', 'install', ...fromNpm, join(PACKAGES, `proconsul-${manifest.version}.tgz`));
-    cpSync(process.execPath, join(root, 'usr/bin/node'));
+    const root = await makeRoot(debian);
     writeFileSync(join(share, 'steps'), STEPS);
 
     using network = Network.create(GATEWAY);
@@ -224,30 +242,19 @@ test.skipIf(!canInstall)(
       data owner proconsul, configuration owner root:proconsul 750
       after leave: dead, 2 servers
       removed: inactive, left: /etc/proconsul.d/agent.json /var/lib/proconsul/raft
-      from npm: Consul v1.16. Build Date 20, Usage: proconsul-gateway -nodes=http://HOST:PORT[,…] [options]
       "
     `);
   },
 );
 
-const canEmulate = process.platform === 'linux' && hasTool('mmdebstrap') && hasTool('qemu-aarch64');
-
 test.skipIf(!canEmulate)('the arm64 executable serves requests', async () => {
-  const libraries = join(folder.path, 'arm64');
-  await run('env', UNCOMPRESSED, process.execPath, 'packaging/main.ts', 'arm64');
   const include = '--include=libstdc++6,libatomic1';
-  await run(
-    'mmdebstrap',
-    '--quiet',
-    '--architectures=arm64',
-    '--variant=extract',
-    include,
-    'bookworm',
-    libraries,
-    ...DEBIAN_MIRRORS,
+  const libraries = await extract(
+    await debianRoot('--architectures=arm64', '--variant=extract', include),
+    'arm64',
   );
   const { http, server, serfLan } = (await freePorts(1))(0);
-  const program = join(PACKAGES, 'proconsul-linux-arm64');
+  const program = join(next, 'proconsul-linux-arm64');
   const ports = [`-http-port=${http}`, `-server-port=${server}`, `-serf-lan-port=${serfLan}`];
   const flags = ['-dev', '-bind=127.0.0.1', '-dns-port=-1', '-grpc-port=-1', '-serf-wan-port=-1', ...ports];
   const agent = spawn('qemu-aarch64', ['-L', libraries, program, 'agent', ...flags], { stdio: 'ignore' });
