@@ -1,11 +1,13 @@
 # The runtime stage contains only Node, production dependencies and the package, and runs as an unprivileged user.
 ARG BASE_IMAGE=node:26.13.1-bookworm-slim@sha256:0042e17d232a87a2cd485be1da7900fca4d10a4ad11b29e9285da1d2e54798c9
 
-FROM ${BASE_IMAGE} AS build
+FROM ${BASE_IMAGE} AS dependencies
 WORKDIR /src
 COPY package.json package-lock.json ./
 # Install scripts would download a second copy of Node.
 RUN npm ci --ignore-scripts --no-audit --no-fund
+
+FROM dependencies AS build
 COPY . .
 # Extracts the published files into `package`.
 RUN npm run build && npm prune --omit=dev --no-audit --no-fund && tar -xf "$(npm pack --silent --ignore-scripts)"

@@ -5,24 +5,35 @@
  */
 
 import { execFile, execFileSync } from 'node:child_process';
-import { cpSync, existsSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { connect } from 'node:net';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
+import { cached, containerRoot } from '../cache.ts';
 import { Network } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { DOCKER_PLUGINS, DockerDaemon } from './docker-daemon.ts';
 import { documentedCommands } from './documented-commands.ts';
-import { canUseNamespaces, DEBIAN_MIRRORS, hasTool } from './tools.ts';
+import { canUseNamespaces, hasTool } from './tools.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
 /** The host's address as seen from the containers. */
 const HOST_ADDRESS = '10.254.78.1';
 const PROXY_PORT = 18_128;
+const BUILD_ARGS = { BASE_IMAGE: 'stand-in', HTTPS_PROXY: `http://${HOST_ADDRESS}:${PROXY_PORT}` };
 
 const PROMETHEUS = join(ROOT, '.cache/conda/prometheus/bin/prometheus');
 
@@ -138,9 +149,8 @@ describe.runIf(canRun)('Docker', () => {
     ip(`-n ${network.hub} link set out up`);
     proxy = await startProxy();
     await run('git', ['clone', '--quiet', '--config=core.autocrlf=true', ROOT, clone]);
-    const args = { BASE_IMAGE: 'stand-in', HTTPS_PROXY: `http://${HOST_ADDRESS}:${PROXY_PORT}` };
     const services = {
-      init: { build: { args } },
+      init: { build: { args: BUILD_ARGS, cache_from: ['dependencies'] } },
       prometheus: { image: 'stand-in', entrypoint: ['prometheus'] },
       redis: { image: 'stand-in', entrypoint: ['redis-server', '--protected-mode', 'no'] },
     };
@@ -156,23 +166,44 @@ describe.runIf(canRun)('Docker', () => {
     folder.remove();
   });
 
-  // The build downloads and installs all dependencies, hence the long timeout.
+  /** Loads the base image and the Dockerfile's `dependencies` stage, neither of which contains the sources. */
+  async function loadCachedImages(): Promise<void> {
+    const debian = await containerRoot();
+    const npm = join(realpathSync(execFileSync('which', ['npm'], { encoding: 'utf8' }).trim()), '../..');
+    const certificates = existsSync(CERTIFICATES) ? [CERTIFICATES] : [];
+    const files = [
+      ...['Dockerfile', 'package.json', 'package-lock.json'].map((name) => join(clone, name)),
+      join(npm, 'package.json'),
+      ...certificates,
+    ];
+    const inputs = [
+      basename(dirname(debian)),
+      process.version,
+      statSync(PROMETHEUS).size,
+      files.map((path) => readFileSync(path, 'utf8')),
+    ];
+    const entry = await cached('docker', inputs, async (draft) => {
+      const base = join(folder.path, 'base');
+      mkdirSync(base);
+      await run('tar', ['--extract', `--file=${debian}`, `--directory=${base}`]);
+      const put = (from: string, to: string) => cpSync(from, join(base, to), { recursive: true });
+      put(process.execPath, 'usr/local/bin/node');
+      put(PROMETHEUS, 'usr/local/bin/prometheus');
+      put(npm, 'usr/local/npm');
+      symlinkSync('../npm/bin/npm-cli.js', join(base, 'usr/local/bin/npm'));
+      for (const path of certificates) put(path, path);
+      await run('tar', ['--create', `--file=${base}.tar`, `--directory=${base}`, '.']);
+      await docker('import', `--change=ENV NODE_EXTRA_CA_CERTS=${CERTIFICATES}`, `${base}.tar`, 'stand-in');
+      const args = Object.entries(BUILD_ARGS).map(([name, value]) => `--build-arg=${name}=${value}`);
+      await docker('build', ...args, '--target=dependencies', '--tag=dependencies', clone);
+      await docker('save', `--output=${draft}/images.tar`, 'stand-in', 'dependencies');
+    });
+    await docker('load', `--input=${entry}/images.tar`);
+  }
+
+  // With a cold cache, the build downloads and installs all dependencies, hence the long timeout.
   test('builds the image once', { timeout: 900_000 }, async () => {
-    const base = join(folder.path, 'base');
-    const programs =
-      '--include=base-files,bash,coreutils,dash,diffutils,gzip,libatomic1,libstdc++6,redis-server,tar';
-    await run('mmdebstrap', ['--quiet', '--variant=extract', programs, 'bookworm', base, ...DEBIAN_MIRRORS]);
-    const put = (from: string, to: string) => cpSync(from, join(base, to), { recursive: true });
-    put(process.execPath, 'usr/local/bin/node');
-    put(PROMETHEUS, 'usr/local/bin/prometheus');
-    put(
-      join(realpathSync(execFileSync('which', ['npm'], { encoding: 'utf8' }).trim()), '../..'),
-      'usr/local/npm',
-    );
-    symlinkSync('../npm/bin/npm-cli.js', join(base, 'usr/local/bin/npm'));
-    if (existsSync(CERTIFICATES)) put(CERTIFICATES, CERTIFICATES);
-    await run('tar', ['--create', `--file=${base}.tar`, `--directory=${base}`, '.']);
-    await docker('import', `--change=ENV NODE_EXTRA_CA_CERTS=${CERTIFICATES}`, `${base}.tar`, 'stand-in');
+    await loadCachedImages();
     const { services } = JSON.parse((await docker('compose', 'config', '--format=json')).stdout);
     expect(Object.keys(services).filter((name) => 'build' in services[name])).toEqual(['init']);
     const { stdout } = await docker('compose', 'create');

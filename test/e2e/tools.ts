@@ -6,9 +6,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { canMakeNamespaces } from '../chaos/network.ts';
 
-/** The last arguments of mmdebstrap: the mirror that `.ci/run` found in apt's sources, if any. */
-export const DEBIAN_MIRRORS: readonly string[] = process.env.PROCONSUL_DEBIAN_MIRROR?.split(' ') ?? [];
-
 /** Whether the program is installed. Throws in CI if it is not. */
 export function hasTool(name: string): boolean {
   const isInstalled = spawnSync('sh', ['-c', `command -v ${name}`]).status === 0;
