@@ -91,7 +91,10 @@ describe.each([
   test("the manual's example type-checks and runs", async () => {
     write('example.mts', EXAMPLE.replace('http://127.0.0.1:8500', agent.url));
     await compile('nodenext', 'example.mts');
-    expect(await run(project, 'node', 'example.mjs')).toMatch(/ \S*200\S* .*\n127\.0\.0\.1:\d+$/);
+    const lines = (await run(project, 'node', 'example.mjs')).split('\n');
+    // The gateway's background polling may log at any point.
+    const output = lines.filter((line) => !/^\S+Z \[(INFO|WARN)\] +gateway\.pool: /.test(line)).join('\n');
+    expect(output).toMatch(/ \S*200\S* .*\n127\.0\.0\.1:\d+$/);
   });
 
   test("an in-process client keeps a session's TTL and receives changes", async () => {
