@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../launch/pool.ts';
+import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../launch/programs.ts';
 import { freePorts } from '../shared/testing/ports.ts';
 
 interface AgentConfig {

@@ -14,7 +14,7 @@ import { parseArgs, promisify } from 'node:util';
 import { dump } from 'js-yaml';
 import { Client, interceptors } from 'undici';
 import { startCluster } from '../launch/local-cluster.ts';
-import { AGENT_PROGRAM, fetchJson } from '../launch/pool.ts';
+import { AGENT_PROGRAM, fetchJson } from '../launch/programs.ts';
 import { fileForm } from '../shared/apply/definition.ts';
 import { writeCsv } from '../shared/apply/tables/csv.ts';
 import { workbookOf } from '../shared/apply/testing/workbook.ts';

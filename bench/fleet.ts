@@ -17,7 +17,7 @@ import { createSecureContext } from 'node:tls';
 import { parseArgs } from 'node:util';
 import { Agent, request } from 'undici';
 import type { AgentMember } from '../launch/member.ts';
-import { operatorHeaders } from '../launch/pool.ts';
+import { operatorHeaders } from '../launch/programs.ts';
 import { buildConfig } from '../node/config/config.ts';
 import { Metrics } from '../node/lib/metrics.ts';
 import type { MemberView, PoolMember } from '../node/rpc/server-members.ts';

@@ -1,8 +1,8 @@
 /** Times scrapes of health metrics for the targets benchmark, from a gateway or from consul_exporter. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { operatorHeaders } from '../launch/pool.ts';
 import { startProcess } from '../launch/process.ts';
+import { operatorHeaders } from '../launch/programs.ts';
 import { eventually } from '../shared/testing/eventually.ts';
 import { freePorts } from '../shared/testing/ports.ts';
 import type { TargetsCluster } from './targets-cluster.ts';

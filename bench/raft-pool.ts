@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type LocalCluster, startCluster } from '../launch/local-cluster.ts';
-import { freePorts } from '../launch/pool.ts';
 import { startProcess } from '../launch/process.ts';
+import { freePorts } from '../launch/programs.ts';
 import { eventually } from '../shared/testing/eventually.ts';
 import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
 

@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 import { Agent, interceptors, request } from 'undici';
 import type { LocalCluster } from '../launch/local-cluster.ts';
 import type { AgentMember } from '../launch/member.ts';
-import { fetchJson } from '../launch/pool.ts';
+import { fetchJson } from '../launch/programs.ts';
 import { cpuUs, residentKib } from './process-usage.ts';
 import { startRaftPool } from './raft-pool.ts';
 

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Agent, type Dispatcher } from 'undici';
-import { operatorHeaders } from '../launch/pool.ts';
+import { operatorHeaders } from '../launch/programs.ts';
 
 const LIFETIME_MS = 10_000;
 /** Large enough to rotate a 16 MiB log segment in each window. */

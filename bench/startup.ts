@@ -6,8 +6,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { freePorts, portFlags } from '../launch/pool.ts';
 import { startProcess } from '../launch/process.ts';
+import { freePorts, portFlags } from '../launch/programs.ts';
 import { startServer } from '../launch/start-server.ts';
 import { POLL_MS } from '../launch/tethered-process.ts';
 import { createClient } from '../shared/client/client.ts';

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { type LocalCluster, startCluster } from '../launch/local-cluster.ts';
-import { operatorHeaders } from '../launch/pool.ts';
+import { operatorHeaders } from '../launch/programs.ts';
 import { eventually } from '../shared/testing/eventually.ts';
 import { freePorts } from '../shared/testing/ports.ts';
 import type { ReleaseBuild } from '../test/releases.ts';

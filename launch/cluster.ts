@@ -2,8 +2,8 @@
 
 import { LocalCluster } from './local-cluster.ts';
 import { LOOPBACK } from './member.ts';
-import { type AgentPorts, requirePorts } from './pool.ts';
 import { whenInterrupted } from './process.ts';
+import { type AgentPorts, requirePorts } from './programs.ts';
 
 const BASE_PORT = 8500;
 const GATEWAY_PORT = 8500;

@@ -1,8 +1,8 @@
 /** A dev-mode agent on free loopback ports, for tests and benchmarks that need no cluster. */
 
 import { AbortPolling, eventually } from '../shared/testing/eventually.ts';
-import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from './pool.ts';
 import { type LocalProcess, startProcess } from './process.ts';
+import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from './programs.ts';
 
 export interface DevAgent {
   readonly url: string;

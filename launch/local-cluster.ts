@@ -19,8 +19,8 @@ import {
   LOOPBACK,
   type Member,
 } from './member.ts';
-import { freePorts, REQUEST_TIMEOUT_MS } from './pool.ts';
 import { type LocalProcess, type ProcessOptions, startProcess } from './process.ts';
+import { freePorts, REQUEST_TIMEOUT_MS } from './programs.ts';
 
 type Variables = Readonly<Record<string, string>>;
 

@@ -1,8 +1,8 @@
 /** The agents and gateways of a local cluster. Each keeps its address and data across restarts. */
 
 import { writeFileSync } from 'node:fs';
-import { AGENT_PROGRAM, type AgentPorts, GATEWAY_PROGRAM, portFlags } from './pool.ts';
 import type { LocalProcess, ProcessOptions } from './process.ts';
+import { AGENT_PROGRAM, type AgentPorts, GATEWAY_PROGRAM, portFlags } from './programs.ts';
 
 /** Entry points to run with Node, such as those of an earlier release (test/releases.ts). */
 export interface Build {

@@ -3,6 +3,6 @@
  * files.
  */
 
-import { requirePorts } from './pool.ts';
+import { requirePorts } from './programs.ts';
 
 await requirePorts([8500]);

@@ -1,7 +1,7 @@
 /** `npm start`: runs one server agent behind a gateway with default settings until Ctrl-C. */
 
-import { AGENT_PROGRAM, fetchJson, GATEWAY_PROGRAM, requirePorts } from './pool.ts';
 import { type LocalProcess, startProcess, whenInterrupted } from './process.ts';
+import { AGENT_PROGRAM, fetchJson, GATEWAY_PROGRAM, requirePorts } from './programs.ts';
 
 const AGENT_HTTP_PORT = 8501;
 const GATEWAY_PORT = 8500;

@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { AGENT_PROGRAM } from '../launch/pool.ts';
+import { AGENT_PROGRAM } from '../launch/programs.ts';
 
 /** The first leader creates these tokens, with the same policies as in a cluster from `proconsul init`. */
 export const TOKENS = {

@@ -4,8 +4,8 @@
  */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { findConsul } from '../e2e/tools.ts';

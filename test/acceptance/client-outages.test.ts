@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { createClient, optionsFromEnv, RegistryUnavailableError } from 'proconsul/client';
 import { startServer } from 'proconsul/testing';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
-import { freePorts } from '../../launch/pool.ts';
+import { freePorts } from '../../launch/programs.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { createToken } from '../e2e/security.ts';

@@ -3,8 +3,8 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { canUseNamespaces, hasTool } from '../e2e/tools.ts';
 

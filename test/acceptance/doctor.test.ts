@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
 import { createToken, putJson, useSecuredCluster } from '../e2e/security.ts';

@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../../launch/local-cluster.ts';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { request } from '../request.ts';
 

@@ -117,7 +117,7 @@ describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('in
   });
 
   test('the launcher finds the programs in a path with spaces and Chinese characters', async () => {
-    const script = `const { AGENT_PROGRAM, GATEWAY_PROGRAM } = require('./launch/pool.ts');
+    const script = `const { AGENT_PROGRAM, GATEWAY_PROGRAM } = require('./launch/programs.ts');
       [AGENT_PROGRAM, GATEWAY_PROGRAM].every(fs.existsSync)`;
     expect(await run(26, clone, 'node', '-p', script)).toBe('true');
   });

@@ -6,7 +6,7 @@
 import { execFile } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../launch/pool.ts';
+import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { Network, serverAddress } from '../chaos/network.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 

@@ -3,7 +3,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
 import { createToken, useSecuredCluster } from '../e2e/security.ts';

@@ -2,7 +2,7 @@
 
 import { Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
 import { startTestGateway, type TestGateway } from '../e2e/gateway-process.ts';

@@ -9,8 +9,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { freePorts, portFlags } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { freePorts, portFlags } from '../../launch/programs.ts';
 import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 
 const require = createRequire(resolve('package.json'));

@@ -7,8 +7,8 @@ import { createClient, RegistryUnavailableError } from 'proconsul/client';
 import { startServer } from 'proconsul/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { childrenOf } from '../../bench/process-usage.ts';
-import { GATEWAY_PROGRAM } from '../../launch/pool.ts';
 import { startProcess } from '../../launch/process.ts';
+import { GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 

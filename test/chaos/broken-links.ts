@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { promisify } from 'node:util';
-import { AGENT_PROGRAM } from '../../launch/pool.ts';
+import { AGENT_PROGRAM } from '../../launch/programs.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import { eventually } from '../../shared/testing/eventually.ts';

@@ -2,7 +2,7 @@
 
 import { type LocalCluster, startCluster } from '../../launch/local-cluster.ts';
 import type { AgentMember, GatewayMember, Host, Member } from '../../launch/member.ts';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { type Network, serverAddress } from './network.ts';
 
 export interface ClusterOptions {

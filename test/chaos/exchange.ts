@@ -1,7 +1,7 @@
 /** Sends a workload request and classifies its outcome as completed, failed or indeterminate. */
 
 import { Agent, request } from 'undici';
-import { operatorHeaders } from '../../launch/pool.ts';
+import { operatorHeaders } from '../../launch/programs.ts';
 import { deadline } from '../timing.ts';
 
 export type Outcome =

@@ -1,6 +1,6 @@
 /** Background load that repeatedly reads the largest listings. */
 
-import { operatorHeaders } from '../../launch/pool.ts';
+import { operatorHeaders } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { pace } from '../timing.ts';
 import type { Cluster } from './cluster.ts';

@@ -4,8 +4,8 @@ import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { AGENT_PROGRAM, type AgentPorts, fetchJson, freePorts, portFlags } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { AGENT_PROGRAM, type AgentPorts, fetchJson, freePorts, portFlags } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 
 export interface TestAgent {

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 

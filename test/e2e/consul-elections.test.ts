@@ -1,8 +1,8 @@
 /** The gateway hides leader elections of real Consul servers from its clients. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type AgentPorts, fetchJson, freePorts, portFlags } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { type AgentPorts, fetchJson, freePorts, portFlags } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { AGENT_PROGRAM, type AgentPorts, fetchJson, freePorts, portFlags } from '../../launch/pool.ts';
+import { AGENT_PROGRAM, type AgentPorts, fetchJson, freePorts, portFlags } from '../../launch/programs.ts';
 import type { Member } from '../../shared/model/agent.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import { eventually } from '../../shared/testing/eventually.ts';

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { withEnvFile } from '../../gateway/adapters/node/env-file.ts';
-import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from '../../launch/pool.ts';
+import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from './agent-process.ts';
 

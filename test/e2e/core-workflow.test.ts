@@ -4,7 +4,7 @@ import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { LocalCluster } from '../../launch/local-cluster.ts';
-import { fetchJson, freePorts } from '../../launch/pool.ts';
+import { fetchJson, freePorts } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { request } from '../request.ts';
 import { type Prometheus, startPrometheus } from './prometheus.ts';

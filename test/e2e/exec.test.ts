@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 import { createToken, putJson } from './security.ts';

@@ -7,7 +7,7 @@ import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { requestJson } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';

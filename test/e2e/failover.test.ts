@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { LocalCluster } from '../../launch/local-cluster.ts';
 import type { AgentMember } from '../../launch/member.ts';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { requestText } from '../request.ts';
 import { startSecuredCluster, useSecuredCluster } from './security.ts';

@@ -1,7 +1,7 @@
 /** No input crashes, stalls or exhausts a process. `npm run fuzz` runs for longer. */
 
 import { expect, test } from 'vitest';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { fuzz, PROTOCOLS } from '../fuzz/fuzz.ts';
 import { startTarget } from '../fuzz/target.ts';
 

@@ -6,7 +6,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { LocalCluster } from '../../launch/local-cluster.ts';
 import type { AgentMember } from '../../launch/member.ts';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { AbortPolling, eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { request } from '../request.ts';
 import { startSecuredCluster } from './security.ts';

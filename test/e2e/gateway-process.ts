@@ -1,7 +1,7 @@
 /** Starts a standalone gateway process. */
 
-import { GATEWAY_PROGRAM } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 
 export interface TestGateway {

@@ -2,8 +2,8 @@
 
 import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePorts } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { freePorts } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { request } from '../request.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';

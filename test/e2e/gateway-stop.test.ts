@@ -6,7 +6,7 @@
 import http from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
-import { operatorHeaders } from '../../launch/pool.ts';
+import { operatorHeaders } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 

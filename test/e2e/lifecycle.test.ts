@@ -3,7 +3,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { request } from '../request.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';

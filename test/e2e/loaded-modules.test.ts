@@ -3,8 +3,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { AGENT_PROGRAM, freePorts, portFlags } from '../../launch/pool.ts';
 import { startProcess } from '../../launch/process.ts';
+import { AGENT_PROGRAM, freePorts, portFlags } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from './agent-process.ts';
 

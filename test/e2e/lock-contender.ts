@@ -7,7 +7,7 @@
 
 import { appendFileSync } from 'node:fs';
 import { Agent, request } from 'undici';
-import { operatorHeaders } from '../../launch/pool.ts';
+import { operatorHeaders } from '../../launch/programs.ts';
 
 export const LOCK_KEY = 'contended/lock';
 export const SESSION_TTL_SECONDS = 10;

@@ -6,8 +6,8 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from 'vitest';
-import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { HUB_ADDRESS, Network, serverAddress } from '../chaos/network.ts';
 import { temporaryFolder } from './agent-process.ts';

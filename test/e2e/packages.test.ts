@@ -8,7 +8,7 @@ import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePorts } from '../../launch/pool.ts';
+import { freePorts } from '../../launch/programs.ts';
 import manifest from '../../package.json' with { type: 'json' };
 import { eventually } from '../../shared/testing/eventually.ts';
 import { debianRoot } from '../cache.ts';

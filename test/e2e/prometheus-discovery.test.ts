@@ -7,7 +7,7 @@ import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
-import { freePorts } from '../../launch/pool.ts';
+import { freePorts } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { requestJson } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LocalCluster } from '../../launch/local-cluster.ts';
 import type { AgentMember } from '../../launch/member.ts';
-import { freePorts } from '../../launch/pool.ts';
+import { freePorts } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { cli } from './agent-process.ts';
 import { Ledger, startAll, startThree, untilVoters } from './server-group.ts';

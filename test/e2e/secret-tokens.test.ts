@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
-import { freePorts } from '../../launch/pool.ts';
+import { freePorts } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { hasTool } from './tools.ts';

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import type { LocalCluster } from '../../launch/local-cluster.ts';
 import type { AgentMember } from '../../launch/member.ts';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 
 /** Settings that detect failures within a second or two, to keep tests short. */

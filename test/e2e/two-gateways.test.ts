@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { LocalCluster } from '../../launch/local-cluster.ts';
-import { fetchJson } from '../../launch/pool.ts';
+import { fetchJson } from '../../launch/programs.ts';
 import { type Change, createClient, valueText } from '../../shared/client/client.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { KvEntry } from '../../shared/model/kv.ts';

@@ -4,8 +4,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import type { GatewayOptions } from '../../gateway/api.ts';
 import { type Call, gatewayOn } from '../../gateway/testing/on-platform.ts';
 import { workersPlatform } from '../../gateway/testing/platform-model.ts';
-import { AGENT_PROGRAM } from '../../launch/pool.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
+import { AGENT_PROGRAM } from '../../launch/programs.ts';
 import { BATCH_PATH } from '../../shared/model/read-batch.ts';
 import { PREFETCH_MS } from '../../shared/permission-epoch.ts';
 import { eventually } from '../../shared/testing/eventually.ts';

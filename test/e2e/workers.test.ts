@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { GATEWAY_PROGRAM } from '../../launch/pool.ts';
+import { GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { request } from '../request.ts';
 import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 

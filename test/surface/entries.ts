@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { API, SymbolFlags } from 'typescript/unstable/sync';
 import { openApiText } from '../../gateway/routes/openapi.ts';
-import { GATEWAY_PROGRAM } from '../../launch/pool.ts';
+import { GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { type CommandGroup, loadCommand } from '../../node/cli/command.ts';
 import { FINDINGS } from '../../node/cli/commands/doctor/findings.ts';
 import { rootCommand } from '../../node/cli/root.ts';
