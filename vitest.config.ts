@@ -26,7 +26,7 @@ const FAULTS = ['test/acceptance/{broken-links,cut-links,outage}.test.ts', 'test
 
 /** Slow tests that only compute, build or install. They have no deadlines, so CI runs them at a low priority. */
 const COMPUTE = [
-  'test/acceptance/{reachability-model,read-consistency,secured-model}.test.ts',
+  'test/acceptance/{floating-scale,reachability-model,read-consistency,secured-model}.test.ts',
   'test/sim/{world,reachability/reachability}.test.ts',
 ];
 
@@ -82,7 +82,17 @@ export default defineConfig({
           ...withInstallations,
         },
       },
-      { extends: true, test: { name: 'compute', include: COMPUTE, ...withInstallations } },
+      {
+        extends: true,
+        test: {
+          name: 'compute',
+          include: COMPUTE,
+          globalSetup,
+          setupFiles: 'test/setup.ts',
+          testTimeout: 3_600_000,
+          hookTimeout: 3_600_000,
+        },
+      },
       {
         extends: true,
         test: {
