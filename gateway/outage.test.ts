@@ -51,6 +51,8 @@ function setUp(variables: Variables = INIT) {
     latencyMs: 0,
     /** How long a write takes to reach `-state-dir`. */
     writeDelayMs: 0,
+    /** How long reading a saved token validation takes. */
+    readDelayMs: 0,
     /** The servers' time since their last contact with a leader. */
     lastContactMs: 0,
     /** Changes with the rules of the tokens. */
@@ -114,6 +116,10 @@ function setUp(variables: Variables = INIT) {
   const written: string[] = [];
   const durableState: SharedState = {
     ...disk,
+    get: (key) =>
+      cluster.readDelayMs > 0 && key.startsWith('token:')
+        ? sleep(clock, cluster.readDelayMs).then(() => disk.get(key))
+        : disk.get(key),
     set: (key, value, ttlMs) => {
       written.push(key + new TextDecoder().decode(value));
       if (cluster.writeDelayMs === 0) return disk.set(key, value, ttlMs);
@@ -286,6 +292,26 @@ describe('a gateway that restarts while the servers are silent', () => {
     await gateway.fail('silent');
     return gateway;
   };
+
+  test.each([
+    ['ops', 200],
+    ['ann', 403],
+  ])(
+    'keeps its decision on %s although it detects the outage before it has read that',
+    async (token, status) => {
+      const { cluster, fail, request, restart } = setUp();
+      cluster.tokens.add('other');
+      await request('/metrics', 'other');
+      await request('/metrics', token);
+      await fail('silent');
+      await restart(3000, 0);
+      // Another token's saved validation shows that ACLs are enabled.
+      void request('/metrics', 'other');
+      await turns(5);
+      cluster.readDelayMs = 1500;
+      expect((await request('/metrics', token)).status).toBe(status);
+    },
+  );
 
   test('does not detect the outage anew', async () => {
     const { expectKnown, restart } = await duringOutage();

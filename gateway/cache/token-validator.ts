@@ -192,7 +192,12 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
     const { done, awaitedUntilMs } = attempt(token, isFresh || hasJustFailed);
     if (isFresh && sharesWork) return epochStart(token, arrivedMs - REVALIDATE_MS);
     if (canFallBack && awaitedUntilMs <= arrivedMs) return lastKnown();
-    return outage.waitFor(done, canFallBack ? awaitedUntilMs - arrivedMs : MAX_WAIT_MS).then(lastKnown);
+    // An outage ends the wait, possibly before the attempt has read the saved validation.
+    return outage
+      .waitFor(done, canFallBack ? awaitedUntilMs - arrivedMs : MAX_WAIT_MS)
+      .then(() =>
+        outage.isOutage() && !validations.has(token) ? restore(token).then(lastKnown) : lastKnown(),
+      );
   };
   /** @returns undefined if no server decided */
   const authorize = async (
