@@ -24,8 +24,9 @@ const ACCEPTANCE = [
 /** Scenarios that allow no failed request while they inject faults, and therefore run one at a time. */
 const FAULTS = ['test/acceptance/{broken-links,cut-links,outage}.test.ts', 'test/e2e/chaos.test.ts'];
 
-/** Slow tests that only compute, build or install. They have no deadlines, so CI runs them at a low priority. */
+/** Slow tests that only compute, build or install. They measure no time, so CI runs them at a low priority. */
 const COMPUTE = [
+  'test/acceptance/{hono-versions,install,released-types}.test.ts',
   'test/acceptance/{floating-scale,reachability-model,read-consistency,secured-model}.test.ts',
   'test/sim/{world,reachability/reachability}.test.ts',
 ];
