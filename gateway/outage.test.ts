@@ -313,6 +313,14 @@ describe('a gateway that restarts while the servers are silent', () => {
     },
   );
 
+  test('serves /metrics only to its own token until it knows whether ACLs are enabled', async () => {
+    const { fail, request, restart } = setUp();
+    await fail('silent');
+    await restart(3000, 0);
+    expect((await request('/metrics', 'unseen')).status).toBe(503);
+    expect((await request('/metrics', 'own')).status).toBe(200);
+  });
+
   test('does not detect the outage anew', async () => {
     const { expectKnown, restart } = await duringOutage();
     await restart(1000, 0);

@@ -41,6 +41,9 @@ export function metrics(services: Dependencies): Handler {
     const isOwn = token !== '' && hashed(tokenOf(exchange.target, exchange.headers)) === hashed(token);
     const mayRead = isOwn || (await services.tokens.isOperator(exchange));
     if (!mayRead) return respond(exchange, mayRead === undefined ? UNDECIDED : DENIED);
+    // Until an agent has responded, only the gateway's token shows that the cluster has ACLs.
+    if (!isOwn && token !== '' && services.tokens.aclsEnabled() === undefined)
+      return respond(exchange, UNDECIDED);
     const own = services.metrics();
     const text = renderMetrics((await services.totalMetrics?.(own)) ?? own);
     return c.body(text, 200, { 'Content-Type': 'text/plain; version=0.0.4; charset=utf-8' });
