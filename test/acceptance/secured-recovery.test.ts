@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { AGENT_PROGRAM, freePorts, portFlags } from '../../launch/programs.ts';
-import type { HealthEntry, NodeServices } from '../../shared/model/catalog.ts';
+import type { HealthEntry } from '../../shared/model/catalog.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { documentedCommands } from '../e2e/documented-commands.ts';
@@ -92,7 +92,7 @@ async function createSite(overrides: object = {}) {
     /** Waits until the catalog has this machine as `client`, and a floating service on it reports its health. */
     async expectWorking(machine: number) {
       await eventually(async () => {
-        const { Node, Services } = await call<NodeServices>(SERVER, 'GET', 'catalog/node/client');
+        const { Node, Services } = await call(SERVER, 'GET', 'catalog/node/client');
         const ID = readFileSync(join(dataDir(machine), 'node-id'), 'utf8').trim();
         expect(Node).toMatchObject({ ID, Address: addressOf(machine) });
         expect(Services).toHaveProperty(`local${machine}`);

@@ -8,6 +8,7 @@ import { existsSync, mkdirSync, rmdirSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { pause, realEnv } from '../../shared/env.ts';
+import { requestText } from '../request.ts';
 
 const [name = '', folder = '', token = '', ...services] = process.argv.slice(2);
 const isSet = (flag: string) => existsSync(join(folder, `${name}.${flag}`));
@@ -16,12 +17,8 @@ const rest = () => pause(realEnv.clock, 250);
 const dns = new Resolver({ timeout: 10_000 });
 dns.setServers(['127.0.0.1:8600']);
 
-async function call(path: string, body?: string) {
-  const init = { headers: { 'X-Consul-Token': token }, ...(body !== undefined && { method: 'PUT', body }) };
-  const response = await fetch(`http://127.0.0.1:8500/v1/${path}`, init);
-  if (!response.ok) throw new Error(await response.text());
-  return JSON.parse(await response.text());
-}
+const call = async (path: string, body?: string) =>
+  JSON.parse(await requestText(`http://127.0.0.1:8500/v1/${path}`, { token, body }));
 
 const LOOKUPS = {
   http: (service: string) => call(`health/service/${service}?passing`),

@@ -12,6 +12,7 @@ import { LAN_TIMERS } from '../../node/gossip/types.ts';
 import { VERSION_TAG } from '../../node/rpc/server-members.ts';
 import { realEnv } from '../../shared/env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { requestJson } from '../request.ts';
 
 /** The management token's secret. */
 export const SECRET = '5d1f3a60-7c1e-4b52-9d0c-2f7a4e8b1c11';
@@ -77,18 +78,11 @@ export async function startCluster(
     }),
   );
   const url = `http://${first}:8500`;
-  const request = async (path: string, init: RequestInit = {}, token = SECRET): Promise<unknown> => {
-    const response = await fetch(`${url}/v1/${path}`, { ...init, headers: { 'X-Consul-Token': token } });
-    const text = await response.text();
-    if (!response.ok) throw new Error(`${path}: ${response.status} ${text}`);
-    return text === '' ? undefined : JSON.parse(text);
-  };
   const cluster: Cluster = {
     url,
     setTime,
-    put: (path, body, token) =>
-      request(path, { method: 'PUT', body: typeof body === 'string' ? body : JSON.stringify(body) }, token),
-    get: <T>(path: string) => request(path) as Promise<T>,
+    put: (path, body, token = SECRET) => requestJson(`${url}/v1/${path}`, { method: 'PUT', token, body }),
+    get: (path) => requestJson(`${url}/v1/${path}`, { token: SECRET }),
     async fail(host) {
       await pools.get(host)?.shutdown();
       await eventually(async () => {
