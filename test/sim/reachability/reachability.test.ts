@@ -85,3 +85,31 @@ test('a heartbeat that arrives after its relayed copy does not undo a newer one'
     undefined,
     { hasSecondGateway: true },
   ));
+
+test('a returning agent does not postpone the removal of dead instances', () => {
+  let isDown = false;
+  const probe = () => async () => (isDown ? critical('refused') : passing('ok'));
+  const Check = {
+    TCP: '192.0.2.1:80',
+    Interval: '1s',
+    Status: 'passing',
+    DeregisterCriticalServiceAfter: '2m',
+  };
+  const scenario = async (cluster) => {
+    for (let n = 0; n < 8; n++)
+      await cluster.ok('PUT', 'agent/service/register', {
+        body: { ID: `app${n}`, Name: 'app', Address: '192.0.2.1', Check },
+      });
+    const nodes = async () => (await cluster.ok('GET', 'catalog/service/app')).map(({ Node }) => Node);
+    expect(await nodes()).toContain('client2');
+    cluster.kill('client2');
+    await cluster.eventually(async () => expect(await nodes()).toEqual(Array(8).fill('client1')));
+    isDown = true;
+    await cluster.sleep(80_000);
+    await cluster.restart('client2');
+    // The delay, and one interval of the reaper.
+    await cluster.sleep(80_000);
+    expect(await nodes()).toEqual([]);
+  };
+  return SecuredCluster.run(scenario, undefined, { probe });
+});

@@ -47,6 +47,14 @@ export class Relocator {
     return this.#moves.has(id);
   }
 
+  /** Whether the `DeregisterCriticalServiceAfter` of one of the service's checks is running. */
+  awaitsRemoval(record: FloatingRecord): boolean {
+    return this.#checksOf(record).some(
+      ({ check, definition }) =>
+        check.Status === 'critical' && (definition?.DeregisterCriticalServiceAfter ?? 0) > 0,
+    );
+  }
+
   /** Settles when the service's heartbeats have a definite owner again. Undefined if they have one. */
   handoverOf(id: string): Promise<boolean> | undefined {
     return this.#handovers.get(id);
