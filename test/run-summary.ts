@@ -5,13 +5,15 @@ import { join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import type { Reporter } from 'vitest/node';
 
-const MAX_MESSAGE_LINES = 20;
+/** A message that includes logs has its cause at one end. */
+const LINES_PER_END = 8;
 const MAX_LINE_LENGTH = 300;
 
 export function runSummary(folder: string): Reporter {
   const record = (title: string, [first]: readonly { readonly message: string }[] = []) => {
     if (first === undefined) return;
-    const lines = stripVTControlCharacters(first.message).split('\n', MAX_MESSAGE_LINES);
+    const lines = stripVTControlCharacters(first.message).trimEnd().split('\n');
+    if (lines.length > 2 * LINES_PER_END) lines.splice(LINES_PER_END, lines.length - 2 * LINES_PER_END, '…');
     const message = lines.map((line) => `    ${line.slice(0, MAX_LINE_LENGTH)}\n`).join('');
     appendFileSync(join(folder, 'failures'), `FAIL ${title}\n${message}`);
   };
