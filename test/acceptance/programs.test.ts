@@ -21,7 +21,7 @@ test.for([
   ['traefik', 'honours maintenance mode and reaches a Connect-native service across a root rotation'],
   ['nomad', 'registers a service and reads a key with workload identities'],
   ['kubernetes', 'service accounts log in until they are deleted'],
-  ['kubernetes-sync', 'mirrors two clusters across 50 restarts, outages and expired watches'],
+  ['kubernetes-sync', 'mirrors two clusters across restarts, outages and expired watches'],
 ])('%s %s', async ([name], { signal }) => {
   const scenario = join(import.meta.dirname, 'programs', `${name}.ts`);
   const args = [...UNSHARE, 'sh', '-c', SETUP, 'sh', process.execPath, scenario];

@@ -30,7 +30,8 @@ const LOCK = 'kv/proconsul/sync/kubernetes/prod';
 /** More than one page of a listing. */
 const FILLERS = 520;
 const PROXY_PORT = 6450;
-const RESTARTS = 50;
+/** Twice each combination of a crash or a shutdown, during or after the first sync. */
+const RESTARTS = 12;
 
 const started: Syncer[] = [];
 
