@@ -21,7 +21,7 @@ export interface Host {
   readonly namespace?: string;
 }
 
-/** What a member needs from its cluster. */
+/** The cluster settings and operations with which a member starts its process. */
 export interface Launcher {
   readonly build: Build;
   /** The Consul binary that agents run instead of `build`. */

@@ -22,7 +22,7 @@ export interface RaftPeerRow {
 }
 
 /**
- * Adds a server that joins nobody, without starting it.
+ * Adds a server with an empty `retry_join`, without starting it.
  * @param disk the data directory; a new one under a known name simulates a new machine
  */
 export async function addServer(

@@ -272,7 +272,7 @@ export class FloatingCoordinator {
     const current = this.#hostOf(record.node);
     const reason = current?.isDraining || current?.isIsolated ? 'drain' : 'balance';
     if (reason === 'balance' && !this.#backoff.mayMove(record.id, this.#nowMs())) return;
-    // Its next agent would start the delay anew.
+    // A move would restart the `DeregisterCriticalServiceAfter` delay.
     if (reason === 'balance' && this.#relocator.awaitsRemoval(record)) return;
     const nodes = hosts
       .slice(0, MAX_DESTINATIONS)
