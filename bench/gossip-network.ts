@@ -70,6 +70,7 @@ export class GossipNetwork {
       hasBroadcasts: () => false,
       ackPayload: () => coordinate,
       refusal: () => undefined,
+      idOf: () => undefined,
     };
     const identities = Array.from({ length: size }, (_, n) => this.#identity(n));
     for (const self of identities) this.#start(self, identities);

@@ -6,6 +6,7 @@ import { COMPOUND_PART_BYTES } from './codec/compound.ts';
 import { ENCRYPTION_OVERHEAD } from './codec/encryption.ts';
 import { type Alive, decodeMessage, MessageType } from './codec/messages.ts';
 import { openPacket, type PacketSecurity, sealPacket } from './codec/packet.ts';
+import { decodeTags } from './codec/serf-messages.ts';
 import type { Keyring } from './keyring.ts';
 import type { SerfEffect, SerfInput } from './serf/context.ts';
 import { claimedMember } from './serf/member-table.ts';
@@ -81,6 +82,7 @@ export class PoolDriver {
       hasBroadcasts: () => this.serf.hasBroadcasts(),
       ackPayload: () => this.serf.ackPayload(),
       refusal: (alive) => this.#refusal(alive),
+      idOf: (meta) => decodeTags(meta).id || undefined,
     });
   }
 

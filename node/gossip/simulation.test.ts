@@ -220,24 +220,67 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     ).toBe(hostOf(9));
   });
 
-  it('a duplicate of a live name is rejected and reported', async () => {
-    const world = new World(8);
-    await world.grow(3);
-    await world.passSeconds(5);
-    const { pool } = await world.start(9, { nodeName: 'n1' });
+  /** Stops member 1 and starts one of its name at another address. @returns the other members */
+  async function replace(world, size, downSeconds, id) {
+    await world.grow(size);
+    await world.passSeconds(40);
+    await world.member(1).pool.shutdown();
+    await world.passSeconds(downSeconds);
+    const { pool } = await world.start(99, { nodeName: 'n1', tags: { id } });
     await world.during(pool.join([hostOf(0)], true));
-    await world.passSeconds(20);
-    expect(
-      world
-        .member(0)
-        .pool.members()
-        .find((member) => member.name === 'n1')?.address,
-    ).toBe(hostOf(1));
-    const messages = world.member(0).records.map((record) => record.message);
-    expect(messages).toContain(
-      `serf: Name conflict for 'n1' both ${hostOf(1)}:8301 and ${hostOf(9)}:8301 are claiming`,
-    );
+    return [0, ...range(2, size)].map((i) => world.member(i));
+  }
+  const seesMove = ({ pool }) =>
+    pool
+      .members()
+      .some((each) => each.name === 'n1' && each.address === hostOf(99) && each.status === 'alive');
+
+  it.for([3, 25].flatMap((size) => [0, 1, 3, 12].map((downSeconds) => [size, downSeconds])))(
+    'in a pool of %i, a member that was down for %i s returns at a new address at once',
+    async ([size, downSeconds]) => {
+      for (const seed of range(0, size === 3 ? 10 : 2)) {
+        const world = new World(seed);
+        const others = await replace(world, size, downSeconds, 'id-of-n1');
+        const failures = () => others.flatMap((other) => other.named('member-failed')).length;
+        const before = failures();
+        await world.until(() => others.every(seesMove), 6);
+        await world.passSeconds(15);
+        expect(others.every(seesMove)).toBe(true);
+        if (downSeconds <= 1) expect(failures()).toBe(before);
+      }
+    },
+  );
+
+  it('the name of a failed member stays reserved against another node ID', async () => {
+    const world = new World(7);
+    const others = await replace(world, 3, 1, 'another');
+    await world.passSeconds(25);
+    expect(others.some(seesMove)).toBe(false);
+    await world.until(() => others.every(seesMove), 60);
   });
+
+  it.for(['another', 'id-of-n1'])(
+    'a duplicate of a live name is rejected and reported, with ID %s',
+    async (id) => {
+      const world = new World(8);
+      await world.grow(3);
+      await world.passSeconds(5);
+      const { pool } = await world.start(9, { nodeName: 'n1', tags: { id } });
+      await world.during(pool.join([hostOf(0)], true));
+      await world.passSeconds(120);
+      expect(world.member(0).named('member-join')).toEqual(['n0', 'n1', 'n2']);
+      expect(
+        world
+          .member(0)
+          .pool.members()
+          .find((member) => member.name === 'n1')?.address,
+      ).toBe(hostOf(1));
+      const messages = world.member(0).records.map((record) => record.message);
+      expect(messages).toContain(
+        `serf: Name conflict for 'n1' both ${hostOf(1)}:8301 and ${hostOf(9)}:8301 are claiming`,
+      );
+    },
+  );
 
   it('a rejected merge does not add the member', async () => {
     const world = new World(9);

@@ -34,6 +34,8 @@ export interface SwimDelegate {
   ackPayload(): Uint8Array;
   /** Returns the reason to reject a node, or undefined to accept it. */
   refusal(alive: Alive): string | undefined;
+  /** The ID in a node's metadata, which outlasts restarts and changes of address; undefined if it has none. */
+  idOf(meta: Uint8Array): string | undefined;
 }
 
 export type SwimInput =

@@ -1,7 +1,7 @@
 /** Every node this one knows of, in the order in which they are probed. */
 
 import { type Random, randomInt, shuffle } from '../../../shared/env.ts';
-import type { RemoteState, Versions } from '../codec/messages.ts';
+import type { Alive, RemoteState, Versions } from '../codec/messages.ts';
 import type { Suspicion } from './lifeguard.ts';
 
 export interface SwimNode {
@@ -17,6 +17,8 @@ export interface SwimNode {
   changedAtMs: number;
   /** Set exactly while `state` is suspect. */
   suspicion: Suspicion | undefined;
+  /** The node announced another address while it still seemed alive at this one. */
+  pendingMove?: { readonly alive: Alive; readonly heardAtMs: number } | undefined;
 }
 
 export const isDeadOrLeft = (node: SwimNode): boolean => node.state === 'dead' || node.state === 'left';

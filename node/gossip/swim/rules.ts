@@ -14,8 +14,10 @@ import { log, type SwimContext, snapshotOf } from './context.ts';
 import { confirmationsOf, confirmSuspicion, startSuspicion } from './lifeguard.ts';
 import { isDeadOrLeft, type SwimNode } from './node-table.ts';
 
-/** A dead node may come back under another address after this long. */
+/** A dead node's name is free for a node with another ID and address after this long. */
 const RECLAIM_MS = 30_000;
+/** Outlasts the push/pull interval of a large pool, which renews a pending move. */
+const PENDING_MOVE_MS = 300_000;
 /** Bounds memory under a flood of forged nodes. */
 const MAX_NODES = 65_536;
 const MAX_INCARNATION = 0xffff_ffff;
@@ -48,7 +50,10 @@ export function receiveAlive(context: SwimContext, received: Alive): void {
     if (context.nodes.size < MAX_NODES) acceptAlive(context, addUnknown(context, alive), alive);
     return;
   }
-  if (!isSameAddress(known, alive) && !mayMove(context, known, alive)) return;
+  if (!isSameAddress(known, alive)) {
+    receiveOtherAddress(context, known, alive);
+    return;
+  }
   known.suspicion = undefined;
   if (!isSelf) {
     acceptAlive(context, known, alive);
@@ -91,6 +96,7 @@ export function receiveSuspect(context: SwimContext, suspect: Suspect): void {
     context.nowMs,
   );
   context.deadlines.set(node.suspicion.dueAtMs, { kind: 'suspicion', name: node.name });
+  finishPendingMove(context, node);
 }
 
 /** Handles a suspicion timeout: the node is declared dead unless it refuted or the deadline has moved. */
@@ -125,6 +131,7 @@ export function receiveDead(context: SwimContext, dead: Dead, onBroadcast?: () =
   node.state = dead.node === dead.from ? 'left' : 'dead';
   node.changedAtMs = context.nowMs;
   context.effects.push({ kind: 'gone', node: snapshotOf(node) });
+  if (node.state === 'dead') finishPendingMove(context, node);
 }
 
 /** Raises the local incarnation above the claimed one and broadcasts an alive message. */
@@ -160,6 +167,7 @@ function addUnknown(context: SwimContext, alive: Alive): SwimNode {
     state: 'dead',
     changedAtMs: context.nowMs,
     suspicion: undefined,
+    pendingMove: undefined,
   };
   context.nodes.add(node);
   return node;
@@ -167,13 +175,15 @@ function addUnknown(context: SwimContext, alive: Alive): SwimNode {
 
 function acceptAlive(context: SwimContext, node: SwimNode, alive: Alive): void {
   broadcast(context, node.name, alive);
-  const wasGone = isDeadOrLeft(node);
+  const hasMoved = !isSameAddress(node, alive);
+  const isJoin = isDeadOrLeft(node) || hasMoved;
   const isMetaChanged = Buffer.compare(node.meta, alive.meta) !== 0;
   if (alive.versions !== undefined) node.versions = alive.versions;
   node.incarnation = alive.incarnation;
   node.suspicion = undefined;
+  node.pendingMove = undefined;
   if (isMetaChanged) node.meta = new Uint8Array(alive.meta);
-  if (!isSameAddress(node, alive)) {
+  if (hasMoved) {
     node.address = new Uint8Array(alive.address);
     node.host = ipText(alive.address) ?? '';
     node.port = alive.port;
@@ -182,7 +192,7 @@ function acceptAlive(context: SwimContext, node: SwimNode, alive: Alive): void {
     node.state = 'alive';
     node.changedAtMs = context.nowMs;
   }
-  if (wasGone) context.effects.push({ kind: 'joined', node: snapshotOf(node) });
+  if (isJoin) context.effects.push({ kind: 'joined', node: snapshotOf(node) });
   else if (isMetaChanged) context.effects.push({ kind: 'updated', node: snapshotOf(node) });
 }
 
@@ -218,23 +228,59 @@ function isAcceptable(context: SwimContext, alive: Alive): boolean {
   return refusal === undefined;
 }
 
-/** A name may change its address once its old holder has left or has been dead for long. */
-function mayMove(context: SwimContext, known: SwimNode, alive: Alive): boolean {
-  const from = joinHostPort(known.host, known.port);
-  const to = joinHostPort(ipText(alive.address) ?? '', alive.port);
+/**
+ * A node with the same ID and a newer incarnation may move as soon as it stops responding at its old address. Any other
+ * node may take the name once its holder has left or has been dead for long. A responsive holder is never displaced.
+ */
+function receiveOtherAddress(context: SwimContext, known: SwimNode, alive: Alive): void {
+  const id = context.delegate.idOf(known.meta);
+  const isSameNode = id !== undefined && id === context.delegate.idOf(alive.meta);
+  const isMove = isSameNode && alive.incarnation > known.incarnation;
   const isReclaimable = known.state === 'dead' && context.nowMs - known.changedAtMs > RECLAIM_MS;
-  if (known.state === 'left' || isReclaimable) {
-    log(context, 'INFO', `Updating address for left or failed node ${known.name} from ${from} to ${to}`);
-    return true;
+  if (known.state === 'left' || isReclaimable || (isMove && known.state !== 'alive')) {
+    move(context, known, alive);
+    return;
   }
+  if (known.name === context.config.nodeName) {
+    // Peers accept the new address only with an incarnation above that of the old one.
+    if (isSameNode && alive.incarnation >= known.incarnation) refute(context, known, alive.incarnation);
+  } else if (isMove) {
+    // The message's bytes belong to a receive buffer.
+    const copy = { ...alive, address: new Uint8Array(alive.address), meta: new Uint8Array(alive.meta) };
+    known.pendingMove = { alive: copy, heardAtMs: context.nowMs };
+  }
+  const host = ipText(alive.address) ?? '';
+  const addresses = `Mine: ${joinHostPort(known.host, known.port)} Theirs: ${joinHostPort(host, alive.port)}`;
   log(
     context,
     'ERROR',
-    `Conflicting address for ${known.name}. Mine: ${from} Theirs: ${to} Old state: ${STATE_NUMBER[known.state]}`,
+    `Conflicting address for ${known.name}. ${addresses} Old state: ${STATE_NUMBER[known.state]}`,
   );
-  const host = ipText(alive.address) ?? '';
   context.effects.push({ kind: 'conflict', known: snapshotOf(known), host, port: alive.port });
-  return false;
+}
+
+function finishPendingMove(context: SwimContext, node: SwimNode): void {
+  const { pendingMove } = node;
+  node.pendingMove = undefined;
+  if (pendingMove === undefined || context.nowMs - pendingMove.heardAtMs > PENDING_MOVE_MS) return;
+  if (pendingMove.alive.incarnation > node.incarnation) move(context, node, pendingMove.alive);
+}
+
+function move(context: SwimContext, node: SwimNode, alive: Alive): void {
+  const from = joinHostPort(node.host, node.port);
+  const to = joinHostPort(ipText(alive.address) ?? '', alive.port);
+  log(context, 'INFO', `Updating address for left or failed node ${node.name} from ${from} to ${to}`);
+  if (node.state === 'suspect') {
+    // Peers need the suspicion too. Under the node's name, the alive message would replace it in the queue.
+    const { incarnation, name } = node;
+    broadcast(context, `${name}\0${from}`, {
+      type: 'suspect',
+      incarnation,
+      node: name,
+      from: context.config.nodeName,
+    });
+  }
+  acceptAlive(context, node, alive);
 }
 
 const STATE_NUMBER = { alive: 0, suspect: 1, dead: 2, left: 3 } as const;

@@ -76,6 +76,7 @@ class TranscriptRun {
         hasBroadcasts: () => false,
         ackPayload: () => NO_BYTES,
         refusal: (alive) => (alive.node.startsWith('stranger') ? 'a stranger' : undefined),
+        idOf: (meta) => /^id:(.+)/.exec(Buffer.from(meta).toString())?.[1],
       },
     );
   }
