@@ -1,4 +1,4 @@
-# The runtime stage contains only Node, production dependencies and the package, and runs as an unprivileged user.
+# The image contains only Node, production dependencies and the package, and runs as an unprivileged user.
 ARG BASE_IMAGE=node:26.13.1-bookworm-slim@sha256:0042e17d232a87a2cd485be1da7900fca4d10a4ad11b29e9285da1d2e54798c9
 
 FROM ${BASE_IMAGE} AS dependencies
@@ -7,15 +7,21 @@ COPY package.json package-lock.json ./
 # Install scripts would download a second copy of Node.
 RUN npm ci --ignore-scripts --no-audit --no-fund
 
+# A stage of its own, so that a change of the sources does not repeat it.
+FROM dependencies AS production-dependencies
+RUN npm prune --omit=dev --ignore-scripts --no-audit --no-fund
+
+FROM ${BASE_IMAGE} AS runtime
+ENV NODE_ENV=production
+WORKDIR /opt/proconsul
+COPY --from=production-dependencies /src/node_modules ./node_modules
+
 FROM dependencies AS build
 COPY . .
 # Extracts the published files into `package`.
-RUN npm run build && npm prune --omit=dev --no-audit --no-fund && tar -xf "$(npm pack --silent --ignore-scripts)"
+RUN npm run build && tar -xf "$(npm pack --silent --ignore-scripts)"
 
-FROM ${BASE_IMAGE}
-ENV NODE_ENV=production
-WORKDIR /opt/proconsul
-COPY --from=build /src/node_modules ./node_modules
+FROM runtime
 COPY --from=build /src/package ./
 COPY docker/entrypoint docker/healthy docker/init-cluster /usr/local/bin/
 COPY docker/kubernetes-secret.ts ./

@@ -150,11 +150,12 @@ describe.runIf(canRun)('Docker', () => {
     proxy = await startProxy();
     await run('git', ['clone', '--quiet', '--config=core.autocrlf=true', ROOT, clone]);
     const services = {
-      init: { build: { args: BUILD_ARGS, cache_from: ['dependencies'] } },
+      init: { build: { args: BUILD_ARGS } },
       prometheus: { image: 'stand-in', entrypoint: ['prometheus'] },
       redis: { image: 'stand-in', entrypoint: ['redis-server', '--protected-mode', 'no'] },
     };
     writeFileSync(join(folder.path, 'stand-ins.yml'), JSON.stringify({ services }));
+    await restoreCachedImages();
     await daemon.start(network.hub);
   });
 
@@ -166,9 +167,14 @@ describe.runIf(canRun)('Docker', () => {
     folder.remove();
   });
 
-  /** Loads the base image and the Dockerfile's `dependencies` stage, neither of which contains the sources. */
-  async function loadCachedImages(): Promise<void> {
+  /**
+   * Restores the base image and the stages that install dependencies, none of which contains the sources. It copies the
+   * daemon's files, because the builder would not use images from `docker load` as its cache.
+   */
+  async function restoreCachedImages(): Promise<void> {
     const debian = await containerRoot();
+    const tar = (...args: string[]) =>
+      run('tar', ['--xattrs', '--xattrs-include=*', `--directory=${folder.path}`, ...args]);
     const npm = join(realpathSync(execFileSync('which', ['npm'], { encoding: 'utf8' }).trim()), '../..');
     const certificates = existsSync(CERTIFICATES) ? [CERTIFICATES] : [];
     const files = [
@@ -182,7 +188,8 @@ describe.runIf(canRun)('Docker', () => {
       statSync(PROMETHEUS).size,
       files.map((path) => readFileSync(path, 'utf8')),
     ];
-    const entry = await cached('docker', inputs, async (draft) => {
+    const entry = await cached('docker-data', inputs, async (draft) => {
+      await daemon.start(network.hub);
       const base = join(folder.path, 'base');
       mkdirSync(base);
       await run('tar', ['--extract', `--file=${debian}`, `--directory=${base}`]);
@@ -195,19 +202,19 @@ describe.runIf(canRun)('Docker', () => {
       await run('tar', ['--create', `--file=${base}.tar`, `--directory=${base}`, '.']);
       await docker('import', `--change=ENV NODE_EXTRA_CA_CERTS=${CERTIFICATES}`, `${base}.tar`, 'stand-in');
       const args = Object.entries(BUILD_ARGS).map(([name, value]) => `--build-arg=${name}=${value}`);
-      await docker('build', ...args, '--target=dependencies', '--tag=dependencies', clone);
-      await docker('save', `--output=${draft}/images.tar`, 'stand-in', 'dependencies');
+      await docker('build', ...args, '--target=runtime', clone);
+      await daemon.stop();
+      await tar('--create', `--file=${draft}/data.tar`, '--remove-files', 'data');
     });
-    await docker('load', `--input=${entry}/images.tar`);
+    await tar('--extract', `--file=${entry}/data.tar`);
   }
 
-  // With a cold cache, the build downloads and installs all dependencies, hence the long timeout.
-  test('builds the image once', { timeout: 900_000 }, async () => {
-    await loadCachedImages();
+  test('builds the image once, without installing the unchanged dependencies again', async () => {
     const { services } = JSON.parse((await docker('compose', 'config', '--format=json')).stdout);
     expect(Object.keys(services).filter((name) => 'build' in services[name])).toEqual(['init']);
     const { stdout } = await docker('compose', 'create');
     expect(stdout.match(/Successfully tagged.*/g)).toEqual(['Successfully tagged proconsul:local']);
+    expect(stdout.match(/RUN npm (ci|prune) .*\s+---> Using cache/g)).toHaveLength(2);
     expect((await docker('run', '--rm', 'proconsul:local', 'version')).stdout).toContain(manifest.version);
   });
 

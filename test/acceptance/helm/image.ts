@@ -1,4 +1,4 @@
-/** Assembles the runtime stage of the Dockerfile from the working tree, on Debian with this machine's Node. */
+/** Assembles the Dockerfile's image from the working tree, on Debian with this machine's Node. */
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
