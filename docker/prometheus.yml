@@ -1,6 +1,7 @@
 # Finds every service behind the gateway; a service tagged metrics, as in the README, or node-exporter becomes a target.
 global:
   scrape_interval: 15s
+  evaluation_interval: 15s
 
 rule_files: [service-alerts.yml]
 
