@@ -376,13 +376,14 @@ export class LocalCluster implements AsyncDisposable {
     await eventually(async () => {
       const dead = [...agents, ...gateways].find((member) => !member.isRunning());
       if (dead !== undefined) throw new AbortPolling(`${dead.name} is not running`);
-      const conditions = await Promise.all([
-        ...agents.map((agent) => hasAll(agent, 'catalog/nodes', agents)),
-        ...agents.map((agent) => hasAll(agent, 'catalog/service/consul', servers)),
-        ...servers.slice(0, 1).map(hasVoters),
-        ...gateways.map((gateway) => this.#hasDiscoveredAgents(gateway)),
-      ]);
-      return !conditions.includes(false);
+      // The slowest conditions come first, so that most polls are one or two requests.
+      for (const server of servers.slice(0, 1)) if (!(await hasVoters(server))) return false;
+      for (const gateway of gateways) if (!(await this.#hasDiscoveredAgents(gateway))) return false;
+      for (const agent of agents) {
+        if (!(await hasAll(agent, 'catalog/nodes', agents))) return false;
+        if (!(await hasAll(agent, 'catalog/service/consul', servers))) return false;
+      }
+      return true;
     }, 'the cluster to be ready');
   }
 

@@ -2,7 +2,9 @@
 
 /** Long enough that only a hang reaches it, even on a heavily loaded machine. */
 export const HANG_MS = 120_000;
-const MAX_POLL_INTERVAL_MS = 50;
+const MAX_POLL_INTERVAL_MS = 200;
+/** A pause is this share of the time waited so far, so that a long wait takes little CPU time from the tested programs. */
+const PAUSE_SHARE = 1 / 6;
 
 /** Thrown by a probe to stop polling when the condition can no longer become true. */
 export class AbortPolling extends Error {}
@@ -22,11 +24,8 @@ export async function eventually<T>(
 ): Promise<Exclude<T, undefined | false>> {
   const startMs = performance.now();
   let last: unknown;
-  for (
-    let pauseMs = 0;
-    performance.now() - startMs < HANG_MS;
-    pauseMs = Math.min(pauseMs + 1, MAX_POLL_INTERVAL_MS)
-  ) {
+  const waitedMs = () => performance.now() - startMs;
+  while (waitedMs() < HANG_MS) {
     try {
       const value = await probe();
       if (value !== undefined && value !== false) return value as Exclude<T, undefined | false>;
@@ -35,6 +34,7 @@ export async function eventually<T>(
       if (error instanceof AbortPolling) throw error;
       last = error;
     }
+    const pauseMs = Math.min(waitedMs() * PAUSE_SHARE, MAX_POLL_INTERVAL_MS);
     await new Promise((resolve) => setTimeout(resolve, Math.max(pauseMs, minIntervalMs)));
   }
   throw new Error(`condition not met within ${HANG_MS / 1000} s: ${description}`, { cause: last });

@@ -12,6 +12,7 @@ import { levelOfSnapshot } from '../../node/state/snapshot.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { documentedCommands } from '../e2e/documented-commands.ts';
 import { releaseBuild } from '../releases.ts';
+import { pace } from '../timing.ts';
 import { stateOf } from './server-state.ts';
 
 const [FIRST, PREVIOUS] = [releaseBuild('0.1.0'), releaseBuild('0.4.0')];
@@ -173,6 +174,7 @@ function keepWriting(cluster, fronts) {
       // A front that is restarting acknowledges nothing.
       if ((await cluster.call(fronts[n % fronts.length], `kv/${key}`, n).catch(() => false)) === true)
         acknowledged.push(key);
+      await pace(25);
     }
   })();
   const stop = async () => {

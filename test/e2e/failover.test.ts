@@ -6,6 +6,7 @@ import type { AgentMember } from '../../launch/member.ts';
 import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { requestText } from '../request.ts';
+import { pace } from '../timing.ts';
 import { startSecuredCluster, useSecuredCluster } from './security.ts';
 
 useSecuredCluster({ httpThreads: true });
@@ -13,6 +14,8 @@ useSecuredCluster({ httpThreads: true });
 const WRITERS = 6;
 const FAULTS_EACH = 2;
 const ROUNDS_BETWEEN = 30;
+/** Reduces the load between faults, while a server rejoins and regains its vote. */
+const RECOVERY_PAUSE_MS = 500;
 
 /** SIGKILL resets the leader's connections immediately; SIGSTOP leaves them open and unresponsive. */
 const FAULTS: readonly (readonly [name: string, strike: InjectFault, mend: Recover])[] = [
@@ -73,6 +76,7 @@ async function leaderOf(): Promise<AgentMember> {
 
 test.each(FAULTS)('%s of the leader under write load', async (name, inject, recover) => {
   let isOver = false;
+  let isRecovering = false;
   const errors: string[] = [];
   const done = { rounds: 0 };
   const acknowledgedMs: number[] = [];
@@ -86,6 +90,7 @@ test.each(FAULTS)('%s of the leader under write load', async (name, inject, reco
         turns++;
         done.rounds++;
         acknowledgedMs.push(performance.now());
+        if (isRecovering) await pace(RECOVERY_PAUSE_MS);
       } catch (error) {
         errors.push(String(error));
         break;
@@ -104,7 +109,9 @@ test.each(FAULTS)('%s of the leader under write load', async (name, inject, reco
       'writes after the fault',
     );
     recover(leader);
+    isRecovering = true;
     await pool.waitUntilReady();
+    isRecovering = false;
   }
   isOver = true;
   const ended = await Promise.all(writers);

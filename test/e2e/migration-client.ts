@@ -27,14 +27,17 @@ const LOOKUPS = {
 };
 
 async function look(): Promise<never> {
-  for (; ; await rest()) {
-    if (!isSet('look')) continue;
-    for (const service of services)
-      for (const [how, lookUp] of Object.entries(LOOKUPS)) {
+  for (;;) {
+    let isComplete = true;
+    for (const [how, lookUp] of Object.entries(LOOKUPS)) {
+      await rest();
+      isComplete &&= isSet('look');
+      for (const service of isSet('look') ? services : []) {
         const problem = await lookUp(service).then((found) => (found.length > 0 ? '' : 'empty'), String);
         if (problem !== '' && isSet('look')) say(`lost ${service} ${how} ${problem}`);
       }
-    say('looked');
+    }
+    if (isComplete) say('looked');
   }
 }
 

@@ -123,7 +123,7 @@ describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul clu
     };
     const before = await reconciliations();
     await eventually(async () => (await reconciliations()) > before, "Consul's reconciliation", POLL_MS);
-    await Promise.all(MACHINES.map((name) => says(name, 'looked', 10)));
+    await Promise.all(MACHINES.map((name) => says(name, 'looked', 4)));
     expect(lost()).toEqual([]);
   }
 

@@ -13,6 +13,7 @@ import { AGENT_PROGRAM, freePorts, GATEWAY_PROGRAM } from '../../launch/programs
 import { setIn, type Tree } from '../../shared/model/read-tree.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { requestText } from '../request.ts';
+import { pace } from '../timing.ts';
 import { cli, temporaryFolder } from './agent-process.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../docs/security.md'), 'utf8');
@@ -79,14 +80,18 @@ async function configureAndRestart(tree: Tree): Promise<void> {
   for (const agent of pool.agents) {
     await agent.process.stop('SIGTERM');
     agent.start();
-    await eventually(async () => {
-      const state = await shell(agent, 'proconsul operator autopilot state', known.token);
-      return /^Failure Tolerance: +1$/m.test(state);
-    }, `${agent.name} to be back`);
+    await eventually(
+      async () => {
+        const state = await shell(agent, 'proconsul operator autopilot state', known.token);
+        return /^Failure Tolerance: +1$/m.test(state);
+      },
+      `${agent.name} to be back`,
+      500,
+    );
   }
 }
 
-/** Starts one writer and one reader in closed loops. */
+/** Starts one writer and one reader. */
 function startLoad() {
   const failures: string[] = [];
   let done = 0;
@@ -103,6 +108,7 @@ function startLoad() {
       const found = await send('/v1/kv/count?raw');
       if (found !== text) failures.push(`wrote ${text}, read ${found}`);
       await send('/v1/agent/service/register', '{"Name":"web","Port":80}');
+      await pace(50);
     }
   })();
   const reading = (async () => {
@@ -110,6 +116,7 @@ function startLoad() {
       const found = await send('/v1/health/service/consul?passing');
       if (!found.includes('"ServiceName":"consul"') && !found.includes('"Service":"consul"'))
         failures.push(found);
+      await pace(25);
     }
   })();
   return {

@@ -20,6 +20,7 @@ import { messageOf } from '../../shared/errors.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { freePorts as takePorts } from '../../shared/testing/ports.ts';
 import { Connection } from '../../shared/wire/connection.ts';
+import { pace } from '../timing.ts';
 import { cli } from './agent-process.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'proconsul-tls-'));
@@ -159,6 +160,7 @@ function startWriteLoad(url: string) {
       const text = await response.text();
       if (text === 'true') written++;
       else failures.push(`${response.status} ${text}`);
+      await pace(20);
     }
   })();
   return {
