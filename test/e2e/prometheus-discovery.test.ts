@@ -146,10 +146,11 @@ const consulJob = (jobName: string) =>
     jobName,
     `consul_sd_configs: [{ server: '127.0.0.1:${gateway.port}', token: ${TOKENS.discovery}, refresh_interval: 1s }]`,
   );
+/** The first request is sent at once, and its timeout is the refresh interval. */
 const httpJob = (jobName: string, query = '') =>
   job(
     jobName,
-    `http_sd_configs: [{ url: '${gateway.url}/v1/prometheus/sd${query}', authorization: { type: Bearer, credentials: ${TOKENS.discovery} }, refresh_interval: 1s }]`,
+    `http_sd_configs: [{ url: '${gateway.url}/v1/prometheus/sd${query}', authorization: { type: Bearer, credentials: ${TOKENS.discovery} }, refresh_interval: 1m }]`,
   );
 
 async function run<T>(

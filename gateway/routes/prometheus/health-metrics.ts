@@ -11,7 +11,13 @@ import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts'
 import type { NodeInfo } from '../../../shared/model/ui.ts';
 import { CATALOG_DUMP_PATH } from '../../cache/cache-key.ts';
 import { readByName } from '../../cache/read-by-name.ts';
-import { type BufferedResponse, type HeaderList, headerOf, jsonOf } from '../../http/message.ts';
+import {
+  type BufferedResponse,
+  type HeaderList,
+  headerOf,
+  jsonOf,
+  type UpstreamResponse,
+} from '../../http/message.ts';
 import { inParallel } from '../../in-parallel.ts';
 import type { PoolPoller } from '../../upstream/pool-poller.ts';
 import { type Dispatch, internalRead } from '../../upstream/request.ts';
@@ -26,7 +32,6 @@ import {
 import {
   catalogRoute,
   expectOk,
-  IDLE_MS,
   isSet,
   type PrometheusRoute,
   parseSelection,
@@ -64,11 +69,11 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
   const countPeers = peerCounter(options);
   const renderDump = dumpRenderer(clock);
 
-  return catalogRoute(async (parameters, credentials) => {
+  return catalogRoute(options.read, async (parameters, readAny, credentials) => {
     const selection = parseSelection(parameters);
     let isStale = false;
     const read: Read = async (target) => {
-      const response = await readWhole(options.read, target, credentials);
+      const response = await readWhole(await readAny(target));
       isStale ||= headerOf(response.headers, 'x-proconsul-stale') !== undefined;
       return response;
     };
@@ -99,12 +104,7 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
 }
 
 /** A large catalog exceeds the size up to which responses are buffered. */
-async function readWhole(
-  read: ReadFromView,
-  target: string,
-  credentials: HeaderList,
-): Promise<BufferedResponse> {
-  const response = await read(target, credentials, IDLE_MS);
+async function readWhole(response: UpstreamResponse): Promise<BufferedResponse> {
   const body = await collect(response.body, MAX_RESPONSE_BYTES);
   if (body instanceof Uint8Array) return { ...response, body };
   await body.cancel();

@@ -1,5 +1,6 @@
 /** Parameters, service selection and all-or-nothing responses of the Prometheus routes. */
 
+import type { Cancellation } from '../../../shared/cancellation.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import {
   type BufferedResponse,
@@ -21,10 +22,12 @@ export type PrometheusRoute = (request: {
   readonly method: string;
   readonly target: string;
   readonly headers: HeaderList;
+  /** Cancelled when the client disconnects. */
+  readonly gone?: Cancellation;
 }) => Promise<UpstreamResponse>;
 
 /** Covers several of Prometheus's default one-minute refresh intervals. */
-export const IDLE_MS = 300_000;
+const IDLE_MS = 300_000;
 /** Concurrent reads per scrape. */
 export const CONCURRENCY = 32;
 const MAX_SERVICES = 20_000;
@@ -45,14 +48,28 @@ export interface Selection {
   readonly isEverything: boolean;
 }
 
-/** @param serve is given the caller's credentials. It fails as a whole if `expectOk` rejects one of its reads. */
+/** Reads a path and query with the caller's credentials. */
+export type ScrapeRead = (target: string) => Promise<UpstreamResponse>;
+
+/** @param serve fails as a whole if `expectOk` rejects one of its reads */
 export function catalogRoute(
-  serve: (parameters: URLSearchParams, credentials: HeaderList) => Promise<UpstreamResponse>,
+  readFromView: ReadFromView,
+  serve: (
+    parameters: URLSearchParams,
+    read: ScrapeRead,
+    credentials: HeaderList,
+  ) => Promise<UpstreamResponse>,
 ): PrometheusRoute {
-  return async ({ method, target, headers }) => {
+  return async ({ method, target, headers, gone }) => {
     if (method !== 'GET' && method !== 'HEAD') return textResponse(405, `method ${method} not allowed`);
+    const credentials = onlyHeaders(headers, CREDENTIALS);
+    const read: ScrapeRead = (path) =>
+      // Prometheus repeats a scrape that timed out. Unfinished ones would pile up and slow down the next.
+      gone?.isCancelled
+        ? Promise.reject(new ConsulError('shutting-down', 503, 'The client disconnected.'))
+        : readFromView(path, credentials, IDLE_MS);
     try {
-      return await serve(new URLSearchParams(splitTarget(target).query), onlyHeaders(headers, CREDENTIALS));
+      return await serve(new URLSearchParams(splitTarget(target).query), read, credentials);
     } catch (error) {
       if (error instanceof UnexpectedResponse) return error.response;
       throw error;
@@ -103,7 +120,7 @@ function pairsOf(parameters: URLSearchParams, names: readonly string[]): string[
  */
 export async function selectedServices(
   { services, tags, catalogQuery }: Selection,
-  read: (target: string) => Promise<UpstreamResponse>,
+  read: ScrapeRead,
 ): Promise<readonly string[]> {
   if (services !== undefined) return services;
   const { body } = expectOk(await read(`/v1/catalog/services?${catalogQuery}`));

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { Cancellation } from '../../../shared/cancellation.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { createServiceDiscovery } from './service-discovery.ts';
@@ -112,6 +113,19 @@ function setUp(services: Readonly<Record<string, readonly string[]>>) {
 
 const servicesIn = (groups: readonly { labels: Record<string, string> }[]) =>
   groups.map(({ labels }) => labels.__meta_consul_service);
+
+test('a scrape stops reading when its client has disconnected', async () => {
+  const gone = new Cancellation();
+  const names = Array.from({ length: 1000 }, (_, i) => `s${i}`);
+  let reads = 0;
+  const discover = createServiceDiscovery(async () => {
+    if (++reads === 100) gone.cancel();
+    return textResponse(200, '[]');
+  });
+  const target = `/v1/prometheus/sd?service=${names.join('&service=')}`;
+  await expect(discover({ method: 'GET', target, headers: [], gone })).rejects.toThrow('disconnected');
+  expect(reads).toBe(100);
+});
 
 describe('service selection', () => {
   const services = { web: ['a', 'b'], db: ['a'], 'über/x': [] };

@@ -8,16 +8,16 @@ import { type Logger, silentLogger } from '../../../shared/log.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { readByName } from '../../cache/read-by-name.ts';
-import { type HeaderList, parseJson } from '../../http/message.ts';
+import { parseJson } from '../../http/message.ts';
 import { inParallel } from '../../in-parallel.ts';
 import {
   CONCURRENCY,
   catalogRoute,
   expectOk,
-  IDLE_MS,
   type PrometheusRoute,
   parseSelection,
   type ReadFromView,
+  type ScrapeRead,
   type Selection,
   selectedServices,
 } from './selection.ts';
@@ -26,7 +26,7 @@ import { targetsOf } from './targets.ts';
 const MAX_LOGGED_NAMES = 1000;
 
 export function createServiceDiscovery(
-  read: ReadFromView,
+  readFromView: ReadFromView,
   logger: Logger = silentLogger,
   concurrency = CONCURRENCY,
 ): PrometheusRoute {
@@ -34,9 +34,9 @@ export function createServiceDiscovery(
   /** Rendered targets, cached for as long as a view retains the body. */
   const rendered = new WeakMap<Uint8Array, Map<string, string>>();
 
-  const targetsText = async (service: string, selection: Selection, headers: HeaderList): Promise<string> => {
+  const targetsText = async (service: string, selection: Selection, read: ScrapeRead): Promise<string> => {
     const response = await readByName(service, (segment) =>
-      read(`/v1/health/service/${segment}?${selection.instanceQuery}`, headers, IDLE_MS),
+      read(`/v1/health/service/${segment}?${selection.instanceQuery}`),
     );
     if (response === undefined) {
       const name = service.slice(0, 256);
@@ -56,10 +56,10 @@ export function createServiceDiscovery(
     return found;
   };
 
-  return catalogRoute(async (parameters, sent) => {
+  return catalogRoute(readFromView, async (parameters, read) => {
     const selection = parseSelection(parameters);
-    const services = await selectedServices(selection, (target) => read(target, sent, IDLE_MS));
-    const texts = await inParallel(services, concurrency, (service) => targetsText(service, selection, sent));
+    const services = await selectedServices(selection, read);
+    const texts = await inParallel(services, concurrency, (service) => targetsText(service, selection, read));
     const body = new TextEncoder().encode(`[${texts.filter((text) => text !== '').join(',')}]`);
     return { status: 200, headers: ['Content-Type', 'application/json'], body };
   });
