@@ -188,7 +188,7 @@ describe.runIf(canRun)('Docker', () => {
       statSync(PROMETHEUS).size,
       files.map((path) => readFileSync(path, 'utf8')),
     ];
-    const entry = await cached('docker-data', inputs, async (draft) => {
+    const entry = await cached('docker', inputs, async (draft) => {
       await daemon.start(network.hub);
       const base = join(folder.path, 'base');
       mkdirSync(base);
@@ -201,8 +201,10 @@ describe.runIf(canRun)('Docker', () => {
       for (const path of certificates) put(path, path);
       await run('tar', ['--create', `--file=${base}.tar`, `--directory=${base}`, '.']);
       await docker('import', `--change=ENV NODE_EXTRA_CA_CERTS=${CERTIFICATES}`, `${base}.tar`, 'stand-in');
-      const args = Object.entries(BUILD_ARGS).map(([name, value]) => `--build-arg=${name}=${value}`);
-      await docker('build', ...args, '--target=runtime', clone);
+      // Compose's checksums of the copied files differ from those of `docker build`.
+      const stage = { image: 'runtime', build: { context: clone, args: BUILD_ARGS, target: 'runtime' } };
+      writeFileSync(join(folder.path, 'stage.yml'), JSON.stringify({ services: { stage } }));
+      await docker('compose', `--file=${folder.path}/stage.yml`, '--project-name=stage', 'build');
       await daemon.stop();
       await tar('--create', `--file=${draft}/data.tar`, '--remove-files', 'data');
     });
