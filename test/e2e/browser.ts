@@ -50,6 +50,12 @@ const FLAGS = [
   '--disable-component-update',
   '--disable-sync',
   '--disable-dev-shm-usage',
+  // Otherwise each navigation starts a renderer process, and the browser's own pages start more.
+  '--disable-site-isolation-trials',
+  '--process-per-site',
+  '--disable-extensions',
+  '--disable-software-rasterizer',
+  '--disable-features=SpareRendererForSitePerProcess,WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI,PreloadTopChromeWebUI,OptimizationHints,Translate',
   '--remote-debugging-port=0',
   `--host-resolver-rules=MAP ${INSECURE_HOST} 127.0.0.1`,
 ];
@@ -210,7 +216,7 @@ function createPage(id: string, send: BrowserPage['send'], consoleErrors: readon
 /** Returns axe's accessibility violations, each with its first element. */
 export async function violations(page: BrowserPage): Promise<string[]> {
   // Injection through DevTools is not subject to the Content Security Policy.
-  await page.evaluate(axe.source);
+  if (await page.evaluate(`typeof axe === 'undefined'`)) await page.evaluate(axe.source);
   return page.evaluate(`axe.run().then(({ violations }) =>
     violations.map(({ help, nodes }) => help + ': ' + nodes[0].html))`);
 }
