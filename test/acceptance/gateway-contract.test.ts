@@ -260,7 +260,8 @@ test('a program exits by itself after close()', () => {
   const file = join(project.path, 'close.js');
   const source =
     "const { status } = await app.request('/registry/v1/status/leader'); await gateway.close(); console.log(status);";
-  writeFileSync(file, hostApp(agent.url, { settings }) + source);
+  // On a busy machine, a late response makes the gateway log an outage, and its end on standard output.
+  writeFileSync(file, hostApp(agent.url, { settings: { ...settings, GATEWAY_LOG_LEVEL: 'err' } }) + source);
   expect(execFileSync(process.execPath, [file], { encoding: 'utf8', timeout: 120_000 })).toBe('200\n');
 });
 
