@@ -5,6 +5,7 @@ export const HANG_MS = 120_000;
 const MAX_POLL_INTERVAL_MS = 200;
 /** A pause is this share of the time waited so far, so that a long wait takes little CPU time from the tested programs. */
 const PAUSE_SHARE = 1 / 6;
+const MAX_REST_MS = 500;
 
 /** Thrown by a probe to stop polling when the condition can no longer become true. */
 export class AbortPolling extends Error {}
@@ -26,6 +27,7 @@ export async function eventually<T>(
   let last: unknown;
   const waitedMs = () => performance.now() - startMs;
   while (waitedMs() < HANG_MS) {
+    const probeStartMs = performance.now();
     try {
       const value = await probe();
       if (value !== undefined && value !== false) return value as Exclude<T, undefined | false>;
@@ -34,8 +36,10 @@ export async function eventually<T>(
       if (error instanceof AbortPolling) throw error;
       last = error;
     }
-    const pauseMs = Math.min(waitedMs() * PAUSE_SHARE, MAX_POLL_INTERVAL_MS);
-    await new Promise((resolve) => setTimeout(resolve, Math.max(pauseMs, minIntervalMs)));
+    const backoffMs = Math.min(waitedMs() * PAUSE_SHARE, MAX_POLL_INTERVAL_MS);
+    // A slow probe, such as one that starts a process, runs for at most half of the time.
+    const restMs = Math.min(performance.now() - probeStartMs, MAX_REST_MS);
+    await new Promise((resolve) => setTimeout(resolve, Math.max(backoffMs, restMs, minIntervalMs)));
   }
   throw new Error(`condition not met within ${HANG_MS / 1000} s: ${description}`, { cause: last });
 }
