@@ -8,7 +8,7 @@ import { parseEnv } from 'node:util';
 import { makeFolder } from '../node/agent/data-dir.ts';
 import { AbortPolling, eventually } from '../shared/testing/eventually.ts';
 import { freePorts as takePorts } from '../shared/testing/ports.ts';
-import { requestJson, requestText } from '../test/request.ts';
+import { requestJson, requestText } from '../shared/testing/request.ts';
 import {
   AgentMember,
   type Build,

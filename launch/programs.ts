@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { freePorts as takePorts } from '../shared/testing/ports.ts';
+import { requestText } from '../shared/testing/request.ts';
 
 export const AGENT_PROGRAM = fileURLToPath(new URL('../dist/node/main.js', import.meta.url));
 export const GATEWAY_PROGRAM = fileURLToPath(new URL('../dist/gateway/server.js', import.meta.url));
@@ -57,18 +58,13 @@ export async function freePorts(count: number): Promise<(index: number) => Agent
   };
 }
 
-/** Returns undefined on any failure, including a non-2xx status. */
-export async function fetchJson<T>(url: string): Promise<T | undefined> {
-  try {
-    const response = await fetch(url, {
-      headers: operatorHeaders(),
-      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
-    });
-    return response.ok ? ((await response.json()) as T) : undefined;
-  } catch {
-    // The process is not listening yet.
-    return undefined;
-  }
+/** Returns undefined on any failure, including a status other than 200. */
+export function fetchJson<T>(url: string): Promise<T | undefined> {
+  const options = { headers: operatorHeaders(), signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) };
+  // The process may not be listening yet.
+  return requestText(url, options)
+    .then((text) => JSON.parse(text) as T)
+    .catch(() => undefined);
 }
 
 /** The credentials for a secured test cluster, from PROCONSUL_OPERATOR_TOKEN. */

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { startCluster } from '../../launch/local-cluster.ts';
 import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { request } from '../request.ts';
+import { request } from '../../shared/testing/request.ts';
 
 // Without client agents, the killed leader also holds a third of the services.
 test.each([1, 0])('no registration or deregistration fails with %i client agents', async (clients) => {

@@ -9,12 +9,12 @@ import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
+import { requestText } from '../../shared/testing/request.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { startTestGateway, type TestGateway } from '../e2e/gateway-process.ts';
 import { startPrometheusWith } from '../e2e/prometheus.ts';
 import { createToken, useSecuredCluster } from '../e2e/security.ts';
 import { findConsul, findConsulExporter, findPrometheus, hasTool } from '../e2e/tools.ts';
-import { requestText } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';
 
 useSecuredCluster();

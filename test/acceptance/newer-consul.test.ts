@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { request } from '../../shared/testing/request.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
 import { createToken, useSecuredCluster } from '../e2e/security.ts';
-import { request } from '../request.ts';
 
 useSecuredCluster();
 const folder = temporaryFolder();

@@ -4,8 +4,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { configEntrySchema } from '../../shared/model/config-entry.ts';
 import { CONFIG_ENTRY_FIELDS } from '../../shared/model/config-entry-fields.ts';
+import { request } from '../../shared/testing/request.ts';
 import { startTarget, type Target, UNEXPECTED } from '../fuzz/target.ts';
-import { request } from '../request.ts';
 
 let target: Target;
 beforeAll(async () => {

@@ -4,10 +4,10 @@ import { Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { request } from '../../shared/testing/request.ts';
 import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
 import { startTestGateway, type TestGateway } from '../e2e/gateway-process.ts';
 import { createToken, putJson, useSecuredCluster } from '../e2e/security.ts';
-import { request } from '../request.ts';
 import { TOKENS } from '../secured-config.ts';
 
 useSecuredCluster({ httpThreads: true });

@@ -9,10 +9,10 @@ import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { AGENT_PROGRAM, freePorts, portFlags } from '../../launch/programs.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { requestJson } from '../../shared/testing/request.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { documentedCommands } from '../e2e/documented-commands.ts';
 import { releaseBuild } from '../releases.ts';
-import { requestJson } from '../request.ts';
 
 /** Machine 0 is the server. The others are clients, all named `client`. */
 const [SERVER, CLIENT, OTHER] = [0, 1, 2];

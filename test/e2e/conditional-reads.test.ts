@@ -2,7 +2,7 @@
 
 import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { requestText } from '../request.ts';
+import { requestText } from '../../shared/testing/request.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 
 const ROOT = '10000000-0000-4000-8000-000000000001';

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { LocalCluster } from '../../launch/local-cluster.ts';
 import { fetchJson, freePorts } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { request } from '../request.ts';
+import { request } from '../../shared/testing/request.ts';
 import { type Prometheus, startPrometheus } from './prometheus.ts';
 import { allowAnonymousDiscovery, startSecuredCluster, useSecuredCluster } from './security.ts';
 import { dig, findPrometheus, hasTool } from './tools.ts';

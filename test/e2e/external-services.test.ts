@@ -9,7 +9,7 @@ import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { requestJson } from '../request.ts';
+import { requestJson } from '../../shared/testing/request.ts';
 import { TOKENS } from '../secured-config.ts';
 
 const EXTERNAL = 'node-meta=external-node:true&node-meta=external-probe:true';

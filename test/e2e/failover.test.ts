@@ -5,7 +5,7 @@ import type { LocalCluster } from '../../launch/local-cluster.ts';
 import type { AgentMember } from '../../launch/member.ts';
 import { fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { requestText } from '../request.ts';
+import { requestText } from '../../shared/testing/request.ts';
 import { pace } from '../timing.ts';
 import { startSecuredCluster, useSecuredCluster } from './security.ts';
 

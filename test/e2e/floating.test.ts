@@ -8,7 +8,7 @@ import type { AgentMember } from '../../launch/member.ts';
 import { startProcess } from '../../launch/process.ts';
 import { AGENT_PROGRAM, fetchJson } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { request } from '../request.ts';
+import { request } from '../../shared/testing/request.ts';
 import { TOKENS } from '../secured-config.ts';
 import { startSecuredCluster, useSecuredCluster } from './security.ts';
 

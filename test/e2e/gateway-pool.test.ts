@@ -8,7 +8,7 @@ import type { LocalCluster } from '../../launch/local-cluster.ts';
 import type { AgentMember } from '../../launch/member.ts';
 import { fetchJson } from '../../launch/programs.ts';
 import { AbortPolling, eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
-import { request } from '../request.ts';
+import { request } from '../../shared/testing/request.ts';
 import { startSecuredCluster } from './security.ts';
 
 const IDS = Array.from({ length: 20 }, (_, i) => `api-${i}`);

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { freePorts } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { request } from '../request.ts';
+import { request } from '../../shared/testing/request.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { hasTool } from './tools.ts';
 

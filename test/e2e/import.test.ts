@@ -9,7 +9,7 @@ import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { AGENT_PROGRAM, freePorts, portFlags } from '../../launch/programs.ts';
 import { STAND_IN_META } from '../../node/cli/commands/migration/placeholder-node.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { requestText } from '../request.ts';
+import { requestText } from '../../shared/testing/request.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { findConsul } from './tools.ts';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { fetchJson } from '../../launch/programs.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
-import { request } from '../request.ts';
+import { request } from '../../shared/testing/request.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 import { dig, hasTool } from './tools.ts';
 

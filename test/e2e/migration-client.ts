@@ -8,7 +8,7 @@ import { existsSync, mkdirSync, rmdirSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { pause, realEnv } from '../../shared/env.ts';
-import { requestText } from '../request.ts';
+import { requestText } from '../../shared/testing/request.ts';
 
 const [name = '', folder = '', token = '', ...services] = process.argv.slice(2);
 const isSet = (flag: string) => existsSync(join(folder, `${name}.${flag}`));

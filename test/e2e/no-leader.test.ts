@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { LocalCluster } from '../../launch/local-cluster.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { request } from '../request.ts';
+import { request } from '../../shared/testing/request.ts';
 import { startSecuredCluster, useSecuredCluster } from './security.ts';
 
 useSecuredCluster({ httpThreads: true });

@@ -9,7 +9,7 @@ import { type JsonSchema, SchemaCollection } from '../../shared/model/api/json-s
 import type { Operation } from '../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { requestJson } from '../request.ts';
+import { requestJson } from '../../shared/testing/request.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { checkSchema, type SchemaCheck } from './schema-check.ts';
 

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type DevAgent, startDevAgent } from '../../launch/dev-agent.ts';
 import { freePorts } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { requestJson } from '../request.ts';
+import { requestJson } from '../../shared/testing/request.ts';
 import { TOKENS } from '../secured-config.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { type Prometheus, startPrometheusWith } from './prometheus.ts';

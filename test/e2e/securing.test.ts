@@ -12,7 +12,7 @@ import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { AGENT_PROGRAM, freePorts, GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { setIn, type Tree } from '../../shared/model/read-tree.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { requestText } from '../request.ts';
+import { requestText } from '../../shared/testing/request.ts';
 import { pace } from '../timing.ts';
 import { cli, temporaryFolder } from './agent-process.ts';
 

@@ -9,7 +9,7 @@ import {
   type Topology,
 } from '../../launch/local-cluster.ts';
 import { ANONYMOUS_ACCESSOR } from '../../shared/model/acl.ts';
-import { requestJson } from '../request.ts';
+import { requestJson } from '../../shared/testing/request.ts';
 import { TOKENS } from '../secured-config.ts';
 
 const plainFetch = globalThis.fetch;

@@ -7,7 +7,7 @@ import { type Change, createClient, valueText } from '../../shared/client/client
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { KvEntry } from '../../shared/model/kv.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { requestText } from '../request.ts';
+import { requestText } from '../../shared/testing/request.ts';
 import { startTestGateway, type TestGateway } from './gateway-process.ts';
 import { startSecuredCluster, useSecuredCluster } from './security.ts';
 

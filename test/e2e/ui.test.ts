@@ -5,7 +5,7 @@ import { startServer, type TestServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startDevAgent } from '../../launch/dev-agent.ts';
 import { startCluster } from '../../launch/local-cluster.ts';
-import { request, requestText } from '../request.ts';
+import { request, requestText } from '../../shared/testing/request.ts';
 import { type Browser, type BrowserPage, startBrowser, violations } from './browser.ts';
 import { FAST_TIMING_FLAGS } from './server-group.ts';
 import { hasTool } from './tools.ts';

@@ -7,7 +7,7 @@ import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GATEWAY_PROGRAM } from '../../launch/programs.ts';
-import { request } from '../request.ts';
+import { request } from '../../shared/testing/request.ts';
 import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 
 const WORKER_BUNDLE = GATEWAY_PROGRAM.replace('server.js', 'worker.js');

@@ -12,7 +12,7 @@ import { LAN_TIMERS } from '../../node/gossip/types.ts';
 import { VERSION_TAG } from '../../node/rpc/server-members.ts';
 import { realEnv } from '../../shared/env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
-import { requestJson } from '../request.ts';
+import { requestJson } from '../../shared/testing/request.ts';
 
 /** The management token's secret. */
 export const SECRET = '5d1f3a60-7c1e-4b52-9d0c-2f7a4e8b1c11';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { request } from '../../request.ts';
+import { request } from '../../../shared/testing/request.ts';
 import { CACHE, runScenario } from './scenario.ts';
 
 const read = async (path: string): Promise<string> => (await request(`http://127.0.0.1:8080/${path}`)).text;

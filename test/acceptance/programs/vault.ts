@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
-import { request } from '../../request.ts';
+import { request } from '../../../shared/testing/request.ts';
 import { runScenario } from './scenario.ts';
 
 const [FIRST, SECOND] = [8200, 8210];
