@@ -229,8 +229,8 @@ function isAcceptable(context: SwimContext, alive: Alive): boolean {
 }
 
 /**
- * A node with the same ID and a newer incarnation may move as soon as it stops responding at its old address. Any other
- * node may take the name once its holder has left or has been dead for long. A responsive holder is never displaced.
+ * A node with the same ID and a newer incarnation may move as soon as its old address is suspected. Any other
+ * node may take the name once its holder has left or has been dead for long.
  */
 function receiveOtherAddress(context: SwimContext, known: SwimNode, alive: Alive): void {
   const id = context.delegate.idOf(known.meta);
