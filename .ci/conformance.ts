@@ -1,5 +1,5 @@
 // Replays the recorded cases against an agent and through a gateway: `conformance.ts RUNNER [agent|gateway] [GROUP...]`.
-// A failed step fails CI unless conformance-differences.json lists it under a case of docs/compatibility.md, as
+// A failed step fails CI unless conformance-differences.json lists it under a case of docs/reference/compatibility.md, as
 // `group/case #1 #2` or `gateway:group/case #1 #2`.
 
 import { spawn } from 'node:child_process';
@@ -25,7 +25,7 @@ const [runner = '', only, ...onlyGroups] = process.argv.slice(2);
 const allGroups = readFileSync(join(ROOT, '.ci/conformance-groups.txt'), 'utf8').trim().split(/\s+/);
 const groups = onlyGroups.length > 0 ? onlyGroups : allGroups;
 const httpGroups = groups.filter((group) => !group.endsWith('cli'));
-const documented = documentedSteps(readFileSync(join(ROOT, 'docs/compatibility.md'), 'utf8'));
+const documented = documentedSteps(readFileSync(join(ROOT, 'docs/reference/compatibility.md'), 'utf8'));
 /** The replayer's line for each step that differs. */
 const explanations = new Map<string, string>();
 
@@ -41,13 +41,16 @@ const undocumented = [
 if (undocumented.length > 0) {
   for (const step of undocumented)
     process.stdout.write(`FAIL ${explanations.get(step.replace(/^gateway:/, '')) ?? step}\n`);
-  process.stdout.write(`differences that docs/compatibility.md does not list: ${undocumented.join(', ')}\n`);
+  process.stdout.write(
+    `differences that docs/reference/compatibility.md does not list: ${undocumented.join(', ')}\n`,
+  );
   process.exitCode = 1;
-} else process.stdout.write('docs/compatibility.md lists every difference\n');
+} else process.stdout.write('docs/reference/compatibility.md lists every difference\n');
 
 function documentedSteps(page: string): ReadonlySet<string> {
   const references = Object.entries(differences).flatMap(([title, listed]) => {
-    if (!page.includes(`\n| ${title} |`)) throw new Error(`docs/compatibility.md has no case "${title}"`);
+    if (!page.includes(`\n| ${title} |`))
+      throw new Error(`docs/reference/compatibility.md has no case "${title}"`);
     return listed.map((reference) => reference.split(' '));
   });
   return new Set(references.flatMap(([name, ...steps]) => steps.map((step) => `${name} ${step}`)));

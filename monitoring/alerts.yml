@@ -8,7 +8,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The cluster has no leader and cannot accept writes.
-          description: Restart servers until quorum is restored. See docs/recovery.md if servers are permanently lost.
+          description: Restart servers until quorum is restored. See docs/operate/recovery.md if servers are permanently lost.
 
       - alert: ProconsulAgentGone
         expr: up{job="proconsul-agents"} == 0
@@ -62,7 +62,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Writes to the disk of {{ $labels.instance }} do not complete.'
-          description: Check the device and the kernel log. If the disk has failed, replace the server; see docs/recovery.md.
+          description: Check the device and the kernel log. If the disk has failed, replace the server; see docs/operate/recovery.md.
 
       - alert: ProconsulSlowDisk
         expr: rate(consul_raft_boltdb_storeLogs_sum[5m]) / rate(consul_raft_boltdb_storeLogs_count[5m]) > 50
@@ -77,7 +77,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
-          description: Replace the certificate and run `proconsul reload`. See docs/security.md.
+          description: Replace the certificate and run `proconsul reload`. See docs/operate/security.md.
 
       - alert: ProconsulManyAgentsFail
         expr: max(increase(consul_serf_member_failed[10m])) > 3
@@ -148,7 +148,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} is running, but no server responds to it.'
-          description: Restart the servers or repair the network. Stored DNS answers expire; see docs/gateway-outages.md.
+          description: Restart the servers or repair the network. Stored DNS answers expire; see docs/gateway/outages.md.
 
       - alert: ProconsulGatewayCannotReachAgent
         expr: proconsul_gateway_unreachable_agent > 0

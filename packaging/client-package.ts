@@ -17,7 +17,7 @@ const client = createClient({ address: 'http://127.0.0.1:8500' });
 const response = await client.service('api').fetch('/orders');
 \`\`\`
 
-This is \`proconsul/client\` without the server. The manual is \`docs/client.md\` in the Proconsul repository.
+This is \`proconsul/client\` without the server. The manual is \`docs/reference/client.md\` in the Proconsul repository.
 `;
 
 /** @param root a built checkout @returns the path of the tarball */

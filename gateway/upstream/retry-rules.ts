@@ -1,6 +1,6 @@
 /**
  * Classifies failed attempts by error kind and agent message, following the table in
- * `docs/gateway-routing.md`.
+ * `docs/gateway/routing.md`.
  */
 
 import { errorText, type UpstreamResponse } from '../http/message.ts';

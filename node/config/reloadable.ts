@@ -1,4 +1,4 @@
-/** The settings that a reload applies. The list in docs/configuration.md is generated from this function. */
+/** The settings that a reload applies. The list in docs/reference/configuration.md is generated from this function. */
 
 import type { Config } from './config.ts';
 

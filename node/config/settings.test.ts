@@ -32,7 +32,7 @@ test('no two settings share a key, a flag, or a name in DebugConfig', () => {
 });
 
 /** Regenerate with `vitest run node/config/settings -u`. */
-test('docs/configuration.md lists every key', async () => {
+test('docs/reference/configuration.md lists every key', async () => {
   const rows = (of: Leaf[], row: (leaf: Leaf) => string[]) =>
     of.map((leaf) => `| ${row(leaf).join(' | ')} |\n`).join('');
   const used = leaves.filter((leaf) => notesOf(leaf).withoutEffect === undefined);
@@ -86,7 +86,7 @@ default.
 | Key | Default | Flag | Reason |
 | --- | --- | --- | --- |
 ${rows(ignored, (leaf) => [`\`${leaf.key}\``, defaultsOf(leaf), flagOf(leaf), whyIgnored(notesOf(leaf))])}`;
-  await expect(page).toMatchFileSnapshot(join(ROOT, 'docs/configuration.md'));
+  await expect(page).toMatchFileSnapshot(join(ROOT, 'docs/reference/configuration.md'));
 });
 
 /** The keys whose values `withReloaded` takes from the new configuration. A block that reloads whole is one entry. */

@@ -1,6 +1,6 @@
 /**
  * The schema of the agent's configuration. The file parser, flags and their help, defaults, validation, the
- * `Config` type, `DebugConfig` in `/v1/agent/self` and docs/configuration.md all derive from it.
+ * `Config` type, `DebugConfig` in `/v1/agent/self` and docs/reference/configuration.md all derive from it.
  *
  * To add a key, declare it here and read it where it is needed. A test fails if a key is never read.
  */

@@ -247,7 +247,7 @@ test('owners survive a snapshot restore', async () => {
 });
 
 test('the documented example works with the documented policy', async () => {
-  const page = readFileSync(new URL('../../docs/apply.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/guides/apply.md', import.meta.url), 'utf8');
   const token = await site.token(/```hcl\n(.*?)```/s.exec(page)[1]);
   const keys = file('keys.yaml', /^keys:.*?(?=```)/ms.exec(page)[0]);
   const run = await apply(
@@ -376,7 +376,7 @@ test.skipIf(DISCOVERIES.some(([, program]) => !program)).each(DISCOVERIES)(
     expect(await apply(path, 'sd', '-yes -prune')).toEqual(success('Applied'));
     expect(await apply(path, 'sd', '-check -prune')).toEqual(success('0 to add, 0 to change, 0 to remove'));
     expect(await call('catalog/service/consul')).toHaveLength(3);
-    const page = readFileSync(new URL('../../docs/prometheus.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/guides/prometheus.md', import.meta.url), 'utf8');
     // As for a blackbox exporter, so that any text is a valid target and nothing is contacted but a closed port.
     const probe = `      - { source_labels: [__address__], target_label: instance }
       - { target_label: __address__, replacement: '127.0.0.1:1' }\n`;

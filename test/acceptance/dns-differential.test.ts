@@ -29,7 +29,7 @@ const between = (min: number, max: number) => min + randomInt(random, max - min 
 const OPT_BYTES = 11;
 /** The SRV and AAAA records of an IPv6 instance, with an uncompressed owner. */
 const MAX_INSTANCE_BYTES = 150;
-/** Host names beyond this number get no address records. docs/compatibility.md lists the difference. */
+/** Host names beyond this number get no address records. docs/reference/compatibility.md lists the difference. */
 const MAX_HOSTS_RESOLVED = 32;
 const TYPES = ['A', 'AAAA', 'SRV', 'ANY', 'TXT', 'CNAME', 'MX'];
 
@@ -118,7 +118,7 @@ const sorted = (records: readonly string[]) => [...records].sort().join('\n');
 const withoutSerial = (records: readonly string[]) => sorted(records).replace(/ \d{10} /, ' ');
 const isCut = ({ flags }: PlainAnswer) => flags.includes('TC');
 
-/** Consul resolves a CNAME target to A records even for AAAA. docs/compatibility.md lists the difference. */
+/** Consul resolves a CNAME target to A records even for AAAA. docs/reference/compatibility.md lists the difference. */
 function withoutUnaskedAddresses(answer: PlainAnswer, type: string): PlainAnswer {
   return { ...answer, answers: answer.answers.filter((record) => type !== 'AAAA' || typeOf(record) !== 'A') };
 }

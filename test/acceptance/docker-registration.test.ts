@@ -81,7 +81,8 @@ describe.runIf(canRun)('Docker registration', () => {
     await cluster.init(CURRENT, 1);
     const server = await cluster.agent('server1');
     await server.run(CURRENT);
-    const [, Rules] = /^(service_prefix .*)$/m.exec(readFileSync(join(ROOT, 'docs/docker.md'), 'utf8')) ?? [];
+    const [, Rules] =
+      /^(service_prefix .*)$/m.exec(readFileSync(join(ROOT, 'docs/guides/docker.md'), 'utf8')) ?? [];
     await eventually(() => cluster.call(server, 'acl/policy', { Name: 'web', Rules }));
     const { SecretID: token } = (await cluster.call(server, 'acl/token', {
       Policies: [{ Name: 'web' }],
@@ -262,7 +263,7 @@ describe.runIf(canRun)('Docker registration', () => {
     };
     writeFileSync(join(folder.path, 'stand-ins.yml'), JSON.stringify({ services }));
     expect(await docker('compose config')).not.toContain('/var/run/docker.sock');
-    const [scaleUp, scaleDown] = documentedCommands('docker.md', 'Example: scaling with Compose');
+    const [scaleUp, scaleDown] = documentedCommands('guides/docker.md', 'Example: scaling with Compose');
     const replicas = async () =>
       (await docker('compose ps --quiet web')).split('\n').map((id) => id.slice(0, 12));
     const scraped = async () => {

@@ -162,7 +162,7 @@ test('says that no server responds, even if the token cannot be resolved', async
     const { code, stdout } = await cli(client, 'doctor', `-token=${secret}`);
     expect([code, stdout]).toEqual([
       1,
-      expect.stringMatching(/^no-servers: no server responds .*docs\/recovery.md/s),
+      expect.stringMatching(/^no-servers: no server responds .*docs\/operate\/recovery.md/s),
     ]);
     expect(stdout).not.toContain('no-leader');
   }

@@ -13,7 +13,7 @@ import { compileWithTypeScript5 } from './typescript-5.ts';
 const ROOT = join(import.meta.dirname, '../..');
 const TOKEN = '0b6f3c1e-52d4-4a7b-8e19-7c3a5d9f2e40';
 const [, EXAMPLE = ''] =
-  /```ts\n(.*?)```/s.exec(readFileSync(join(ROOT, 'docs/gateway-library.md'), 'utf8')) ?? [];
+  /```ts\n(.*?)```/s.exec(readFileSync(join(ROOT, 'docs/gateway/library.md'), 'utf8')) ?? [];
 
 const folder = temporaryFolder();
 let agent: TestAgent;

@@ -1,4 +1,4 @@
-/** The install commands of docs/install.md, run outside the checkout. They install the last commit, not the work tree. */
+/** The install commands of docs/start/install.md, run outside the checkout. They install the last commit, not the work tree. */
 
 import { execFile } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -56,7 +56,7 @@ describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('in
   const clone = join(parent, 'proconsul');
   const prefix = join(folder.path, 'global');
   const project = createProject('my files 项目/project');
-  const [fromCheckout = '', fromTarball = '', fromGit = ''] = documentedCommands('install.md', 'npm');
+  const [fromCheckout = '', fromTarball = '', fromGit = ''] = documentedCommands('start/install.md', 'npm');
   /** Runs commands with the defaults of npm 12, which blocks install scripts and git dependencies. */
   const shell = async (cwd: string, commands: string) => {
     const variables = `PATH="${await npmTool('npm@12.2.3')}:$PATH" npm_config_prefix="${prefix}" REPOSITORY="${pathToFileURL(ROOT)}"`;

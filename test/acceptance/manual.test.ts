@@ -16,13 +16,13 @@ import { canUseNamespaces } from '../e2e/tools.ts';
 import { TUNING_VARIABLES } from '../tuning.ts';
 
 const PAGES = [
-  'concepts.md',
-  'kv.md',
-  'filters.md',
-  'prepared-queries.md',
-  'watches.md',
-  'acl-rules.md',
-  'http-api.md',
+  'start/concepts.md',
+  'guides/kv.md',
+  'guides/filters.md',
+  'guides/prepared-queries.md',
+  'guides/watches.md',
+  'reference/acl-rules.md',
+  'reference/http-api.md',
 ];
 const END_OF_EXAMPLE = '-- end of example --';
 /** Where `.ci/run` installs `jq`. */
@@ -66,7 +66,7 @@ test('the watches of watches.md call their handlers after a reload', async () =>
   await cluster.call(gateway, 'agent/service/register', { ID: 'web-2', Name: 'web', Address: '10.0.0.8' });
   const upstreams = join(cluster.folder, 'upstreams.json');
   writeProgram('update-upstreams', `cat > "${upstreams}"`);
-  const [, watches] = /^```hcl\n(.*?)^```/ms.exec(documentedPage('watches.md'));
+  const [, watches] = /^```hcl\n(.*?)^```/ms.exec(documentedPage('guides/watches.md'));
   writeFileSync(
     watchesFile,
     watches
@@ -81,7 +81,7 @@ test('the watches of watches.md call their handlers after a reload', async () =>
 
 test('the common policies of acl-rules.md suffice for their tasks', async () => {
   const callerFor = async (task: string, machine: Member) => {
-    const row = documentedPage('acl-rules.md').split(`\n| ${task}`)[1];
+    const row = documentedPage('reference/acl-rules.md').split(`\n| ${task}`)[1];
     const Rules = /\| `(.*)` \|/.exec(row)[1].replace('n7', server.name);
     const { ID } = await cluster.call(server, 'acl/policy', { Name: crypto.randomUUID(), Rules });
     const { SecretID } = await cluster.call(server, 'acl/token', { Policies: [{ ID }] });
@@ -108,8 +108,8 @@ test('the common policies of acl-rules.md suffice for their tasks', async () => 
 test.runIf(canUseNamespaces())(
   'the one-machine trial is secured, serves DNS and gains a datacenter',
   async () => {
-    const [trial] = documentedCommands('security.md', 'Creating a secured cluster');
-    const [datacenter] = documentedCommands('datacenters.md', 'Trying it on one machine');
+    const [trial] = documentedCommands('operate/security.md', 'Creating a secured cluster');
+    const [datacenter] = documentedCommands('operate/datacenters.md', 'Trying it on one machine');
     const script = `ip link set lo up
     ${trial}
     until proconsul services register -name web -address 10.0.0.7; do sleep 0.2; done
@@ -142,7 +142,7 @@ function writeProgram(name: string, script: string) {
 
 /** Runs code blocks in one shell, after the manual's setup, and returns the output of each. */
 async function run(blocks: readonly string[]): Promise<string[]> {
-  const [setup] = documentedCommands('concepts.md', 'Running the examples');
+  const [setup] = documentedCommands('start/concepts.md', 'Running the examples');
   const script = setup + blocks.map((block) => `${block}echo '${END_OF_EXAMPLE}'\n`).join('');
   const { stdout } = await promisify(execFile)(
     'bash',

@@ -1,4 +1,4 @@
-/** Runs the configurations in docs/integrations.md with the real programs, which `.ci/run` installs. */
+/** Runs the configurations in docs/guides/integrations.md with the real programs, which `.ci/run` installs. */
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -92,7 +92,7 @@ test.each(Object.keys(RELEASES).slice(3))('types inferred from the functions of 
   expect(compile({ proconsul: ROOT, released: root }, inferringProgram(root))).toBe('');
 });
 
-test('the inferring program finds the break of 0.4.0 that docs/upgrading.md names', () => {
+test('the inferring program finds the break of 0.4.0 that docs/operate/upgrading.md names', () => {
   const [released, proconsul] = ['0.3.0', '0.4.0'].map((version) => releaseBuild(version).root);
   expect(compile({ proconsul: released, released }, inferringProgram(released))).toBe('');
   expect(compile({ proconsul, released }, inferringProgram(released))).toMatch(

@@ -1,4 +1,4 @@
-/** Upgrades real builds of earlier releases as docs/upgrading.md describes. */
+/** Upgrades real builds of earlier releases as docs/operate/upgrading.md describes. */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -124,7 +124,7 @@ test('a 0.1.0 cluster is refused a rolling upgrade, and works after all agents r
 
 /** Runs the documented loop in bash. Its `ssh … systemctl restart` calls `restart` with the server's number. */
 async function followRunbook(cluster, agent, restart) {
-  const [, loop] = documentedCommands('upgrading.md', 'Rolling upgrade');
+  const [, loop] = documentedCommands('operate/upgrading.md', 'Rolling upgrade');
   const functions = 'proconsul() { "$NODE" "$PROGRAM" "$@"; }; ssh() { echo "ssh $*"; read -r; }';
   const env = {
     ...process.env,

@@ -1,4 +1,4 @@
-/** Runs the commands of docs/datacenters.md and docs/rotation.md on one installation, the rotations under load. */
+/** Runs the commands of docs/operate/datacenters.md and docs/operate/rotation.md on one installation, the rotations under load. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
@@ -70,7 +70,7 @@ describe.runIf(canUseNamespaces())('the runbooks', () => {
 
   beforeAll(async () => {
     machines = new Machines();
-    const [init, start, verify] = documentedCommands('operations.md', 'Day one');
+    const [init, start, verify] = documentedCommands('operate/operations.md', 'Day one');
     await run(init + start);
     await install(CLIENT, '/etc/proconsul/client');
     await install(GATEWAYS.dc1, '/etc/proconsul/gateway');
@@ -83,18 +83,18 @@ describe.runIf(canUseNamespaces())('the runbooks', () => {
   afterAll(() => machines?.[Symbol.dispose]());
 
   test('agents serve renewed certificates', async () => {
-    await run(documentedCommands('rotation.md', 'Preparation').join(''));
+    await run(documentedCommands('operate/rotation.md', 'Preparation').join(''));
     const served = () =>
       operate(
         `curl -sS --cacert $CONSUL_CACERT -o /dev/null -w '%{certs}' https://10.0.0.2:8501/v1/status/leader`,
       );
     const before = await served();
-    await run(documentedCommands('rotation.md', 'Renewing certificates').join(''));
+    await run(documentedCommands('operate/rotation.md', 'Renewing certificates').join(''));
     expect(await served()).not.toBe(before);
   });
 
   test('a second datacenter joins, replicates ACLs and denies anonymous requests', async () => {
-    const [token, init, start, verify] = documentedCommands('datacenters.md', 'Adding a datacenter');
+    const [token, init, start, verify] = documentedCommands('operate/datacenters.md', 'Adding a datacenter');
     await run(token + init + start);
     await install('10.0.1.4', '/etc/proconsul/dc2/client');
     await install(GATEWAYS.dc2, '/etc/proconsul/dc2/gateway');
@@ -120,7 +120,7 @@ describe.runIf(canUseNamespaces())('the runbooks', () => {
   test('the CA is replaced without a failed request', async () => {
     await operate('cp consul-agent-ca.pem ../retired.pem');
     await underLoad(async () => {
-      for (const step of documentedCommands('rotation.md', 'Rotating the CA')) await operate(step);
+      for (const step of documentedCommands('operate/rotation.md', 'Rotating the CA')) await operate(step);
     });
     await expect(operate('proconsul members -ca-file ../retired.pem')).rejects.toThrow(/certificate/);
     const current = await operate('cat consul-agent-ca.pem');
@@ -132,7 +132,7 @@ describe.runIf(canUseNamespaces())('the runbooks', () => {
   });
 
   test('the gossip key is replaced without a failed request, and an agent that missed it is repaired', async () => {
-    const [generate, ...steps] = documentedCommands('rotation.md', 'Rotating the gossip key');
+    const [generate, ...steps] = documentedCommands('operate/rotation.md', 'Rotating the gossip key');
     const repair = steps.pop();
     await operate(`ssh root@${CLIENT} systemctl stop proconsul; sed -i '/^${CLIENT} /d' machines`);
     await untilServing();

@@ -170,7 +170,9 @@ test.concurrent('the runbook restores a cluster whose init files are lost', asyn
   await site.shell(`. /etc/proconsul/env; proconsul kv put saved yes; ${SAVE}`);
   await Promise.all([SERVER, CLIENT].map(site.destroy));
   await deploy(site);
-  await site.shell(documentedCommands('backups.md', 'Restoring without the original files').join('\n'));
+  await site.shell(
+    documentedCommands('operate/backups.md', 'Restoring without the original files').join('\n'),
+  );
   await site.expectWorking(CLIENT);
   expect(await site.call(CLIENT, 'GET', 'kv/saved')).toMatchObject([{ Value: btoa('yes') }]);
   for (const token of ['$GATEWAY_TOKEN', '$(cat /etc/proconsul/discovery.token)']) {

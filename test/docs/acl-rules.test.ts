@@ -1,4 +1,4 @@
-/** Generates the tables of docs/acl-rules.md from the parser and the authorizer. Update them with `npx vitest run test/docs -u`. */
+/** Generates the tables of docs/reference/acl-rules.md from the parser and the authorizer. Update them with `npx vitest run test/docs -u`. */
 
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
@@ -6,7 +6,7 @@ import { createAuthorizer } from '../../node/acl/authorizer.ts';
 import { isSingle, parseRules, RULE_RESOURCES } from '../../node/acl/rules.ts';
 import { code, withTable } from './markdown.ts';
 
-const PAGE = '../../docs/acl-rules.md';
+const PAGE = '../../docs/reference/acl-rules.md';
 
 /** What each resource is named by, what `read` allows and what `write` adds. */
 const MEANINGS = {
@@ -50,7 +50,7 @@ const MEANINGS = {
 
 const EXAMPLE_KEYS = ['other', 'app/port', 'app/secret/password', 'app/secret/public'];
 
-test('docs/acl-rules.md lists every resource, and its precedence example is what the authorizer decides', async () => {
+test('docs/reference/acl-rules.md lists every resource, and its precedence example is what the authorizer decides', async () => {
   expect(Object.keys(MEANINGS)).toEqual(RULE_RESOURCES);
   const page = readFileSync(new URL(PAGE, import.meta.url), 'utf8');
   const [, example] = /^```hcl\n(.*?)^```/ms.exec(page);

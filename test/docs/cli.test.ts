@@ -1,11 +1,11 @@
-/** Generates docs/cli.md. Update it with `npx vitest run test/docs -u`. */
+/** Generates docs/reference/cli.md. Update it with `npx vitest run test/docs -u`. */
 
 import { expect, test } from 'vitest';
 import { loadCommand } from '../../node/cli/command.ts';
 import { rootCommand } from '../../node/cli/root.ts';
 import { code, table } from './markdown.ts';
 
-test('docs/cli.md lists every command and flag', async () => {
+test('docs/reference/cli.md lists every command and flag', async () => {
   const commands = await commandsOf(rootCommand, []);
   const clientFlags = new Map(
     commands.flatMap((each) => each.clientFlags ?? []).map((flag) => [flag.name, flag]),
@@ -26,7 +26,9 @@ ${table(['Command', 'Description'], index)}
 ## HTTP API options
 
 ${flagTable(common)}
-${commands.map((command) => section(command, common)).join('\n')}`).toMatchFileSnapshot('../../docs/cli.md');
+${commands.map((command) => section(command, common)).join('\n')}`).toMatchFileSnapshot(
+    '../../docs/reference/cli.md',
+  );
 });
 
 async function commandsOf(group, parent) {

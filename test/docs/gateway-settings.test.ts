@@ -1,9 +1,9 @@
-/** Generates docs/gateway-settings.md. Update it with `npx vitest run test/docs/gateway-settings -u`. */
+/** Generates docs/reference/gateway-settings.md. Update it with `npx vitest run test/docs/gateway-settings -u`. */
 
 import { expect, test } from 'vitest';
 import { ALL_SETTINGS, type Scope, type Setting } from '../../gateway/settings.ts';
 
-test('docs/gateway-settings.md lists every setting', async () => {
+test('docs/reference/gateway-settings.md lists every setting', async () => {
   const aliases = ALL_SETTINGS.filter(({ alias }) => alias !== undefined).map(({ flags, variables }) =>
     row(`${code(flags[1])}, ${code(variables[1])}`, `${code(flags[0])}, ${code(variables[0])}`),
   );
@@ -15,12 +15,12 @@ explanation and exits with status 2. It logs a warning for a setting that cannot
 
 ## All runtimes
 
-[Cloudflare Workers](gateway-workers.md#configuration) lists the exceptions on that platform.
+[Cloudflare Workers](../gateway/workers.md#configuration) lists the exceptions on that platform.
 
 ${table('all')}
 ## Node.js
 
-For the standalone gateway and the [library](gateway-library.md) on Node.js. Only the standalone gateway handles signals.
+For the standalone gateway and the [library](../gateway/library.md) on Node.js. Only the standalone gateway handles signals.
 
 ${table('node')}
 ## Standalone gateway
@@ -30,7 +30,7 @@ ${table('server')}
 
 | Alias | Setting |
 | --- | --- |
-${aliases.join('')}`).toMatchFileSnapshot('../../docs/gateway-settings.md');
+${aliases.join('')}`).toMatchFileSnapshot('../../docs/reference/gateway-settings.md');
 });
 
 function table(scope: Scope): string {

@@ -1,4 +1,4 @@
-/** Generates docs/http-api.md. Update it with `npx vitest run test/docs -u`. */
+/** Generates docs/reference/http-api.md. Update it with `npx vitest run test/docs -u`. */
 
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
@@ -25,7 +25,7 @@ const WITH_NESTED_FIELDS = [
 const referenced = ({ $ref }) => $ref?.split('/').at(-1);
 const membersOf = ({ oneOf, anyOf }) => oneOf ?? anyOf ?? [];
 
-test('docs/http-api.md lists every endpoint, parameter and object', async () => {
+test('docs/reference/http-api.md lists every endpoint, parameter and object', async () => {
   const operations = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, operation]) => ({ ...operation, method, path })),
   );
@@ -51,12 +51,12 @@ Agents and gateways serve Consul 1.16.4's API; [compatibility.md](compatibility.
 endpoints are served by gateways. \`/openapi.json\` has the complete schemas, including nested objects.
 
 Send the ACL token as \`X-Consul-Token\` or \`Authorization: Bearer\`. Errors have a plain-text body. Endpoints that accept
-\`index\` support [blocking queries](concepts.md#blocking-queries) and return these headers:
+\`index\` support [blocking queries](../start/concepts.md#blocking-queries) and return these headers:
 
 ${table(['Header', 'Description'], headers)}
 ## Endpoints
 
-The examples use [\`$API\` and \`$AUTH\`](concepts.md#running-the-examples), and build on each other.
+The examples use [\`$API\` and \`$AUTH\`](../start/concepts.md#running-the-examples), and build on each other.
 
 ${groups.join('\n')}
 ## Query parameters
@@ -65,7 +65,7 @@ ${table(['Name', 'Type', 'Description'], parameters.sort())}
 ## Objects
 
 ${Object.entries(components.schemas).map(objectSection).join('\n')}`).toMatchFileSnapshot(
-    '../../docs/http-api.md',
+    '../../docs/reference/http-api.md',
   );
 });
 

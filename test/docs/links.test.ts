@@ -1,7 +1,7 @@
 /** Relative links, anchors and source paths in the documentation resolve, and release numbers stay in their pages. */
 
 import { existsSync, globSync, readFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { expect, test } from 'vitest';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -25,13 +25,13 @@ test("the manual's index links to every page", () => {
   const text = proseOf(index);
   expect(
     PAGES.filter(
-      (page) => dirname(page) === 'docs' && page !== index && !text.includes(`(${basename(page)}`),
+      (page) => page.startsWith('docs/') && page !== index && !text.includes(`(${relative('docs', page)}`),
     ),
   ).toEqual([]);
 });
 
 test('only the pages about upgrades and storage name a release', () => {
-  const allowed = ['CHANGELOG.md', 'docs/upgrading.md', 'docs/storage.md'];
+  const allowed = ['CHANGELOG.md', 'docs/operate/upgrading.md', 'docs/internals/storage.md'];
   const releases = captures(proseOf('CHANGELOG.md'), /^## \[?(\d+\.\d+\.\d+)/gm);
   expect(releases).toContain('0.3.0');
   const mentions = PAGES.filter((page) => !allowed.includes(page)).flatMap((page) =>

@@ -1,4 +1,4 @@
-/** Generates docs/metrics.md from the agent's and gateway's metric definitions, and compares them with Consul's. */
+/** Generates docs/reference/metrics.md from the agent's and gateway's metric definitions, and compares them with Consul's. */
 
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,12 +11,12 @@ import type { MetricDefinition } from '../../node/lib/metrics.ts';
 const ROOT = join(import.meta.dirname, '../..');
 
 /** Update the page with `npx vitest run test/docs -u`. */
-test('docs/metrics.md lists every metric', async () => {
+test('docs/reference/metrics.md lists every metric', async () => {
   const agent = (await agentMetrics()).sort((a, b) => (a.name < b.name ? -1 : 1));
   expect(new Set(agent.map(({ name }) => name)).size).toBe(agent.length);
   const page = `# Metrics
 
-The metrics of agents and gateways. [monitoring.md](monitoring.md#metrics) explains how to export them.
+The metrics of agents and gateways. [monitoring.md](../operate/monitoring.md#metrics) explains how to export them.
 
 ## Agents
 
@@ -45,7 +45,7 @@ ${gatewayFamilies()
     row(`\`${name}\``, label && `\`${label}\``, kind === 'sum' ? 'counter' : kind, unit, help),
   )
   .join('')}`;
-  await expect(page).toMatchFileSnapshot(join(ROOT, 'docs/metrics.md'));
+  await expect(page).toMatchFileSnapshot(join(ROOT, 'docs/reference/metrics.md'));
 });
 
 test("each of Consul's metrics is exported with its type, or listed with its replacement", async () => {
@@ -60,7 +60,8 @@ test("each of Consul's metrics is exported with its type, or listed with its rep
     ...PROCESS_METRICS,
   ].map(([name, type]) => ({ name: pattern(name), type }));
   const typeOf = (name: string) => exported.find((each) => each.name.test(name))?.type;
-  const table = /^### Metrics$.*?^\| ---.*?\n(.*?)\n\n/ms.exec(read('docs/compatibility.md'))?.[1] ?? '';
+  const table =
+    /^### Metrics$.*?^\| ---.*?\n(.*?)\n\n/ms.exec(read('docs/reference/compatibility.md'))?.[1] ?? '';
   const rows = table.split('\n').map((line) => line.split('|').slice(1).map(codeIn));
   const listed = rows.flatMap(([names]) => names).map(pattern);
   const recorded = [...read('test/docs/consul-metrics.txt').matchAll(/^(?:consul_)?(\S+) (\w+)$/gm)];

@@ -37,9 +37,9 @@ const BUILD_ARGS = { BASE_IMAGE: 'stand-in', HTTPS_PROXY: `http://${HOST_ADDRESS
 
 const PROMETHEUS = join(ROOT, '.cache/conda/prometheus/bin/prometheus');
 
-const [, cluster = '', profiles = '', restartAndDown = ''] = documentedCommands('local-cluster.md');
+const [, cluster = '', profiles = '', restartAndDown = ''] = documentedCommands('start/local-cluster.md');
 const [restart, down] = restartAndDown.split('\n');
-const [walkThrough = ''] = documentedCommands('walk-through.md');
+const [walkThrough = ''] = documentedCommands('start/walk-through.md');
 const register = walkThrough.replace(/\{.*\}/s, (json) => json.replaceAll('127.0.0.1', 'gateway'));
 
 const FUNCTIONS = `

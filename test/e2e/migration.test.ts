@@ -1,5 +1,5 @@
 /**
- * Migrates a secured Consul cluster with the commands of docs/moving-from-consul.md, while three machines look up
+ * Migrates a secured Consul cluster with the commands of docs/guides/moving-from-consul.md, while three machines look up
  * every service and two contend for a lock.
  */
 
@@ -29,7 +29,7 @@ const [
   back,
   keysBack,
   finish,
-] = documentedCommands('moving-from-consul.md');
+] = documentedCommands('guides/moving-from-consul.md');
 
 const MACHINES = ['m1', 'm2', 'm3'];
 const HOSTS = ['old', 'new', ...MACHINES];

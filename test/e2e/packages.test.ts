@@ -1,6 +1,6 @@
 /**
- * Installs the output of `npm run package` on minimal Debian systems and operates it as docs/operations.md
- * and docs/moving-from-consul.md describe.
+ * Installs the output of `npm run package` on minimal Debian systems and operates it as docs/operate/operations.md
+ * and docs/guides/moving-from-consul.md describe.
  */
 
 import { execFile, spawn } from 'node:child_process';
@@ -39,11 +39,14 @@ const localize = (text: string) =>
     .replaceAll(/\b10\.0\.0\.(\d)/g, (_, n: string) => address(Number(n)))
     .replaceAll('10.0.0.$n', address(0).replace(/0$/, '$n'));
 
-const [init = '', toServers = '', verifyCommands = ''] = documentedCommands('operations.md', 'Day one').map(
+const [init = '', toServers = '', verifyCommands = ''] = documentedCommands(
+  'operate/operations.md',
+  'Day one',
+).map(localize);
+const [cron = '', rehearsal = ''] = documentedCommands('operate/backups.md').map(localize);
+const [install = '', restarts = ''] = documentedCommands('operate/upgrading.md', 'Rolling upgrade').map(
   localize,
 );
-const [cron = '', rehearsal = ''] = documentedCommands('backups.md').map(localize);
-const [install = '', restarts = ''] = documentedCommands('upgrading.md', 'Rolling upgrade').map(localize);
 const [, backup = ''] = /^[\d*/ ]+ root (.*)$/m.exec(cron) ?? [];
 const forClient = (text: string) => text.replace('1 2 3', `${CLIENT}`).replaceAll('server$n', 'client');
 const forGateway = (text: string) =>

@@ -34,7 +34,7 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network na
   };
 
   const followWalkThrough = async () => {
-    const [register = '', lookUp = ''] = documentedCommands('walk-through.md');
+    const [register = '', lookUp = ''] = documentedCommands('start/walk-through.md');
     shell(register);
     await eventually(() => /\sSRV\s+1 10 8500 /.test(shell(lookUp)), 'the healthy instance in DNS');
   };

@@ -1,5 +1,5 @@
 /**
- * Follows docs/security.md to enable ACLs and gossip encryption on a running cluster under continuous load.
+ * Follows docs/operate/security.md to enable ACLs and gossip encryption on a running cluster under continuous load.
  */
 
 import { execFile } from 'node:child_process';
@@ -16,7 +16,7 @@ import { requestText } from '../../shared/testing/request.ts';
 import { pace } from '../timing.ts';
 import { cli, temporaryFolder } from './agent-process.ts';
 
-const page = readFileSync(join(import.meta.dirname, '../../docs/security.md'), 'utf8');
+const page = readFileSync(join(import.meta.dirname, '../../docs/operate/security.md'), 'utf8');
 const section = /^## Securing a running cluster\n(.*?)^## /ms.exec(page)?.[1] ?? '';
 const [makeTokens = '', giveToken = ''] = [...section.matchAll(/^```sh\n(.*?)^```/gms)].map(
   ([, text]) => text,

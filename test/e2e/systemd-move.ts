@@ -13,7 +13,7 @@ import type { SystemdMachine } from './systemd-machine.ts';
 const APP_TOKEN = '22222222-2222-2222-2222-222222222222';
 const FAILING = { TCP: '127.0.0.1:1', Interval: '1s' };
 /** The manual's commands that let Proconsul read Consul's key. */
-const [, SHARE_KEY = ''] = /`(usermod [^`]+)`/.exec(documentedPage('moving-from-consul.md')) ?? [];
+const [, SHARE_KEY = ''] = /`(usermod [^`]+)`/.exec(documentedPage('guides/moving-from-consul.md')) ?? [];
 
 const unit = (
   dependencies: string,

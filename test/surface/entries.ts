@@ -110,6 +110,6 @@ function* httpApi(): Generator<Entry> {
 
 /** The page is generated from the metric definitions, and test/docs/metrics.test.ts keeps it current. */
 function metrics(): Entry[] {
-  const page = readFileSync(join(ROOT, 'docs/metrics.md'), 'utf8');
+  const page = readFileSync(join(ROOT, 'docs/reference/metrics.md'), 'utf8');
   return [...page.matchAll(/^\| `([^`]+)`/gm)].map(([, name]) => [`metric ${name}`]);
 }

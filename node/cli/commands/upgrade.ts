@@ -123,7 +123,7 @@ function nextOf(servers: readonly Server[], own: string): Server | undefined {
   return old.find(({ Status }) => Status !== 'leader') ?? old[0];
 }
 
-/** A release can read the data of the previous release (docs/storage.md). */
+/** A release can read the data of the previous release (docs/internals/storage.md). */
 function isSkipping(from: string, to: string): boolean {
   const [oldMajor = 0, oldMinor = 0] = from.split('.').map(Number);
   const [major = 0, minor = 0] = to.split('.').map(Number);

@@ -68,7 +68,7 @@ export function requestIdOf(text: string): RequestId {
   const id = parseRequestId(text);
   if (id === undefined)
     throw badRequest(
-      `${REQUEST_ID_HEADER} must be SESSION.SEQUENCE.SETTLED, as described in docs/gateway-routing.md`,
+      `${REQUEST_ID_HEADER} must be SESSION.SEQUENCE.SETTLED, as described in docs/gateway/routing.md`,
     );
   return id;
 }

@@ -70,7 +70,7 @@ export function sinceConsul116(ports: Ports): Listed[] {
   ];
 }
 
-/** The cases in docs/compatibility.md. */
+/** The cases in docs/reference/compatibility.md. */
 export function differences(ports: Ports): Listed[] {
   const origin = `http://127.0.0.1:${ports.raw}`;
   const chunked = `${OK}Transfer-Encoding: chunked\r\n`;

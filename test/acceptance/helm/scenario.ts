@@ -1,5 +1,5 @@
 /**
- * Follows docs/kubernetes.md on a real node. `helm.test.ts` runs it in isolation, with the image archive and the chart
+ * Follows docs/operate/kubernetes.md on a real node. `helm.test.ts` runs it in isolation, with the image archive and the chart
  * of 0.4.0 as arguments.
  */
 
@@ -18,7 +18,7 @@ import { components, render, restartDns, sh, startKubernetes, until } from './no
 import { query, startPrometheus } from './prometheus.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
-const PAGE = readFileSync(join(ROOT, 'docs/kubernetes.md'), 'utf8');
+const PAGE = readFileSync(join(ROOT, 'docs/operate/kubernetes.md'), 'utf8');
 const blocks = (language: string): string[] =>
   PAGE.split(`\`\`\`${language}\n`)
     .slice(1)
@@ -26,7 +26,7 @@ const blocks = (language: string): string[] =>
 const [imageValues = '', syncValues = '', ingressValues = '', monitoringValues = ''] = blocks('yaml');
 const [images = '', releasedChart = ''] = process.argv.slice(2);
 const [install = '', connect = '', printAddress = '', upgrade = '', backUp = '', restore = ''] =
-  documentedCommands('kubernetes.md');
+  documentedCommands('operate/kubernetes.md');
 
 const KUBECTL = 'kubectl -n proconsul';
 const SERVERS = `${KUBECTL} get pods -l app.kubernetes.io/component=server`;

@@ -9,7 +9,7 @@ import type { Kubernetes } from './kubernetes-cluster.ts';
 import type { Scenario } from './scenario.ts';
 
 export const DEFAULT_NAMESPACE = '/api/v1/namespaces/default';
-const GUIDE = readFileSync(join(import.meta.dirname, '../../../docs/kubernetes-sync.md'), 'utf8');
+const GUIDE = readFileSync(join(import.meta.dirname, '../../../docs/guides/kubernetes-sync.md'), 'utf8');
 
 /** The guide's first code block in this language. */
 export const documented = (language: string): string =>

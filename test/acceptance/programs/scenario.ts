@@ -1,4 +1,4 @@
-/** A secured cluster and a third-party program, set up as a section of docs/integrations.md describes. */
+/** A secured cluster and a third-party program, set up as a section of docs/guides/integrations.md describes. */
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -128,7 +128,7 @@ async function killLeader({ api, servers, until }: Scenario, during?: () => Prom
 
 /** Writes the section's files. @returns its shell blocks */
 function extractSection(title: string, agent: Member, gateway: Member): string[] {
-  const page = readFileSync(join(ROOT, 'docs/integrations.md'), 'utf8')
+  const page = readFileSync(join(ROOT, 'docs/guides/integrations.md'), 'utf8')
     .replaceAll('127.0.0.1:8500', new URL(agent.url).host)
     .replaceAll('gateway.example:8500', new URL(gateway.url).host)
     .replaceAll(/\w+\.example\b/g, '127.0.0.1');

@@ -367,7 +367,7 @@ describe('doctor', () => {
 });
 
 /** Regenerate with `vitest run node/cli/commands/doctor -u`. */
-test('docs/doctor.md lists every finding', async () => {
+test('docs/reference/doctor.md lists every finding', async () => {
   const rows = FINDINGS.map(({ name, remedy, when }) => `| \`${name}\` | ${when} | ${remedy} |\n`);
   const page = `# \`proconsul doctor\` findings
 
@@ -389,5 +389,5 @@ can read (\`service:read\`).
 | --- | --- | --- |
 | \`${LARGE_SERVICES.name}\` | ${LARGE_SERVICES.when} | ${LARGE_SERVICES.remedy} |
 `;
-  await expect(page).toMatchFileSnapshot(join(import.meta.dirname, '../../../../docs/doctor.md'));
+  await expect(page).toMatchFileSnapshot(join(import.meta.dirname, '../../../../docs/reference/doctor.md'));
 });

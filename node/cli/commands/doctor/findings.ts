@@ -1,4 +1,4 @@
-/** The findings of `doctor`, most severe first. docs/doctor.md is generated from this list. */
+/** The findings of `doctor`, most severe first. docs/reference/doctor.md is generated from this list. */
 
 import {
   type HostBoundService,
@@ -17,7 +17,7 @@ const MEMBER_STATES: Readonly<Record<number, string>> = { [ALIVE]: 'alive', [FAI
 export interface FindingKind {
   /** Stable across releases. */
   readonly name: string;
-  /** The condition as described in docs/doctor.md. */
+  /** The condition as described in docs/reference/doctor.md. */
   readonly when: string;
   readonly remedy: string;
   /** Returns one message per occurrence. */
@@ -44,7 +44,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'no-servers',
     when: 'No server responds to the queried agent or gateway.',
     remedy:
-      "Run `proconsul doctor` on a server. Start the servers if they are down; otherwise check this agent's `retry_join` and its route to their ports 8300 and 8301. If they are lost, see docs/recovery.md.",
+      "Run `proconsul doctor` on a server. Start the servers if they are down; otherwise check this agent's `retry_join` and its route to their ports 8300 and 8301. If they are lost, see docs/operate/recovery.md.",
     find({ members, serverError }) {
       if (serverError === undefined) return [];
       const servers = members
@@ -57,7 +57,7 @@ export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'no-leader',
     when: 'The cluster has no leader and cannot accept writes.',
-    remedy: 'Restart servers until a quorum is available. If they are lost, see docs/recovery.md.',
+    remedy: 'Restart servers until a quorum is available. If they are lost, see docs/operate/recovery.md.',
     find: ({ leader, serverError }) =>
       leader === '' && serverError === undefined
         ? ['the cluster has no leader and cannot accept writes']
@@ -77,7 +77,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'disk-stalled',
     when: 'A write to the Raft log has been pending for two election timeouts, and at least a second.',
     remedy:
-      'Check the device and the kernel log: the server cannot acknowledge writes. If the disk has failed, replace the server. See docs/recovery.md.',
+      'Check the device and the kernel log: the server cannot acknowledge writes. If the disk has failed, replace the server. See docs/operate/recovery.md.',
     find: perAgent(
       (agent) => gauge(agent, 'raft.disk.stalled') === 1 && 'a write to the Raft log does not complete',
     ),
@@ -85,7 +85,7 @@ export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'certificate-ended',
     when: 'A certificate that the agent uses has expired.',
-    remedy: 'Replace the certificate and run `proconsul reload`. See docs/rotation.md.',
+    remedy: 'Replace the certificate and run `proconsul reload`. See docs/operate/rotation.md.',
     find: perAgent((agent) => (certificateLeftS(agent) <= 0 ? 'a certificate has expired' : undefined)),
   },
   {
@@ -118,7 +118,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'importer-stopped',
     when: 'A migration from Consul is in progress, but its importer has stopped, cannot reach a cluster or is a minute behind.',
     remedy:
-      'Run `proconsul import -apply -mirror` again, or check its output: each cluster has outdated instances and keys of the other. See docs/moving-from-consul.md.',
+      'Run `proconsul import -apply -mirror` again, or check its output: each cluster has outdated instances and keys of the other. See docs/guides/moving-from-consul.md.',
     find({ importer }) {
       if (importer === undefined) return [];
       const { failure, migration, silentMs } = importer;
@@ -133,7 +133,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'migration-conflict',
     when: 'The importer cannot copy or delete an object, for example after a write to Consul under a prefix that has moved.',
     remedy:
-      'Stop the writer, then give the item the same value in both clusters or delete it. See docs/moving-from-consul.md.',
+      'Stop the writer, then give the item the same value in both clusters or delete it. See docs/guides/moving-from-consul.md.',
     find: ({ importer }) => capped(importer?.problems ?? []),
   },
   {
@@ -160,7 +160,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'catalog-mismatch',
     when: "A node's ID, address or liveness in the catalog disagrees with gossip.",
     remedy:
-      "If it persists, check the leader's log and make sure that no two agents share a name or node ID. See docs/recovery.md.",
+      "If it persists, check the leader's log and make sure that no two agents share a name or node ID. See docs/operate/recovery.md.",
     find: ({ catalogDrift = [] }) => capped(catalogDrift),
   },
   {
@@ -219,7 +219,8 @@ export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'open-gossip',
     when: 'Gossip is exposed to the network without encryption, so any host can join or eavesdrop.',
-    remedy: 'Set `encrypt` to a key from `proconsul keygen`. For a running cluster, see docs/security.md.',
+    remedy:
+      'Set `encrypt` to a key from `proconsul keygen`. For a running cluster, see docs/operate/security.md.',
     find: perAgent(
       ({ self: { DebugConfig, Stats } }) =>
         Stats.serf_lan?.encrypted === 'false' &&
@@ -252,7 +253,7 @@ export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'certificate-ends',
     when: 'A certificate that the agent uses expires within 30 days.',
-    remedy: 'Replace the certificate and run `proconsul reload`. See docs/rotation.md.',
+    remedy: 'Replace the certificate and run `proconsul reload`. See docs/operate/rotation.md.',
     find: perAgent((agent) => {
       const leftS = certificateLeftS(agent);
       return leftS > 0 && leftS < 30 * DAY_S && `a certificate expires in ${Math.floor(leftS / DAY_S)} days`;

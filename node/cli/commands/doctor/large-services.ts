@@ -11,7 +11,7 @@ export const LARGE_SERVICES = {
   name: 'dns-answer-size',
   when: 'A service has more healthy instances than `dns_config.udp_answer_limit` (3), and the queried agent has `enable_truncate` off. Only the ten largest services are checked.',
   remedy:
-    'This is harmless for clients that need one address. For load balancers that need all, set `dns_config.enable_truncate = true` on agents and in `-dns-config` on gateways, and give HAProxy `accepted_payload_size 8192`. See docs/dns.md.',
+    'This is harmless for clients that need one address. For load balancers that need all, set `dns_config.enable_truncate = true` on agents and in `-dns-config` on gateways, and give HAProxy `accepted_payload_size 8192`. See docs/guides/dns.md.',
 };
 
 /** The agent's `DebugConfig`. Releases before 0.4.0 report only the port. */
