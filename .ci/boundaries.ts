@@ -66,6 +66,10 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 /** Folders that may import from any module. */
 const SPANNING = ['test', 'bench', 'launch', 'packaging', '.ci'];
 
+/** The only production code that may import the input formats and the planner. */
+const APPLY = 'shared/apply/';
+const APPLY_USERS = [APPLY, 'node/cli/commands/apply/', 'gateway/ui/'];
+
 /** Transitive imports of these files may use only Web APIs, as may `shared` outside `shared/node`. */
 const RUNTIME_NEUTRAL_ROOTS = ['gateway/index.ts', 'gateway/adapters/workers/worker.ts'];
 
@@ -111,6 +115,7 @@ for (const [file, text] of files) {
   if (!SPANNING.some((dir) => file.startsWith(`${dir}/`))) {
     checkImports(file, text, isTest);
     if (!isTest) checkGatewayLayer(file);
+    if (!isTest) checkApplyUse(file);
     if (!isTest && !MAY_USE_CLOCK.includes(file))
       forbid(file, text, FORBIDDEN, 'time and randomness come from Env');
   }
@@ -146,6 +151,12 @@ function checkImports(file: string, text: string, isTest: boolean): void {
       problems.push(`${file}: runtime-neutral code may not import ${specifier}`);
     }
   }
+}
+
+function checkApplyUse(file: string): void {
+  if (APPLY_USERS.some((dir) => file.startsWith(dir))) return;
+  for (const target of importGraph.get(file) ?? [])
+    if (target.startsWith(APPLY)) problems.push(`${file}: only apply and the web UI may import ${target}`);
 }
 
 function checkGatewayLayer(file: string): void {

@@ -15,9 +15,9 @@ import { dump } from 'js-yaml';
 import { Client, interceptors } from 'undici';
 import { startCluster } from '../launch/local-cluster.ts';
 import { AGENT_PROGRAM, fetchJson } from '../launch/programs.ts';
-import { fileForm } from '../shared/apply/definition.ts';
 import { writeCsv } from '../shared/apply/tables/csv.ts';
 import { workbookOf } from '../shared/apply/testing/workbook.ts';
+import { fileForm } from '../shared/instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../shared/model/definitions.ts';
 
 const { values: flags } = parseArgs({

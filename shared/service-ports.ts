@@ -2,7 +2,7 @@
 
 import type { ServicePort } from './model/catalog.ts';
 
-const MAX_PORT = 65_535;
+export const MAX_PORT = 65_535;
 
 interface WithPorts {
   readonly Port?: number;

@@ -1,8 +1,8 @@
 /** A command palette that searches pages, services, nodes and keys by name, and instances and nodes by address. */
 
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { idOf } from '../../shared/apply/definition.ts';
 import { queryText } from '../../shared/client/transport.ts';
+import { idOf } from '../../shared/instances/canonical-definition.ts';
 import { defaultPort } from '../../shared/service-ports.ts';
 import { useHasAcls } from './acl.ts';
 import { ApiError, parseJson } from './api.ts';

@@ -1,7 +1,7 @@
 /** ACL filters for RPC results. */
 
-import { redacted } from '../../shared/apply/stored.ts';
 import { permissionDenied } from '../../shared/errors.ts';
+import { redacted } from '../../shared/instances/redaction.ts';
 import type { AclToken, AuthMethod } from '../../shared/model/acl.ts';
 import type { HealthCheck, HealthEntry, InstanceChanges, InstanceName } from '../../shared/model/catalog.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';

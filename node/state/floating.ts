@@ -1,7 +1,7 @@
 /** Applies floating-service commands. A placement and its catalog entry change atomically. */
 
-import { withAliasTokenOf } from '../../shared/apply/stored.ts';
 import { SERVICE_MODIFIED } from '../../shared/errors.ts';
+import { withAliasTokenOf } from '../../shared/instances/stored-definition.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import {
   AGENT_NOT_ALIVE,

@@ -1,6 +1,6 @@
 /** Lists catalog instances with their definitions, which servers know in full only for floating services. */
 
-import { healthSummary, storedDefinition } from '../../shared/apply/stored.ts';
+import { healthSummary, storedDefinition } from '../../shared/instances/stored-definition.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { instanceHealth } from '../../shared/model/instance-state.ts';

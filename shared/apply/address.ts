@@ -34,8 +34,3 @@ export function hostAndPort(text: string): { readonly host: string; readonly por
   const [, ipv6, host = text, port = ''] = /^(?:\[([^\]]+)\]|([^\s:/]*))(?::(\d+))?$/.exec(text) ?? [];
   return { host: ipv6 ?? host, port };
 }
-
-/** The form in which Prometheus writes a target. Port 0 means none. */
-export function targetText(host: string, port: number): string {
-  return (host.includes(':') ? `[${host}]` : host) + (port === 0 ? '' : `:${port}`);
-}

@@ -1,14 +1,17 @@
 /** Validates declared services and computes the changes that make the registry match them. */
 
 import { formatDurationNs } from '../durations.ts';
-import { isEmptyJson } from '../json.ts';
-import { metadataProblem } from '../metadata.ts';
+import {
+  changedFields,
+  identifiedChecks,
+  idOf,
+  ownerOf,
+  withOwner,
+} from '../instances/canonical-definition.ts';
+import { publicUrl } from '../instances/redaction.ts';
+import { definitionProblem } from '../instances/validation.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
-import type { TreeValue } from '../model/read-tree.ts';
-import { portsProblem } from '../service-ports.ts';
-import { weightsProblem } from '../weights.ts';
 import { EXPECTED_ADDRESS, isHost } from './address.ts';
-import { fileForm, identifiedChecks, idOf, ownerOf, withOwner } from './definition.ts';
 import type { ServiceInput } from './input.ts';
 import { hidePasswords, isCredentialName, quoted } from './passwords.ts';
 import {
@@ -20,9 +23,8 @@ import {
   type Send,
   unmanagedReason,
 } from './registry.ts';
-import { definitionOfRow, MAX_PORT, type Row, rowId, rowProblems } from './row.ts';
+import { definitionOfRow, type Row, rowId, rowProblems } from './row.ts';
 import { shownId, withDistinctTargets, withScrapeTag } from './scrape-target.ts';
-import { publicUrl } from './stored.ts';
 
 /** `adopt` only records the owner of an entry that already matches, so it is not drift. */
 export const ACTIONS = ['add', 'change', 'remove', 'adopt'] as const;
@@ -143,10 +145,7 @@ export function differences(
   after: ServiceDefinition,
   secretKeys: readonly string[] = [],
 ): string[] {
-  const [old, next] = [new Map(leaves(fileForm(before))), new Map(leaves(fileForm(after)))];
-  return [...new Set([...old.keys(), ...next.keys()])].flatMap((path) => {
-    const [from = '(none)', to = '(none)'] = [old.get(path), next.get(path)];
-    if (from === to) return [];
+  return changedFields(before, after).map(({ path, from = '(none)', to = '(none)' }) => {
     const isSecret =
       (path.startsWith('meta.') && isSecretKey(path.slice('meta.'.length), secretKeys)) ||
       /checks\.\d+\.(header|body|script_args)/.test(path) ||
@@ -157,16 +156,6 @@ export function differences(
 
 const isSecretKey = (key: string, secretKeys: readonly string[]): boolean =>
   secretKeys.includes(key) || isCredentialName(key);
-
-function leaves(tree: TreeValue, path = ''): [path: string, json: string][] {
-  const isLeaf =
-    tree === null ||
-    typeof tree !== 'object' ||
-    isEmptyJson(tree) ||
-    (Array.isArray(tree) && typeof tree[0] === 'string');
-  if (isLeaf) return [[path, JSON.stringify(tree)]];
-  return Object.entries(tree).flatMap(([key, inner]) => leaves(inner, path === '' ? key : `${path}.${key}`));
-}
 
 function wantedDefinition(input: ServiceInput, base: ServiceDefinition | undefined): ServiceDefinition {
   const wanted = 'row' in input ? definitionOfRow(withExactMeta(input.row, base), base) : input.definition;
@@ -263,20 +252,4 @@ function addressProblem(
   const isValid =
     Address === '' || Address === base?.Address || Address.startsWith('unix://') || isHost(Address);
   return isValid ? undefined : `the address ${quoted(Address)} is not ${EXPECTED_ADDRESS}`;
-}
-
-export function definitionProblem(definition: ServiceDefinition): string | undefined {
-  const { Name, Address = '', Port = 0, Meta = {}, Weights } = definition;
-  if (Name === '') return 'a name is required';
-  if (['.', '..'].includes(idOf(definition))) return 'an ID cannot be "." or ".."';
-  if (idOf(definition).toLowerCase() === 'consul') return 'the ID "consul" is reserved for the servers';
-  if (['0.0.0.0', '::', '[::]'].includes(Address)) return `${Address} is not a valid service address`;
-  if (Port < 0 || Port > MAX_PORT) return `${Port} is not a port from 1 to ${MAX_PORT}`;
-  if (
-    checksOf(definition).some(
-      (check) => !(check.Interval || check.TTL || check.AliasNode || check.AliasService),
-    )
-  )
-    return 'a check needs an interval or a TTL';
-  return portsProblem(definition) ?? weightsProblem(Weights) ?? metadataProblem(Meta);
 }

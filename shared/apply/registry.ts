@@ -1,10 +1,10 @@
 /** Reads and changes service instances over the HTTP API, for the CLI and the web UI. */
 
 import { messageOf, serviceModified } from '../errors.ts';
+import { DOCKER_OWNER, identifiedChecks, idOf, ownerOf } from '../instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';
 import { isNomadId } from '../nomad.ts';
-import { DOCKER_OWNER, identifiedChecks, idOf, ownerOf } from './definition.ts';
 
 export interface RegistryRequest {
   readonly method: 'GET' | 'PUT';

@@ -1,11 +1,11 @@
 /** The flat view of a service that a CSV row and the UI's form share. */
 
 import { formatDurationNs, parseDurationNs } from '../durations.ts';
+import { identifiedChecks, idOf, withOwner } from '../instances/canonical-definition.ts';
 import { metadataProblem } from '../metadata.ts';
 import type { CheckDefinition, ServiceDefinition } from '../model/definitions.ts';
-import { defaultPort } from '../service-ports.ts';
+import { defaultPort, MAX_PORT } from '../service-ports.ts';
 import { EXPECTED_ADDRESS, isHost } from './address.ts';
-import { identifiedChecks, idOf, withOwner } from './definition.ts';
 import { quoted } from './passwords.ts';
 
 export const COLUMNS = [
@@ -30,7 +30,6 @@ export interface CellProblem {
 }
 
 export const DEFAULT_INTERVAL = '10s';
-export const MAX_PORT = 65_535;
 
 /** The check columns show the first HTTP check and the first TCP check. */
 export function rowOf(definition: ServiceDefinition): Row {

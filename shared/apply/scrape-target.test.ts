@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { originalTarget } from '../instances/prometheus-target.ts';
 import { planServices } from './plan.ts';
 import { parseFile } from './readers.ts';
-import { originalTarget } from './scrape-target.ts';
 
 async function planOf(target: string, labels = {}) {
   const text = JSON.stringify([{ targets: [target], labels }]);

@@ -1,7 +1,6 @@
 /** Converts service instances to Prometheus targets with the labels of `consul_sd_configs`. */
 
-import { targetText } from '../../../shared/apply/address.ts';
-import { discoveredName, originalTarget } from '../../../shared/apply/scrape-target.ts';
+import { discoveredName, originalTarget, targetText } from '../../../shared/instances/prometheus-target.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
 

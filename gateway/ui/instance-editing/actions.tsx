@@ -1,13 +1,13 @@
 /** The maintenance and deregistration buttons, for one instance or a selection. */
 
 import { useState } from 'preact/hooks';
-import { idOf, ownerOf } from '../../../shared/apply/definition.ts';
 import {
   deregister,
   type RegisteredInstance,
   type Send,
   setMaintenance,
 } from '../../../shared/apply/registry.ts';
+import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import { Dialog } from '../dialogs.tsx';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';

@@ -1,8 +1,7 @@
 /** Edits or clones several instances at once. */
 
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { idOf, ownerOf, withOwner } from '../../../shared/apply/definition.ts';
-import { definitionProblem, differences, type Plan, type ServiceStep } from '../../../shared/apply/plan.ts';
+import { differences, type Plan, type ServiceStep } from '../../../shared/apply/plan.ts';
 import { idKey, instanceKey, type RegisteredInstance, register } from '../../../shared/apply/registry.ts';
 import {
   definitionOfRow,
@@ -14,6 +13,8 @@ import {
   rowProblems,
 } from '../../../shared/apply/row.ts';
 import { sleep } from '../../../shared/env.ts';
+import { idOf, ownerOf, withOwner } from '../../../shared/instances/canonical-definition.ts';
+import { definitionProblem } from '../../../shared/instances/validation.ts';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
 import { cloneOf, retargetedChecks } from './edits.ts';

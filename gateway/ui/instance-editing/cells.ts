@@ -1,6 +1,6 @@
 /** The values in the columns of the instance list, and the order that they give. */
 
-import { idOf, ownerOf } from '../../../shared/apply/definition.ts';
+import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { compareStates, type InstanceState } from '../../../shared/model/instance-state.ts';
 import { defaultPort } from '../../../shared/service-ports.ts';

@@ -1,7 +1,7 @@
 /** Derives definitions and rows for cloning, merging and bulk edits. */
 
-import { withOwner } from '../../../shared/apply/definition.ts';
 import { COLUMNS, type Row } from '../../../shared/apply/row.ts';
+import { withOwner } from '../../../shared/instances/canonical-definition.ts';
 import { checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { hostPort } from '../format.ts';
 

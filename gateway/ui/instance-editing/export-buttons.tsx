@@ -1,9 +1,9 @@
 /** Downloads instances in the formats that the import page and `proconsul apply` read. */
 
-import { fileForm } from '../../../shared/apply/definition.ts';
 import { obstacleOf } from '../../../shared/apply/plan.ts';
 import type { RegisteredInstance } from '../../../shared/apply/registry.ts';
 import { writeCsv } from '../../../shared/apply/tables/csv.ts';
+import { fileForm } from '../../../shared/instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';

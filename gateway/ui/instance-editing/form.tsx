@@ -1,8 +1,7 @@
 /** The form that adds, clones or edits one instance. */
 
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { ownerOf, withOwner } from '../../../shared/apply/definition.ts';
-import { definitionProblem, differences } from '../../../shared/apply/plan.ts';
+import { differences } from '../../../shared/apply/plan.ts';
 import {
   instanceKey,
   type RegisteredInstance,
@@ -21,6 +20,8 @@ import {
   rowProblems,
 } from '../../../shared/apply/row.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { ownerOf, withOwner } from '../../../shared/instances/canonical-definition.ts';
+import { definitionProblem } from '../../../shared/instances/validation.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { useScope } from '../scope.ts';
 import { cloneOf, mergeRows, retargetedChecks } from './edits.ts';

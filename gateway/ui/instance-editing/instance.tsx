@@ -1,8 +1,8 @@
 /** The page that shows, edits or clones one instance. */
 
 import { useMemo } from 'preact/hooks';
-import { fileForm, ownerOf } from '../../../shared/apply/definition.ts';
 import { type RegisteredInstance, readOnlyReason } from '../../../shared/apply/registry.ts';
+import { fileForm, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import { LastChanges } from '../changes.tsx';
 import { EmptyState, Loaded, Note, PageHead } from '../parts.tsx';
 import { useScope } from '../scope.ts';

@@ -1,8 +1,8 @@
 /** The instances of all services, with Meta columns and actions for a selection. */
 
 import { useMemo, useState } from 'preact/hooks';
-import { idOf, ownerOf } from '../../../shared/apply/definition.ts';
 import { instanceKey, type RegisteredInstance, readOnlyReason } from '../../../shared/apply/registry.ts';
+import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import type { Searchable } from '../filter.ts';
 import { FilteredList } from '../filtered-list.tsx';
 import { pluralize } from '../format.ts';

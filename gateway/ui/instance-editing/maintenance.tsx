@@ -1,6 +1,6 @@
 /** Shows why an instance is in maintenance and who started it. */
 
-import { idOf } from '../../../shared/apply/definition.ts';
+import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { NODE_MAINTENANCE_ID, SERVICE_MAINTENANCE_PREFIX } from '../../../shared/model/instance-state.ts';
 import { type CheckName, type Onset, useHealthChanges } from '../health-changes.ts';

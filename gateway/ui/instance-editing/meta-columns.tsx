@@ -1,6 +1,6 @@
 /** The choice of Meta columns and the filters by service and Meta value, all stored in the URL. */
 
-import { OWNER_KEY } from '../../../shared/apply/definition.ts';
+import { OWNER_KEY } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { byName } from '../format.ts';
 import { useScope } from '../scope.ts';

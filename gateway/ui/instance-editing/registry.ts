@@ -1,7 +1,6 @@
 /** Hooks that connect the instance pages to the registry. */
 
 import { useCallback, useEffect, useMemo } from 'preact/hooks';
-import { idOf } from '../../../shared/apply/definition.ts';
 import {
   AGENT_DEFINITIONS_PATH,
   CATALOG_DEFINITIONS_PATH,
@@ -11,6 +10,7 @@ import {
   UNSUPPORTED,
 } from '../../../shared/apply/registry.ts';
 import type { Query } from '../../../shared/client/transport.ts';
+import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { ApiError, type ApiResponse, parseJson } from '../api.ts';
 import type { Live } from '../live.ts';

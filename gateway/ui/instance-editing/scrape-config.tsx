@@ -1,6 +1,6 @@
 /** Generates a Prometheus job that scrapes or probes the registered instances. */
 
-import { PROBE_TARGET_KEY } from '../../../shared/apply/scrape-target.ts';
+import { PROBE_TARGET_KEY } from '../../../shared/instances/prometheus-target.ts';
 import { useHasAcls } from '../acl.ts';
 import { parseJson } from '../api.ts';
 import { Copy } from '../copy.tsx';

@@ -2,10 +2,10 @@
 
 import type { BlockList } from 'node:net';
 import { constants, gunzipSync } from 'node:zlib';
-import { publicUrl } from '../../../shared/apply/stored.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { dialError, isDialError, transportError } from '../../../shared/go-errors.ts';
+import { publicUrl } from '../../../shared/instances/redaction.ts';
 import { fromByteText } from '../../state/byte-text.ts';
 import { addressOf } from './check-url.ts';
 import type { TlsSettings } from './dial.ts';

@@ -1,9 +1,9 @@
 /** Connects this agent's floating checks to the leader: asks for second opinions, gives them, and relays heartbeats. */
 
-import { upgradedCheck } from '../../../shared/apply/stored.ts';
 import { NS_PER_MS } from '../../../shared/durations.ts';
 import { sleep, type Timer } from '../../../shared/env.ts';
 import { type ConsulError, messageOf, toConsulError } from '../../../shared/errors.ts';
+import { upgradedCheck } from '../../../shared/instances/stored-definition.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';

@@ -3,7 +3,7 @@
  * it as the editor's own; the service's token takes over only by restating what they have accepted.
  */
 
-import { withAliasTokenOf } from '../../../shared/apply/stored.ts';
+import { withAliasTokenOf } from '../../../shared/instances/stored-definition.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from './local-state.ts';
 import type { PreparedService } from './prepare.ts';
 

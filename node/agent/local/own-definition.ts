@@ -1,9 +1,9 @@
 /** The definitions of an agent's own services, and the versions that check-and-set compares. */
 
 import { hash } from 'node:crypto';
-import { fileForm, ownerOf } from '../../../shared/apply/definition.ts';
-import { healthSummary, storedDefinition } from '../../../shared/apply/stored.ts';
 import { ConsulError, serviceModified } from '../../../shared/errors.ts';
+import { fileForm, ownerOf } from '../../../shared/instances/canonical-definition.ts';
+import { healthSummary, storedDefinition } from '../../../shared/instances/stored-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import type { LocalState, ServiceRecord } from './local-state.ts';
 import { sidecarIdOf } from './sidecar.ts';

@@ -1,7 +1,7 @@
 /** Expands a service's `connect.sidecar_service` into a separate service definition. */
 
-import { defaultSidecarChecks } from '../../../shared/apply/definition.ts';
 import { badRequest } from '../../../shared/errors.ts';
+import { defaultSidecarChecks } from '../../../shared/instances/canonical-definition.ts';
 import { EMPTY_PROXY, type Service, type ServiceProxy } from '../../../shared/model/catalog.ts';
 import { checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { serviceIdOf } from './registration.ts';

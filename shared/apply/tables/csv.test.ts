@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import Papa from 'papaparse';
 import { expect, test } from 'vitest';
-import { canonical } from '../definition.ts';
+import { canonical } from '../../instances/canonical-definition.ts';
 import { MAX_ENTRIES } from '../input.ts';
 import { planServices } from '../plan.ts';
 import { definitionOfRow } from '../row.ts';

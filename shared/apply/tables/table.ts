@@ -3,11 +3,11 @@
  * `planServices` validates the cells.
  */
 
-import { halfWidth, hostAndPort, targetText } from '../address.ts';
+import { PROBE_TARGET_KEY, targetText } from '../../instances/prometheus-target.ts';
+import { halfWidth, hostAndPort } from '../address.ts';
 import { emptyInput, FLAGS_HINT, type Input, type InputBuilder } from '../input.ts';
 import { hidePasswords, quoted } from '../passwords.ts';
 import { COLUMNS, EMPTY_ROW, parsePort, type Row } from '../row.ts';
-import { PROBE_TARGET_KEY } from '../scrape-target.ts';
 import { cellText, FORMULA_ERROR, firstCell, type Table, type TableRow, uncalculatedCell } from './cells.ts';
 import { looksLikeHost, looksLikeTotal, looksLikeUrl } from './content.ts';
 import { IGNORE, META } from './headers.ts';

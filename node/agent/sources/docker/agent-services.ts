@@ -1,9 +1,9 @@
 /** Registers container instances as the agent's own services, which it persists and anti-entropy syncs. */
 
-import { DOCKER_OWNER, OWNER_KEY } from '../../../../shared/apply/definition.ts';
-import { definitionProblem, differences } from '../../../../shared/apply/plan.ts';
 import type { Clock } from '../../../../shared/env.ts';
 import { ConsulError, messageOf } from '../../../../shared/errors.ts';
+import { changedFields, DOCKER_OWNER, OWNER_KEY } from '../../../../shared/instances/canonical-definition.ts';
+import { definitionProblem } from '../../../../shared/instances/validation.ts';
 import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
 import { authorizationError, TRUSTED, writing } from '../../../acl/caller.ts';
@@ -247,7 +247,7 @@ export class AgentServices implements Target<ContainerInstance, LocalEntry> {
 function hasSameDefinition({ wanted, present }: LocalWrite): boolean {
   return (
     present?.own !== undefined &&
-    differences(withoutIdentity(present.own.Definition), wanted.definition).length === 0
+    changedFields(withoutIdentity(present.own.Definition), wanted.definition).length === 0
   );
 }
 

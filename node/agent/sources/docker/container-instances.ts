@@ -1,6 +1,6 @@
 /** Derives service instances from containers, with Registrator's names and IDs. */
 
-import { DOCKER_OWNER, withOwner } from '../../../../shared/apply/definition.ts';
+import { DOCKER_OWNER, withOwner } from '../../../../shared/instances/canonical-definition.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import { isAnyAddress } from '../../../config/addresses.ts';
 import type { Config } from '../../../config/config.ts';

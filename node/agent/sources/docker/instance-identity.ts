@@ -3,7 +3,7 @@
  * changes its ID. The record is the `Notes` of the mirror check, which the agent persists.
  */
 
-import { idOf } from '../../../../shared/apply/definition.ts';
+import { idOf } from '../../../../shared/instances/canonical-definition.ts';
 import type { HealthCheck } from '../../../../shared/model/catalog.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';

@@ -2,7 +2,6 @@
 
 import { setFlagsFromString } from 'node:v8';
 import { type BulkFailure, writeAll } from '../../../../shared/apply/bulk.ts';
-import { ownerOf } from '../../../../shared/apply/definition.ts';
 import { hidePasswords } from '../../../../shared/apply/passwords.ts';
 import {
   type Action,
@@ -15,6 +14,7 @@ import {
 import { readInstances } from '../../../../shared/apply/registry.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { requireAddressable } from '../../../../shared/id-paths.ts';
+import { ownerOf } from '../../../../shared/instances/canonical-definition.ts';
 import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import { validateApiService, validateTaggedAddresses } from '../../../agent/local/service-validation.ts';
 import type { ApiClient } from '../../api-client.ts';

@@ -3,12 +3,12 @@
 import { isUtf8 } from 'node:buffer';
 import { writeFileSync } from 'node:fs';
 import { dump } from 'js-yaml';
-import { fileForm, idOf, ownerOf } from '../../../../shared/apply/definition.ts';
 import { formatOfName, MAX_ENTRIES, MAX_INPUT_BYTES } from '../../../../shared/apply/input.ts';
 import { obstacleOf } from '../../../../shared/apply/plan.ts';
 import { readInstances } from '../../../../shared/apply/registry.ts';
 import { writeCsv } from '../../../../shared/apply/tables/csv.ts';
 import { createKvClient } from '../../../../shared/client/kv.ts';
+import { fileForm, idOf, ownerOf } from '../../../../shared/instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';

@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, truncateSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { fileForm } from '../../../../shared/apply/definition.ts';
 import { definitionOfRow } from '../../../../shared/apply/row.ts';
+import { fileForm } from '../../../../shared/instances/canonical-definition.ts';
 import { readInput } from './files.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-apply-'));

@@ -1,7 +1,7 @@
 /** Derives catalog instances from Kubernetes objects, with the annotations, names and IDs of consul-k8s. */
 
 import { hash } from 'node:crypto';
-import { OWNER_KEY } from '../../../../shared/apply/definition.ts';
+import { OWNER_KEY } from '../../../../shared/instances/canonical-definition.ts';
 import { MAX_PAIRS, metadataProblem } from '../../../../shared/metadata.ts';
 import {
   BLANK_CHECK,

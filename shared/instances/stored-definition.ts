@@ -1,11 +1,11 @@
-/** Recovers an instance's definition from what servers and agents store, and redacts it for read-only tokens. */
+/** Recovers an instance's definition from what servers and agents store. */
 
 import { NS_PER_MS } from '../durations.ts';
 import { isEmptyJson } from '../json.ts';
 import type { HealthCheck, Service } from '../model/catalog.ts';
 import { CheckDefinition, type ServiceDefinition } from '../model/definitions.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';
-import { canonical } from './definition.ts';
+import { canonical } from './canonical-definition.ts';
 
 export interface StoredService {
   readonly service: Service;
@@ -42,35 +42,6 @@ export function withAliasTokenOf(
   if (!AliasNode || before?.AliasNode !== AliasNode || before.AliasService !== AliasService) return edited;
   const { Token: _editor, ...definition } = edited;
   return before.Token === undefined ? definition : { ...definition, Token: before.Token };
-}
-
-/** Removes check headers, bodies, script arguments, and the credentials and query of check URLs. */
-export function redacted(instance: InstanceDefinition): InstanceDefinition {
-  const { Connect } = instance.Definition;
-  const Definition = {
-    ...withoutSecrets(instance.Definition),
-    ...(Connect?.SidecarService && {
-      Connect: { ...Connect, SidecarService: withoutSecrets(Connect.SidecarService) },
-    }),
-  };
-  const IsRedacted = JSON.stringify(Definition) !== JSON.stringify(instance.Definition);
-  return { ...instance, Version: 0, IsRedacted, Definition };
-}
-
-/** A check's URL, or a redirect's, without the credentials and the query, which may hold an API key. */
-export function publicUrl(url: string): string {
-  const isWellFormed = url.startsWith('/') || (/^https?:\/\//i.test(url) && URL.canParse(url));
-  // An unescaped `/` or `?` in a password makes a URL malformed, so the password may extend to the last `@`.
-  const credentials = isWellFormed ? /^([a-z]*:?\/\/)[^/?]*@/i : /^([a-z]+:\/\/)?.*@/is;
-  return url.replace(credentials, '$1').replace(/\?.*/s, '');
-}
-
-function withoutSecrets<T extends Pick<ServiceDefinition, 'Checks'>>(service: T): T {
-  const Checks = service.Checks?.map(({ Header: _header, Body: _body, ScriptArgs: _args, ...check }) => ({
-    ...check,
-    ...(check.HTTP && { HTTP: publicUrl(check.HTTP) }),
-  }));
-  return Checks === undefined ? service : { ...service, Checks };
 }
 
 /**

@@ -72,6 +72,27 @@ export function fileForm(definition: ServiceDefinition): TreeValue {
   return toTree(ServiceDefinition, withOwner(canonical(definition), ''));
 }
 
+/** The fields of the file form that differ, as JSON. An absent field is undefined. */
+export function changedFields(
+  before: ServiceDefinition,
+  after: ServiceDefinition,
+): { path: string; from: string | undefined; to: string | undefined }[] {
+  const [old, next] = [new Map(leaves(fileForm(before))), new Map(leaves(fileForm(after)))];
+  return [...new Set([...old.keys(), ...next.keys()])]
+    .map((path) => ({ path, from: old.get(path), to: next.get(path) }))
+    .filter(({ from, to }) => from !== to);
+}
+
+function leaves(tree: TreeValue, path = ''): [path: string, json: string][] {
+  const isLeaf =
+    tree === null ||
+    typeof tree !== 'object' ||
+    isEmptyJson(tree) ||
+    (Array.isArray(tree) && typeof tree[0] === 'string');
+  if (isLeaf) return [[path, JSON.stringify(tree)]];
+  return Object.entries(tree).flatMap(([key, inner]) => leaves(inner, path === '' ? key : `${path}.${key}`));
+}
+
 function defaultCheckId(definition: ServiceDefinition, at: number, count: number): string {
   return `service:${idOf(definition)}${count > 1 ? `:${at + 1}` : ''}`;
 }
