@@ -15,7 +15,7 @@ explanation and exits with status 2. It logs a warning for a setting that cannot
 
 ## All runtimes
 
-[Cloudflare Workers](../gateway/workers.md#configuration) lists the exceptions on that platform.
+[Cloudflare Workers](../gateway/library.md#worker-variables) lists the exceptions on that platform.
 
 ${table('all')}
 ## Node.js
