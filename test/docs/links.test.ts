@@ -1,13 +1,21 @@
-/** Relative links, anchors and source paths in the documentation resolve, and release numbers stay in their pages. */
+/** Links within the documentation and references to it from shipped files resolve, and release numbers stay in their pages. */
 
-import { existsSync, globSync, readFileSync } from 'node:fs';
+import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { expect, test } from 'vitest';
 
 const ROOT = join(import.meta.dirname, '../..');
 const PAGES = globSync(['*.md', 'docs/**/*.md'], { cwd: ROOT });
+const SHIPPED = globSync(
+  [
+    '{node,gateway,shared,launch,monitoring,packaging,docker,docs/examples}/**',
+    '{Dockerfile,docker-compose.yml,wrangler.toml,package.json}',
+  ],
+  { cwd: ROOT, exclude: ['**/*.test.{ts,tsx}'] },
+).filter((file) => statSync(join(ROOT, file)).isFile());
 
-const proseOf = (page) => readFileSync(join(ROOT, page), 'utf8').replace(/^ *```.*?^ *```/gms, '');
+const read = (file) => readFileSync(join(ROOT, file), 'utf8');
+const proseOf = (page) => read(page).replace(/^ *```.*?^ *```/gms, '');
 const captures = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[1]);
 
 test.each(PAGES)('%s has no broken links or source paths', (page) => {
@@ -18,6 +26,46 @@ test.each(PAGES)('%s has no broken links or source paths', (page) => {
     ...links.filter((link) => !resolves(page, link)),
     ...paths.filter((path) => !existsSync(join(ROOT, path))),
   ]).toEqual([]);
+});
+
+test('every reference to the manual in a shipped file leads to a page and heading', () => {
+  const references = SHIPPED.flatMap((file) => referencesIn(read(file)).map((link) => ({ file, link })));
+  expect(references.map(({ file }) => file)).toEqual(
+    expect.arrayContaining([
+      'monitoring/alerts.yml',
+      'node/cli/commands/doctor/findings.ts',
+      'wrangler.toml',
+    ]),
+  );
+  expect(references.filter(({ link }) => !isManualReference(link))).toEqual([]);
+});
+
+// These pages hold findings, help texts and descriptions as the program assembles them.
+test.each(['doctor', 'cli', 'configuration', 'gateway-settings', 'http-api', 'metrics'])(
+  'every reference in the texts that %s.md is generated from leads to a page and heading',
+  (name) => {
+    const text = read(`docs/reference/${name}.md`).replace(/\[[^\]]*\]\([^)]*\)/g, '');
+    expect(referencesIn(text).filter((link) => !isManualReference(link))).toEqual([]);
+  },
+);
+
+test.each([
+  'See docs/operate/missing.md.',
+  'See docs/operate/recovery.md#missing.',
+  'See recovery.md.',
+  'runbook_url: https://example.com/blob/main/docs/operate/recovery.md#missing',
+  // The source does not show where these lead, so a reference must be written in one piece.
+  `See docs/operate/\${page}.md`,
+  `See \${folder}/recovery.md`,
+  `See docs/operate/recovery.md#\${heading}`,
+  `See docs/operate/recovery.md\${anchor}`,
+  'See docs/operate/recovery.md#{{ $labels.alertname }}',
+  "'See docs/operate/recovery.md' + anchor",
+  "'See docs/' + page",
+  "join('docs', page)",
+  "const PAGE = 'docs/operate/recovery.md';",
+])('%s counts as a broken reference', (text) => {
+  expect(referencesIn(text).every(isManualReference)).toBe(false);
 });
 
 test("the manual's index links to every page", () => {
@@ -41,6 +89,24 @@ test('only the pages about upgrades and storage name a release', () => {
   );
   expect(mentions).toEqual([]);
 });
+
+/** Each mention of `docs/` or of a Markdown file, with any adjoining syntax that makes it part of a longer one. */
+function referencesIn(text) {
+  // A URL is a reference only if it ends in a page of the manual.
+  const withoutUrls = text.replace(
+    /https?:\/\/[^\s'"`)]*/g,
+    (url) => /\bdocs\/.*\.md\b.*/.exec(url)?.[0] ?? '',
+  );
+  if (!/\bdocs\b|\.md\b/.test(withoutUrls)) return [];
+  return captures(
+    withoutUrls,
+    /((?:= ['"`])?(?:\bdocs\/[\w./-]*|[\w/-]*\.md\b|'docs')(?:#[\w-]*)?(?:\$?\{|['"`]\s*\+)?)/g,
+  ).map((link) => link.replace(/\.$/, ''));
+}
+
+function isManualReference(link) {
+  return /^[\w/-]+\.md(?:#[\w-]+)?$/.test(link) && resolves('README.md', link);
+}
 
 function resolves(page, link) {
   const [path, anchor] = link.split('#');
