@@ -351,6 +351,28 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     }
   });
 
+  it('a member that left and rejoined is alive everywhere, although some members learn of it late', async () => {
+    const timers = { ...LAN_TIMERS, pushPullIntervalMs: 2000 };
+    const stuck = [];
+    for (let seed = 200; seed < 215; seed++) {
+      const world = new World(seed);
+      await world.grow(5, { timers });
+      await world.passSeconds(5);
+      await world.during(world.member(4).pool.leave());
+      await world.member(4).pool.shutdown();
+      await world.passSeconds(seed % 5);
+      // Members 2 and 3 miss the join, and keep telling each other that the member left.
+      world.network.partition((host) => Number(host === hostOf(2) || host === hostOf(3)));
+      const { pool } = await world.start(4, { timers });
+      await world.during(pool.join([hostOf(0)], true));
+      await world.passSeconds(3);
+      world.network.heal();
+      await world.passSeconds(90);
+      if (!world.allSee(range(0, 5), range(0, 5), 'alive')) stuck.push(seed);
+    }
+    expect(stuck).toEqual([]);
+  });
+
   it('measures distances', async () => {
     const world = new World(12);
     world.network.conditions.delayMs = 20;

@@ -64,6 +64,19 @@ export class Intents {
     return true;
   }
 
+  /**
+   * Applies a peer's claim, from a push/pull, that a member has left.
+   *
+   * The claim only settles a departure that SWIM has already seen. Its time rises with each exchange between peers that
+   * missed a rejoin, so it can overtake the join. It is not broadcast, so a live member would stay `leaving` for good.
+   */
+  mergeLeft(node: string, statusLTime: bigint): void {
+    const { config, members } = this.#context;
+    const status = members.get(node)?.status;
+    if (status === 'failed' || status === 'left' || node === config.nodeName)
+      this.receiveLeave({ lTime: statusLTime + 1n, node, prune: false });
+  }
+
   announceJoin(): void {
     const intent = { type: 'join', lTime: this.clock.time, node: this.#context.config.nodeName } as const;
     this.receiveJoin(intent);

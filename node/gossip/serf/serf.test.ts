@@ -255,6 +255,7 @@ describe('push/pull state', () => {
 
   it('merges clocks, departures and events without broadcasting intents', () => {
     const bench = new Bench();
+    bench.step({ kind: 'gone', node: nodeOf('n2') });
     const statusLTimes = new Map([
       ['n2', 20n],
       ['me', 3n],
@@ -268,10 +269,18 @@ describe('push/pull state', () => {
       events,
       queryLTime: 5n,
     });
-    expect(eventsOf(merge(bench, bytes))).toEqual(['user']);
-    expect(bench.status('n2')).toBe('leaving');
+    expect(eventsOf(merge(bench, bytes))).toEqual(['member-leave', 'user']);
+    expect(bench.status('n2')).toBe('left');
     expect([bench.serf.memberClock, bench.serf.eventClock, bench.serf.queryClock]).toEqual([30n, 8n, 5n]);
     expect(bench.broadcastTypes()).toEqual([]);
+  });
+
+  it('ignores a departure of a member that is alive here, or that joins later', () => {
+    const bench = new Bench();
+    const leftMembers = ['n2', 'later'];
+    merge(bench, state({ statusLTimes: new Map(leftMembers.map((name) => [name, 20n])), leftMembers }));
+    bench.step({ kind: 'joined', node: nodeOf('later') });
+    expect(leftMembers.map((name) => bench.status(name))).toEqual(['alive', 'alive']);
   });
 
   it('merging a state with a leaving member does not suppress its leave intent', () => {

@@ -334,10 +334,7 @@ export class Serf {
     if (state.eventLTime > 0n) this.#events.clock.witness(state.eventLTime - 1n);
     if (state.queryLTime > 0n) this.#queries.clock.witness(state.queryLTime - 1n);
     const left = new Set(state.leftMembers);
-    for (const node of left) {
-      const lTime = (state.statusLTimes.get(node) ?? 0n) + 1n;
-      this.#intents.receiveLeave({ lTime, node, prune: false });
-    }
+    for (const node of left) this.#intents.mergeLeft(node, state.statusLTimes.get(node) ?? 0n);
     for (const [node, lTime] of state.statusLTimes)
       if (!left.has(node)) this.#intents.receiveJoin({ lTime, node });
     this.#events.merge(state.events, state.eventLTime, ignoreOldEvents);
