@@ -9,6 +9,7 @@ import type { Config } from '../config/config.ts';
 import type { GossipMember, GossipPool } from '../gossip/types.ts';
 import type { AgentApi, PoolAgent } from '../http/agent-api.ts';
 import type { Metrics } from '../lib/metrics.ts';
+import { prometheusText } from '../lib/prometheus-text.ts';
 import { statusLeader } from '../rpc/endpoints.ts';
 import {
   DRAIN_TAG,
@@ -140,7 +141,7 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
     metrics: () => parts.metrics.report(),
     onMetrics: (finished) => parts.metrics.onFinished(finished),
     prometheusMetrics: () =>
-      parts.metrics.isPrometheusOn ? parts.metrics.prometheusText() + processMetricsText() : undefined,
+      parts.metrics.isPrometheusOn ? prometheusText(parts.metrics) + processMetricsText() : undefined,
     host: () => hostFacts(config.dataDir, env.clock),
   };
 }

@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { badRequest, noClusterLeader } from '../../shared/errors.ts';
 import { Metrics } from '../lib/metrics.ts';
+import { prometheusText } from '../lib/prometheus-text.ts';
 import { send, startTestServer, type TestServer } from './testing/test-server.ts';
 
 let server: TestServer | undefined;
@@ -31,7 +32,7 @@ test('counts catalog requests by outcome', async () => {
     ['consul.client.api.success.catalog_nodes', 2, { node: 'n1' }],
     ['consul.client.rpc.error.catalog_services', 1, { node: 'n1' }],
   ]);
-  expect(metrics.prometheusText()).toContain(
+  expect(prometheusText(metrics)).toContain(
     'consul_api_http_count{method="GET",path="v1_catalog_nodes"} 2\n',
   );
 });

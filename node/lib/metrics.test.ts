@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { Metrics, metricsDump, named } from './metrics.ts';
+import { prometheusText } from './prometheus-text.ts';
 import { counter, gauge, sample } from './testing/metric-definitions.ts';
 
 let env: SimulatedEnv;
@@ -109,7 +110,7 @@ describe('Prometheus', () => {
     await env.clock.advanceAsync(10_000);
     time.add(101);
     metrics.counter(counter('raft.apply')).add(2);
-    expect(metrics.prometheusText()).toBe(
+    expect(prometheusText(metrics)).toBe(
       [
         '# HELP consul_autopilot_healthy What autopilot.healthy tells.',
         '# TYPE consul_autopilot_healthy gauge',
@@ -133,10 +134,10 @@ describe('Prometheus', () => {
     const metrics = new Metrics({ prometheusRetentionMs: 30_000 });
     metrics.start(env.clock);
     const [events] = [metrics.counter(counter('c')), metrics.sample(sample('s'))];
-    expect(metrics.prometheusText()).toMatch(/^consul_c 0$.*^consul_s_count 0$/ms);
+    expect(prometheusText(metrics)).toMatch(/^consul_c 0$.*^consul_s_count 0$/ms);
     events.add();
     await env.clock.advanceAsync(80_000);
-    expect(metrics.prometheusText()).toContain('consul_c 1\n');
+    expect(prometheusText(metrics)).toContain('consul_c 1\n');
   });
 
   test('exports NaN quantiles for idle series and omits expired ones of a family', async () => {
@@ -145,13 +146,13 @@ describe('Prometheus', () => {
     const time = metrics.sample(named(sample('<name>'), 's'));
     time.add(1);
     await env.clock.advanceAsync(20_000);
-    expect(metrics.prometheusText()).toContain('consul_s{quantile="0.5"} NaN\n');
-    expect(metrics.prometheusText()).toContain('consul_s_count 1\n');
+    expect(prometheusText(metrics)).toContain('consul_s{quantile="0.5"} NaN\n');
+    expect(prometheusText(metrics)).toContain('consul_s_count 1\n');
     await env.clock.advanceAsync(60_000);
-    expect(metrics.prometheusText()).toBe('');
+    expect(prometheusText(metrics)).toBe('');
     time.add(1);
     await env.clock.advanceAsync(10_000);
-    expect(metrics.prometheusText()).toContain('consul_s_count 2\n');
+    expect(prometheusText(metrics)).toContain('consul_s_count 2\n');
   });
 
   test('is off by default', () => {
@@ -186,7 +187,7 @@ describe('labels', () => {
       ['consul.api', { node: 'a' }],
       ['consul.api', { node: 'b' }],
     ]);
-    expect(metrics.prometheusText().split('\n')).toEqual([
+    expect(prometheusText(metrics).split('\n')).toEqual([
       '# HELP consul_api What api tells.',
       '# TYPE consul_api counter',
       'consul_api{node="a"} 1',

@@ -8,7 +8,6 @@ const MIN_INTERVAL_MS = 500;
 const RETAINED_REPORTS = 6;
 /** The number of recent samples used for quantiles. */
 const RECENT_SAMPLES = 512;
-const QUANTILES = [0.5, 0.9, 0.99];
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -145,6 +144,16 @@ export interface MetricsReport {
   readonly Samples: readonly SampleRow[];
 }
 
+/** What a series has recorded since its creation. */
+export interface SeriesTotals {
+  readonly metric: MetricIdentity;
+  /** A gauge's value, or else the sum of all values. */
+  readonly value: number;
+  readonly count: number;
+  /** A sample's latest values, in no particular order. */
+  readonly recent: Float64Array;
+}
+
 /**
  * All metrics of one agent.
  *
@@ -238,29 +247,14 @@ export class Metrics {
     return () => this.#finishedListeners.delete(finished);
   }
 
-  /**
-   * Renders the Prometheus text format 0.0.4. Counts and sums are cumulative; quantiles cover recent samples.
-   * Counters and samples appear at 0 from their creation, because `increase()` cannot see a series' first value.
-   */
-  prometheusText(): string {
+  /** The series that are set and not expired, sorted by kind, name and labels. */
+  totals(): SeriesTotals[] {
     this.#collect();
     const oldestMs = (this.#clock?.nowMs() ?? 0) - (this.#options.prometheusRetentionMs ?? 0);
-    const lines: string[] = [];
-    for (const [kind, type] of [
-      ['gauge', 'gauge'],
-      ['counter', 'counter'],
-      ['sample', 'summary'],
-    ] as const) {
-      let previous = '';
-      for (const series of this.#shown(kind)) {
-        if (series.isHidden(oldestMs)) continue;
-        const name = series.metric.name.replace(/[^a-zA-Z0-9_]/g, '_');
-        if (name !== previous) lines.push(`# HELP ${name} ${series.metric.help}`, `# TYPE ${name} ${type}`);
-        lines.push(...series.prometheusLines(name));
-        previous = name;
-      }
-    }
-    return lines.map((line) => `${line}\n`).join('');
+    return (['gauge', 'counter', 'sample'] as const)
+      .flatMap((kind) => this.#shown(kind))
+      .filter((series) => !series.isHidden(oldestMs))
+      .map((series) => series.totals());
   }
 
   #finishInterval(nowMs: number): void {
@@ -408,27 +402,14 @@ class Series implements Counter, Sample, Gauge {
     };
   }
 
-  prometheusLines(name: string): string[] {
-    const { kind, labels } = this.metric;
-    const sum = this.#allSum + this.#sum;
-    if (kind === 'gauge') return [`${name}${inBraces(labels)} ${this.value}`];
-    if (kind === 'counter') return [`${name}${inBraces(labels)} ${sum}`];
-    const values = this.#recent?.slice(0, Math.min(this.#recentCount, RECENT_SAMPLES)).sort() ?? [];
-    const quantile = (q: number) => values[Math.min(values.length - 1, Math.floor(q * values.length))];
-    return [
-      ...QUANTILES.map(
-        (q) => `${name}${inBraces({ ...labels, quantile: String(q) })} ${quantile(q) ?? Number.NaN}`,
-      ),
-      `${name}_sum${inBraces(labels)} ${sum}`,
-      `${name}_count${inBraces(labels)} ${this.#allCount + this.count}`,
-    ];
+  totals(): SeriesTotals {
+    return {
+      metric: this.metric,
+      value: this.value ?? this.#allSum + this.#sum,
+      count: this.#allCount + this.count,
+      recent: this.#recent?.slice(0, Math.min(this.#recentCount, RECENT_SAMPLES)) ?? new Float64Array(),
+    };
   }
-}
-
-/** Formats Prometheus labels. Returns '' if there are none. */
-function inBraces(labels: Labels): string {
-  const pairs = Object.entries(labels).map(([label, value]) => `${label}=${JSON.stringify(value)}`);
-  return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
 }
 
 /** The SIGUSR1 dump: one line per metric and interval, in the format of Consul's in-memory sink. */

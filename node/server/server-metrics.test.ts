@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { Metrics } from '../lib/metrics.ts';
+import { prometheusText } from '../lib/prometheus-text.ts';
 import { catalogRegister, configEntryApply, kvApply, sessionRenew } from '../rpc/endpoints.ts';
 import { registration, service } from './testing/samples.ts';
 import { TestCluster } from './testing/test-cluster.ts';
@@ -14,7 +15,7 @@ test("a server's metrics start at 0 and follow its writes and snapshots", async 
   await cluster.leader();
   const series = () =>
     Object.fromEntries(
-      [...metrics.prometheusText().matchAll(/^consul_(\S+) (\S+)$/gm)].map(([, name, value]) => [
+      [...prometheusText(metrics).matchAll(/^consul_(\S+) (\S+)$/gm)].map(([, name, value]) => [
         name,
         Number(value),
       ]),

@@ -6,6 +6,7 @@ import { listenError, splitHostPort } from '../../../../shared/go-errors.ts';
 import { bindTcp } from '../../../../shared/node/bind-tcp.ts';
 import { createServer } from '../../../lib/builtin-http.ts';
 import { Metrics } from '../../../lib/metrics.ts';
+import { prometheusText } from '../../../lib/prometheus-text.ts';
 
 export type SyncStatus = ReturnType<typeof createStatus>;
 
@@ -24,7 +25,7 @@ export function createStatus() {
   const status = {
     /** Returns why the replica is not ready, or undefined. */
     obstacle: (): string | undefined => 'starting',
-    metricsText: () => metrics.prometheusText(),
+    metricsText: () => prometheusText(metrics),
     leader: gauge('leader', '1 if this replica is the writer.'),
     instances: gauge('instances', 'Instances that Kubernetes declares.'),
     problems: gauge('problems', 'Reasons why Services are not registered as declared, or not resolvable.'),

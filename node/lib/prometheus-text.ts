@@ -1,0 +1,40 @@
+/** Renders metrics in the Prometheus text format 0.0.4. */
+
+import type { Labels, Metrics, SeriesTotals } from './metrics.ts';
+
+const QUANTILES = [0.5, 0.9, 0.99];
+
+/**
+ * Counts and sums are cumulative; quantiles cover recent samples. Counters and samples appear at 0 from their
+ * creation, because `increase()` cannot see a series' first value.
+ */
+export function prometheusText(metrics: Metrics): string {
+  const lines: string[] = [];
+  let previous = '';
+  for (const series of metrics.totals()) {
+    const { help, kind, labels } = series.metric;
+    const name = series.metric.name.replace(/[^a-zA-Z0-9_]/g, '_');
+    const type = kind === 'sample' ? 'summary' : kind;
+    if (name !== previous) lines.push(`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`);
+    if (kind === 'sample') lines.push(...summaryLines(name, series));
+    else lines.push(`${name}${inBraces(labels)} ${series.value}`);
+    previous = name;
+  }
+  return lines.map((line) => `${line}\n`).join('');
+}
+
+function summaryLines(name: string, { count, metric: { labels }, recent, value }: SeriesTotals): string[] {
+  const sorted = recent.toSorted();
+  const quantile = (q: number) => sorted[Math.floor(q * sorted.length)] ?? Number.NaN;
+  return [
+    ...QUANTILES.map((q) => `${name}${inBraces({ ...labels, quantile: String(q) })} ${quantile(q)}`),
+    `${name}_sum${inBraces(labels)} ${value}`,
+    `${name}_count${inBraces(labels)} ${count}`,
+  ];
+}
+
+/** Returns '' if there are no labels. */
+function inBraces(labels: Labels): string {
+  const pairs = Object.entries(labels).map(([label, value]) => `${label}=${JSON.stringify(value)}`);
+  return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
+}
