@@ -5,7 +5,7 @@ import { PerformanceObserver } from 'node:perf_hooks';
 import { CONSUL_API_VERSION } from '../../shared/model/agent.ts';
 import type { Config } from '../config/config.ts';
 import type { GossipPool } from '../gossip/types.ts';
-import { defineMetric, Metrics, type MetricsFilter } from '../lib/metrics.ts';
+import { defineMetric, type FamilyDefinition, Metrics, type MetricsFilter } from '../lib/metrics.ts';
 
 export function createMetrics(settings: Config['telemetry']): Metrics {
   const { dogstatsd, prometheusRetentionMs, statsd, statsite } = settings;
@@ -83,16 +83,26 @@ const MEMBER_COUNTERS = {
   'member-update': members('update', 'Agents that changed their tags.'),
   'member-reap': members('reap', 'Failed or departed agents that were reaped from the member list.'),
 };
-const EVENTS = defineMetric('counter', 'serf.events', 'events', 'User events that arrived.');
+const EVENTS: FamilyDefinition = {
+  total: defineMetric('counter', 'serf.events', 'events', 'User events that arrived.'),
+  each: defineMetric(
+    'counter',
+    'serf.events.<name>',
+    'events',
+    'User events of one name, such as `consul:event:deploy`.',
+  ),
+  labels: [],
+};
 
 /** Counts a pool's events until it shuts down. */
 export function collectPool(metrics: Metrics, pool: GossipPool): void {
   const counters = new Map(
     Object.entries(MEMBER_COUNTERS).map(([kind, definition]) => [kind, metrics.counter(definition)]),
   );
-  const events = metrics.counter(EVENTS);
+  const events = metrics.family(EVENTS);
   pool.subscribe((event) => {
-    if (event.kind === 'user') events.add();
+    // Names that differ only in punctuation would be duplicates in Prometheus.
+    if (event.kind === 'user') events.add(1, event.name.replace(/[^\w:]/g, '_'));
     else counters.get(event.kind)?.add(event.members.length);
   });
 }

@@ -5,7 +5,8 @@ import { ConsulError } from '../../shared/errors.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
 import { chain, type MaybePromise } from '../../shared/maybe-promise.ts';
 import { type Blocking, follow } from '../lib/follow.ts';
-import { type Counter, defineMetric, type Metrics } from '../lib/metrics.ts';
+import type { Metrics } from '../lib/metrics.ts';
+import { type CacheCounters, type CacheType, cacheCounters } from './cache-metrics.ts';
 
 /** `refresh` entries are updated by a blocking query; `simple` entries hold the last fetched response. */
 export type CacheKind = 'refresh' | 'simple';
@@ -18,6 +19,8 @@ export interface CacheLookup<Reply> {
   /** Must include everything that the response depends on. */
   readonly key: string;
   readonly kind: CacheKind;
+  /** Selects the metrics. */
+  readonly type?: CacheType | undefined;
   /** Returns the start of the caller's permission epoch. Older entries are evicted. */
   readonly epochStartMs: () => MaybePromise<number>;
   /** Queries the servers. Does not block if called without an argument. */
@@ -48,26 +51,6 @@ const REFRESH_WAIT_MS = 50_000;
 /** Like all blocking queries, these get up to 1/16 of their wait as jitter. */
 const JITTER_FRACTION = 16;
 
-const ENTRIES = defineMetric('gauge', 'cache.entries_count', 'entries', 'Responses in the `?cached` cache.');
-const FETCHED = defineMetric(
-  'counter',
-  'cache.fetch_success',
-  'reads',
-  'Reads that filled or refreshed the `?cached` cache.',
-);
-const FAILED = defineMetric(
-  'counter',
-  'cache.fetch_error',
-  'reads',
-  'Failed reads of the `?cached` cache from the servers.',
-);
-const EXPIRED = defineMetric(
-  'counter',
-  'cache.evict_expired',
-  'entries',
-  'Idle responses evicted from the `?cached` cache.',
-);
-
 interface Entry<Reply> {
   reply: Reply;
   /** When the first fetch started. */
@@ -88,7 +71,7 @@ export class AgentCache<Reply extends IndexedReply> {
   readonly #entries: LruCache<string, Entry<Reply>>;
   readonly #pending = new Map<string, Promise<Entry<Reply>>>();
   #isClosed = false;
-  #counters: Readonly<Record<'fetched' | 'failed' | 'expired', Counter>> | undefined;
+  #counters: ReadonlyMap<CacheType, CacheCounters> | undefined;
 
   /** @param idleMs entries unused for this long are evicted */
   constructor(env: Env, maxEntries = MAX_ENTRIES, idleMs = IDLE_MS) {
@@ -103,13 +86,7 @@ export class AgentCache<Reply extends IndexedReply> {
   }
 
   reportTo(metrics: Metrics): void {
-    const entries = metrics.gauge(ENTRIES);
-    metrics.onCollect(() => entries.set(this.#entries.size));
-    this.#counters = {
-      fetched: metrics.counter(FETCHED),
-      failed: metrics.counter(FAILED),
-      expired: metrics.counter(EXPIRED),
-    };
+    this.#counters = cacheCounters(metrics, () => this.#entries.size);
   }
 
   /** @throws the first fetch's error, or the signal's reason */
@@ -120,6 +97,7 @@ export class AgentCache<Reply extends IndexedReply> {
     const epoch = lookup.epochStartMs();
     const epochStartMs = typeof epoch === 'number' ? epoch : await epoch;
     const cached = this.#authorized(key, this.#entries.get(key), epochStartMs);
+    const counters = this.#countersOf(lookup);
     if (epochStartMs <= clock.monotonicMs()) {
       const entry = await this.#load(lookup, cached);
       this.#used(key, entry);
@@ -134,6 +112,7 @@ export class AgentCache<Reply extends IndexedReply> {
       if (isAuthorized && (entry.reply.meta.index > minIndex || !entry.stop.signal.aborted))
         return { reply: entry.reply, isHit: entry === cached, ageMs: this.#ageMs(entry) };
     }
+    counters?.bypassed.add();
     const signal = lookup.signal ?? new AbortController().signal;
     const blocking = { minIndex, waitMs: Math.ceil(endMs - clock.monotonicMs()), signal };
     const reply = await lookup.fetch(minIndex > 0 && blocking.waitMs > 0 ? blocking : undefined);
@@ -172,9 +151,14 @@ export class AgentCache<Reply extends IndexedReply> {
   }
 
   async #load(lookup: CacheLookup<Reply>, cached: Entry<Reply> | undefined): Promise<Entry<Reply>> {
+    const { key, kind, maxAgeMs, minIndex = 0, staleIfErrorMs = 0 } = lookup;
+    const counters = this.#countersOf(lookup);
+    if (cached !== undefined && (kind === 'refresh' || this.#ageMs(cached) < (maxAgeMs ?? MAX_AGE_MS))) {
+      counters?.[minIndex > 0 && cached.reply.meta.index <= minIndex ? 'missBlock' : 'hit'].add();
+      return cached;
+    }
+    counters?.missNew.add();
     if (cached === undefined) return this.#fetched(lookup);
-    const { key, kind, maxAgeMs, staleIfErrorMs = 0 } = lookup;
-    if (kind === 'refresh' || this.#ageMs(cached) < (maxAgeMs ?? MAX_AGE_MS)) return cached;
     try {
       return await this.#fetched(lookup);
     } catch (error) {
@@ -220,16 +204,18 @@ export class AgentCache<Reply extends IndexedReply> {
     return fetching;
   }
 
-  async #fetch({ fetch, key, kind }: CacheLookup<Reply>): Promise<Entry<Reply>> {
+  async #fetch(lookup: CacheLookup<Reply>): Promise<Entry<Reply>> {
+    const { fetch, key, kind } = lookup;
+    const counters = this.#countersOf(lookup);
     const createdMs = this.#env.clock.monotonicMs();
     let reply: Reply;
     try {
       reply = await fetch();
     } catch (error) {
-      this.#counters?.failed.add();
+      counters?.failed.add();
       throw error;
     }
-    this.#counters?.fetched.add();
+    counters?.fetched.add();
     const nowMs = this.#env.clock.monotonicMs();
     const entry: Entry<Reply> = {
       reply,
@@ -242,24 +228,25 @@ export class AgentCache<Reply extends IndexedReply> {
     };
     if (this.#isClosed) return entry;
     this.#entries.set(key, entry);
-    if (kind === 'refresh') void this.#follow(key, entry, fetch);
+    if (kind === 'refresh') void this.#follow(lookup, entry);
     return entry;
   }
 
   /** Refreshes the entry until it is evicted. On errors the old response stays cached and ages. */
-  #follow(key: string, entry: Entry<Reply>, fetch: CacheLookup<Reply>['fetch']): Promise<void> {
+  #follow({ fetch, key, type }: CacheLookup<Reply>, entry: Entry<Reply>): Promise<void> {
+    const counters = this.#countersOf({ type });
     const { clock } = this.#env;
     const dropIdle = () => {
       if (clock.monotonicMs() - entry.lastUsedMs <= this.#idleMs) return;
       this.#entries.delete(key);
-      this.#counters?.expired.add();
+      counters?.expired.add();
     };
     return follow(this.#env, entry.stop.signal, {
       waitMs: Math.min(REFRESH_WAIT_MS, this.#idleMs),
       minIndex: entry.reply.meta.index,
       query: fetch,
       onReply: (reply) => {
-        this.#counters?.fetched.add();
+        counters?.fetched.add();
         entry.agesFromMs = clock.monotonicMs() + MAX_AGE_MS;
         // The body can change without the index, for example by ACL filtering or in its order.
         entry.reply = reply;
@@ -267,12 +254,16 @@ export class AgentCache<Reply extends IndexedReply> {
         dropIdle();
       },
       failed: (error) => {
-        this.#counters?.failed.add();
+        counters?.failed.add();
         if (isRefusal(error)) return this.#revoke(key, entry);
         entry.agesFromMs = Math.min(entry.agesFromMs, clock.monotonicMs());
         dropIdle();
       },
     });
+  }
+
+  #countersOf({ type }: Pick<CacheLookup<Reply>, 'type'>): CacheCounters | undefined {
+    return type && this.#counters?.get(type);
   }
 
   #used(key: string, entry: Entry<Reply>): void {

@@ -1,11 +1,35 @@
 /** Metrics of a pool's protocols. Their label `network` is `lan` or `wan`. */
 
-import { defineMetric, type Metrics, type Sample } from '../lib/metrics.ts';
+import { defineMetric, type Gauge, type Metrics, type Sample } from '../lib/metrics.ts';
 import type { Swim } from './swim/swim.ts';
 
-export type GossipSamples = Readonly<Record<keyof typeof SAMPLES, Sample>>;
+export type GossipSamples = Readonly<Record<keyof typeof SAMPLES, Sample>> & { readonly stateSize: Gauge };
 
 const SAMPLES = {
+  gossip: defineMetric(
+    'sample',
+    'memberlist.gossip',
+    'ms',
+    'Time to send a round of gossip, by `network`. There are no rounds while nothing is queued.',
+  ),
+  adjustment: defineMetric(
+    'sample',
+    'serf.coordinate.adjustment-ms',
+    'ms',
+    "Distance by which a probe moved this agent's coordinate, by `network`.",
+  ),
+  append: defineMetric(
+    'sample',
+    'serf.snapshot.appendLine',
+    'ms',
+    'Time to append a batch of lines to the member snapshot, by `network`.',
+  ),
+  compact: defineMetric(
+    'sample',
+    'serf.snapshot.compact',
+    'ms',
+    'Time to rewrite the member snapshot, by `network`.',
+  ),
   probe: defineMetric(
     'sample',
     'memberlist.probeNode',
@@ -58,6 +82,12 @@ const QUEUED = defineMetric(
   'messages',
   'Membership messages queued for gossip, by `network`.',
 );
+const STATE_SIZE = defineMetric(
+  'gauge',
+  'memberlist.size.local',
+  'bytes',
+  'Size of the state that this agent last sent in a full exchange, by `network`.',
+);
 const NODES = defineMetric(
   'gauge',
   'memberlist.node.instances',
@@ -68,6 +98,11 @@ const NODES = defineMetric(
 export function gossipSamples(metrics: Metrics, network: string): GossipSamples {
   const sample = (key: keyof typeof SAMPLES) => metrics.sample(SAMPLES[key], { network });
   return {
+    gossip: sample('gossip'),
+    adjustment: sample('adjustment'),
+    append: sample('append'),
+    compact: sample('compact'),
+    stateSize: metrics.gauge(STATE_SIZE, { network }),
     probe: sample('probe'),
     pushPull: sample('pushPull'),
     sent: sample('sent'),

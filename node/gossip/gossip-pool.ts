@@ -122,7 +122,7 @@ class Pool implements GossipPool {
     });
     this.#driver = driver;
     if (this.#metrics !== undefined) collectSwim(this.#metrics, config.pool, driver.swim);
-    this.#exchange = new StateExchange(driver, setup);
+    this.#exchange = new StateExchange(driver, { ...setup, samples: this.#samples });
     driver.start();
   }
 
@@ -369,6 +369,7 @@ class Pool implements GossipPool {
     return SnapshotFile.open(snapshotPath, rejoinAfterLeave, {
       clock: this.#env.clock,
       log: this.#serfLog,
+      samples: this.#samples,
       memberClock: () => this.#driver?.serf.memberClock ?? 1n,
     });
   }

@@ -1,5 +1,6 @@
 /** Drives a pool's SWIM and Serf cores: feeds them packets and timers, and executes their effects. */
 
+import { distanceSeconds } from '../../shared/distance.ts';
 import type { Env, Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { COMPOUND_PART_BYTES } from './codec/compound.ts';
@@ -114,8 +115,10 @@ export class PoolDriver {
 
   feedSwim(input: SwimInput): void {
     if (!this.#isRunning) return;
-    const effects = this.swim.step(input, this.#setup.env.clock.monotonicMs());
-    for (const effect of effects) this.#onSwimEffect(effect);
+    const { env, samples } = this.#setup;
+    const [startMs, rounds] = [env.clock.monotonicMs(), this.swim.counts.gossipRounds];
+    for (const effect of this.swim.step(input, startMs)) this.#onSwimEffect(effect);
+    if (this.swim.counts.gossipRounds > rounds) samples?.gossip.add(env.clock.monotonicMs() - startMs);
     this.#schedule();
   }
 
@@ -199,8 +202,7 @@ export class PoolDriver {
         this.feedSerf(effect);
         return;
       case 'round-trip':
-        this.#setup.samples?.probe.add(effect.elapsedMs);
-        this.feedSerf(effect);
+        this.#onRoundTrip(effect);
         return;
       case 'leave-announced':
         this.#fulfil(effect.kind, NO_RESPONSES);
@@ -211,6 +213,14 @@ export class PoolDriver {
       default:
         effect satisfies never;
     }
+  }
+
+  #onRoundTrip(effect: Extract<SwimEffect, { kind: 'round-trip' }>): void {
+    const { samples } = this.#setup;
+    const before = samples && this.serf.coordinate();
+    this.feedSerf(effect);
+    samples?.probe.add(effect.elapsedMs);
+    if (before !== undefined) samples?.adjustment.add(1000 * distanceSeconds(before, this.serf.coordinate()));
   }
 
   #onSerfEffect(effect: SerfEffect): void {

@@ -6,6 +6,7 @@ import type { Clock, Timer } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
 import type { Logger } from '../../shared/log.ts';
+import type { GossipSamples } from './gossip-metrics.ts';
 import {
   compactSnapshot,
   isRecordable,
@@ -24,6 +25,13 @@ const COMPACT_FACTOR = 2;
 const MAX_PENDING_BYTES = 1024 * 1024;
 const MAX_FILE_BYTES = 64 * 1024 * 1024;
 
+interface SnapshotDependencies {
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly memberClock: () => bigint;
+  readonly samples?: GossipSamples | undefined;
+}
+
 /**
  * Invariant: except after a leave, replaying the file and `#pending` yields `#content`. Writes are serialized
  * through `#writing`.
@@ -35,6 +43,7 @@ export class SnapshotFile {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #memberClock: () => bigint;
+  readonly #samples: GossipSamples | undefined;
   readonly #content: SnapshotContent;
   #handle: FileHandle | undefined;
   #bytes: number;
@@ -43,17 +52,13 @@ export class SnapshotFile {
   #timer: Timer | undefined;
   #writing: Promise<void> = Promise.resolve();
 
-  private constructor(
-    path: string,
-    content: SnapshotContent,
-    bytes: number,
-    deps: { clock: Clock; log: Logger; memberClock: () => bigint },
-  ) {
+  private constructor(path: string, content: SnapshotContent, bytes: number, deps: SnapshotDependencies) {
     this.#path = path;
     this.#bytes = bytes;
     this.#clock = deps.clock;
     this.#log = deps.log;
     this.#memberClock = deps.memberClock;
+    this.#samples = deps.samples;
     this.#content = content;
     this.previous = { alive: new Map(content.alive), clocks: { ...content.clocks } };
   }
@@ -62,7 +67,7 @@ export class SnapshotFile {
   static async open(
     path: string,
     rejoinAfterLeave: boolean,
-    deps: { clock: Clock; log: Logger; memberClock: () => bigint },
+    deps: SnapshotDependencies,
   ): Promise<SnapshotFile> {
     await mkdir(dirname(path), { recursive: true });
     const text = await readIfExists(path);
@@ -157,7 +162,11 @@ export class SnapshotFile {
     const text = this.#pending;
     this.#pending = '';
     if (this.#handle === undefined) return;
-    if (text !== '') await this.#handle.appendFile(text);
+    if (text !== '') {
+      const startMs = this.#clock.monotonicMs();
+      await this.#handle.appendFile(text);
+      this.#samples?.append.add(this.#clock.monotonicMs() - startMs);
+    }
     this.#bytes += Buffer.byteLength(text);
     const limit = Math.max(MIN_COMPACT_BYTES, this.#content.alive.size * BYTES_PER_NODE * COMPACT_FACTOR);
     if (this.#bytes > limit) await this.#compact();
@@ -165,6 +174,7 @@ export class SnapshotFile {
   }
 
   async #compact(): Promise<void> {
+    const startMs = this.#clock.monotonicMs();
     const text = compactSnapshot(this.#content) + (this.#isLeaving ? snapshotLine.leave() : '');
     const temporaryPath = `${this.#path}.compact`;
     await writeFile(temporaryPath, text, { mode: 0o600, flush: true });
@@ -176,6 +186,7 @@ export class SnapshotFile {
       this.#handle = await open(this.#path, 'a', 0o600);
     }
     this.#bytes = Buffer.byteLength(text);
+    this.#samples?.compact.add(this.#clock.monotonicMs() - startMs);
   }
 }
 

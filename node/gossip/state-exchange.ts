@@ -16,6 +16,7 @@ import {
 } from './codec/messages.ts';
 import { MsgpackReader, tryDecode } from './codec/msgpack-reader.ts';
 import { openStream, StreamAssembler, sealStream } from './codec/stream.ts';
+import type { GossipSamples } from './gossip-metrics.ts';
 import type { PoolDriver } from './pool-driver.ts';
 import { claimedMember } from './serf/member-table.ts';
 import type { SwimEffect } from './swim/context.ts';
@@ -37,16 +38,24 @@ export class StateExchange {
   readonly #transport: GossipTransport;
   readonly #env: Env;
   readonly #log: Logger;
+  readonly #samples: GossipSamples | undefined;
   #inbound = 0;
 
   constructor(
     driver: PoolDriver,
-    setup: { config: GossipConfig; env: Env; log: Logger; transport: GossipTransport },
+    setup: {
+      config: GossipConfig;
+      env: Env;
+      log: Logger;
+      transport: GossipTransport;
+      samples?: GossipSamples | undefined;
+    },
   ) {
     this.#driver = driver;
     this.#config = setup.config;
     this.#transport = setup.transport;
     this.#env = setup.env;
+    this.#samples = setup.samples;
     this.#log = setup.log.named('memberlist').named(setup.config.pool);
   }
 
@@ -184,7 +193,9 @@ export class StateExchange {
 
   #localState(isJoin: boolean): Uint8Array {
     const { swim, serf } = this.#driver;
-    return encodePushPull({ isJoin, nodes: swim.table(), userState: serf.localState() });
+    const state = encodePushPull({ isJoin, nodes: swim.table(), userState: serf.localState() });
+    this.#samples?.stateSize.set(state.length);
+    return state;
   }
 
   /**

@@ -1,14 +1,29 @@
 /** Reads through the agent cache. */
 
 import { buffer } from 'node:stream/consumers';
+import type { CacheType } from '../cache/cache-metrics.ts';
 import type { JsonReply, ReadOptions, ReadReply } from '../rpc/backend.ts';
 import { ChunkedBody, chunksOf } from '../rpc/chunked-body.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
+import * as endpoints from '../rpc/endpoints.ts';
 import { type ParsedReadOptions, readOptions } from './read-options.ts';
 import type { HttpRequest } from './request.ts';
 import { readWanJson, translatesWan } from './wan-addresses.ts';
 
-type CachedEndpoint = Pick<ReadEndpoint<never, unknown>, 'isFollowable' | 'name'>;
+type CachedEndpoint = Pick<ReadEndpoint<never, unknown>, 'isFollowable' | 'name'> & {
+  /** Overrides the endpoint's type in metrics. */
+  readonly cacheType?: CacheType;
+};
+
+const TYPE_BY_ENDPOINT = new Map<string, CacheType>([
+  [endpoints.catalogListDatacenters.name, 'catalog-datacenters'],
+  [endpoints.catalogListServices.name, 'catalog-list-services'],
+  [endpoints.catalogServiceNodes.name, 'catalog-services'],
+  [endpoints.connectCaRoots.name, 'connect-ca-root'],
+  [endpoints.healthServiceNodes.name, 'health-services'],
+  [endpoints.intentionMatch.name, 'intention-match'],
+  [endpoints.preparedQueryExecute.name, 'prepared-query'],
+]);
 
 export function isCachedRequest(request: HttpRequest): boolean {
   return request.rawQuery !== '' && request.query.has('cached') && request.context.config.useCache;
@@ -57,7 +72,7 @@ export interface CachedJson {
  */
 export async function throughCache(
   request: HttpRequest,
-  { isFollowable, name }: CachedEndpoint,
+  { cacheType, isFollowable, name }: CachedEndpoint,
   args: unknown,
   parsed: ParsedReadOptions,
   fetch: (options: ParsedReadOptions['options']) => Promise<JsonReply>,
@@ -68,6 +83,7 @@ export async function throughCache(
   const found = await cache.get({
     key: JSON.stringify([name, args, plain]),
     kind: isFollowable ? 'refresh' : 'simple',
+    type: cacheType ?? TYPE_BY_ENDPOINT.get(name),
     epochStartMs: () => tokenEpochs(plain.token),
     fetch: async (blocking) => toCacheable(await fetch({ ...plain, ...blocking })),
     minIndex: isFollowable ? minIndex : 0,

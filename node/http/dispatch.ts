@@ -14,7 +14,7 @@ import { QuerySyntaxError } from './query-string.ts';
 import { errorReply, isStream, NOT_FOUND, type Reply, type StreamReply, textReply } from './reply.ts';
 import { type HttpContext, HttpRequest } from './request.ts';
 import { logFailed, logFinished, maskedUrl } from './request-log.ts';
-import { apiCounters, countOutcome, requestTimers } from './request-metrics.ts';
+import { apiCounters, cacheHitCounter, countOutcome, requestTimers } from './request-metrics.ts';
 import { redirectReply, sendReply, sendStream } from './respond.ts';
 import type { Route, Router } from './router.ts';
 import { unroutedReply } from './ui.ts';
@@ -51,7 +51,8 @@ export function createDispatcher(
   const context: HttpContext = { dependencies, config, tokenEpochs, holds, dispatch, ...lifetime };
   const rules = accessRules(config);
   const { audit, log, env, metrics } = dependencies;
-  const requestTimer = metrics === undefined ? () => undefined : requestTimers(metrics);
+  const requestTimer = metrics === undefined ? () => undefined : requestTimers(metrics, router.routes);
+  const countCacheHits = metrics && cacheHitCounter(metrics);
   const countersOf = metrics === undefined ? () => undefined : apiCounters(metrics, config.nodeName);
   const warningOfPassing = passingWarner(log, env.clock);
 
@@ -154,10 +155,12 @@ export function createDispatcher(
     return lifetime.waits.isClosing ? { ...reply, closes: true, stamp: undefined } : reply;
   }
 
-  function count({ times, tookMs, url }: CacheHits): void {
+  function count(hits: CacheHits): void {
+    const { times, tookMs, url } = hits;
     const target = parseTarget(url);
     const match = target && router.match(target.path);
-    if (match === undefined || match === 'add-slash') return;
+    if (target === undefined || match === undefined || match === 'add-slash') return;
+    countCacheHits?.(match, target, hits);
     const timer = requestTimer('GET', match);
     const counters = countersOf(match, 'GET');
     for (let i = 0; i < times; i++) {

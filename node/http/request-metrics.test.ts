@@ -35,4 +35,17 @@ test('counts catalog requests by outcome', async () => {
   expect(prometheusText(metrics)).toContain(
     'consul_api_http_count{method="GET",path="v1_catalog_nodes"} 2\n',
   );
+  expect(prometheusText(metrics)).toContain('consul_api_http_count{method="PUT",path="v1_txn"} 0\n');
+});
+
+test('counts ?cached requests by type', async () => {
+  const metrics = new Metrics();
+  server = await startTestServer({}, { metrics });
+  server.backend.stub('Catalog.ListDatacenters', () => ['dc1']);
+  for (let i = 0; i < 3; i++) await send(server, 'GET', '/v1/catalog/datacenters?cached');
+  expect(
+    prometheusText(metrics)
+      .match(/^consul_cache_catalog_datacenters.*/gm)
+      ?.map((line) => line.split('datacenters_')[1]),
+  ).toEqual(['fetch_error 0', 'fetch_success 1', 'hit 2', 'miss_block 0', 'miss_new 1']);
 });

@@ -3,9 +3,22 @@
  * and latency by method and route (such as `http.GET.v1.kv._`).
  */
 
-import { bothSamples, type Counter, defineMetric, type Metrics, named, type Sample } from '../lib/metrics.ts';
+import {
+  bothCounters,
+  bothSamples,
+  type Counter,
+  defineMetric,
+  type Metrics,
+  named,
+  type Sample,
+} from '../lib/metrics.ts';
+import { catalogServiceNodes, healthServiceNodes } from '../rpc/endpoints.ts';
+import { type ServiceQuery, serviceQueryCounter } from '../rpc/service-query-metrics.ts';
+import { QueryString } from './query-string.ts';
 import type { Reply, StreamReply } from './reply.ts';
 import type { Route } from './router.ts';
+import type { RequestTarget } from './url-path.ts';
+import type { CacheHits } from './workers/messages.ts';
 
 const counted = (path: string, name: string) => {
   const counter = (kind: string, help: string) =>
@@ -31,6 +44,14 @@ const COUNTED = [
   counted('/v1/catalog/gateway-services/', 'catalog_gateway_services'),
 ];
 
+const SERVICE_PATH = '/v1/catalog/service/';
+const SERVICE_ERRORS = defineMetric(
+  'counter',
+  'client.api.error.catalog_service_nodes',
+  'requests',
+  'The same as `client.rpc.error.catalog_service_nodes`.',
+);
+
 export interface ApiCounters {
   readonly calls: Counter;
   readonly successes: Counter;
@@ -53,7 +74,10 @@ export function apiCounters(
       {
         calls: metrics.counter(calls, labels),
         successes: metrics.counter(successes, labels),
-        failures: metrics.counter(failures, labels),
+        failures:
+          path === SERVICE_PATH
+            ? bothCounters(metrics.counter(failures, labels), metrics.counter(SERVICE_ERRORS, labels))
+            : metrics.counter(failures, labels),
       },
     ]),
   );
@@ -63,6 +87,30 @@ export function apiCounters(
 export function countOutcome(counters: ApiCounters, { status }: Reply | StreamReply): void {
   if (status < 400) counters.successes.add();
   else if (status >= 500) counters.failures.add();
+}
+
+const SERVICE_ROUTES = new Map<string, readonly [endpoint: string, kind: ServiceQuery['kind']]>([
+  [SERVICE_PATH, [catalogServiceNodes.name, 'service']],
+  ['/v1/catalog/connect/', [catalogServiceNodes.name, 'connect']],
+  ['/v1/health/service/', [healthServiceNodes.name, 'service']],
+  ['/v1/health/connect/', [healthServiceNodes.name, 'connect']],
+  ['/v1/health/ingress/', [healthServiceNodes.name, 'ingress']],
+]);
+
+/** Counts the service queries that a worker thread answered in the server's place. */
+export function cacheHitCounter(
+  metrics: Metrics,
+): (match: Route, target: RequestTarget, hits: CacheHits) => void {
+  const count = serviceQueryCounter(metrics);
+  return (match, { path, rawQuery }, { emptyTimes, times }) => {
+    const found = SERVICE_ROUTES.get(match.path);
+    if (found === undefined) return;
+    const [endpoint, kind] = found;
+    const tags = kind === 'service' ? new QueryString(rawQuery).all('tag') : [];
+    const query: ServiceQuery = { kind, service: path.slice(match.path.length), tags };
+    if (emptyTimes > 0) count(endpoint, query, true, emptyTimes);
+    if (times > emptyTimes) count(endpoint, query, false, times - emptyTimes);
+  };
 }
 
 const TIME = defineMetric(
@@ -79,17 +127,25 @@ const LABELLED_TIME = defineMetric(
   'Request latency as in `http.<method>.<route>`, with the labels `method` and `path`, such as `v1_kv_`.',
 );
 
-/** Caches samples by route object, so that no metric name is built per request. */
-export function requestTimers(metrics: Metrics): (method: string, match: Route) => Sample | undefined {
+/**
+ * Caches samples by route object, so that no metric name is built per request. Only `api.http` starts at 0 for all
+ * routes, because a name for each would double the size of a scrape.
+ */
+export function requestTimers(
+  metrics: Metrics,
+  routes: Iterable<Route>,
+): (method: string, match: Route) => Sample | undefined {
+  const labelled = (method: string, { path }: Route) =>
+    metrics.sample(LABELLED_TIME, { method, path: path.slice(1).replaceAll('/', '_') });
+  for (const route of routes) for (const method of route.handlers.keys()) labelled(method, route);
   const samples = new Map<Route, Map<string, Sample>>();
   return (method, match) => {
     const found = samples.get(match)?.get(method);
     if (found !== undefined) return found;
     if (!match.handlers.has(method)) return undefined;
-    const path = match.path.slice(1).replaceAll('/', '_');
     const sample = bothSamples(
-      metrics.sample(named(TIME, method, label(match.path))),
-      metrics.sample(named(LABELLED_TIME), { method, path }),
+      metrics.sample({ ...named(TIME, method, label(match.path)), isTransient: true }),
+      labelled(method, match),
     );
     samples.set(match, (samples.get(match) ?? new Map<string, Sample>()).set(method, sample));
     return sample;

@@ -50,6 +50,7 @@ interface Segment {
 
 export class Router {
   readonly #root = newSegment('');
+  readonly #routes = new Set<Route>();
 
   /**
    * Each operation is routed by the part of its path before the first parameter.
@@ -70,6 +71,10 @@ export class Router {
     }
   }
 
+  get routes(): ReadonlySet<Route> {
+    return this.#routes;
+  }
+
   #add(path: string, { method, query = [], isNested }: RoutedOperation, handler: Handler): Route {
     const kind = path.endsWith('/') ? 'prefix' : 'exact';
     const segment = (kind === 'prefix' ? path.slice(0, -1) : path).split('/').reduce(childOrNew, this.#root);
@@ -82,6 +87,7 @@ export class Router {
       isNested: isNested === true,
     };
     segment[kind] = route;
+    this.#routes.add(route);
     const limiting: readonly string[] = route.refused.get(method) ?? RESTRICTING_PARAMETERS;
     const supported: readonly string[] = query;
     route.refused.set(

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { Metrics, metricsDump, named } from './metrics.ts';
+import { defineCounterFamily, MAX_FAMILY_SERIES, Metrics, metricsDump, named } from './metrics.ts';
 import { prometheusText } from './prometheus-text.ts';
 import { counter, gauge, sample } from './testing/metric-definitions.ts';
 
@@ -143,7 +143,7 @@ describe('Prometheus', () => {
   test('exports NaN quantiles for idle series and omits expired ones of a family', async () => {
     const metrics = new Metrics({ prometheusRetentionMs: 30_000 });
     metrics.start(env.clock);
-    const time = metrics.sample(named(sample('<name>'), 's'));
+    const time = metrics.sample({ ...named(sample('<name>'), 's'), isTransient: true });
     time.add(1);
     await env.clock.advanceAsync(20_000);
     expect(prometheusText(metrics)).toContain('consul_s{quantile="0.5"} NaN\n');
@@ -153,6 +153,21 @@ describe('Prometheus', () => {
     time.add(1);
     await env.clock.advanceAsync(10_000);
     expect(prometheusText(metrics)).toContain('consul_s_count 2\n');
+  });
+
+  test('bounds the series of a family, counts every event in its total, and frees idle series', async () => {
+    const metrics = new Metrics({ prometheusRetentionMs: 30_000 });
+    metrics.start(env.clock);
+    const family = metrics.family(defineCounterFamily('q', 'queries', 'Queries', ['service']));
+    const values = () => prometheusText(metrics).match(/^consul.*/gm);
+    expect(values()).toEqual(['consul_q 0', 'consul_q_all 0']);
+    family.add(1, 'x'.repeat(300));
+    for (let i = 0; i < MAX_FAMILY_SERIES + 5; i++) family.add(1, `s${i}`);
+    expect(values()).toHaveLength(MAX_FAMILY_SERIES + 2);
+    expect(prometheusText(metrics).match(/^# TYPE/gm)).toHaveLength(2);
+    await env.clock.advanceAsync(60_000);
+    family.add(2, 'a\t"\\\n');
+    expect(values()).toEqual(['consul_q{service="a\t\\"\\\\\\n"} 2', 'consul_q 6', 'consul_q_all 1008']);
   });
 
   test('is off by default', () => {

@@ -8,6 +8,9 @@ const MIN_INTERVAL_MS = 500;
 const RETAINED_REPORTS = 6;
 /** The number of recent samples used for quantiles. */
 const RECENT_SAMPLES = 512;
+/** Bounds on a counter family's labels, which come from requests. */
+export const MAX_FAMILY_SERIES = 1000;
+const MAX_LABEL_LENGTH = 256;
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -21,8 +24,19 @@ export interface MetricDefinition<Kind extends MetricKind = MetricKind> {
   readonly unit: string;
   /** A one-sentence description. */
   readonly help: string;
-  /** Its series belong to a peer or a route, so Prometheus sees them only within the retention time of their use. */
+  /** Its series are created on first use, and Prometheus sees them only within the retention time of their use. */
   readonly isTransient?: true;
+  /** Also exported as `consul.NAME`. */
+  readonly hasLegacyName?: true;
+}
+
+/** Counters whose label values are not known in advance. */
+export interface FamilyDefinition {
+  /** The first value fills the name's placeholder if there are no labels. */
+  readonly each: MetricDefinition<'counter'>;
+  readonly labels: readonly string[];
+  /** Exists from the start, so that Prometheus sees the first event of every series. */
+  readonly total: MetricDefinition<'counter'>;
 }
 
 const defined: MetricDefinition[] = [];
@@ -41,14 +55,41 @@ export function defineMetric<Kind extends MetricKind>(
   return definition;
 }
 
-/** Instantiates a family of transient series. `parts` replace the `<…>` placeholders in its name, in order. */
+/** Registers a counter with one or two labels, and its total `NAME.all`. @param what without a full stop */
+export function defineCounterFamily(
+  name: string,
+  unit: string,
+  what: string,
+  labels: readonly string[],
+): FamilyDefinition {
+  const by = labels.map((label) => `\`${label}\``).join(' and ');
+  return {
+    each: defineMetric('counter', name, unit, `${what}, by ${by}.`),
+    labels,
+    total: defineMetric('counter', `${name}.all`, unit, `The total of \`${name}\`.`),
+  };
+}
+
+/** Adds the deprecated name with a second prefix, such as `consul.consul.state.nodes`, which older dashboards use. */
+export function withLegacyName<Kind extends MetricKind>(
+  definition: MetricDefinition<Kind>,
+): MetricDefinition<Kind> {
+  defined.push(legacyOf(definition));
+  return { ...definition, hasLegacyName: true };
+}
+
+function legacyOf({ kind, name, unit }: MetricDefinition): MetricDefinition {
+  return { kind, name: `consul.${name}`, unit, help: `Deprecated name of \`${name}\`.` };
+}
+
+/** Replaces the `<…>` placeholders in a name by `parts`, in order. */
 export function named<Kind extends MetricKind>(
   family: MetricDefinition<Kind>,
   ...parts: readonly string[]
 ): MetricDefinition<Kind> {
   const left = parts.values();
   const name = family.name.replace(/<\w+>/g, (place) => left.next().value ?? place);
-  return { ...family, name, isTransient: true };
+  return { ...family, name };
 }
 
 /** Identifies a series. The object is stable, so it can be used as a map key. */
@@ -69,6 +110,21 @@ export type MetricsSink = (metric: MetricIdentity, value: number) => void;
 export interface Counter {
   /** @param amount default 1 */
   add(amount?: number): void;
+}
+
+/** Counts in two series. */
+export function bothCounters(first: Counter, second: Counter): Counter {
+  return {
+    add(amount) {
+      first.add(amount);
+      second.add(amount);
+    },
+  };
+}
+
+export interface CounterFamily {
+  /** Takes the values of the definition's labels. */
+  add(amount: number, first: string, second?: string): void;
 }
 
 export interface Sample {
@@ -163,6 +219,7 @@ export class Metrics {
   readonly #options: MetricsOptions;
   #filter: MetricsFilter;
   readonly #series = new Map<string, Series>();
+  readonly #families = new Map<FamilyDefinition, Family>();
   readonly #sinkRef: SinkRef = { sink: undefined };
   readonly #collectors: (() => void)[] = [];
   readonly #finishedListeners = new Set<() => void>();
@@ -196,6 +253,18 @@ export class Metrics {
 
   gauge(definition: MetricDefinition<'gauge'>, labels: Labels = {}): Gauge {
     return this.#seriesOf(definition, labels);
+  }
+
+  /** Values beyond the bounds are counted in a series without labels. Series expire after the retention time. */
+  family(definition: FamilyDefinition): CounterFamily {
+    const family = this.#families.get(definition) ?? this.#newFamily(definition);
+    this.#families.set(definition, family);
+    return family;
+  }
+
+  /** Deletes a series whose subject is gone. Its handles must not be used again. */
+  remove(handle: Counter | Sample): void {
+    if (handle instanceof Series) this.#series.delete(handle.key);
   }
 
   /** Registers a callback that updates polled gauges before each report. */
@@ -262,7 +331,19 @@ export class Metrics {
     // The timer fires at the end of the interval or shortly after.
     this.#finished = [...this.#finished, this.#current(nowMs - INTERVAL_MS / 2)].slice(-RETAINED_REPORTS);
     for (const series of this.#series.values()) series.finish(nowMs);
+    const oldestMs = nowMs - (this.#options.prometheusRetentionMs ?? 0);
+    for (const family of this.#families.values())
+      for (const series of family.takeExpired(oldestMs)) this.remove(series);
     for (const listener of this.#finishedListeners) listener();
+  }
+
+  #newFamily({ each, labels, total }: FamilyDefinition): Family {
+    const create = (values: readonly string[]) =>
+      this.#seriesOf(
+        labels.length === 0 ? named(each, ...values) : each,
+        Object.fromEntries(labels.map((label, at) => [label, values[at] ?? ''])),
+      );
+    return new Family(this.counter(total), labels.length === 0 ? undefined : this.counter(each), create);
   }
 
   #collect(): void {
@@ -292,17 +373,20 @@ export class Metrics {
       .map(([, series]) => series);
   }
 
-  #seriesOf({ kind, name, help, isTransient }: MetricDefinition, labels: Labels): Series {
+  #seriesOf(definition: MetricDefinition, labels: Labels): Series {
+    const { kind, name, help, isTransient, hasLegacyName } = definition;
     const { hostname = '', prefix = 'consul' } = this.#options;
     const full = `${prefix}.${kind === 'gauge' && hostname !== '' ? `${hostname}.` : ''}${name}`;
-    const key = Object.entries(labels).reduce((start, [label, value]) => `${start};${label}=${value}`, full);
-    const known = this.#series.get(`${kind} ${key}`);
+    // The space sorts first, which keeps the series of one name together.
+    const key = `${kind} ${full} ${JSON.stringify(labels)}`;
+    const known = this.#series.get(key);
     if (known !== undefined) return known;
     const metric = { kind, name: full, plainName: `${prefix}.${name}`, labels, help };
     const keepsRecent = kind === 'sample' && this.isPrometheusOn;
-    const series = new Series(metric, this.#passesFilter(metric.plainName), this.#sinkRef, keepsRecent);
+    const series = new Series(key, metric, this.#passesFilter(metric.plainName), this.#sinkRef, keepsRecent);
     series.expires = isTransient === true;
-    this.#series.set(`${kind} ${key}`, series);
+    if (hasLegacyName) series.legacy = this.#seriesOf(legacyOf(definition), labels);
+    this.#series.set(key, series);
     return series;
   }
 
@@ -315,6 +399,38 @@ export class Metrics {
   }
 }
 
+/** Invariant: `#members` has at most `MAX_FAMILY_SERIES` entries. */
+class Family implements CounterFamily {
+  readonly #total: Counter;
+  readonly #overflow: Counter | undefined;
+  readonly #create: (values: readonly string[]) => Series;
+  readonly #members = new Map<string, Series>();
+
+  constructor(total: Counter, overflow: Counter | undefined, create: (values: readonly string[]) => Series) {
+    this.#total = total;
+    this.#overflow = overflow;
+    this.#create = create;
+  }
+
+  add(amount: number, first: string, second?: string): void {
+    this.#total.add(amount);
+    const key = second === undefined ? first : `${first.length} ${first}${second}`;
+    let series = this.#members.get(key);
+    if (series === undefined && this.#members.size < MAX_FAMILY_SERIES && key.length <= MAX_LABEL_LENGTH) {
+      // Copies, because a substring would retain its whole request.
+      series = this.#create(structuredClone([first, second ?? '']));
+      this.#members.set(structuredClone(key), series);
+    }
+    (series ?? this.#overflow)?.add(amount);
+  }
+
+  takeExpired(oldestMs: number): Series[] {
+    const expired = [...this.#members].filter(([, series]) => series.isIdle(oldestMs));
+    for (const [key] of expired) this.#members.delete(key);
+    return expired.map(([, series]) => series);
+  }
+}
+
 interface SinkRef {
   sink: MetricsSink | undefined;
 }
@@ -324,8 +440,11 @@ interface SinkRef {
  * ones.
  */
 class Series implements Counter, Sample, Gauge {
+  readonly key: string;
   readonly metric: MetricIdentity;
   isKept: boolean;
+  /** Receives the same values. */
+  legacy: Series | undefined;
   expires = false;
   count = 0;
   /** The gauge value, if set. */
@@ -338,20 +457,27 @@ class Series implements Counter, Sample, Gauge {
   #allCount = 0;
   #allSum = 0;
   readonly #sinkRef: SinkRef;
-  readonly #recent: Float64Array | undefined;
+  readonly #keepsRecent: boolean;
+  /** Allocated on first use, because most routes are never requested. */
+  #recent: Float64Array | undefined;
   #recentCount = 0;
 
-  constructor(metric: MetricIdentity, isKept: boolean, sinkRef: SinkRef, keepsRecent: boolean) {
+  constructor(key: string, metric: MetricIdentity, isKept: boolean, sinkRef: SinkRef, keepsRecent: boolean) {
+    this.key = key;
     this.metric = metric;
     this.isKept = isKept;
     this.#sinkRef = sinkRef;
-    this.#recent = keepsRecent ? new Float64Array(RECENT_SAMPLES) : undefined;
+    this.#keepsRecent = keepsRecent;
   }
 
   /** @param oldestMs the start of the retention time */
   isHidden(oldestMs: number): boolean {
     if (this.metric.kind === 'gauge' && this.value === undefined) return true;
-    return this.expires && this.count === 0 && this.#lastUpdateMs < oldestMs;
+    return this.expires && this.isIdle(oldestMs);
+  }
+
+  isIdle(oldestMs: number): boolean {
+    return this.count === 0 && this.#lastUpdateMs < oldestMs;
   }
 
   add(value = 1): void {
@@ -360,18 +486,24 @@ class Series implements Counter, Sample, Gauge {
     this.#sumOfSquares += value * value;
     if (value < this.#min) this.#min = value;
     if (value > this.#max) this.#max = value;
-    if (this.#recent !== undefined) this.#recent[this.#recentCount++ % RECENT_SAMPLES] = value;
+    if (this.#keepsRecent) {
+      this.#recent ??= new Float64Array(RECENT_SAMPLES);
+      this.#recent[this.#recentCount++ % RECENT_SAMPLES] = value;
+    }
+    this.legacy?.add(value);
     if (this.isKept) this.#sinkRef.sink?.(this.metric, value);
   }
 
   set(value: number): void {
     this.count++;
     this.value = value;
+    this.legacy?.set(value);
     if (this.isKept) this.#sinkRef.sink?.(this.metric, value);
   }
 
   clear(): void {
     this.value = undefined;
+    this.legacy?.clear();
   }
 
   finish(nowMs: number): void {

@@ -13,7 +13,7 @@ export function prometheusText(metrics: Metrics): string {
   let previous = '';
   for (const series of metrics.totals()) {
     const { help, kind, labels } = series.metric;
-    const name = series.metric.name.replace(/[^a-zA-Z0-9_]/g, '_');
+    const name = series.metric.name.replace(/[^a-zA-Z0-9_:]/g, '_');
     const type = kind === 'sample' ? 'summary' : kind;
     if (name !== previous) lines.push(`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`);
     if (kind === 'sample') lines.push(...summaryLines(name, series));
@@ -23,18 +23,26 @@ export function prometheusText(metrics: Metrics): string {
   return lines.map((line) => `${line}\n`).join('');
 }
 
+/** A series without any value has no quantiles, which keeps unused routes short. */
 function summaryLines(name: string, { count, metric: { labels }, recent, value }: SeriesTotals): string[] {
   const sorted = recent.toSorted();
   const quantile = (q: number) => sorted[Math.floor(q * sorted.length)] ?? Number.NaN;
   return [
-    ...QUANTILES.map((q) => `${name}${inBraces({ ...labels, quantile: String(q) })} ${quantile(q)}`),
+    ...(count === 0 ? [] : QUANTILES).map(
+      (q) => `${name}${inBraces({ ...labels, quantile: String(q) })} ${quantile(q)}`,
+    ),
     `${name}_sum${inBraces(labels)} ${value}`,
     `${name}_count${inBraces(labels)} ${count}`,
   ];
 }
 
+/** The format has only these three escapes, and any other fails the whole scrape. */
+function escaped(value: string): string {
+  return value.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n');
+}
+
 /** Returns '' if there are no labels. */
 function inBraces(labels: Labels): string {
-  const pairs = Object.entries(labels).map(([label, value]) => `${label}=${JSON.stringify(value)}`);
+  const pairs = Object.entries(labels).map(([label, value]) => `${label}="${escaped(value)}"`);
   return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
 }

@@ -29,11 +29,24 @@ async function failureOf(promise: Promise<unknown>): Promise<ConsulError> {
   throw new Error(`not a ConsulError: ${String(error)}`);
 }
 
+const NO_OBSERVER = {
+  configured() {},
+  committed() {},
+  applied() {},
+  processed() {},
+  timedOut() {},
+  stored() {},
+  replied() {},
+};
+
 it('reports disk writes, entries sent and reply latencies to the observer', async () => {
   const entries = new Map<string, number>();
   const replies = new Set<string>();
   const stored: number[] = [];
+  const steps = new Set<string>();
   const replication = {
+    ...NO_OBSERVER,
+    processed: (step: string) => void steps.add(step),
     stored: (elapsedMs: number) => void stored.push(elapsedMs),
     sent: (peer: string, count: number) => void entries.set(peer, (entries.get(peer) ?? 0) + count),
     replied(answer: string, peer: string, elapsedMs: number) {
@@ -48,6 +61,7 @@ it('reports disk writes, entries sent and reply latencies to the observer', asyn
   const others = three.servers.filter((each) => each !== server).map(({ peer }) => peer.id);
   expect([...entries.keys()].sort()).toEqual([...others].sort());
   for (const count of entries.values()) expect(count).toBeGreaterThanOrEqual(2);
+  expect([...steps].sort()).toEqual(['append', 'campaign', 'decode', 'heartbeat', 'vote-request']);
   expect(stored.length).toBeGreaterThanOrEqual(2);
   expect(Math.min(...stored)).toBeGreaterThanOrEqual(0);
   expect([...replies].sort()).toEqual(others.flatMap((id) => [`append ${id}`, `heartbeat ${id}`]).sort());
@@ -58,8 +72,7 @@ describe('proposals that arrive during replication', () => {
   async function batchesOver(delayMs: number, count: number): Promise<number[]> {
     const sent = new Map<string, number[]>();
     const replication = {
-      stored() {},
-      replied() {},
+      ...NO_OBSERVER,
       sent: (peer: string, entries: number) => void sent.set(peer, [...(sent.get(peer) ?? []), entries]),
     };
     const three = await cluster({ node: { replication }, maxDiskDelayMs: 0 });

@@ -20,6 +20,7 @@ import { NO_RATE_LIMIT, type RateLimit, RateLimiter } from './rate-limiter.ts';
 import { isTransportFailure, type RetryKind, wasInterrupted } from './rpc-errors.ts';
 import { describeServer, serverMember } from './server-members.ts';
 import { ServerRotation } from './server-rotation.ts';
+import { type CountServiceQuery, isEmptyList, serviceQueryCounter } from './service-query-metrics.ts';
 import {
   remoteSnapshots,
   type SavedSnapshot,
@@ -56,6 +57,7 @@ class RemoteBackend implements ClientBackend {
   readonly #calls: Counter;
   readonly #failures: Counter;
   readonly #refusals: Counter;
+  readonly #countServiceQuery: CountServiceQuery;
   readonly #rate: RateLimiter;
   readonly #followed: FollowedReads;
   readonly #route: LeaderRoute;
@@ -75,6 +77,7 @@ class RemoteBackend implements ClientBackend {
     this.#calls = metrics.counter(CALLS);
     this.#failures = metrics.counter(FAILED);
     this.#refusals = metrics.counter(EXCEEDED);
+    this.#countServiceQuery = serviceQueryCounter(metrics);
     this.#rate = new RateLimiter(options.rateLimit ?? NO_RATE_LIMIT, options.env.clock);
     this.#followed = new FollowedReads(
       options.env,
@@ -148,6 +151,8 @@ class RemoteBackend implements ClientBackend {
     token: string,
   ): MaybePromise<ReadReply<Result> | undefined> {
     return chain(this.#followed.get(endpoint, args, token), (reply) => {
+      // No server sees this read.
+      if (reply !== undefined) this.#countServiceQuery(endpoint.name, args, isEmptyList(reply.value));
       const { lostForMs } = this.#route;
       // A server that has lost the leader sends no update, so the stored metadata would hide the response's age.
       if (reply === undefined || lostForMs <= reply.meta.lastContactMs) return reply;

@@ -1,6 +1,7 @@
 /** Metrics of the Raft driver's log, replication and snapshots, under Consul's telemetry names. */
 
-import { bothSamples, type Counter, defineMetric, type Metrics, named, type Sample } from '../lib/metrics.ts';
+import type { Clock } from '../../shared/env.ts';
+import { bothSamples, defineMetric, type Metrics, named, type Sample } from '../lib/metrics.ts';
 import type { ReplicationObserver } from '../raft/driver/options.ts';
 import type { NodeId } from '../raft/types.ts';
 
@@ -8,7 +9,7 @@ import type { NodeId } from '../raft/types.ts';
 function perPeer<Kind extends 'counter' | 'sample'>(kind: Kind, name: string, unit: string, help: string) {
   return {
     inName: defineMetric(kind, `raft.replication.${name}.<peer>`, unit, `${help}.`),
-    inLabel: named(defineMetric(kind, `raft.replication.${name}`, unit, `${help}, by \`peer_id\`.`)),
+    inLabel: defineMetric(kind, `raft.replication.${name}`, unit, `${help}, by \`peer_id\`.`),
   };
 }
 
@@ -67,45 +68,154 @@ const INSTALL_TIME = sample(
   'ms',
   'Time to install a snapshot received from the leader.',
 );
+const CREATE_TIME = sample(
+  'raft.snapshot.create',
+  'ms',
+  'Time to freeze the state and open the file of a Raft snapshot.',
+);
+const ENTRY_BYTES = sample('raft.boltdb.logSize', 'bytes', 'Size of a written log entry.');
+const DISPATCHED = defineMetric(
+  'gauge',
+  'raft.leader.dispatchNumLogs',
+  'entries',
+  'Entries in the last batch that this server wrote as the leader.',
+);
+const COMMITTED = defineMetric(
+  'gauge',
+  'raft.commitNumLogs',
+  'entries',
+  'Entries in the last batch that this server committed as the leader.',
+);
+const DECODE_TIME = sample('raft.net.rpcDecode', 'ms', 'Time to decode a batch of Raft messages.');
+const handling = (name: string, what: string) =>
+  sample(`raft.${name}`, 'ms', `Time to ${what}, without the disk write.`);
+const APPEND_HANDLING = handling('rpc.appendEntries', "process the leader's append");
+const VOTE_HANDLING = handling('rpc.requestVote', 'process a request for a vote');
+const CAMPAIGN_TIME = handling('candidate.electSelf', 'start an election');
+const HEARTBEAT_HANDLING = sample(
+  'raft.rpc.processHeartbeat',
+  'ms',
+  "Time to process the leader's heartbeat.",
+);
+const FOLLOWER_APPLY_TIME = sample(
+  'raft.rpc.appendEntries.processLogs',
+  'ms',
+  'Time to apply a batch of committed entries on a follower.',
+);
+const FSM_SATURATION = sample(
+  'raft.thread.fsm.saturation',
+  '0 to 1',
+  'Share of time that the main thread spent applying entries.',
+);
+const HEARTBEAT_TIMEOUTS = defineMetric(
+  'counter',
+  'raft.transition.heartbeat_timeout',
+  'timeouts',
+  'How often this follower stopped waiting for a leader and sought election.',
+);
+const LEASE_TIMEOUTS = defineMetric(
+  'counter',
+  'raft.transition.leader_lease_timeout',
+  'timeouts',
+  'How often this leader stepped down because it could not reach a quorum.',
+);
 
-export function replicationMetrics(metrics: Metrics): ReplicationObserver {
-  const known = new Map<NodeId, { logs: readonly Counter[]; append: Sample; heartbeat: Sample }>();
-  const of = (peer: NodeId) => {
-    const found = known.get(peer);
-    if (found !== undefined) return found;
-    const labels = { peer_id: peer };
-    const times = ({ inLabel, inName }: typeof APPEND_TIME) =>
-      bothSamples(metrics.sample(named(inName, peer)), metrics.sample(inLabel, labels));
-    const made = {
-      logs: [metrics.counter(named(SENT_LOGS.inName, peer)), metrics.counter(SENT_LOGS.inLabel, labels)],
-      append: times(APPEND_TIME),
-      heartbeat: times(HEARTBEAT_TIME),
-    };
-    known.set(peer, made);
-    return made;
+/** A report directly after another would measure too short a time. */
+const MIN_SATURATION_WINDOW_MS = 1000;
+
+export function replicationMetrics(metrics: Metrics, clock: Clock): ReplicationObserver {
+  const [dispatched, committed] = [metrics.gauge(DISPATCHED), metrics.gauge(COMMITTED)];
+  const [entrySize, followerApplyTime] = [metrics.sample(ENTRY_BYTES), metrics.sample(FOLLOWER_APPLY_TIME)];
+  const addBusyTime = collectFsmSaturation(metrics, clock);
+  const stepTimes = {
+    decode: metrics.sample(DECODE_TIME),
+    append: metrics.sample(APPEND_HANDLING),
+    heartbeat: metrics.sample(HEARTBEAT_HANDLING),
+    'vote-request': metrics.sample(VOTE_HANDLING),
+    campaign: metrics.sample(CAMPAIGN_TIME),
+  };
+  const timeouts = {
+    'heartbeat-timeout': metrics.counter(HEARTBEAT_TIMEOUTS),
+    'lost-quorum': metrics.counter(LEASE_TIMEOUTS),
   };
   const [storeTime, capacity] = [metrics.sample(STORE_TIME), metrics.sample(CAPACITY)];
   const [batchEntries, batchBytes] = [metrics.sample(BATCH_ENTRIES), metrics.sample(BATCH_BYTES)];
   const [leaderTime, followerTime] = [metrics.sample(LEADER_STORE_TIME), metrics.sample(FOLLOWER_STORE_TIME)];
   const snapshotTimes = {
+    create: metrics.sample(CREATE_TIME),
     persist: bothSamples(metrics.sample(PERSIST_TIME), metrics.sample(FSM_PERSIST_TIME)),
     take: metrics.sample(TAKE_TIME),
     compact: metrics.sample(COMPACT_TIME),
     install: metrics.sample(INSTALL_TIME),
   };
   return {
-    stored(elapsedMs, { bytes, entries, isLeader }) {
+    ...peerMetrics(metrics),
+    stored(elapsedMs, { entryBytes, isLeader }) {
       storeTime.add(elapsedMs);
+      const entries = entryBytes.length;
       if (entries === 0) return;
       (isLeader ? leaderTime : followerTime).add(elapsedMs);
+      if (isLeader) dispatched.set(entries);
+      for (const bytes of entryBytes) entrySize.add(bytes);
       batchEntries.add(entries);
-      batchBytes.add(bytes);
+      batchBytes.add(entryBytes.reduce((sum, bytes) => sum + bytes));
       if (elapsedMs > 0) capacity.add((1000 * entries) / elapsedMs);
     },
-    sent(peer, entries) {
-      for (const counter of of(peer).logs) counter.add(entries);
+    committed: (entries) => committed.set(entries),
+    applied(elapsedMs, isLeader) {
+      addBusyTime(elapsedMs);
+      if (!isLeader) followerApplyTime.add(elapsedMs);
     },
-    replied: (kind, peer, elapsedMs) => of(peer)[kind].add(elapsedMs),
+    processed: (step, elapsedMs) => stepTimes[step].add(elapsedMs),
+    timedOut: (timeout) => timeouts[timeout].add(),
     snapshotStep: (step, elapsedMs) => snapshotTimes[step].add(elapsedMs),
+  };
+}
+
+/** A peer has series while it is in the configuration, also on followers, so that they exist before an election. */
+function peerMetrics(metrics: Metrics): Pick<ReplicationObserver, 'configured' | 'replied' | 'sent'> {
+  const known = new Map<NodeId, Record<'logs' | 'append' | 'heartbeat', readonly Sample[]>>();
+  const create = (peer: NodeId) => {
+    const labels = { peer_id: peer };
+    const times = ({ inLabel, inName }: typeof APPEND_TIME) => [
+      metrics.sample(named(inName, peer)),
+      metrics.sample(inLabel, labels),
+    ];
+    return {
+      logs: [metrics.counter(named(SENT_LOGS.inName, peer)), metrics.counter(SENT_LOGS.inLabel, labels)],
+      append: times(APPEND_TIME),
+      heartbeat: times(HEARTBEAT_TIME),
+    };
+  };
+  return {
+    configured(peers) {
+      for (const [peer, series] of known) {
+        if (peers.includes(peer)) continue;
+        for (const each of Object.values(series).flat()) metrics.remove(each);
+        known.delete(peer);
+      }
+      for (const peer of peers) known.set(peer, create(peer));
+    },
+    sent(peer, entries) {
+      for (const counter of known.get(peer)?.logs ?? []) counter.add(entries);
+    },
+    replied(kind, peer, elapsedMs) {
+      for (const time of known.get(peer)?.[kind] ?? []) time.add(elapsedMs);
+    },
+  };
+}
+
+/** @returns a function that adds busy time */
+function collectFsmSaturation(metrics: Metrics, clock: Clock): (elapsedMs: number) => void {
+  const saturation = metrics.sample(FSM_SATURATION);
+  let [sinceMs, busyMs] = [clock.monotonicMs(), 0];
+  metrics.onCollect(() => {
+    const nowMs = clock.monotonicMs();
+    if (nowMs - sinceMs < MIN_SATURATION_WINDOW_MS) return;
+    saturation.add(busyMs / (nowMs - sinceMs));
+    [sinceMs, busyMs] = [nowMs, 0];
+  });
+  return (elapsedMs) => {
+    busyMs += elapsedMs;
   };
 }

@@ -170,6 +170,8 @@ export class ServerCore {
     });
     this.snapshots = new SnapshotPath({ ...shared, pool, store, restoreRun: this.#restoreRun });
     collectServerGauges(options.metrics, {
+      datacenter,
+      clock: env.clock,
       raft,
       readCache,
       store,

@@ -1,9 +1,12 @@
 /** A server's gauges, which are read before every report. */
 
 import { performance } from 'node:perf_hooks';
+import type { Clock } from '../../shared/env.ts';
 import type { GossipPool } from '../gossip/types.ts';
-import { defineMetric, type Gauge, type Metrics } from '../lib/metrics.ts';
+import { defineMetric, type Gauge, type Metrics, withLegacyName } from '../lib/metrics.ts';
 import type { RaftNode } from '../raft/types.ts';
+import { builtInCa } from '../state/authority.ts';
+import { usageCounts } from '../state/instances.ts';
 import { ALL } from '../state/ordered-map.ts';
 import type { Store } from '../state/store.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
@@ -11,6 +14,8 @@ import type { ReadCache } from './reads/read-cache.ts';
 
 /** The data sources of a server's gauges. */
 export interface ServerGaugeSources {
+  readonly datacenter: string;
+  readonly clock: Clock;
   readonly raft: RaftNode;
   readonly readCache: ReadCache;
   readonly store: Store;
@@ -55,15 +60,39 @@ const BROKEN_LINKS = gauge(
   'checks',
   'Floating checks that point to a broken link of the agent `node`, by `kind`: `checks-disagree`, `gateway-unreachable` or `leader-unreachable`. 0, without labels, if there are none. Reported only by the leader.',
 );
-const NODES = gauge('state.nodes', 'nodes', 'Nodes in the catalog.');
-const INSTANCES = gauge('state.service_instances', 'instances', 'Instances of services in the catalog.');
-const SERVICES = gauge('state.services', 'services', 'Service names in the catalog.');
-const KEYS = gauge('state.kv_entries', 'keys', 'Keys in the key-value store.');
-const CONFIG_ENTRIES = gauge(
-  'state.config_entries',
-  'entries',
-  'Configuration entries, by `kind`, for the kinds that have been used.',
+const NODES = withLegacyName(gauge('state.nodes', 'nodes', 'Nodes in the catalog.'));
+const INSTANCES = withLegacyName(
+  gauge('state.service_instances', 'instances', 'Instances of services in the catalog.'),
 );
+const SERVICES = withLegacyName(gauge('state.services', 'services', 'Service names in the catalog.'));
+const KEYS = withLegacyName(gauge('state.kv_entries', 'keys', 'Keys in the key-value store.'));
+const CONFIG_ENTRIES = withLegacyName(
+  gauge(
+    'state.config_entries',
+    'entries',
+    'Configuration entries, by `kind`, for the kinds that have been used.',
+  ),
+);
+const CONNECT_INSTANCES = withLegacyName(
+  gauge('state.connect_instances', 'instances', 'Proxies, gateways and Connect-native instances, by `kind`.'),
+);
+const BILLABLE = gauge(
+  'state.billable_service_instances',
+  'instances',
+  'Instances other than proxies, gateways and the `consul` service.',
+);
+const CA_EXPIRIES = [
+  gauge(
+    'mesh.active-root-ca.expiry',
+    's',
+    'Time until the active root certificate of the Connect CA expires. Reported only by the leader.',
+  ),
+  gauge(
+    'mesh.active-signing-ca.expiry',
+    's',
+    'The same as `mesh.active-root-ca.expiry`, because the root signs certificates.',
+  ),
+];
 const IS_LEADER = gauge('server.isLeader', '0 or 1', 'Whether this server is the leader.');
 const PEERS = gauge('raft.peers', 'servers', 'Servers in the Raft configuration.');
 const SATURATION = defineMetric(
@@ -72,12 +101,12 @@ const SATURATION = defineMetric(
   '0 to 1',
   'Share of time that the main thread, which runs Raft and the state machine, was busy.',
 );
-const SERVERS = gauge('members.servers', 'agents', 'Live servers in the LAN pool.');
-const CLIENTS = gauge('members.clients', 'agents', 'Live client agents in the LAN pool.');
+const SERVERS = withLegacyName(gauge('members.servers', 'agents', 'Live servers in the LAN pool.'));
+const CLIENTS = withLegacyName(gauge('members.clients', 'agents', 'Live client agents in the LAN pool.'));
 
 /** Updates the gauges before every report. */
 export function collectServerGauges(registry: Metrics, sources: ServerGaugeSources): void {
-  const { readCache, duties, lan, raft, store } = sources;
+  const { readCache, duties, lan, raft } = sources;
   const [applied, last] = [registry.gauge(APPLIED_INDEX), registry.gauge(LAST_INDEX)];
   const [full, stalled] = [registry.gauge(DISK_FULL), registry.gauge(DISK_STALLED)];
   const [waiting, sessions] = [registry.gauge(WAITING), registry.gauge(TIMED_SESSIONS)];
@@ -85,7 +114,8 @@ export function collectServerGauges(registry: Metrics, sources: ServerGaugeSourc
   const [isLeader, peers] = [registry.gauge(IS_LEADER), registry.gauge(PEERS)];
   const [servers, clients] = [registry.gauge(SERVERS), registry.gauge(CLIENTS)];
   let brokenLinks = new Set<Gauge>();
-  collectStateSize(registry, store);
+  collectStateSize(registry, sources);
+  collectCaExpiry(registry, sources);
   collectSaturation(registry);
   registry.onCollect(() => {
     const { appliedIndex, disk, lastLogIndex, peers: configured, role } = raft.status();
@@ -124,7 +154,7 @@ export function collectServerGauges(registry: Metrics, sources: ServerGaugeSourc
   });
 }
 
-function collectStateSize(registry: Metrics, store: Store): void {
+function collectStateSize(registry: Metrics, { datacenter, store }: ServerGaugeSources): void {
   const entriesByKind = new Map<string, number>();
   registry.onCollect(() => {
     const { configEntries, instances, kv, nodes, serviceTags } = store.tables;
@@ -132,14 +162,28 @@ function collectStateSize(registry: Metrics, store: Store): void {
     serviceTags.scan(ALL, ({ tag }) => {
       if (tag === undefined) services++;
     });
+    // These two were released without the label, which would change their statsd names.
     registry.gauge(NODES).set(nodes.size);
     registry.gauge(INSTANCES).set(instances.size);
-    registry.gauge(SERVICES).set(services);
-    registry.gauge(KEYS).set(kv.size);
+    registry.gauge(SERVICES, { datacenter }).set(services);
+    registry.gauge(KEYS, { datacenter }).set(kv.size);
+    const usage = usageCounts(store.tables);
+    registry.gauge(BILLABLE, { datacenter }).set(usage.BillableServiceInstances);
+    for (const [kind, count] of Object.entries(usage.ConnectServiceInstances))
+      registry.gauge(CONNECT_INSTANCES, { datacenter, kind }).set(count);
     for (const kind of entriesByKind.keys()) entriesByKind.set(kind, 0);
     for (const { Kind } of configEntries.values())
       entriesByKind.set(Kind, (entriesByKind.get(Kind) ?? 0) + 1);
-    for (const [kind, count] of entriesByKind) registry.gauge(CONFIG_ENTRIES, { kind }).set(count);
+    for (const [kind, count] of entriesByKind)
+      registry.gauge(CONFIG_ENTRIES, { datacenter, kind }).set(count);
+  });
+}
+
+function collectCaExpiry(registry: Metrics, { clock, duties, store }: ServerGaugeSources): void {
+  registry.onCollect(() => {
+    const root = duties() && builtInCa(store.tables)?.root;
+    const leftMs = root && Date.parse(root.NotAfter) - clock.nowMs();
+    for (const each of CA_EXPIRIES) setOrClear(registry.gauge(each), leftMs && Math.floor(leftMs / 1000));
   });
 }
 

@@ -1,5 +1,6 @@
 /** Metrics of a server's RPCs and state machine, under Consul's telemetry names. */
 
+import { CONFIG_ENTRY_FIELDS } from '../../shared/model/config-entry-fields.ts';
 import {
   type Counter,
   defineMetric,
@@ -7,8 +8,10 @@ import {
   type Metrics,
   named,
   type Sample,
+  withLegacyName,
 } from '../lib/metrics.ts';
 import * as endpoints from '../rpc/endpoints.ts';
+import { type CountServiceQuery, serviceQueryCounter } from '../rpc/service-query-metrics.ts';
 import type { AclTable } from '../state/topics.ts';
 
 /** Handles are looked up once: nothing here allocates per request. */
@@ -21,6 +24,8 @@ export interface ServerMetrics {
   readonly rpcQuery: Counter;
   readonly consistentRead: Sample;
   readonly barrier: Counter;
+  readonly verifyLeader: Counter;
+  readonly serviceQuery: CountServiceQuery;
   /** Transitions into a role. */
   readonly roles: Readonly<Record<'leader' | 'candidate' | 'follower', Counter>>;
   readonly crossDatacenter: Counter;
@@ -32,6 +37,8 @@ export interface ServerMetrics {
   command(command: MeasuredCommand): Sample | undefined;
   /** Time of a write on the leader, by endpoint. */
   write(endpoint: string): Sample | undefined;
+  /** Time of a read on the server that answers it, by endpoint. */
+  read(endpoint: string): Sample | undefined;
 }
 
 /** The fields that select a command's metric. */
@@ -46,7 +53,7 @@ const commandTime = (name: string, what: string) =>
   defineMetric('sample', `fsm.${name}`, 'ms', `State machine time to ${what}.`);
 const SESSION_TIME = commandTime('session', 'create or destroy a session');
 const QUERY_TIME = commandTime('prepared-query', 'change a prepared query');
-const CA_TIME = commandTime('ca', 'change the certificate authority');
+const CA_TIME = withLegacyName(commandTime('ca', 'change the certificate authority'));
 const CONFIG_ENTRY_TIME = commandTime('config_entry.<kind>', 'change a configuration entry');
 const TOKEN_TIME = commandTime('acl.token', 'change a token');
 
@@ -109,6 +116,32 @@ const WRITES: Readonly<Record<string, MetricDefinition<'sample'>>> = {
   [endpoints.aclLogout.name]: writeTime('acl.logout', 'a logout'),
 };
 
+const readTime = (name: string, what: string) =>
+  defineMetric('sample', name, 'ms', `Time that a server took to ${what}.`);
+
+const READS: Readonly<Record<string, MetricDefinition<'sample'>>> = {
+  [endpoints.configEntryGet.name]: readTime(
+    'config_entry.get',
+    'read a configuration entry, including any blocking',
+  ),
+  [endpoints.txnRead.name]: readTime('txn.read', 'run a read-only transaction'),
+  [endpoints.preparedQueryExplain.name]: readTime('prepared-query.explain', 'explain a prepared query'),
+  [endpoints.preparedQueryExecute.name]: readTime(
+    'prepared-query.execute',
+    'execute a prepared query in its own datacenter',
+  ),
+  [endpoints.preparedQueryExecuteRemote.name]: readTime(
+    'prepared-query.execute_remote',
+    'execute a prepared query for another datacenter',
+  ),
+};
+
+const VERIFY_LEADER = defineMetric(
+  'counter',
+  'raft.verify_leader',
+  'reads',
+  'Reads for which a quorum was asked to confirm the leader.',
+);
 const RAFT_APPLY = defineMetric(
   'counter',
   'raft.apply',
@@ -184,7 +217,10 @@ export function createServerMetrics(metrics: Metrics): ServerMetrics {
   const samples = (definitions: Readonly<Record<string, MetricDefinition<'sample'>>>) =>
     new Map(Object.entries(definitions).map(([key, definition]) => [key, metrics.sample(definition)]));
   const commands = samples(COMMANDS);
-  const writes = samples(WRITES);
+  const [writes, reads] = [samples(WRITES), samples(READS)];
+  const configEntries = new Map(
+    Object.keys(CONFIG_ENTRY_FIELDS).map((kind) => [kind, metrics.sample(named(CONFIG_ENTRY_TIME, kind))]),
+  );
   const restoreTime = metrics.gauge(RESTORE_TIME);
   let restoreMs = 0;
   metrics.onCollect(() => restoreTime.set(restoreMs));
@@ -197,6 +233,8 @@ export function createServerMetrics(metrics: Metrics): ServerMetrics {
     rpcQuery: metrics.counter(QUERY),
     consistentRead: metrics.sample(CONSISTENT_READ),
     barrier: metrics.counter(BARRIER),
+    verifyLeader: metrics.counter(VERIFY_LEADER),
+    serviceQuery: serviceQueryCounter(metrics),
     roles: {
       leader: metrics.counter(ROLES.leader),
       candidate: metrics.counter(ROLES.candidate),
@@ -211,8 +249,9 @@ export function createServerMetrics(metrics: Metrics): ServerMetrics {
     },
     command: ({ entry, kind, table, type }) =>
       type.startsWith('config-entry-')
-        ? metrics.sample(named(CONFIG_ENTRY_TIME, entry?.Kind ?? kind ?? ''))
+        ? configEntries.get(entry?.Kind ?? kind ?? '')
         : commands.get((type.startsWith('acl-') && table) || type),
     write: (endpoint) => writes.get(endpoint),
+    read: (endpoint) => reads.get(endpoint),
   };
 }

@@ -318,7 +318,7 @@ class RunningServer implements Server {
       snapshotThreshold: config.raftSnapshotThreshold,
       trailingLogs: config.raftTrailingLogs,
       ...(dataDir === undefined && { snapshotThresholdBytes: MEMORY_LOG_BYTES }),
-      replication: replicationMetrics(metrics),
+      replication: replicationMetrics(metrics, env.clock),
       onHandOver: () => this.#options.cacheValidity?.setLease(0),
     };
     return platform?.createRaft(options) ?? new RaftDriver(options);

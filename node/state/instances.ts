@@ -10,6 +10,15 @@ import { markExtinct, raiseNode, raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
+const CONNECT_KINDS = [
+  'connect-native',
+  'api-gateway',
+  'connect-proxy',
+  'ingress-gateway',
+  'mesh-gateway',
+  'terminating-gateway',
+];
+
 /** Replaces an instance's record, including its checks, without raising an index or waking watchers. */
 export function replaceInstance(tables: Tables, instance: InstanceRecord): void {
   const { nodeKey, service } = instance;
@@ -108,13 +117,31 @@ function isRenamed(a: Service, b: Service): boolean {
   return a.Service !== b.Service || a.ID !== b.ID;
 }
 
-/** Maintains the instance count per service name and tag. */
+/** Maintains the instance count per service name, tag and kind. */
 export function countTags(tables: Tables, service: Service, by: 1 | -1): void {
   const name = service.Service;
   count(tables, exactKey(name), name, undefined, by);
   for (const tag of new Set(service.Tags)) {
     count(tables, compoundKey(exactKey(name), exactKey(tag)), name, tag, by);
   }
+  if (service.Kind) countKind(tables, service.Kind, by);
+  else if (name !== 'consul') countKind(tables, 'billable', by);
+  if (service.Connect.Native === true) countKind(tables, 'connect-native', by);
+}
+
+function countKind({ instanceCounts }: Tables, kind: string, by: 1 | -1): void {
+  const total = (instanceCounts.get(exactKey(kind)) ?? 0) + by;
+  if (total > 0) instanceCounts.set(exactKey(kind), total);
+  else instanceCounts.delete(exactKey(kind));
+}
+
+/** Counts instances as `/v1/operator/usage` does, without reading them. */
+export function usageCounts({ instanceCounts }: Tables) {
+  const countOf = (kind: string) => instanceCounts.get(exactKey(kind)) ?? 0;
+  return {
+    ConnectServiceInstances: Object.fromEntries(CONNECT_KINDS.map((kind) => [kind, countOf(kind)])),
+    BillableServiceInstances: countOf('billable'),
+  };
 }
 
 function count(tables: Tables, key: string, name: string, tag: string | undefined, by: 1 | -1): void {

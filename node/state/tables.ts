@@ -54,6 +54,8 @@ export class Tables {
   readonly instanceChanges = new OrderedMap<InstanceChangesRecord>();
   /** (exact service name) counts its instances; (exact service name, exact tag) those with the tag. */
   readonly serviceTags = new OrderedMap<TagRecord>(recordSize);
+  /** (service kind, `connect-native` or `billable`) → number of instances. */
+  readonly instanceCounts = new OrderedMap<number>();
 
   /** (node, check ID) */
   readonly checks = new OrderedMap<HealthCheck>(catalogSize);

@@ -6,7 +6,8 @@ import { expect, test, vi } from 'vitest';
 import { createCounters } from '../../gateway/counters.ts';
 import { metricFamilies } from '../../gateway/telemetry/metrics.ts';
 import { PROCESS_METRICS } from '../../node/agent/telemetry/process-metrics.ts';
-import type { MetricDefinition } from '../../node/lib/metrics.ts';
+import { CACHE_TYPES } from '../../node/cache/cache-metrics.ts';
+import { MAX_FAMILY_SERIES, type MetricDefinition } from '../../node/lib/metrics.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
@@ -22,9 +23,21 @@ The metrics of agents and gateways. [monitoring.md](../operate/monitoring.md#met
 
 \`GET /v1/agent/metrics\` shows the last ten seconds. With \`telemetry.prometheus_retention_time\` above zero,
 \`?format=prometheus\` returns the Prometheus format, in which \`raft.apply\` is \`consul_raft_apply\`, and a sample is a summary, with
-\`_sum\` and \`_count\`. Set \`telemetry.disable_hostname = true\`, or gauge names include the host name. Counters and samples
-start at 0. Those of a route or a peer appear on first use, and are omitted once idle for the retention time.
-[Compatibility](compatibility.md#metrics) lists replacements for Consul's other metrics.
+\`_sum\` and \`_count\`. Set \`telemetry.disable_hostname = true\`, or gauge names include the host name. [Compatibility](compatibility.md#metrics)
+lists replacements for Consul's other metrics.
+
+Counters and samples start at 0, those of a peer when it joins the Raft configuration. The series below appear on first
+use, which \`increase()\` cannot see, and are omitted once idle for the retention time. Alert on their totals.
+
+| Series | Total that starts at 0 | Bound |
+| --- | --- | --- |
+| By \`service\` or \`tag\` | \`NAME.all\` | ${MAX_FAMILY_SERIES} per name. Further ones, and very long values, are counted without labels |
+| \`serf.events.<name>\` | \`serf.events\` | ${MAX_FAMILY_SERIES} |
+| \`http.<method>.<route>\` | \`api.http\`, by route | The routes |
+
+Service queries are counted by the server that answers them, or by a client agent that answers DNS from memory. Hits in the
+\`?cached\` cache or a gateway are not. The label \`tag\` joins several tags with commas. A cache's \`<type>\` is one of
+${CACHE_TYPES.map((type) => `\`${type}\``).join(', ')}.
 
 | Name | Kind | Unit | Description |
 | --- | --- | --- | --- |
@@ -81,7 +94,9 @@ const row = (...cells: readonly string[]) => `| ${cells.join(' | ')} |\n`;
 async function agentMetrics(): Promise<MetricDefinition[]> {
   vi.resetModules();
   const files = globSync('{node,shared}/**/*.ts', { cwd: ROOT }).filter(
-    (file) => !file.endsWith('.test.ts') && /\bdefineMetric\(/.test(readFileSync(join(ROOT, file), 'utf8')),
+    (file) =>
+      !file.endsWith('.test.ts') &&
+      /\bdefine(Metric|CounterFamily)\(/.test(readFileSync(join(ROOT, file), 'utf8')),
   );
   for (const file of files) await import(join(ROOT, file));
   return [...(await import('../../node/lib/metrics.ts')).definedMetrics];

@@ -25,7 +25,8 @@ async function start(changes: Partial<Config> = {}) {
   const cluster = new TestCluster();
   opened.push({ close: () => cluster.stop() });
   const cacheValidity = new CacheValidity();
-  const { server } = await cluster.addServer('n1', { ...changes, bootstrap: true, cacheValidity });
+  const metrics = new Metrics();
+  const { server } = await cluster.addServer('n1', { ...changes, bootstrap: true, cacheValidity, metrics });
   const [port = 0] = await freePorts(1);
   const config: Config = {
     ...DEFAULT_CONFIG,
@@ -37,7 +38,6 @@ async function start(changes: Partial<Config> = {}) {
   const shown = { token: '', level: 'INFO' as LogLevel };
   const sink = { wants: (level: LogLevel) => level === shown.level, write: (r: LogRecord) => logged.push(r) };
   const log = createLogger('agent', [sink], realEnv.clock.nowMs);
-  const metrics = new Metrics();
   const open = () =>
     startAgentDns(config, server, () => shown.token, realEnv, metrics, log, {
       count: 2,
@@ -86,7 +86,7 @@ function exchange(port: number, query: Uint8Array): Promise<Uint8Array> {
 
 describe('DNS worker threads', () => {
   test('see a change as soon as it is acknowledged', async () => {
-    const { ask, register } = await start();
+    const { ask, metrics, register } = await start();
     expect(await ask('web.service.consul')).toBe('NXDOMAIN');
     for (let i = 1; i <= 30; i++) {
       await register('web', `10.0.0.${i}`);
@@ -94,6 +94,10 @@ describe('DNS worker threads', () => {
       expect(new Set(answers)).toEqual(new Set([`web.service.consul. 0 A 10.0.0.${i}`]));
     }
     expect(await ask('web.service.dc9.consul')).toBe('NXDOMAIN');
+    // The server and the workers' caches together count every query.
+    const queries = () =>
+      metrics.totals().find(({ metric }) => metric.name === 'consul.health.service.query.all');
+    await eventually(() => (queries()?.value ?? 0) >= 121);
   });
 
   test('limit their concurrent requests to the main thread', async () => {

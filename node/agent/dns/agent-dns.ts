@@ -9,6 +9,7 @@ import type { CacheValidity } from '../../cache/cache-validity.ts';
 import type { Config } from '../../config/config.ts';
 import { defineMetric, type Metrics } from '../../lib/metrics.ts';
 import type { Backend } from '../../rpc/backend.ts';
+import { serviceQueryCounter } from '../../rpc/service-query-metrics.ts';
 import { createAgentResolver } from './agent-resolver.ts';
 import { type DnsThreads, openDnsThreads } from './threads.ts';
 
@@ -56,6 +57,7 @@ export async function startAgentDns(
     log: log.named('dns'),
     times: { domain: metrics.sample(DOMAIN_TIME, labels), ptr: metrics.sample(PTR_TIME, labels) },
     staleQueries: metrics.counter(STALE, labels),
+    countServiceQuery: serviceQueryCounter(metrics),
   };
   const warnAboutLocality = (active: DnsConfig) => {
     const warning = missingLocalityWarning(active, 'locality.zone or locality.region');

@@ -112,7 +112,9 @@ async function run(): Promise<void> {
     ),
   );
   const reportMetrics = () => {
-    if (counted.domain.length + counted.ptr.length > 0) postToMain({ kind: 'answered', ...counted });
+    const hits = backend.takeHits();
+    if (counted.domain.length + counted.ptr.length + hits.length > 0)
+      postToMain({ kind: 'answered', ...counted, hits });
     counted = { domain: [], ptr: [], stale: 0 };
   };
   repeat(clock, REPORT_INTERVAL_MS, reportMetrics);

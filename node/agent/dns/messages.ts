@@ -79,4 +79,11 @@ export type FromDns =
       readonly domain: readonly number[];
       readonly ptr: readonly number[];
       readonly stale: number;
+      readonly hits: readonly ReadHits[];
     };
+
+/** How often a worker served a read from its cache. */
+export interface ReadHits extends Pick<ReadRequest, 'args' | 'name'> {
+  readonly isEmpty: boolean;
+  readonly times: number;
+}

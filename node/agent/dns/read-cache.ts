@@ -7,7 +7,8 @@ import { LruCache } from '../../../shared/lru-cache.ts';
 import type { CacheValidityView, ValidityCheck } from '../../cache/cache-validity.ts';
 import type { Backend, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
-import type { Failure, ReadRequest, ReadResult, TooLong } from './messages.ts';
+import { isEmptyList } from '../../rpc/service-query-metrics.ts';
+import type { Failure, ReadHits, ReadRequest, ReadResult, TooLong } from './messages.ts';
 
 const MAX_VALUES = 8192;
 /** Limit on serialized size. Parsed values use several times as much memory. */
@@ -18,6 +19,7 @@ const TOO_LONG_MS = 10_000;
 const MAX_AGE_MS = 10_000;
 
 interface CacheEntry {
+  readonly request: ReadRequest;
   readonly value: unknown;
   readonly meta: ReadMeta;
   readonly version: number;
@@ -44,6 +46,7 @@ export class ReadCache implements Pick<Backend, 'read' | 'readLocal'> {
     bytesOf: ({ bytes }, key) => key.length + bytes,
   });
   readonly #inFlight = new Map<string, Promise<CacheEntry>>();
+  readonly #hits = new Map<CacheEntry, number>();
 
   /** @param readFromMain reads from the main thread; `version` is that of the cached value, or 0 */
   constructor(validity: CacheValidityView, clock: Clock, readFromMain: ReadFromMain) {
@@ -56,7 +59,9 @@ export class ReadCache implements Pick<Backend, 'read' | 'readLocal'> {
     const key = keyOf({ name, args, datacenter: '', consistency: 'stale' });
     this.#throwIfDelegated(key);
     const entry = this.#values.get(key);
-    return entry && this.#replyIfValid(entry);
+    const reply = entry && this.#replyIfValid<Result>(entry);
+    if (entry !== undefined && reply !== undefined) this.#countHit(entry);
+    return reply;
   }
 
   async read<Args, Result>(
@@ -69,12 +74,32 @@ export class ReadCache implements Pick<Backend, 'read' | 'readLocal'> {
     // A read already in flight may predate this call, so its result is usable only if it is still valid.
     const earlier = await this.#inFlight.get(key)?.catch(() => undefined);
     const reply = earlier && this.#replyIfValid<Result>(earlier);
-    if (reply !== undefined && reply.meta.lastContactMs <= (maxStaleMs ?? Number.POSITIVE_INFINITY))
+    if (earlier && reply && reply.meta.lastContactMs <= (maxStaleMs ?? Number.POSITIVE_INFINITY)) {
+      this.#countHit(earlier);
       return reply;
+    }
     this.#throwIfDelegated(key);
     // Any read in flight now started after this call, so it is fresh enough to share.
-    const { meta, value } = await (this.#inFlight.get(key) ?? this.#begin(key, request));
-    return { meta, value: value as Result };
+    const shared = this.#inFlight.get(key);
+    const entry = await (shared ?? this.#begin(key, request));
+    if (shared !== undefined) this.#countHit(entry);
+    return { meta: entry.meta, value: entry.value as Result };
+  }
+
+  /** Returns and resets the counts of the reads that the main thread did not see. */
+  takeHits(): ReadHits[] {
+    const hits = [...this.#hits].map(([{ request, value }, times]) => ({
+      name: request.name,
+      args: request.args,
+      isEmpty: isEmptyList(value),
+      times,
+    }));
+    this.#hits.clear();
+    return hits;
+  }
+
+  #countHit(entry: CacheEntry): void {
+    this.#hits.set(entry, (this.#hits.get(entry) ?? 0) + 1);
   }
 
   #throwIfDelegated(key: string): void {
@@ -111,7 +136,7 @@ export class ReadCache implements Pick<Backend, 'read' | 'readLocal'> {
     const entry: CacheEntry =
       text === undefined && cached !== undefined
         ? { ...cached, meta, isValid, expiresAtMs }
-        : { value: parse(text), meta, version, bytes: text?.length ?? 0, isValid, expiresAtMs };
+        : { request, value: parse(text), meta, version, bytes: text?.length ?? 0, isValid, expiresAtMs };
     this.#values.set(key, entry);
     return entry;
   }

@@ -11,6 +11,7 @@ import type { Backend } from '../../rpc/backend.ts';
 import { ChunkedBody } from '../../rpc/chunked-body.ts';
 import { isEndpoint, type ReadEndpoint } from '../../rpc/endpoint.ts';
 import * as declared from '../../rpc/endpoints.ts';
+import type { CountServiceQuery } from '../../rpc/service-query-metrics.ts';
 import { startThread, superviseWorkers, type WorkerLifecycleMessage } from '../../threads.ts';
 import type { AgentResolverOptions } from './agent-resolver.ts';
 import type { DnsWorkerData, Failure, FromDns, ReadRequest, ReadResult, ToDns, TooLong } from './messages.ts';
@@ -32,6 +33,7 @@ export interface DnsThreadsOptions extends AgentResolverOptions {
   readonly cacheValidity: CacheValidity;
   readonly addresses: DnsServer['addresses'];
   readonly count: number;
+  readonly countServiceQuery: CountServiceQuery;
   /** Handles queries whose results are too large for a worker. */
   readonly resolver: Pick<DnsResolver, 'answer'>;
 }
@@ -84,6 +86,8 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
           for (const ms of message.domain) times.domain.add(ms);
           for (const ms of message.ptr) times.ptr.add(ms);
           if (message.stale > 0) staleQueries.add(message.stale);
+          for (const hit of message.hits)
+            options.countServiceQuery(hit.name, hit.args, hit.isEmpty, hit.times);
       }
     },
     failed: (error) => log.error('DNS worker thread failed', { error: messageOf(error) }),

@@ -25,7 +25,7 @@ export class StatsdLines {
   readonly #dialect: StatsdDialect;
   /** Called when the first value of a batch is added. */
   readonly #onFirst: () => void;
-  readonly #names = new Map<MetricIdentity, { readonly head: string; readonly tail: string }>();
+  readonly #names = new WeakMap<MetricIdentity, { readonly head: string; readonly tail: string }>();
   readonly #counters = new Map<MetricIdentity, number>();
   readonly #gauges = new Map<MetricIdentity, number>();
   #samples: string[] = [];

@@ -107,7 +107,7 @@ export interface SwimContext {
   isLeaving: boolean;
   readonly effects: SwimEffect[];
   /** Accepted state changes, and probes with a stretched timeout, since the start. */
-  readonly counts: Record<'alive' | 'suspect' | 'dead' | 'degradedProbes', number>;
+  readonly counts: Record<'alive' | 'suspect' | 'dead' | 'degradedProbes' | 'gossipRounds', number>;
 }
 
 export function log(context: SwimContext, level: LogLevel, message: string): void {

@@ -51,7 +51,7 @@ export class Swim {
       incarnation: 0,
       isLeaving: false,
       effects: [],
-      counts: { alive: 0, suspect: 0, dead: 0, degradedProbes: 0 },
+      counts: { alive: 0, suspect: 0, dead: 0, degradedProbes: 0, gossipRounds: 0 },
     };
     this.#prober = new Prober(this.#context);
   }
@@ -185,6 +185,7 @@ export class Swim {
         return;
       case 'gossip':
         this.#gossip();
+        this.#context.counts.gossipRounds++;
         if (this.#hasBroadcasts()) this.#repeat(deadline, dueMs, gossipIntervalMs);
         else this.#gossipPausedMs = dueMs;
         return;

@@ -85,7 +85,7 @@ async function leaf(request: HttpRequest): Promise<Reply> {
   await permit(request, 'meshAgentLeaf', [service]);
   const { headers, meta, value } = await cachedValue(
     request,
-    connectCaRoots,
+    { ...connectCaRoots, cacheType: 'connect-ca-leaf' },
     { leaf: service },
     leafQuery(backend, env, service),
   );

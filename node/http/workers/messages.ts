@@ -29,6 +29,8 @@ export interface HttpWorkerData extends Pick<ListenersOptions, 'listen'> {
 export interface CacheHits {
   readonly url: string;
   times: number;
+  /** How many of the responses were an empty list. */
+  emptyTimes: number;
   /** Total over all hits. */
   tookMs: number;
 }

@@ -19,6 +19,7 @@ export interface CachedResponse {
 interface Entry extends CachedResponse {
   readonly bytes: number;
   readonly url: string;
+  readonly isEmptyList: boolean;
   readonly isValid: ValidityCheck;
   readonly expiresAtMs: number;
 }
@@ -51,8 +52,9 @@ export class ResponseCache {
       return false;
     }
     write(entry);
-    const served = this.#served.get(entry.url) ?? { url: entry.url, times: 0, tookMs: 0 };
+    const served = this.#served.get(entry.url) ?? { url: entry.url, times: 0, emptyTimes: 0, tookMs: 0 };
     served.times++;
+    if (entry.isEmptyList) served.emptyTimes++;
     served.tookMs += this.#clock.monotonicMs() - startedMs;
     this.#served.set(entry.url, served);
     return true;
@@ -71,6 +73,7 @@ export class ResponseCache {
         body,
         bytes: body.length,
         url,
+        isEmptyList: body.length <= '[]\n'.length && String.fromCharCode(...body).startsWith('[]'),
         isValid: taken(stamp),
         expiresAtMs,
       });

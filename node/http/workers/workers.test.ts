@@ -74,12 +74,23 @@ describe('HTTP worker threads', () => {
     expect([withBody.text, withBody.headers['x-proconsul-validity']]).toEqual(['[7]', undefined]);
     cacheValidity.invalidateAll();
     expect([await asked(), await asked()]).toEqual([8, 8]);
+    backend.stub('Health.ServiceNodes', () => []);
+    for (let i = 0; i < 3; i++) await send(server, 'GET', '/v1/health/service/a%20b?tag=v1');
     cacheValidity.setLease(0);
     expect(await asked()).toBe(9);
     await eventually(async () => {
       const { Counters } = metrics.report();
       return Counters.some(({ Name, Count }) => Name.endsWith('api.catalog_nodes') && Count === 13);
     }, 'all to be counted');
+    // The stub backend counts nothing, so these are the worker's hits.
+    const hits = () => metrics.report().Counters.filter(({ Labels }) => Labels.service === 'a b');
+    await eventually(() => hits().length > 0);
+    expect(hits().map(({ Name }) => Name.split('.').at(-1))).toEqual([
+      'not-found',
+      'query',
+      'query-tag',
+      'query-tags',
+    ]);
   });
 
   test.each([0, 1])('%i threads execute pipelined requests in order', async (threads) => {

@@ -154,13 +154,9 @@ export class LogWriter {
   }
 }
 
-/** The log entries among a batch's items. */
-export function sizeOf(items: readonly WalItem[]): { entries: number; bytes: number } {
-  const size = { entries: 0, bytes: 0 };
-  for (const item of items) {
-    if (item.kind !== 'entries') continue;
-    size.entries += item.entries.length;
-    for (const { data } of item.entries) size.bytes += data.length;
-  }
-  return size;
+/** The size of each log entry among a batch's items. */
+export function entrySizes(items: readonly WalItem[]): number[] {
+  return items.flatMap((item) =>
+    item.kind === 'entries' ? item.entries.map(({ data }) => data.length) : [],
+  );
 }

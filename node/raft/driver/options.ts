@@ -78,8 +78,17 @@ export interface ReplicationObserver {
    */
   stored(
     elapsedMs: number,
-    batch: { readonly entries: number; readonly bytes: number; readonly isLeader: boolean },
+    batch: { readonly entryBytes: readonly number[]; readonly isLeader: boolean },
   ): void;
+  /** Called at the start and when the configuration changes. @param peers the other servers */
+  configured(peers: readonly NodeId[]): void;
+  /** Called when the leader's commit index advances. @param entries ≥ 1 */
+  committed(entries: number): void;
+  /** Called after each time slice in which entries were applied. */
+  applied(elapsedMs: number, isLeader: boolean): void;
+  /** Called with the time on the main thread, which excludes disk writes. */
+  processed(step: ProtocolStep, elapsedMs: number): void;
+  timedOut(timeout: 'heartbeat-timeout' | 'lost-quorum'): void;
   /** @param entries number of entries in the message, ≥ 1 */
   sent(peer: NodeId, entries: number): void;
   /** @param elapsedMs round-trip time, ≥ 0 */
@@ -88,7 +97,9 @@ export interface ReplicationObserver {
   snapshotStep(step: SnapshotStep, elapsedMs: number): void;
 }
 
-export type SnapshotStep = 'persist' | 'take' | 'compact' | 'install';
+export type ProtocolStep = 'decode' | 'append' | 'heartbeat' | 'vote-request' | 'campaign';
+
+export type SnapshotStep = 'create' | 'persist' | 'take' | 'compact' | 'install';
 
 const MIB = 1024 * 1024;
 /** The in-memory log size that triggers a snapshot. */

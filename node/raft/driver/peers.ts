@@ -13,6 +13,7 @@ export interface PeersOptions {
   readonly log: Logger;
   /** Looks up a peer in the current configuration. */
   readonly peerById: (id: NodeId) => RaftPeer | undefined;
+  readonly onDecoded?: (elapsedMs: number) => void;
   readonly onMessage: (from: NodeId, message: WireMessage) => void;
   /** Called when the peer's inbound stream closes. */
   readonly onInboundClosed: (from: NodeId) => void;
@@ -113,9 +114,12 @@ export class Peers {
   }
 
   #receive(inbound: InboundPeer, bytes: Uint8Array): void {
-    const { log, onMessage } = this.#options;
+    const { env, log, onDecoded, onMessage } = this.#options;
     try {
-      for (const message of decodeMessages(bytes)) onMessage(inbound.id, message);
+      const startMs = env.clock.monotonicMs();
+      const messages = decodeMessages(bytes);
+      onDecoded?.(env.clock.monotonicMs() - startMs);
+      for (const message of messages) onMessage(inbound.id, message);
     } catch (error) {
       // The stream is unusable after a decoding error. Raft retransmits the lost messages.
       const text = error instanceof Error ? error.message : String(error);

@@ -21,7 +21,7 @@ import { Applier } from './applier.ts';
 import { leadershipLost, notLeader, shuttingDown, tooLarge } from './errors.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
 import { logFollower, logInitialConfiguration, logNotice } from './log-lines.ts';
-import { LogWriter, sizeOf } from './log-writer.ts';
+import { entrySizes, LogWriter } from './log-writer.ts';
 import { type OpenedStorage, openStorage } from './open.ts';
 import {
   coreLimits,
@@ -64,6 +64,9 @@ export class RaftDriver implements RaftNode {
   #stopping: Promise<void> | undefined;
   /** The batch that was overdue at the previous storage check. */
   #lateBatch: number | undefined;
+  /** What the observer has been told. */
+  #observedPeers: readonly RaftPeer[] | undefined;
+  #observedCommitIndex = 0;
   #lastAnnounced:
     | { readonly role: string; readonly term: number; readonly leader: string | undefined }
     | undefined;
@@ -214,7 +217,7 @@ export class RaftDriver implements RaftNode {
       },
       onStored: (elapsedMs, items) =>
         this.#options.replication?.stored(elapsedMs, {
-          ...sizeOf(items),
+          entryBytes: entrySizes(items),
           isLeader: core.state.role === 'leader',
         }),
       onDiskFull: (isFull) => this.#diskFull(isFull),
@@ -227,6 +230,7 @@ export class RaftDriver implements RaftNode {
       env,
       log,
       peerById: (peer) => core.state.configurations.current.peers.find((known) => known.id === peer),
+      onDecoded: (elapsedMs) => this.#options.replication?.processed('decode', elapsedMs),
       onMessage: (from, message) => this.#receive(from, message),
       onInboundClosed: (from) => void this.#step({ kind: 'stream-closed', id: from }),
       onLost: (peer) => this.#lost(peer),
@@ -257,7 +261,9 @@ export class RaftDriver implements RaftNode {
     if (running === undefined || this.#isEnded)
       return { kind: 'refused', reason: 'not-leader', text: 'raft is already shutdown' };
     try {
-      const outcome = running.core.step(input, this.#nowMs());
+      const [startMs, termBefore] = [this.#nowMs(), running.core.state.term];
+      const outcome = running.core.step(input, startMs);
+      this.#observeStep(running.core, input, termBefore, startMs);
       // Flush immediately after an fsync or a tick. Other inputs are batched until the end of the turn.
       if (input.kind === 'persisted' || input.kind === 'tick') this.#turns.flush();
       else this.#turns.schedule();
@@ -281,14 +287,47 @@ export class RaftDriver implements RaftNode {
   }
 
   #processReady(running: Running, ready: Ready): void {
+    this.#observeState(running.core);
     if (ready.write !== undefined) running.writer.write(ready.write);
     this.#send(running, ready.messages);
     for (const notice of ready.notices) this.#dispatchNotice(running, notice);
     this.#announceLeadership(running);
     if (ready.installSnapshot !== undefined) void running.snapshots.install(ready.installSnapshot);
-    if (running.applier.run(running.core)) this.#turns.schedule();
+    this.#apply(running);
     this.#requests.serveReads(running.applier.appliedIndex);
     running.snapshots.considerLogSize();
+  }
+
+  #apply({ applier, core }: Running): void {
+    const [startMs, before] = [this.#nowMs(), applier.appliedIndex];
+    if (applier.run(core)) this.#turns.schedule();
+    if (applier.appliedIndex > before)
+      this.#options.replication?.applied(this.#nowMs() - startMs, core.state.role === 'leader');
+  }
+
+  #observeStep(
+    { state }: RaftCore,
+    input: Parameters<RaftCore['step']>[0],
+    termBefore: Term,
+    startMs: number,
+  ): void {
+    const { replication } = this.#options;
+    const kind = input.kind === 'message' ? input.message.kind : undefined;
+    if (state.term > termBefore && state.role !== 'follower')
+      replication?.processed('campaign', this.#nowMs() - startMs);
+    else if (kind === 'append' || kind === 'heartbeat' || kind === 'vote-request')
+      replication?.processed(kind, this.#nowMs() - startMs);
+  }
+
+  #observeState({ state }: RaftCore): void {
+    const { id, replication } = this.#options;
+    const { peers } = state.configurations.current;
+    if (peers !== this.#observedPeers)
+      replication?.configured(peers.map((peer) => peer.id).filter((peer) => peer !== id));
+    if (state.role === 'leader' && state.commitIndex > this.#observedCommitIndex)
+      replication?.committed(state.commitIndex - this.#observedCommitIndex);
+    this.#observedPeers = peers;
+    this.#observedCommitIndex = state.commitIndex;
   }
 
   #send(running: Running, messages: Ready['messages']): void {
@@ -384,6 +423,10 @@ export class RaftDriver implements RaftNode {
         this.#emit({ kind: 'configuration', peers });
         return;
       }
+      case 'heartbeat-timeout':
+      case 'lost-quorum':
+        this.#options.replication?.timedOut(notice.kind);
+        return;
       case 'transfer-aborted':
         this.#requests.transferAborted();
         return;

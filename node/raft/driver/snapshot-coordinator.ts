@@ -236,7 +236,9 @@ export class SnapshotCoordinator {
     if (applier.isReplacing) throw refused('a snapshot is being restored');
     options.log.info('starting snapshot up to', { index: applier.appliedIndex });
     const finished = this.#stopwatch();
-    const { meta, bytes } = await writeSnapshot(core, options.stateMachine, store, applier.appliedIndex);
+    const { meta, bytes } = await writeSnapshot(core, options.stateMachine, store, applier.appliedIndex, () =>
+      finished('create'),
+    );
     finished('persist');
     this.#lastBytes = bytes;
     const trailingBytes = Math.min(TRAILING_BYTES, options.snapshotThresholdBytes / 2);

@@ -10,12 +10,14 @@ import type { LogIndex, StateMachine } from '../types.ts';
  * Writes a point-in-time snapshot. Entries may be applied concurrently.
  *
  * @param appliedIndex the last index applied to the state machine
+ * @param created called when the snapshot's file is open
  */
 export async function writeSnapshot(
   core: RaftCore,
   stateMachine: StateMachine,
   store: SnapshotStore,
   appliedIndex: LogIndex,
+  created: () => void,
 ): Promise<{ readonly meta: SnapshotMeta; readonly bytes: number }> {
   const term = core.state.log.termAt(appliedIndex);
   if (term === undefined) throw new Error(`raft: no term known for applied entry ${appliedIndex}`);
@@ -30,6 +32,7 @@ export async function writeSnapshot(
   let bytes = 0;
   try {
     const sink = await store.create(meta);
+    created();
     try {
       for await (const chunk of view.chunks()) {
         bytes += chunk.length;

@@ -15,6 +15,7 @@ import {
   operatorUsage,
 } from '../../rpc/endpoints.ts';
 import { nodeDump, nodeInfo, serviceAtAddress, serviceDump } from '../../state/dump-queries.ts';
+import { usageCounts } from '../../state/instances.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import { summarizeServices } from '../../state/service-summaries.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -36,9 +37,10 @@ export const dumpHandlers = [
     summarizeServices,
   ),
   readFromTables(operatorUsage, function* (tables) {
+    const counts = usageCounts(tables);
     const result = yield* serviceDump(tables);
     const services = yield* mapInChunks(result.value, (chunk) => chunk.map((entry) => entry.Service));
-    return { ...result, value: { ...usageOf(services), Nodes: tables.nodes.size } };
+    return { ...result, value: { ...usageOf(services), ...counts, Nodes: tables.nodes.size } };
   }),
   readFromTables(internalNodeDump, (tables, args) => filtered(NodeInfo, args.filter, nodeDump(tables))),
   readFromTables(internalNodeInfo, (tables, args) => nodeInfo(tables, args.node)),
@@ -54,17 +56,9 @@ function* filtered<T, List extends Sliceable<T>>(
   return { ...result, value: yield* filterInSteps(shape, filter, result.value) };
 }
 
-const MESH_KINDS = ['api-gateway', 'connect-proxy', 'ingress-gateway', 'mesh-gateway', 'terminating-gateway'];
-
 function usageOf(services: readonly Service[]) {
-  const count = (matches: (service: Service) => boolean) => services.filter(matches).length;
   return {
     Services: new Set(services.map((service) => service.Service)).size,
     ServiceInstances: services.length,
-    ConnectServiceInstances: {
-      'connect-native': count((service) => service.Connect.Native === true),
-      ...Object.fromEntries(MESH_KINDS.map((kind) => [kind, count((service) => service.Kind === kind)])),
-    },
-    BillableServiceInstances: count((service) => !service.Kind && service.Service !== 'consul'),
   };
 }

@@ -3,11 +3,12 @@
 import type { Env } from '../../../shared/env.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import { isEmptyJson, renderJson } from '../../../shared/json.ts';
-import type { MaybePromise } from '../../../shared/maybe-promise.ts';
+import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
 import type { RaftNode } from '../../raft/types.ts';
 import type { JsonReply, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import { statusLeader } from '../../rpc/endpoints.ts';
 import type { RpcReply, RpcRequest } from '../../rpc/messages.ts';
+import { isEmptyList } from '../../rpc/service-query-metrics.ts';
 import type { Guard } from '../access/guard.ts';
 import type { AclRouter } from '../acl-routing.ts';
 import type { AnyReadHandler } from '../handlers.ts';
@@ -62,13 +63,16 @@ export class ReadPath {
     const handler = this.#options.handlers.get(name);
     if (handler === undefined) return undefined;
     const { readCache, guard } = this.#options;
+    const startMs = this.#startMs(name);
     const admitted = guard?.admit(name, args, options.token);
-    if (admitted === undefined) return readCache.current(handler, args);
     if (admitted instanceof Promise) return abandon(admitted);
-    if (admitted.response !== undefined) return undefined;
+    if (admitted?.response !== undefined) return undefined;
     // Worker threads may cache the response, and they cannot detect token expiry.
-    if (this.#options.isShared && admitted.caller.isCacheable !== true) return undefined;
-    return readCache.current(handler, args, admitted.view);
+    if (this.#options.isShared && admitted !== undefined && admitted.caller.isCacheable !== true)
+      return undefined;
+    const cached = readCache.current(handler, args, admitted?.view);
+    if (cached instanceof Promise) return cached.then((known) => this.#measured(name, args, startMs, known));
+    return this.#measured(name, args, startMs, cached);
   }
 
   #isOwn(name: string, args: unknown, datacenter: string): boolean {
@@ -111,10 +115,12 @@ export class ReadPath {
     const { readCache, guard, handlers, leadership } = this.#options;
     const handler = handlers.get(name);
     if (handler === undefined || leadership.contact().ms === undefined) return undefined;
+    const startMs = this.#startMs(name);
     const admitted = guard?.admit(name, args, token);
     if (admitted instanceof Promise) return abandon(admitted);
     const cached = readCache.current(handler, args, admitted?.view);
-    return cached instanceof Promise ? abandon(cached) : cached.read(this.#meta(cached.index));
+    if (cached instanceof Promise) return abandon(cached);
+    return this.#measured(name, args, startMs, cached).read(this.#meta(cached.index));
   }
 
   /** Like `local`, for worker threads, which may cache the value while its validity stamp holds. */
@@ -122,8 +128,14 @@ export class ReadPath {
     const { readCache, guard, handlers, leadership } = this.#options;
     const handler = handlers.get(name);
     if (handler === undefined || leadership.contact().ms === undefined) return undefined;
+    const startMs = this.#startMs(name);
     const admitted = await guard?.admit(name, args, token);
-    const cached = await readCache.current(handler, args, admitted?.view);
+    const cached = this.#measured(
+      name,
+      args,
+      startMs,
+      await readCache.current(handler, args, admitted?.view),
+    );
     const json = cached.json(this.#meta(cached.index), false);
     const isCacheable = admitted === undefined || admitted.caller.isCacheable === true;
     return isCacheable ? { ...json, stamp: cached.valueStamp() } : json;
@@ -174,6 +186,7 @@ export class ReadPath {
   async #barrier(): Promise<void> {
     const { metrics, raft } = this.#options;
     const startMs = this.#nowMs();
+    metrics.verifyLeader.add();
     await raft.readBarrier();
     metrics.barrier.add();
     metrics.consistentRead.add(this.#nowMs() - startMs);
@@ -183,26 +196,40 @@ export class ReadPath {
     const handler = this.#options.handlers.get(call.name);
     if (handler === undefined) throw unknownEndpoint(call.name);
     const { readCache, guard } = this.#options;
-    const { args, minIndex, signal, token, waitMs } = call;
-    const endMs = this.#nowMs() + waitMs;
+    const { args, minIndex, name, signal, token, waitMs } = call;
+    const startMs = this.#nowMs();
+    const endMs = startMs + waitMs;
+    const measured = (result: CachedResult) => this.#measured(name, args, startMs, result);
     for (;;) {
       const admitted = await guard?.admit(call.name, args, token);
-      if (admitted?.response !== undefined) return readCache.constant(admitted.response);
-      if (minIndex === 0) return readCache.current(handler, args, admitted?.view);
+      if (admitted?.response !== undefined) return measured(readCache.constant(admitted.response));
+      if (minIndex === 0) return chain(readCache.current(handler, args, admitted?.view), measured);
       const leftMs = Math.max(0, endMs - this.#nowMs());
       const permissionChange = admitted && guard?.permissionChangeSignal(token, admitted.caller);
       const wait = { minIndex, waitMs: leftMs, needsLeader, signal, permissionChange };
       try {
         const result = await readCache.block(handler, args, wait, admitted?.view);
-        if (admitted === undefined || guard?.isCurrent(token, admitted.caller)) return result;
+        if (admitted === undefined || guard?.isCurrent(token, admitted.caller)) return measured(result);
         // The signal may lag, and covers neither expiry nor a change in the primary datacenter.
         const current = await guard?.admit(call.name, args, token);
-        if (current?.caller.authorizer === admitted.caller.authorizer) return result;
+        if (current?.caller.authorizer === admitted.caller.authorizer) return measured(result);
       } catch (error) {
         // The caller's permissions changed, so authorize again.
         if (error !== PERMISSIONS_CHANGED) throw error;
       }
     }
+  }
+
+  /** Reads the clock only if the endpoint is timed. */
+  #startMs(name: string): number {
+    return this.#options.metrics.read(name) === undefined ? 0 : this.#nowMs();
+  }
+
+  #measured(name: string, args: unknown, startMs: number, result: CachedResult): CachedResult {
+    const { metrics } = this.#options;
+    metrics.read(name)?.add(this.#nowMs() - startMs);
+    metrics.serviceQuery(name, args, isEmptyList(result.found.value));
+    return result;
   }
 
   async #live(live: LiveRead, call: ReadCall, meta: ReadMeta): Promise<ReadRpcReply> {
