@@ -1,4 +1,4 @@
-/** What the web UI's import page loads on demand: the file readers and the planner. */
+/** The lazy-loaded chunk of the web UI's import page: the file parsers and the planner. */
 
 import { FLAGS_HINT, mergeInputs } from './input.ts';
 import { type Plan, planServices, type ServiceStep } from './plan.ts';

@@ -39,7 +39,7 @@ export interface ColumnLayout {
   readonly title: string;
   /** One of `COLUMNS`, `meta.KEY` or `IGNORE`; '' if it is unknown. */
   readonly field: string;
-  /** What chose the field. `default` is `TableOptions.otherColumns`, or nothing. */
+  /** The source of the mapping. `default` means `TableOptions.otherColumns`, or unmapped. */
   readonly basis: 'user' | 'title' | 'guess' | 'default';
   /** The field that keeps the column as Meta. */
   readonly metaField: string;
@@ -66,7 +66,7 @@ export function layoutOf(table: Table, options: TableOptions): Layout {
 export const has = (columns: Columns, field: string): boolean =>
   columns.some((column) => column.field === field);
 
-/** The columns that could hold the rows' addresses. Only the most likely kind is returned. */
+/** The columns that could hold the rows' addresses. Only the most likely kind is returned, fullest first. */
 export function addressCandidates(columns: Columns): ColumnLayout[] {
   const possible = columns.filter(({ title, isCredential }) => !isCredential && !namesOtherAddress(title));
   const kinds: ((column: ColumnLayout) => boolean)[] = [
@@ -76,7 +76,8 @@ export function addressCandidates(columns: Columns): ColumnLayout[] {
     ({ cells }) => mostly(cells, looksLikeAddress),
     ({ cells }) => mostly(cells, looksLikeUrl),
   ];
-  return kinds.map((kind) => possible.filter(kind)).find(({ length }) => length > 0) ?? [];
+  const likely = kinds.map((kind) => possible.filter(kind)).find(({ length }) => length > 0) ?? [];
+  return likely.sort((a, b) => b.cells.length - a.cells.length);
 }
 
 /** The columns without a field of their own that could hold the rows' ports. */
@@ -137,7 +138,10 @@ function withAddress(columns: Columns, section: Section, options: TableOptions):
   return columns.map((column) => {
     if (column.number === chosen?.number) return { ...chosen, field: 'address' };
     if (column.field === 'host') return { ...column, field: column.metaField };
-    return chosen && column.field === 'address' ? { ...column, field: '', basis: 'default' } : column;
+    if (chosen === undefined || column.field !== 'address') return column;
+    return column.cells.length === 0
+      ? { ...column, field: IGNORE }
+      : { ...column, field: '', basis: 'default' };
   });
 }
 
@@ -154,6 +158,11 @@ function chooseAddress(columns: Columns, section: Section, options: TableOptions
   // `Address` may be a street, and `Server` a description.
   const isMistitled = ({ basis, cells }: ColumnLayout): boolean =>
     basis === 'title' && mostly(cells, (cell) => !isAddress(cell));
+  const isUnfilled = ({ basis, cells }: ColumnLayout): boolean => basis === 'title' && cells.length === 0;
+  if (titled.length > 0 && titled.every(isUnfilled) && !options.allowsAgentAddress) {
+    const host = bestHost(hosts.filter(({ cells }) => mostly(cells, isAddress)));
+    return guess(named ?? host ?? (only && suggestsHost(only.title) ? only : undefined));
+  }
   if (titled.length > 0) return titled.every(isMistitled) ? guess(ip) : undefined;
   if (hosts.length > 0) {
     const best = bestHost(hosts);

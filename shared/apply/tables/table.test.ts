@@ -192,6 +192,33 @@ test.each([
   });
 });
 
+test.each([
+  ['Hostname,IP,Port\ndb1,,80\ndb2,,80', 'Hostname'],
+  ['Server Name,IP,Port\ndb1,,80\ndb2,,80', 'Server Name'],
+  ['Machine,IP,Port\ndb1,,80\ndb2,,80', 'Machine'],
+])('%j takes its addresses from the column that has some', (text, title) => {
+  const result = read(text, { service: 'x' });
+  expect(result).toMatchObject({ problems: [], ids: ['x-db1-80', 'x-db2-80'] });
+  expect(result.warnings).toContainEqual(expect.stringContaining(`"${title}" is the address`));
+});
+
+test('suggests the most complete address column', () => {
+  const text = 'Service,Public IP,Private IP\nx,192.0.2.1,10.0.0.1\nx,192.0.2.2,10.0.0.2\nx,,10.0.0.3';
+  expect(read(text).flags).toContain("-column 'Private IP=address'");
+});
+
+test('warns about comments that have the shape of a row', () => {
+  const text =
+    'Ticket,Host,IP\n#1201,web1,10.0.0.1\n# hosts, by rack, from May\n1202,web2,10.0.0.2\n#1203,web3,10.0.0.3';
+  const options = { service: 'x', otherColumns: 'meta' };
+  const warning = expect.stringMatching(
+    /^t.csv, rows 2, 5: skipped as a comment, but looks like an instance/,
+  );
+  expect(read(text, options).warnings).toContainEqual(warning);
+  expect(read(text, { ...options, skippedRows: ['2', '5'] }).warnings.join()).not.toContain('comment');
+  expect(read(text.replace(/#\d+/g, '"$&"'), options).ids).toHaveLength(3);
+});
+
 test('warns about a word among addresses, which may be an unknown title', () => {
   const { warnings } = read('Service,IP\nweb,10.0.0.1\n\nDienst,Rechner\ndb,10.0.0.2');
   expect(warnings).toContainEqual(expect.stringContaining('row 4: a word among addresses'));

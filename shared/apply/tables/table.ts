@@ -9,7 +9,7 @@ import { emptyInput, FLAGS_HINT, type Input, type InputBuilder } from '../input.
 import { hidePasswords, quoted } from '../passwords.ts';
 import { COLUMNS, EMPTY_ROW, parsePort, type Row } from '../row.ts';
 import { cellText, FORMULA_ERROR, firstCell, type Table, type TableRow, uncalculatedCell } from './cells.ts';
-import { looksLikeHost, looksLikeTotal, looksLikeUrl } from './content.ts';
+import { looksLikeHost, looksLikePort, looksLikeTotal, looksLikeUrl } from './content.ts';
 import { IGNORE, META } from './headers.ts';
 import { type ColumnLayout, has, type Layout, layoutOf } from './layout.ts';
 import type { RowCheck, TableOptions } from './options.ts';
@@ -34,6 +34,14 @@ export function readTable(table: Table, options: TableOptions): Input {
     );
     return input;
   }
+  const commented = table.rows.filter(
+    (row) =>
+      skipped.get(row.number) === 'comment' && sections.some(({ columns }) => fitsColumns(row, columns)),
+  );
+  if (commented.length > 0)
+    input.warnings.push(
+      `${table.name}, ${rowsText(commented)}: skipped as a comment, but looks like an instance, which pruning would remove; put a first cell that starts with # in double quotes to read it; to confirm the comment, add -skip-row`,
+    );
   const flags = new Set<string>();
   for (const context of contexts) {
     const problems = layoutProblems(context);
@@ -43,6 +51,16 @@ export function readTable(table: Table, options: TableOptions): Input {
   }
   if (flags.size > 0) input.problems.push(`${table.name}: ${FLAGS_HINT}${[...flags].join(' ')}`);
   return input;
+}
+
+/** Whether a row has an address or a port where the columns expect one. */
+function fitsColumns({ cells }: TableRow, columns: readonly ColumnLayout[]): boolean {
+  const cellOf = (wanted: string): string =>
+    cellText(cells[columns.findIndex(({ field }) => field === wanted)]).replace(/^#+\s*/, '');
+  const address = cellOf('address');
+  return (
+    cells.length > 1 && (looksLikeHost(address) || looksLikeUrl(address) || looksLikePort(cellOf('port')))
+  );
 }
 
 function readSection(context: SectionContext, input: InputBuilder): void {

@@ -71,6 +71,27 @@ test('the plan lists skipped rows, and warns about an empty file and about pruni
   expect((await plan('-add-check=tcp/up')).err).toContain('-add-check must be');
 });
 
+test('the plan warns about pruning most keys', async () => {
+  const entry = (Key: string, value: string) => ({
+    Key,
+    Value: btoa(value),
+    Flags: 0,
+    CreateIndex: 7,
+    ModifyIndex: 7,
+  });
+  const keys = ['app/a', 'app/b', 'app/c'];
+  const routes = {
+    'GET /v1/kv/proconsul/owners/': { body: keys.map((key) => entry(`proconsul/owners/a/${key}`, '7')) },
+    ...Object.fromEntries(keys.map((key) => [`GET /v1/kv/${key}`, { body: [entry(key, 'v')] }])),
+  };
+  const plan = (count: number) => {
+    const kept = keys.slice(0, count).map((key) => ({ key, flags: 0, value: btoa('v') }));
+    return run(['apply', file('keys.json', JSON.stringify(kept)), '-owner=a', '-check', '-prune'], routes);
+  };
+  expect(await plan(2)).toMatchObject({ err: '', out: expect.stringMatching(/0 to add.* 1 to remove/) });
+  expect((await plan(1)).err).toContain('-prune removes 2 of the 3 keys of owner "a"');
+});
+
 test('refuses an address in full-width digits as a host name', async () => {
   const { err } = await run([
     'apply',
