@@ -1,6 +1,7 @@
 /** The order of the layers between a route and the agents. */
 
 import { type Coalescer, type CoalescerOptions, createCoalescer } from './cache/coalesce.ts';
+import { conditionalReads } from './cache/conditional-reads.ts';
 import { enforceMinIndex } from './cache/min-index.ts';
 import {
   createReadCaches,
@@ -10,7 +11,6 @@ import {
   type Stores,
   serveFromViews,
 } from './cache/read-caches.ts';
-import { revalidating } from './cache/revalidate.ts';
 import { tracingAttempts } from './telemetry/tracing.ts';
 import { overTransport, recordUpstreamHealth, type Upstream } from './upstream/attempt.ts';
 import { withinProcessLimit } from './upstream/connection-limits.ts';
@@ -51,8 +51,8 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
     // Opening a write session belongs to no client's request, so it is not traced.
     idempotencyKeys(retrying(attempt, upstream), { ...upstream, token: settings.token }),
     processLimit(upstream),
-    // Views refresh through this stack, so they are created after it.
-    revalidating(() => caches.views),
+    // Views refresh through this stack, so the caches are created after it.
+    conditionalReads(() => caches.retained),
     coalescer.layer,
   );
 

@@ -82,6 +82,7 @@ export function createServices(runtime: Runtime): Services {
     changes.stop();
     holds.stop();
     layers.views.stop();
+    layers.retained.stop();
     coalescer.completeBlockingQueries();
   };
   return {

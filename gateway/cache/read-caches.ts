@@ -5,6 +5,7 @@ import type { Upstream } from '../upstream/attempt.ts';
 import { blockingShare } from '../upstream/connection-limits.ts';
 import { settlesWithin } from '../upstream/outage.ts';
 import { type Dispatch, internalRead, type Layer } from '../upstream/request.ts';
+import { createRetainedResponses, type RetainedResponses } from './conditional-reads.ts';
 import { type StaleIfError, staleIfError } from './stale-if-error.ts';
 import { layeredState, type SharedState } from './store.ts';
 import { createTokenValidator, type TokenValidator } from './token-validator.ts';
@@ -12,6 +13,8 @@ import { createViews, type Views } from './views.ts';
 
 export interface ReadCaches {
   readonly views: Views;
+  /** The responses of conditional reads, which count towards the limits and gauges of views. */
+  readonly retained: RetainedResponses;
   readonly tokens: TokenValidator;
   readonly fallback: StaleIfError;
   /** For DNS and Prometheus. Its stored responses survive a restart, and it does not wait for an outage to end. */
@@ -36,15 +39,20 @@ export function createReadCaches(
   { sharedState, durableState }: Stores,
 ): ReadCaches {
   const { poller: outage, settings, counters, isLongRunning, clock } = upstream;
-  const views = createViews({
-    ...upstream,
-    dispatch: live,
+  const limits = {
     // Half of the pool's capacity is reserved for clients' own blocking queries.
     maxViews: () =>
       isLongRunning ? Math.min(settings.maxViews, Math.floor(blockingCapacity(upstream) / 2)) : 0,
     maxBytes: settings.viewBytes,
+  };
+  const views = createViews({
+    ...upstream,
+    ...limits,
+    dispatch: live,
     onHit: () => counters.views.add('hit'),
+    onGrowth: () => retained.trim(),
   });
+  const retained: RetainedResponses = createRetainedResponses(views, { ...limits, clock });
   const tokens = createTokenValidator({
     dispatch: live,
     ttlMs: settings.aclCacheTtlMs,
@@ -67,6 +75,7 @@ export function createReadCaches(
   const state = durableState === undefined ? sharedState : layeredState(sharedState, durableState);
   return {
     views,
+    retained,
     tokens,
     fallback: staleIfError({ ...options, state: sharedState }),
     discoveryFallback: staleIfError({ ...options, state, failsFast: true }),

@@ -1,7 +1,4 @@
-/**
- * Materialized views: serves stale-tolerant reads from memory, with one blocking query keeping each view
- * current. A view of a default read has no blocking query; it is only served after the leader has confirmed it.
- */
+/** Materialized views: serves stale-tolerant reads from memory, with one blocking query keeping each view current. */
 
 import { compactBytes } from '../../shared/body.ts';
 import type { Clock, Random, Timer } from '../../shared/env.ts';
@@ -22,12 +19,6 @@ export interface ViewResponse extends BufferedResponse {
   readonly confirmedMs: number;
 }
 
-/** The last response to a default read, which may be outdated or meant for another token. */
-export interface RetainedResponse {
-  readonly digest: string;
-  readonly response: BufferedResponse | undefined;
-}
-
 export interface Views {
   /**
    * Returns a cached response, or undefined if the read is ineligible or infrequent, or its view is
@@ -42,9 +33,6 @@ export interface Views {
   hold(request: PoolRequest, idleMs: number): Promise<ViewResponse | undefined>;
   /** Returns the view's last response, however old, with its `X-Consul-LastContact`, and keeps the view open. */
   lastKnown(request: PoolRequest): (ViewResponse & { readonly contactMs: number }) | undefined;
-  retained(target: string): RetainedResponse | undefined;
-  /** Keeps the response only while half of the views and three quarters of the bytes stay free. */
-  retain(target: string, retained: RetainedResponse): void;
   /** The number of open views and their total size. */
   size(): { readonly count: number; readonly bytes: number };
   /** Closes all views and prevents new ones. */
@@ -58,6 +46,8 @@ export interface ViewsOptions {
   /** Total size limit. A single response may use a quarter of it. */
   readonly maxBytes: number;
   readonly onHit: () => void;
+  /** Called after a view has opened or grown. */
+  readonly onGrowth?: () => void;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -65,14 +55,14 @@ export interface ViewsOptions {
 /** A view opens after this many reads within `READ_WINDOW_MS`. */
 const MIN_READS = 3;
 const READ_WINDOW_MS = 10_000;
-const IDLE_MS = 60_000;
+export const IDLE_MS = 60_000;
 /** Refresh interval of an unchanged view. A shorter one lowers the reported age but adds requests. */
 const WAIT_MS = 10_000;
 /** Refresh interval of a held view. */
 const HELD_WAIT_MS = 55_000;
 /** Any change in the catalog resends all of it, which would otherwise keep a server busy. */
 const DUMP_BYTES_PER_SECOND = 1024 * 1024;
-const SWEEP_MS = 5000;
+export const SWEEP_MS = 5000;
 /** A view read this recently is not evicted for a new one, which prevents thrashing. */
 const HOT_MS = 5000;
 /** Delay before retrying a read that could not be watched. */
@@ -81,7 +71,7 @@ const MAX_COUNTED = 10_000;
 /** Grace period after the wait and its 1/16 jitter, beyond which a view is no longer trusted. */
 const GRACE_MS = 2000;
 /** Estimated size of a view's key, headers and bookkeeping. */
-const OVERHEAD_BYTES = 1500;
+export const OVERHEAD_BYTES = 1500;
 
 /** A read's recent access count, or the time until which it gets no view. */
 interface Tally {
@@ -101,7 +91,6 @@ interface View {
   /** The last response. Not served while `isBroken`. */
   state: State | undefined;
   isBroken: boolean;
-  retained: RetainedResponse | undefined;
   /** Resolves on the first response or failure. */
   readonly ready: PromiseWithResolvers<void>;
   stop: () => void;
@@ -117,14 +106,10 @@ interface State extends BufferedResponse {
   rendered: { readonly response: ViewResponse; readonly contactMs: number } | undefined;
 }
 
-/**
- * Invariant: `views` is ordered from least to most recently used; `bytes` is the sum over them; `retainedViews` is the
- * subset with a retained response.
- */
+/** Invariant: `views` is ordered from least to most recently used, and `bytes` is the sum over them. */
 export function createViews(options: ViewsOptions): Views {
   const { clock, maxBytes, maxViews } = options;
   const views = new Map<string, View>();
-  const retainedViews = new Map<string, View>();
   const tallies = new LruCache<string, Tally>(MAX_COUNTED);
   let bytes = 0;
   let newest: View | undefined;
@@ -135,18 +120,9 @@ export function createViews(options: ViewsOptions): Views {
     view.stop();
     if (view === newest) newest = undefined;
     view.ready.resolve();
-    retainedViews.delete(key);
     if (views.delete(key)) bytes -= view.bytes;
   };
-  /** Retained responses go first, because losing one costs only a transfer. */
-  const evictRetainedTo = (count: number): void => {
-    for (const [key, view] of retainedViews) {
-      if (views.size <= count && bytes < maxBytes) return;
-      close(key, view);
-    }
-  };
   const evictTo = (count: number): boolean => {
-    evictRetainedTo(count);
     const nowMs = clock.monotonicMs();
     for (const [key, view] of views) {
       if (views.size <= count && bytes <= maxBytes) return true;
@@ -165,9 +141,12 @@ export function createViews(options: ViewsOptions): Views {
     view.bytes += by;
     bytes += by;
     if (bytes > maxBytes) evictTo(maxViews());
+    if (by > 0) options.onGrowth?.();
   };
 
-  const add = (key: string, isCached: boolean, idleMs: number, waitMs: number): View => {
+  const open = (query: ViewQuery, idleMs: number, waitMs: number): View | undefined => {
+    const { key, isCached } = query;
+    if (isStopped || maxViews() < 1 || !evictTo(maxViews() - 1)) return undefined;
     const view: View = {
       isCached,
       usedMs: clock.monotonicMs(),
@@ -176,19 +155,12 @@ export function createViews(options: ViewsOptions): Views {
       bytes: 0,
       state: undefined,
       isBroken: false,
-      retained: undefined,
       ready: Promise.withResolvers(),
       stop: () => undefined,
     };
     views.set(key, view);
     newest = view;
     sweeper ??= clock.setTimer(SWEEP_MS, sweep);
-    return view;
-  };
-  const open = (query: ViewQuery, idleMs: number, waitMs: number): View | undefined => {
-    const { key, isCached } = query;
-    if (isStopped || maxViews() < 1 || !evictTo(maxViews() - 1)) return undefined;
-    const view = add(key, isCached, idleMs, waitMs);
     const refuse = () => {
       close(key, view);
       tallies.set(key, { count: 0, sinceMs: 0, refusedUntilMs: clock.monotonicMs() + REFUSED_MS });
@@ -227,11 +199,10 @@ export function createViews(options: ViewsOptions): Views {
     if (++tally.count >= MIN_READS) open(query, IDLE_MS, WAIT_MS);
     if (!isCurrent) tallies.set(query.key, tally);
   };
-  /** Evicts only retained responses, because more held views than capacity would thrash. */
+  /** Evicts nothing, because more held views than capacity would thrash. */
   const openHeld = (query: ViewQuery, idleMs: number): View | undefined => {
     const isRefused = (tallies.get(query.key)?.refusedUntilMs ?? 0) > clock.monotonicMs();
     if (isRefused) return undefined;
-    evictRetainedTo(maxViews() - 1);
     if (views.size >= maxViews() || bytes >= maxBytes) return undefined;
     return open(query, idleMs, HELD_WAIT_MS);
   };
@@ -277,23 +248,6 @@ export function createViews(options: ViewsOptions): Views {
       const view = key === undefined ? undefined : views.get(key);
       if (key !== undefined && view !== undefined) use(key, view);
       return view?.state;
-    },
-    // Unlike the keys of other views, a target has no line feed.
-    retained: (target) => {
-      const view = views.get(target);
-      if (view !== undefined) use(target, view);
-      return view?.retained;
-    },
-    retain: (target, retained) => {
-      const known = views.get(target);
-      if (known?.retained === retained) return;
-      if (known !== undefined) close(target, known);
-      const size = OVERHEAD_BYTES + target.length + (retained.response?.body.length ?? 0);
-      if (isStopped || views.size >= maxViews() / 2 || bytes + size > maxBytes / 4) return;
-      const view = add(target, false, IDLE_MS, 0);
-      view.retained = retained;
-      retainedViews.set(target, view);
-      grow(view, size);
     },
     size: () => ({ count: views.size, bytes }),
     stop: () => {

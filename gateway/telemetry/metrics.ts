@@ -13,13 +13,14 @@ export interface MetricSources {
   readonly pool: Pick<NodePool, 'nodes' | 'usable' | 'dead' | 'leader' | 'unreachable'>;
   readonly poller: Pick<OutageState, 'isOutage'>;
   readonly views: Pick<Views, 'size'>;
+  readonly retained: Pick<Views, 'size'>;
   readonly holds: { size(): number };
   readonly changes: { size(): { readonly feeds: number; readonly streams: number; readonly bytes: number } };
 }
 
 /** Collects the current value of every metric. */
 export function metricFamilies(
-  { counters, inFlight, pool, poller, views, changes, holds }: MetricSources,
+  { counters, inFlight, pool, poller, views, retained, changes, holds }: MetricSources,
   redis: { isDegraded(): boolean } | undefined,
   nowMs: number,
 ): MetricFamily[] {
@@ -34,7 +35,7 @@ export function metricFamilies(
     return { name: `proconsul_gateway_${name}`, unit, help, kind: 'gauge', label, values };
   };
   const [all, usable] = [pool.nodes().length, pool.usable(nowMs).length];
-  const [viewStats, watchStats] = [views.size(), changes.size()];
+  const [viewStats, retainedStats, watchStats] = [views.size(), retained.size(), changes.size()];
   const families = [
     ...counterFamilies(counters),
     gauge('in_flight', 'requests', 'Requests in progress.', { '': inFlight.total() }),
@@ -70,11 +71,11 @@ export function metricFamilies(
       values: pool.unreachable().map(({ name }) => [name, 1] as const),
     },
     gauge('views', 'reads', 'Open materialized views and watched topics.', {
-      views: viewStats.count,
+      views: viewStats.count + retainedStats.count,
       topics: watchStats.feeds,
     }),
     gauge('view_bytes', 'bytes', 'Memory used by materialized views and watched topics.', {
-      views: viewStats.bytes,
+      views: viewStats.bytes + retainedStats.bytes,
       topics: watchStats.bytes,
     }),
     gauge('streams', 'streams', 'Open watch streams.', { open: watchStats.streams }),

@@ -117,6 +117,7 @@ function gatewayFamilies() {
     pool,
     poller: { isOutage: () => false },
     views: { size: () => nothing },
+    retained: { size: () => nothing },
     holds: { size: () => 0 },
     changes: { size: () => nothing },
   };

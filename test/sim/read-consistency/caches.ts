@@ -47,7 +47,7 @@ export const HIT_COUNTERS: readonly HitCounter[] = [
     'discoveryFallback.keep(request, held);',
     'true',
   ]),
-  counter('confirmed views', 'Views', 'processes', [
+  counter('confirmed views', 'Conditional reads', 'processes', [
     'node/http/respond.ts',
     'if (digest === known)',
     'digest === known',
