@@ -2,6 +2,7 @@
  * The agent's in-memory services and checks, with change notifications for sync, persistence and watchers.
  */
 
+import { type ConsulError, notFound } from '../../../shared/errors.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition, DefinitionSource } from '../../../shared/model/definitions.ts';
 import { isSameService } from '../anti-entropy/same.ts';
@@ -342,4 +343,10 @@ function isSameList(a: readonly string[] | null, b: readonly string[] | null): b
   const left = a ?? [];
   const right = b ?? [];
   return left.length === right.length && left.every((item, at) => item === right[at]);
+}
+
+export function unknownId(what: 'service' | 'check', id: string): ConsulError {
+  return notFound(
+    `Unknown ${what} ID ${JSON.stringify(id)}. Ensure that the ${what} ID is passed, not the ${what} name.`,
+  );
 }

@@ -12,7 +12,7 @@ export interface Revert {
 }
 
 const edit = (file: string, find: string, replace: string): Edit => ({ file, find, replace });
-const LOCAL_AGENT = 'node/agent/local/local-agent.ts';
+const REGISTRAR = 'node/agent/local/registrar.ts';
 const RECONCILER = 'node/agent/floating/placement-reconciler.ts';
 const SYNC = 'node/agent/anti-entropy/catalog-requests.ts';
 const NEEDS = 'node/rpc/required-permissions.ts';
@@ -34,14 +34,14 @@ export const REVERTS: readonly Revert[] = [
     name: 'anonymous-floating-maintenance',
     caughtBy: /^status of drain.*got 403/,
     skip: 1,
-    edits: [edit(LOCAL_AGENT, 'definition: null }] }, caller)', "definition: null }] }, { token: '' })")],
+    edits: [edit(REGISTRAR, 'definition: null }] }, caller)', "definition: null }] }, { token: '' })")],
   },
   {
     name: 'anonymous-local-maintenance',
     caughtBy: /^catalog.*maintenance/,
     skip: 1,
     edits: [
-      edit(LOCAL_AGENT, 'token: caller.token', "token: ''"),
+      edit(REGISTRAR, 'token: caller.token', "token: ''"),
       edit(SYNC, "check?.check.Type === 'maintenance'", 'false'),
     ],
   },
@@ -51,7 +51,7 @@ export const REVERTS: readonly Revert[] = [
     skip: 0,
     edits: [
       edit(
-        LOCAL_AGENT,
+        REGISTRAR,
         'deregister(serviceId, caller)',
         "deregister(serviceId, { token: state.service(serviceId)?.token ?? '' })",
       ),

@@ -1,0 +1,247 @@
+/** Registers and removes services and checks: the agent's own in its registry, floating ones through the servers. */
+
+import { ConsulError, messageOf } from '../../../shared/errors.ts';
+import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import type {
+  CheckDefinition,
+  DefinitionSource,
+  ServiceDefinition,
+} from '../../../shared/model/definitions.ts';
+import type { FloatingPart } from '../../../shared/model/floating.ts';
+import type { AgentCaller } from '../../http/agent-api.ts';
+import type { AntiEntropy } from '../anti-entropy/driver.ts';
+import { isDenied } from '../anti-entropy/messages.ts';
+import type { FloatingHealth } from '../floating/floating-health.ts';
+import type { PlacementReconciler } from '../floating/placement-reconciler.ts';
+import { withFormerTokens } from './edit-tokens.ts';
+import { unknownId } from './local-state.ts';
+import { serviceMaintenanceId } from './maintenance.ts';
+import { ownDefinition, requireVersion } from './own-definition.ts';
+import { type PreparedService, prepareCheck, prepareService } from './prepare.ts';
+import { serviceIdOf } from './registration.ts';
+import type { Registry } from './registry.ts';
+import { authorizeEdit, authorizeReplacement } from './replacement.ts';
+import { sidecarIdOf } from './sidecar.ts';
+import type {
+  DeregisterServiceOptions,
+  LocalAgent,
+  LocalAgentOptions,
+  RegisterServiceOptions,
+} from './types.ts';
+
+export interface RegistrarOptions extends Pick<LocalAgentOptions, 'log' | 'nodeName'> {
+  readonly registry: Registry;
+  readonly sync: Pick<AntiEntropy, 'pushed'>;
+  readonly reconciler: PlacementReconciler;
+  readonly health: Pick<FloatingHealth, 'isSupported' | 'registered'>;
+}
+
+export interface Registrar
+  extends Pick<
+    LocalAgent,
+    'isFloating' | 'registerService' | 'deregisterService' | 'registerCheck' | 'deregisterCheck'
+  > {
+  addMaintenance(caller: AgentCaller, check: HealthCheck): Promise<void>;
+  /** Removes a service that has been critical for too long. */
+  reapService(serviceId: string): Promise<void>;
+}
+
+/**
+ * Invariant: a mutation is validated, applied in memory and passed to the check runner and anti-entropy in
+ * one event loop turn, so it is never partially visible. The disk write and the catalog sync follow, and the
+ * caller awaits both.
+ */
+export function createRegistrar({
+  log,
+  nodeName,
+  registry,
+  sync,
+  reconciler,
+  health,
+}: RegistrarOptions): Registrar {
+  return {
+    isFloating,
+    registerService,
+    deregisterService,
+    registerCheck,
+    deregisterCheck,
+    addMaintenance,
+    reapService,
+  };
+
+  function isFloating(serviceId: string): boolean {
+    return registry.state.service(serviceId)?.floating !== undefined;
+  }
+
+  async function registerService(
+    caller: AgentCaller,
+    definition: ServiceDefinition,
+    options: RegisterServiceOptions,
+  ): Promise<void> {
+    const prepared = prepareService(definition, options.source, registry.prepareContext());
+    authorizeReplacement(
+      caller,
+      nodeName,
+      registry.state,
+      prepared.map(({ service }) => service),
+      prepared.flatMap(({ checks }) => checks.map(({ check }) => check)),
+    );
+    if (options.isEdit === true)
+      authorizeEdit(
+        caller,
+        prepared.map(({ service }) => service),
+      );
+    const mainId = serviceIdOf(definition);
+    const { cas } = options;
+    const placement = registry.state.service(mainId)?.floating;
+    if (
+      (options.isFloating === true || cas !== undefined) &&
+      (placement !== undefined || registry.state.service(mainId) === undefined)
+    ) {
+      await reconciler.register(floatingParts(prepared), options.replaceExistingChecks, caller, {
+        cas,
+        stays: options.isRelayed === true && health.isSupported,
+      });
+      return health.registered(mainId, options.gateway ?? '');
+    }
+    if (cas !== undefined) requireVersion(ownDefinition(registry.state, nodeName, mainId), cas);
+    // A direct registration converts a floating service to a local one.
+    if (placement !== undefined) await reconciler.release(placement.id, caller.token);
+    const isNew = registry.state.service(mainId) === undefined;
+    const unwanted = new Set(options.replaceExistingChecks ? registry.state.checkIdsOf(mainId) : []);
+    if (cas !== undefined) unwanted.delete(serviceMaintenanceId(mainId));
+    const serviceIds: string[] = [];
+    const checkIds: string[] = [];
+    const saves: Promise<void>[] = [];
+    for (const part of options.isEdit === true ? withFormerTokens(registry.state, prepared) : prepared) {
+      registry.applyService(part, options.source, undefined);
+      serviceIds.push(part.service.ID);
+      saves.push(...registry.saveService(part));
+      for (const { check } of part.checks) {
+        checkIds.push(check.CheckID);
+        unwanted.delete(check.CheckID);
+      }
+    }
+    for (const id of unwanted) saves.push(...registry.removeCheck(id));
+    const pushed = sync.pushed(serviceIds, [...checkIds, ...unwanted]);
+    await saved(saves, () => {
+      for (const { service } of prepared)
+        if (isNew && registry.state.services().get(service.ID) === service)
+          registry.forgetService(service.ID);
+    });
+    await pushed;
+    // A conditional registration replaces the whole definition, which includes the sidecar.
+    const sidecarId = sidecarIdOf(mainId);
+    if (cas !== undefined && prepared.length === 1 && registry.state.service(sidecarId)?.isSidecar)
+      await removeService(sidecarId);
+  }
+
+  async function deregisterService(
+    caller: AgentCaller,
+    serviceId: string,
+    options?: DeregisterServiceOptions,
+  ): Promise<void> {
+    const { state } = registry;
+    const isPlacedHere = isFloating(serviceId);
+    const isOwn = !isPlacedHere && state.service(serviceId) !== undefined;
+    if (options?.cas !== undefined) {
+      if (!isOwn) return reconciler.deregisterGeneration(serviceId, options.cas, caller);
+      requireVersion(ownDefinition(registry.state, nodeName, serviceId), options.cas);
+    } else if (isPlacedHere || options?.isFloating === true) {
+      try {
+        const wasFloating = await reconciler.deregister(serviceId, caller);
+        if (isPlacedHere || (wasFloating && !isOwn)) return;
+      } catch (error) {
+        // Another team's floating service with the same ID must not block the removal of this agent's own.
+        if (!isOwn || !isDenied(error)) throw error;
+      }
+    }
+    await removeService(serviceId);
+  }
+
+  async function removeService(serviceId: string): Promise<void> {
+    const { state } = registry;
+    if (state.service(serviceId) === undefined) throw unknownId('service', serviceId);
+    const sidecarId = sidecarIdOf(serviceId);
+    const hasSidecar = state.service(sidecarId)?.isSidecar === true;
+    const ids = hasSidecar ? [serviceId, sidecarId] : [serviceId];
+    const removals = ids.flatMap((id) => registry.removeService(id));
+    const pushed = sync.pushed(ids, []);
+    await saved(removals);
+    await pushed;
+  }
+
+  async function registerCheck(
+    caller: AgentCaller,
+    definition: CheckDefinition,
+    options: { readonly source: DefinitionSource } = { source: 'api' },
+  ): Promise<void> {
+    const built = prepareCheck(definition, options.source, registry.prepareContext());
+    authorizeReplacement(caller, nodeName, registry.state, [], [built.check]);
+    const { CheckID: id } = built.check;
+    if (isFloating(built.check.ServiceID)) {
+      const set = [{ check: built.check, definition: built.definition }];
+      return reconciler.changeChecks(built.check.ServiceID, { set }, caller);
+    }
+    const isNew = registry.state.check(id) === undefined;
+    registry.applyCheck(built, options.source, undefined);
+    const pushed = sync.pushed([], [id]);
+    await saved(registry.saveChecks([id]), () => {
+      if (isNew && registry.state.check(id)?.definition === built.definition) registry.forgetCheck(id);
+    });
+    await pushed;
+  }
+
+  async function deregisterCheck(caller: AgentCaller, checkId: string): Promise<void> {
+    if (registry.state.check(checkId) === undefined) throw unknownId('check', checkId);
+    const service = registry.state.serviceOfCheck(checkId);
+    if (service?.floating !== undefined)
+      return reconciler.changeChecks(service.service.ID, { remove: [checkId] }, caller);
+    const removals = registry.removeCheck(checkId);
+    const pushed = sync.pushed([], [checkId]);
+    await saved(removals);
+    await pushed;
+  }
+
+  async function addMaintenance(caller: AgentCaller, check: HealthCheck): Promise<void> {
+    const { CheckID: id } = check;
+    if (isFloating(check.ServiceID))
+      return reconciler.changeChecks(check.ServiceID, { set: [{ check, definition: null }] }, caller);
+    registry.setCheck({
+      check,
+      definition: undefined,
+      token: caller.token,
+      source: 'api',
+      criticalSinceMs: undefined,
+    });
+    const pushed = sync.pushed([], [id]);
+    await saved(registry.saveChecks([id]), () => registry.forgetCheck(id));
+    await pushed;
+  }
+
+  /** @throws ConsulError 500 if a write failed, after calling `undo` */
+  async function saved(saves: readonly Promise<void>[], undo: () => void = () => {}): Promise<void> {
+    const failed = (await Promise.allSettled(saves)).find((save) => save.status === 'rejected');
+    if (failed === undefined) return;
+    undo();
+    const text = `failed to persist definition: ${messageOf(failed.reason)}`;
+    log.error('failed to persist definition', { error: messageOf(failed.reason) });
+    throw new ConsulError('internal', 500, text, { cause: failed.reason });
+  }
+
+  /** Passes the generation, because a service that has since moved may be healthy on its new agent. */
+  async function reapService(serviceId: string): Promise<void> {
+    const record = registry.state.service(serviceId);
+    if (record?.floating === undefined) return removeService(serviceId);
+    await reconciler.reap(serviceId, record.floating.generation, record.token);
+  }
+}
+
+function floatingParts(prepared: readonly PreparedService[]): FloatingPart[] {
+  return prepared.map(({ service, token, isSidecar, checks }) => ({
+    service,
+    token,
+    isSidecar,
+    checks: [...checks],
+  }));
+}
