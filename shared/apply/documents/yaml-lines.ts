@@ -12,9 +12,22 @@ interface Line {
   readonly flowIndent: number;
 }
 
+/** A `"…"` or `'…'` scalar where a token can start, unlike the quote in `it's`, or a comment. */
 const QUOTED_OR_COMMENT = /(?<=^|[\s[{,:])(?:"[^"\\]*(?:\\.[^"\\]*)*"|'[^']*(?:''[^']*)*')|(?<=^|\s)#.*/g;
+/** A `[` or `{` that starts a value: first in the line, after `- ` or after `: `, and after any `&anchor` or `!tag`. */
 const FLOW_START = /(?:^(?:- +)*|: +)(?:[&!]\S* +)?[[{]/;
+/** A line that ends in `|` or `>`, with any indentation and chomping indicators, such as `|2-`. */
 const BLOCK_SCALAR_START = /(?:^|\s)[|>][\d+-]{0,2}$/;
+/** `NAME: VALUE`, unless the name is a field of a key's long form or the value starts with an anchor. */
+const KEY_WITH_VALUE = /^(?!(- +)?(value|base64|flags):).*?: +[^\s&]/;
+/** The top-level names whose items are entries. A file that is only a list has the name ''. */
+const ENTRY_SECTION = /^(services?)?$/;
+/** The `targets` of a `file_sd` group, which may be the first field of its item. */
+const TARGETS = /^(- +)?targets:/;
+/** The indentation and the rest of a line that is not blank. */
+const LINE = /^( *)([^ \n].*)/gm;
+/** The dashes before the name in `- - name: value`, which count as its indentation. */
+const DASHES_BEFORE_NAME = /^(?:- +)*(?=.*:)/;
 
 /**
  * Refuses oversized input early, because the parser holds all its events at once, at 100 bytes each. The counts
@@ -33,13 +46,12 @@ export function requireWithinLimits(text: string): void {
     if (indent === 0 && flowIndent === 0 && !isItem)
       [section, itemIndent] = [/^\w*/.exec(content)?.[0] ?? '', -1];
     if (isItem && itemIndent < 0) itemIndent = indent;
-    const isKey =
-      section === 'keys' && indent > 0 && /^(?!(- +)?(value|base64|flags):).*?: +[^\s&]/.test(content);
-    if (isKey || (isItem && indent === itemIndent && /^(services?)?$/.test(section))) entries++;
+    const isKey = section === 'keys' && indent > 0 && KEY_WITH_VALUE.test(content);
+    if (isKey || (isItem && indent === itemIndent && ENTRY_SECTION.test(section))) entries++;
     const commas = countOf(content, ',', flowIndent > 0 || FLOW_START.test(content));
     values += 1 + commas;
     const isNestedItem = isItem && indent > itemIndent;
-    if (flowIndent === 0 && !isNestedItem) isInTargets = /^(- +)?targets:/.test(content) && section === '';
+    if (flowIndent === 0 && !isNestedItem) isInTargets = TARGETS.test(content) && section === '';
     if (isInTargets) targets += isNestedItem ? 1 : commas;
     if (Math.max(entries, targets) > MAX_ENTRIES) throw new LimitError(TOO_MANY);
     if (values > MAX_VALUES) throw new LimitError(TOO_MANY_VALUES);
@@ -64,13 +76,13 @@ export function withIndentedFlow(text: string): string {
 /** Skips blank lines, comments and the content of block scalars. */
 function* linesOf(text: string): Generator<Line> {
   let [depth, flowIndent, scalarIndent] = [0, 0, Number.POSITIVE_INFINITY];
-  for (const { 1: blanks = '', 2: rest = '', index: offset } of text.matchAll(/^( *)([^ \n].*)/gm)) {
+  for (const { 1: blanks = '', 2: rest = '', index: offset } of text.matchAll(LINE)) {
     const indent = blanks.length;
     if (indent > scalarIndent) continue;
     const content = rest.replace(QUOTED_OR_COMMENT, (found) => (found.startsWith('#') ? '' : 'q')).trim();
     if (content === '') continue;
     yield { offset, indent, content, flowIndent: depth > 0 ? flowIndent : 0 };
-    const nameIndent = indent + (/^(?:- +)*(?=.*:)/.exec(content.slice(0, 200))?.[0].length ?? 0);
+    const nameIndent = indent + (DASHES_BEFORE_NAME.exec(content.slice(0, 200))?.[0].length ?? 0);
     scalarIndent = depth === 0 && BLOCK_SCALAR_START.test(content) ? nameIndent : Number.POSITIVE_INFINITY;
     if (depth === 0) flowIndent = Math.min(nameIndent + 2, 100);
     const isFlow = depth > 0 || FLOW_START.test(content);
