@@ -1,4 +1,4 @@
-/** The response caches that docs/internals/architecture.md lists, and the places in the source where each has a hit. */
+/** The response caches that docs/internals/caches.md lists, and the places in the source where each has a hit. */
 
 import { readFileSync } from 'node:fs';
 
@@ -18,11 +18,10 @@ export interface HitCounter {
 
 /** The first cells, without links, of the table's rows under the headings that end in `responses`. */
 export function documentedCaches(): string[] {
-  const page = readFileSync(new URL('../../../docs/internals/architecture.md', import.meta.url), 'utf8');
-  const section = page.split(/^## /m).find((text) => text.startsWith('Caches\n')) ?? '';
+  const page = readFileSync(new URL('../../../docs/internals/caches.md', import.meta.url), 'utf8');
   const rows: string[] = [];
   let heading = '';
-  for (const [, cell = ''] of section.matchAll(/^\| (.+?) \|/gm)) {
+  for (const [, cell = ''] of page.matchAll(/^\| (.+?) \|/gm)) {
     if (cell.startsWith('**')) heading = cell;
     else if (heading.endsWith('responses**')) rows.push(cell.replace(/\[(.+?)\]\(.+?\)/g, '$1'));
   }
