@@ -1,5 +1,6 @@
 /** Warnings for service names and tags that are not valid DNS labels. They are still registered. */
 
+import { DOCKER_OWNER, OWNER_KEY } from '../../../shared/apply/definition.ts';
 import type { LogFields } from '../../../shared/log.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 
@@ -13,7 +14,8 @@ const MAX_LABEL_BYTES = 63;
 export function dnsNameWarnings(service: Service): NameWarning[] {
   const warnings: NameWarning[] = [];
   const name = labelProblem(service.Service);
-  if (name !== undefined)
+  // Docker registration reports the name itself, together with the container.
+  if (name !== undefined && service.Meta?.[OWNER_KEY] !== DOCKER_OWNER)
     warnings.push({
       message: `Service name will not be discoverable via DNS ${name}`,
       fields: { service: service.Service },

@@ -293,6 +293,15 @@ describe('registration', () => {
     return world;
   }
 
+  test('a name that DNS cannot carry is logged once', async () => {
+    const world = await start(inspected({ NAME: 'web.v2' }));
+    await world.wait(2, 60_000);
+    expect(world.status()).toBe('passing');
+    expect(world.lines.filter((line) => line.includes('web.v2'))).toEqual([
+      expect.stringMatching(/container app .* available only through the HTTP API/),
+    ]);
+  });
+
   test('a stop takes effect although the container cannot be inspected', async () => {
     const world = await start(inspected({ NAME: 'web' }));
     world.container = new Error('timed out');
