@@ -126,8 +126,7 @@ export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io:
     const response = await exchange(input);
     const status = response.statusCode ?? 0;
     if (status === 200 || input.accept?.includes(status)) return response;
-    const reason = (await readBody(response)).toString().trimEnd();
-    throw requestError(status, `Unexpected response code: ${status} (${reason})`, reason);
+    throw responseError(status, await readBody(response));
   }
 
   const transport: Transport = {
@@ -158,6 +157,11 @@ export function methodsOver(transport: Transport, io: CliIo): Omit<ApiClient, 'o
     session: createSessionClient(calls),
     get: async <T>(path: string, query?: Query) => (await calls.read<T>(path, query)).value,
   };
+}
+
+export function responseError(status: number, body: Uint8Array): RequestError {
+  const reason = Buffer.from(body).toString().trimEnd();
+  return requestError(status, `Unexpected response code: ${status} (${reason})`, reason);
 }
 
 export function requestError(status: number, message: string, reason = message): RequestError {

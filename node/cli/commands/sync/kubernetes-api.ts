@@ -2,7 +2,7 @@
 
 import { createBackoff, rateLimiter } from '../../../../shared/client/pacing.ts';
 import { withTimeout } from '../../../../shared/client/resource.ts';
-import { type Env, pause, sleep } from '../../../../shared/env.ts';
+import { type Env, pause } from '../../../../shared/env.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { Logger } from '../../../../shared/log.ts';
 import { at, fetchAllPages, listAt, textAt } from '../../../agent/cloud-join/cloud-api.ts';
@@ -10,6 +10,7 @@ import type { Cluster } from '../../../agent/cloud-join/kubeconfig.ts';
 import { failureLog, RETRY_BACKOFF } from '../../../agent/sources/reconciler.ts';
 import { streamRequest } from '../../../lib/http-client.ts';
 import { readJsonLines, readText } from '../../../lib/response-body.ts';
+import { retryAfterMs, TOO_MANY_REQUESTS } from './retry-after.ts';
 
 const PAGE_SIZE = 500;
 const MAX_PAGE_BYTES = 256 * 1024 * 1024;
@@ -18,9 +19,7 @@ const MAX_EVENT_BYTES = 16 * 1024 * 1024;
 const WATCH_S = 45;
 const REQUEST_TIMEOUT_MS = 60_000;
 const MIN_WATCH_INTERVAL_MS = 1000;
-const MAX_RETRY_AFTER_MS = 300_000;
 const GONE = 410;
-const TOO_MANY_REQUESTS = 429;
 
 export interface KubernetesApi {
   /** Called for each request, because service account tokens rotate. */
@@ -43,10 +42,10 @@ class StatusError extends Error {
   /** 0 if the server has asked for no delay. */
   readonly retryAfterMs: number;
 
-  constructor(status: number, message: string, retryAfterMs: number) {
+  constructor(status: number, message: string, delayMs: number) {
     super(`the API server responded with ${status}: ${message}`);
     this.status = status;
-    this.retryAfterMs = retryAfterMs > 0 ? Math.min(retryAfterMs, MAX_RETRY_AFTER_MS) : 0;
+    this.retryAfterMs = delayMs;
   }
 }
 
@@ -164,8 +163,9 @@ export class Collection<T> {
       for await (const event of readJsonLines(body, MAX_EVENT_BYTES)) {
         const [type, object] = [textAt(event, 'type'), at(event, 'object')];
         if (type === 'ERROR') {
-          const retryAfterMs = Number(at(object, 'details', 'retryAfterSeconds')) * 1000;
-          throw new StatusError(Number(at(object, 'code')), textAt(object, 'message'), retryAfterMs);
+          const seconds = String(at(object, 'details', 'retryAfterSeconds'));
+          const delayMs = retryAfterMs(seconds, this.#api.env.clock.nowMs());
+          throw new StatusError(Number(at(object, 'code')), textAt(object, 'message'), delayMs);
         }
         this.#version = versionOf(object) || this.#version;
         if (this.#apply(type, object)) onChange();
@@ -208,7 +208,8 @@ async function get<T>(
   consume: (body: AsyncIterable<Uint8Array>) => Promise<T>,
 ): Promise<T> {
   const waitMs = (notBeforeMs.get(path) ?? 0) - clock.monotonicMs();
-  if (waitMs > 0) await sleep(clock, waitMs, parent);
+  if (waitMs > 0) await pause(clock, waitMs, parent);
+  parent.throwIfAborted();
   const { url, request } = cluster();
   const target = new URL(`${url}${path}?${new URLSearchParams(query)}`);
   try {
@@ -216,18 +217,13 @@ async function get<T>(
       streamRequest(target, request, signal, async ({ status, headers, body }) => {
         if (status === 200) return consume(body);
         const message = statusMessage(await readText(body, MAX_EVENT_BYTES, 'the API server'));
-        throw new StatusError(status, message, delayMsOf(headers['retry-after'] ?? '', clock.nowMs()));
+        throw new StatusError(status, message, retryAfterMs(headers['retry-after'] ?? '', clock.nowMs()));
       }),
     );
   } catch (error) {
     if (error instanceof StatusError) notBeforeMs.set(path, clock.monotonicMs() + error.retryAfterMs);
     throw error;
   }
-}
-
-/** @param retryAfter seconds or a date @returns NaN if it is neither */
-function delayMsOf(retryAfter: string, nowMs: number): number {
-  return /^\d+$/.test(retryAfter) ? Number(retryAfter) * 1000 : Date.parse(retryAfter) - nowMs;
 }
 
 function statusMessage(body: string): string {

@@ -4,6 +4,7 @@ import { clusterFrom } from '../../../agent/cloud-join/kubeconfig.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup, text } from '../../command.ts';
 import { stderrLog } from '../../stderr-log.ts';
+import { honouringRetryAfter } from './retry-after.ts';
 import { createStatus, serveStatus } from './status.ts';
 import { runSyncer } from './syncer.ts';
 
@@ -44,7 +45,11 @@ const kubernetes = clientCommand({
     log.info('started', { cluster: flags.cluster, server: new URL(url).origin });
     const lockKey = `proconsul/sync/kubernetes/${flags.cluster}`;
     const api = { cluster, env: client.env, log, notBeforeMs: new Map() };
-    await runSyncer({ ...api, client, lockKey, scope, status }, interrupted);
+    const clients = {
+      catalogClient: honouringRetryAfter(client, io),
+      lockClient: honouringRetryAfter(client, io),
+    };
+    await runSyncer({ ...api, ...clients, lockKey, scope, status }, interrupted);
     server?.close();
     return 0;
   },

@@ -19,7 +19,9 @@ const RETRY_MS = 2000;
 const STEP_DOWN_AFTER_MS = 30_000;
 
 export interface Syncer extends KubernetesApi {
-  readonly client: ApiClient;
+  readonly catalogClient: ApiClient;
+  /** Separate, so that the `Retry-After` of a write does not delay the session's renewal. */
+  readonly lockClient: ApiClient;
   readonly scope: SyncScope;
   readonly lockKey: string;
   readonly status: SyncStatus;
@@ -48,7 +50,7 @@ export async function runSyncer(syncer: Syncer, signal: AbortSignal): Promise<vo
  * @returns undefined if the signal aborts
  */
 async function standBy(syncer: Syncer, stopped: AbortSignal): Promise<Lock | undefined> {
-  const { client, env, lockKey, log, status } = syncer;
+  const { env, lockClient, lockKey, log, status } = syncer;
   const failures = failureLog(log, 'standing by');
   while (!stopped.aborted) {
     const attempt = new AbortController();
@@ -70,7 +72,7 @@ async function standBy(syncer: Syncer, stopped: AbortSignal): Promise<Lock | und
         signal,
         onError: () => status.registryErrors.add(),
       };
-      return await acquireLock(client, lockKey, options);
+      return await acquireLock(lockClient, lockKey, options);
     } catch (error) {
       if (stopped.aborted) break;
       status.obstacle = () => messageOf(error);
@@ -85,7 +87,7 @@ async function standBy(syncer: Syncer, stopped: AbortSignal): Promise<Lock | und
 
 /** @throws Error unless both APIs respond */
 async function probeApis(syncer: Syncer, signal: AbortSignal): Promise<void> {
-  const { client, env, lockKey, status } = syncer;
+  const { env, lockClient, lockKey, status } = syncer;
   const counted = (errors: { add(): void }) => (error: unknown) => {
     if (!signal.aborted) errors.add();
     throw error;
@@ -94,7 +96,7 @@ async function probeApis(syncer: Syncer, signal: AbortSignal): Promise<void> {
     [SERVICES, ENDPOINT_SLICES, NODES].map((resource) => probe(syncer, resource, signal)),
   ).catch(counted(status.kubernetesErrors));
   await withTimeout(env.clock, REQUEST_TIMEOUT_MS, signal, (signal) =>
-    client.kv.get(lockKey, { consistency: 'consistent', signal }),
+    lockClient.kv.get(lockKey, { consistency: 'consistent', signal }),
   ).catch(counted(status.registryErrors));
 }
 
@@ -106,7 +108,7 @@ async function probeApis(syncer: Syncer, signal: AbortSignal): Promise<void> {
 async function lead(syncer: Syncer, lock: Lock, stopped: AbortSignal): Promise<string> {
   const steppedDown = new AbortController();
   const signal = AbortSignal.any([stopped, lock.signal, steppedDown.signal]);
-  const { client, env, lockKey, log, scope, status } = syncer;
+  const { catalogClient, env, lockKey, log, scope, status } = syncer;
   const services = new Collection(syncer, SERVICES);
   const slices = new Collection(syncer, ENDPOINT_SLICES);
   const nodes = new Collection(syncer, NODES);
@@ -119,7 +121,7 @@ async function lead(syncer: Syncer, lock: Lock, stopped: AbortSignal): Promise<s
   const reconciler = new Reconciler({
     env,
     log,
-    target: new CatalogNode(client, scope, { key: lockKey, session: lock.session, signal }),
+    target: new CatalogNode(catalogClient, scope, { key: lockKey, session: lock.session, signal }),
     desired: () =>
       services.objects &&
       slices.objects &&
