@@ -1,11 +1,16 @@
 /** Starts a command so that it can later be killed together with its descendants. */
 
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, type ChildProcessByStdio, type SpawnOptions, spawn } from 'node:child_process';
+import type { Readable } from 'node:stream';
 
-/** Standard output and error are pipes. @param shell runs `program` as a command line; see `userShell` */
-export function spawnGroup(program: string, args: readonly string[], shell?: string): ChildProcess {
+/** Standard output and error are pipes. @param options `shell` runs `program` as a command line; see `userShell` */
+export function spawnGroup(
+  program: string,
+  args: readonly string[],
+  options: Pick<SpawnOptions, 'shell' | 'env'> = {},
+): ChildProcessByStdio<null, Readable, Readable> {
   return spawn(program, args, {
-    shell,
+    ...options,
     // Windows has no process groups; there, `detached` would open a console window.
     detached: process.platform !== 'win32',
     windowsHide: true,

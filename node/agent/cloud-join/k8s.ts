@@ -3,14 +3,16 @@
 import { joinHostPort } from '../../../shared/go-errors.ts';
 import { at, type FindAgents, fetchAllPages, fetchJson, listAt, textAt } from './cloud-api.ts';
 import { clusterFrom } from './kubeconfig.ts';
+import { PluginCredentials } from './kubeconfig-plugin.ts';
 
 /** Consul's annotation, then the alias that earlier releases read. */
 const PORT_ANNOTATIONS = ['consul.hashicorp.com/auto-join-port', 'hashicorp/consul-auto-join-port'];
 
 export const findInKubernetes: FindAgents = async (of, cloud) => {
-  const { url, request } = clusterFrom(of('kubeconfig'), cloud.env);
+  const cluster = clusterFrom(of('kubeconfig'), cloud.env);
+  const { request } = await new PluginCredentials(cloud.clock).authenticate(cluster);
   const search = { labelSelector: of('label_selector'), fieldSelector: of('field_selector'), limit: '500' };
-  const pods = `${url}/api/v1/namespaces/${of('namespace') || 'default'}/pods`;
+  const pods = `${cluster.url}/api/v1/namespaces/${of('namespace') || 'default'}/pods`;
   const pages = await fetchAllPages(
     (next) => fetchJson(cloud, `${pods}?${new URLSearchParams({ ...search, continue: next })}`, request),
     (page) => textAt(page, 'metadata', 'continue'),

@@ -130,7 +130,7 @@ test.for([
     {},
     /has a proxy-url that is not an http, https or socks5 URL$/,
   ],
-  [{}, { exec: { command: 'true' } }, /has a user with exec/],
+  [{}, { 'auth-provider': { name: 'gcp' } }, /has a user with auth-provider/],
   [{ server: '' }, {}, /names no server/],
 ] as const)('the cluster %j with the user %j is refused', async ([cluster, user, message]) => {
   await expect(call(cluster, user)).rejects.toThrow(message);

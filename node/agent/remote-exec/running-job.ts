@@ -30,13 +30,13 @@ const EXIT_BY_SIGNAL = 255;
 export async function startJob(job: Job): Promise<RunningJob> {
   if (job.kind === 'direct') return started(spawnGroup(job.args[0], job.args.slice(1)), nothingToRemove);
   const shell = userShell(process.env);
-  if (job.kind === 'shell') return started(spawnGroup(job.command, [], shell), nothingToRemove);
+  if (job.kind === 'shell') return started(spawnGroup(job.command, [], { shell }), nothingToRemove);
   const folder = await mkdtemp(join(tmpdir(), 'rexec-'));
   const remove = () => rm(folder, { recursive: true, force: true });
   try {
     const path = join(folder, 'script');
     await writeFile(path, job.script, { mode: 0o750 });
-    return await started(spawnGroup(path, [], shell), remove);
+    return await started(spawnGroup(path, [], { shell }), remove);
   } catch (error) {
     await remove();
     throw error;

@@ -5,6 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { createLogger } from '../../../../shared/log.ts';
 import { eventually } from '../../../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
+import { PluginCredentials } from '../../../agent/cloud-join/kubeconfig-plugin.ts';
 import { Collection, probe } from './kubernetes-api.ts';
 
 type Reply = (response: ServerResponse, nowMs: number) => void;
@@ -47,7 +48,8 @@ async function start(...replies: Reply[]) {
     sentAtMs.push(env.clock.monotonicMs());
     return { url, request: {} };
   };
-  const api = { cluster, env, log: createLogger('test', [], () => 0), notBeforeMs: new Map() };
+  const credentials = new PluginCredentials(env.clock);
+  const api = { cluster, credentials, env, log: createLogger('test', [], () => 0), notBeforeMs: new Map() };
   /** Advances the clock until the next request is sent. @returns the seconds that this took */
   const nextDelayS = async () => {
     const [count, startMs] = [sentAtMs.length, env.clock.monotonicMs()];
@@ -96,6 +98,23 @@ test('throttling is no outage that ends a term', async () => {
   await eventually(() => outagesMs.length === 1);
   await nextDelayS();
   await expect.poll(() => outagesMs).toEqual([0, 0]);
+});
+
+test("a 401 replaces a plugin's credential", async () => {
+  const tokens: unknown[] = [];
+  const replies = [page(), refuse(403), refuse(401), page()].map(
+    (reply): Reply =>
+      (response, nowMs) => {
+        tokens.push(response.req.headers.authorization);
+        reply(response, nowMs);
+      },
+  );
+  const { api, signal } = await start(...replies);
+  const script = `echo '{"kind": "ExecCredential", "apiVersion": "v1", "status": {"token": "'$$'"}}'`;
+  const plugin = { apiVersion: 'v1', command: '/bin/sh', args: ['-c', script], env: {}, installHint: '' };
+  const cluster = () => ({ ...api.cluster(), plugin });
+  for (const _ of replies) await probe({ ...api, cluster }, RESOURCE, signal).catch(String);
+  expect(tokens.map((token) => tokens.indexOf(token))).toEqual([0, 0, 0, 3]);
 });
 
 test("a standby's probe waits too", async () => {

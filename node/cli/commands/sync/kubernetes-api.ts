@@ -7,6 +7,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import type { Logger } from '../../../../shared/log.ts';
 import { at, fetchAllPages, listAt, textAt } from '../../../agent/cloud-join/cloud-api.ts';
 import type { Cluster } from '../../../agent/cloud-join/kubeconfig.ts';
+import type { PluginCredentials } from '../../../agent/cloud-join/kubeconfig-plugin.ts';
 import { failureLog, RETRY_BACKOFF } from '../../../agent/sources/reconciler.ts';
 import { streamRequest } from '../../../lib/http-client.ts';
 import { readJsonLines, readText } from '../../../lib/response-body.ts';
@@ -19,11 +20,13 @@ const MAX_EVENT_BYTES = 16 * 1024 * 1024;
 const WATCH_S = 45;
 const REQUEST_TIMEOUT_MS = 60_000;
 const MIN_WATCH_INTERVAL_MS = 1000;
+const UNAUTHORIZED = 401;
 const GONE = 410;
 
 export interface KubernetesApi {
   /** Called for each request, because service account tokens rotate. */
   readonly cluster: () => Cluster;
+  readonly credentials: PluginCredentials;
   readonly env: Env;
   readonly log: Logger;
   /** By path, the monotonic time at which the last `Retry-After` ends. It outlasts a writer's term. */
@@ -201,7 +204,7 @@ function fetchPage(
 }
 
 async function get<T>(
-  { cluster, env: { clock }, notBeforeMs }: KubernetesApi,
+  { cluster, credentials, env: { clock }, notBeforeMs }: KubernetesApi,
   path: string,
   query: Record<string, string>,
   parent: AbortSignal,
@@ -210,12 +213,14 @@ async function get<T>(
   const waitMs = (notBeforeMs.get(path) ?? 0) - clock.monotonicMs();
   if (waitMs > 0) await pause(clock, waitMs, parent);
   parent.throwIfAborted();
-  const { url, request } = cluster();
-  const target = new URL(`${url}${path}?${new URLSearchParams(query)}`);
+  const current = cluster();
+  const { request, invalidate } = await credentials.authenticate(current, parent);
+  const target = new URL(`${current.url}${path}?${new URLSearchParams(query)}`);
   try {
     return await withTimeout(clock, REQUEST_TIMEOUT_MS, parent, (signal) =>
       streamRequest(target, request, signal, async ({ status, headers, body }) => {
         if (status === 200) return consume(body);
+        if (status === UNAUTHORIZED) invalidate();
         const message = statusMessage(await readText(body, MAX_EVENT_BYTES, 'the API server'));
         throw new StatusError(status, message, retryAfterMs(headers['retry-after'] ?? '', clock.nowMs()));
       }),

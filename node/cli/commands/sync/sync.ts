@@ -1,6 +1,7 @@
 /** `sync kubernetes`: mirrors the Services of a Kubernetes cluster into the catalog. */
 
 import { clusterFrom } from '../../../agent/cloud-join/kubeconfig.ts';
+import { PluginCredentials } from '../../../agent/cloud-join/kubeconfig-plugin.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup, text } from '../../command.ts';
 import { stderrLog } from '../../stderr-log.ts';
@@ -44,7 +45,8 @@ const kubernetes = clientCommand({
     const server = flags.listen === '' ? undefined : await serveStatus(flags.listen, status);
     log.info('started', { cluster: flags.cluster, server: new URL(url).origin });
     const lockKey = `proconsul/sync/kubernetes/${flags.cluster}`;
-    const api = { cluster, env: client.env, log, notBeforeMs: new Map() };
+    const credentials = new PluginCredentials(io.clock, interrupted);
+    const api = { cluster, credentials, env: client.env, log, notBeforeMs: new Map() };
     const clients = {
       catalogClient: honouringRetryAfter(client, io),
       lockClient: honouringRetryAfter(client, io),
