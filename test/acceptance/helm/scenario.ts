@@ -40,7 +40,8 @@ const acknowledged: string[] = [];
 try {
   await startKubernetes(images);
   symlinkSync(join(ROOT, 'packaging'), 'packaging');
-  await installsReleasedChart();
+  await installs();
+  await switchesToReleasedChart();
   await upgradesOneServerAtATime();
   await isConfined();
   await Promise.all([syncsAndResolves(), isScraped()]);
@@ -59,16 +60,24 @@ try {
 // The end of the PID namespace stops all components and pods.
 process.exit();
 
-async function installsReleasedChart(): Promise<void> {
+async function installs(): Promise<void> {
   await createNamespace('proconsul');
   appendFileSync('values.yaml', `${imageValues}servers:\n  antiAffinity: preferred\n`);
   const [helmInstall = '', doctor = ''] = install.split('\n');
-  await sh(`${helmInstall.replace('packaging/helm', releasedChart)} --set image.tag=${manifest.version}`);
+  await sh(helmInstall);
   const report = await eventually(() => sh(doctor).catch(abortUnlessOverloaded), doctor, 5000);
   assert.match(report, /^All is well/m);
   assert.doesNotMatch(report, /Not checked/);
   await until(`${connect.replace('curl', 'curl --fail')}`);
   token = await sh(`${connect} echo; echo $CONSUL_HTTP_TOKEN`).then((out) => out.split('\n').at(-1) ?? '');
+}
+
+/** Both charts render the same pods, so this gives the upgrade a release of 0.4.0 without starting another cluster. */
+async function switchesToReleasedChart(): Promise<void> {
+  const pods = await podField('.metadata.uid');
+  const released = upgrade.trim().replace('packaging/helm', releasedChart);
+  await sh(`${released} --no-hooks --set image.tag=${manifest.version}`);
+  assert.deepEqual(await podField('.metadata.uid'), pods);
 }
 
 async function isConfined(): Promise<void> {
