@@ -1,6 +1,6 @@
 /** Warnings for service names and tags that are not valid DNS labels. They are still registered. */
 
-import { DOCKER_OWNER, OWNER_KEY } from '../../../shared/apply/definition.ts';
+import { DOCKER_OWNER, OWNER_KEY } from '../../../shared/instances/canonical-definition.ts';
 import type { LogFields } from '../../../shared/log.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 
