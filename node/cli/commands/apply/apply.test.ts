@@ -71,6 +71,21 @@ test('the plan lists skipped rows, and warns about an empty file and about pruni
   expect((await plan('-add-check=tcp/up')).err).toContain('-add-check must be');
 });
 
+test.each([
+  [500, true],
+  [400, false],
+])('after a write fails with %i, says whether it may have taken effect', async (status, isInDoubt) => {
+  const routes = { 'PUT /v1/agent/service/register': { status, body: 'no' } };
+  const { err } = await run(
+    ['apply', file('one.csv', 'Service,IP,Port\ndb,10.0.0.1,80'), '-owner=a', '-yes'],
+    routes,
+  );
+  expect([err.includes('Applied 0 of 1'), err.includes('may also have taken effect')]).toEqual([
+    true,
+    isInDoubt,
+  ]);
+});
+
 test('the plan warns about pruning most keys', async () => {
   const entry = (Key: string, value: string) => ({
     Key,

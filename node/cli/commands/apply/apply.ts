@@ -11,7 +11,7 @@ import {
   type ServiceStep,
   type Step,
 } from '../../../../shared/apply/plan.ts';
-import { readInstances } from '../../../../shared/apply/registry.ts';
+import { readInstances, statusOf } from '../../../../shared/apply/registry.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { requireAddressable } from '../../../../shared/id-paths.ts';
 import { ownerOf } from '../../../../shared/instances/canonical-definition.ts';
@@ -193,16 +193,26 @@ async function execute(
     io.err(`Progress: ${written} of ${total}\n`);
   };
   const options = { concurrency: CONCURRENCY, clock, signal, onWritten };
+  let isInDoubt = false;
+  const write = (step: ServiceStep): Promise<unknown> =>
+    step.write(send).catch((error: unknown) => {
+      // Without a definite response, the write may have been applied.
+      isInDoubt ||= statusOf(error) === 0 || statusOf(error) >= 500;
+      throw error;
+    });
   // Removals come last and only after every other write, so a failed rename never loses the old entry.
   for (const isRemoval of [false, true]) {
     const isDue = ({ action }: Step): boolean => (action === 'remove') === isRemoval;
     const failures: BulkFailure<Step>[] = [
       ...(await writeKeys(client, keys.filter(isDue), owner, options)),
-      ...(await writeAll(services.filter(isDue), (step) => step.write(send), options)),
+      ...(await writeAll(services.filter(isDue), write, options)),
     ];
     if (failures.length === 0 && (!signal.aborted || written === total)) continue;
     const lines = problemLines(failures.map(({ item, reason }) => `Failed: ${item.name}: ${reason}`));
-    throw new Error(`${lines}Applied ${written} of ${total} changes. Repeat the command to apply the rest.`);
+    const doubt = isInDoubt ? ' Failed writes may also have taken effect.' : '';
+    throw new Error(
+      `${lines}Applied ${written} of ${total} changes.${doubt} Repeat the command to apply the rest.`,
+    );
   }
   return `Applied ${total} ${total === 1 ? 'change' : 'changes'}.\n`;
 }
