@@ -2,6 +2,8 @@
 # No alert has a `node` label, which changes when a floating service moves, or one for the gateway that was scraped.
 groups:
   - name: proconsul-services
+    # A failed instance can be removed after a minute, which is Prometheus's default interval.
+    interval: 15s
     rules:
       # Without a leader, the catalog cannot record a failure.
       - record: instance:proconsul_health:current
@@ -35,13 +37,30 @@ groups:
           sum without (status) (service:proconsul_instances:by_status{status!="maintenance"})
           or (service:proconsul_instances:last_active and count_over_time(service:proconsul_instances:healthy[1h]))
 
-      - alert: ServiceDown
+      - record: service:proconsul_instances:down
         expr: service:proconsul_instances:failing > 0 and service:proconsul_instances:healthy == 0
+
+      # After 30 s, an outage outlasts the removal of the failed instances, for up to an hour. A healthy instance or
+      # new maintenance ends it. Stopping a process just before its deregistration does not start one.
+      - record: service:proconsul_instances:outage
+        expr: |
+          (service:proconsul_instances:down and service:proconsul_instances:down offset 30s)
+          or (
+            service:proconsul_instances:outage and count_over_time(service:proconsul_instances:down[1h])
+            unless service:proconsul_instances:healthy > 0
+            unless ignoring (status) (
+              service:proconsul_instances:by_status{status="maintenance"} > 0
+              unless service:proconsul_instances:by_status <= service:proconsul_instances:by_status offset 1m
+            )
+          )
+
+      - alert: ServiceDown
+        expr: service:proconsul_instances:down or service:proconsul_instances:outage
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.service_name }} has no healthy instance.'
-          description: The service's page in the web UI shows the failing checks and the changes that preceded them.
+          description: The service's page in the web UI shows the failing checks and the changes that preceded them. The timeline shows instances that were removed.
 
       - alert: ServiceDegraded
         expr: |

@@ -208,7 +208,7 @@ test.runIf(prometheus !== undefined && hasTool('prometheus-alertmanager'))(
     // service-alerts.test.ts checks how long each alert stays pending.
     const rules = join(folder.path, 'service-alerts.yml');
     const shipped = readFileSync(join(ROOT, 'monitoring/service-alerts.yml'), 'utf8');
-    writeFileSync(rules, shipped.replace('for: 1m', 'for: 3s'));
+    writeFileSync(rules, shipped.replace('for: 1m', 'for: 3s').replace('interval: 15s', 'interval: 1s'));
     const server = startPrometheusWith(
       prometheus ?? '',
       `global: { scrape_interval: 2s, evaluation_interval: 1s }

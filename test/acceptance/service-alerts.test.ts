@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { INSTANCE_STATES } from '../../shared/model/instance-state.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { findPrometheus } from '../e2e/tools.ts';
@@ -143,7 +144,6 @@ describe.runIf(prometheus !== undefined)('service alerts', () => {
 
   /** @param expected by minute, the labels of the alerts that `expr` returns */
   function check(series: Series, expr: string, expected: Readonly<Record<number, readonly string[]>>): void {
-    const file = join(folder.path, 'test.yml');
     const input = Object.entries({ ...scraped(), ...series }).map(([name, values]) => ({
       series: name,
       values,
@@ -153,8 +153,15 @@ describe.runIf(prometheus !== undefined)('service alerts', () => {
       eval_time: `${minute}m`,
       exp_samples: alerts.map((labels) => ({ labels: `{alertstate="firing",${labels}}`, value: 1 })),
     }));
-    const tests = [{ interval: '1m', input_series: input, promql_expr_test: queries }];
-    writeFileSync(file, JSON.stringify({ rule_files: [RULES], evaluation_interval: '1m', tests }));
+    runPromtool('1m', { interval: '1m', input_series: input, promql_expr_test: queries });
+  }
+
+  function runPromtool(evaluation: string, group: object): void {
+    const file = join(folder.path, 'test.yml');
+    writeFileSync(
+      file,
+      JSON.stringify({ rule_files: [RULES], evaluation_interval: evaluation, tests: [group] }),
+    );
     const tool = (prometheus ?? '').replace(/prometheus$/, 'promtool');
     const { status, stderr, stdout } = spawnSync(tool, ['test', 'rules', file], { encoding: 'utf8' });
     expect(status, stdout + stderr).toBe(0);
@@ -177,6 +184,99 @@ describe.runIf(prometheus !== undefined)('service alerts', () => {
   test('ServiceDown continues on the last known state if no gateway has a newer one', () => {
     const series = { ...instances({ critical: '1x120' }), ...scraped('1x120', '1x4 0x120') };
     check(series, '1 * ALERTS{alertname="ServiceDown"}', { 20: [labelsOf('ServiceDown')] });
+  });
+
+  describe('with the shipped configuration, at every phase of a scrape and an evaluation', () => {
+    const read = (file) => parse(readFileSync(join(RULES, '..', file), 'utf8'));
+    const { global } = read('prometheus.yml');
+    const evaluation = read('service-alerts.yml').groups[0].interval ?? global.evaluation_interval ?? '60s';
+    const scrapeS = Number.parseInt(global.scrape_interval, 10);
+    const STEP_S = 5;
+    const steps = (endS) => Array.from({ length: endS / STEP_S }, (_, n) => n * STEP_S);
+    /** The client's default TTL, after which a hung instance is critical. */
+    const TTL_S = 15;
+    const FAILS_S = 60;
+    const PHASES = steps(Number.parseInt(evaluation, 10)).flatMap((failure) =>
+      steps(scrapeS).map((scrape) => ({ failure, scrape })),
+    );
+
+    /**
+     * One service per phase, whose only instance dies at `FAILS_S` plus the phase.
+     * @param states from how many seconds after it turned critical the instance has which state; null is removed
+     * @param pages  by time in seconds, whether every service pages then or none does
+     */
+    function checkPhases(states, pages, expr = 'ALERTS{alertname="ServiceDown",alertstate="firing"}') {
+      const times = steps(Math.max(...Object.keys(pages)) + STEP_S);
+      const input = PHASES.flatMap(({ failure, scrape }, n) => {
+        const stateAt = (s) =>
+          states.findLast(([fromS]) => s >= FAILS_S + failure + TTL_S + fromS) ?? [0, 'passing'];
+        return INSTANCE_STATES.map((state) => {
+          const valueAt = (s) => (stateAt(s)[1] === null ? 'stale' : Number(stateAt(s)[1] === state));
+          return {
+            series: `proconsul_service_instances{${JOB},service_name="s${n}",instance="g1",status="${state}"}`,
+            values: times.map((s) => (s % scrapeS === scrape ? valueAt(s) : '_')).join(' '),
+          };
+        });
+      });
+      for (const [series, values] of Object.entries(scraped(`1x${times.length}`)))
+        input.push({ series, values });
+      const queries = Object.entries(pages).map(([s, isPaging]) => ({
+        expr: `count(${expr}) or vector(0)`,
+        eval_time: `${s}s`,
+        exp_samples: [{ labels: '{}', value: isPaging ? PHASES.length : 0 }],
+      }));
+      runPromtool(evaluation, { interval: `${STEP_S}s`, input_series: input, promql_expr_test: queries });
+    }
+    const EVER = 'max_over_time(ALERTS{alertname="ServiceDown",alertstate="firing"}[1h])';
+    const PAGES_S = FAILS_S + 120;
+
+    // By default an instance is removed after a minute, and agents look for such instances every 30 s.
+    test.each([60, 90])('a service that is removed %i s after it failed pages for an hour', (removedS) =>
+      checkPhases(
+        [
+          [0, 'critical'],
+          [removedS, null],
+        ],
+        { [FAILS_S]: false, [PAGES_S]: true, 240: true, 600: true, 3600: true, 3900: false },
+      ),
+    );
+
+    test('the page lasts until a new instance is healthy', () =>
+      checkPhases(
+        [
+          [0, 'critical'],
+          [60, null],
+          [200, 'pending'],
+          [300, 'passing'],
+        ],
+        { 360: true, 450: false },
+      ));
+
+    test('maintenance ends the page', () =>
+      checkPhases(
+        [
+          [0, 'critical'],
+          [120, 'maintenance'],
+          [180, null],
+        ],
+        { [PAGES_S]: true, 250: false, 600: false },
+      ));
+
+    test.each([0, 30])('a deregistration %i s after the process stopped does not page', (removedS) =>
+      checkPhases(
+        [
+          [0, 'critical'],
+          [removedS, null],
+        ],
+        { 600: false },
+        EVER,
+      ),
+    );
+  });
+
+  test('ServiceDown continues if a removal leaves only an instance that was in maintenance already', () => {
+    const series = instances({ maintenance: '1x120', passing: '1x4 0x120', critical: '0x4 1x2 0x120' });
+    check(series, '1 * ALERTS{alertname="ServiceDown"}', { 20: [labelsOf('ServiceDown')], 90: [] });
   });
 
   test('ServiceVanished resolves after an hour', () => {
