@@ -6,7 +6,7 @@ import { byName } from './format.ts';
 import type { Check, ServiceRow } from './model.ts';
 
 export interface Cause {
-  /** `byFailure` groups several services whose checks fail with the same output. */
+  /** `alike` groups several services whose checks fail with the same output. */
   readonly kind: 'node' | 'service' | 'alike';
   /** The node or service name. */
   readonly name: string;
@@ -50,7 +50,7 @@ function mayBePending({ id, output, serviceId, status, type }: Check): boolean {
   return instanceHealth({ Checks: [AGENT_CHECK, check] }, 'proconsul').state === 'pending';
 }
 
-/** Returns the causes, sorted by the number of affected services, descending. */
+/** Returns the causes, worst first. */
 export function causesOf(checks: readonly Check[], services: readonly ServiceRow[]): Cause[] {
   const nodes = Map.groupBy(
     checks.filter(({ serviceId }) => serviceId === ''),
@@ -98,7 +98,22 @@ export function causesOf(checks: readonly Check[], services: readonly ServiceRow
         },
       ];
     }),
-  ].sort((a, b) => b.services.length - a.services.length || byName(a.name, b.name));
+  ].sort(
+    (a, b) =>
+      outagesOf(b) - outagesOf(a) ||
+      b.services.length - a.services.length ||
+      lowestHealthyFraction(a) - lowestHealthyFraction(b) ||
+      byName(a.name, b.name),
+  );
+}
+
+/** The number of the cause's services for which discovery returns no instance. */
+export function outagesOf({ services }: Cause): number {
+  return services.filter(({ healthy, states }) => healthy + states.warning === 0).length;
+}
+
+function lowestHealthyFraction({ services }: Cause): number {
+  return services.reduce((lowest, { healthy, instances }) => Math.min(lowest, healthy / instances), 1);
 }
 
 export function servicesOn(node: string, services: readonly ServiceRow[]): ServiceRow[] {

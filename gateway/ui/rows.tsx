@@ -9,19 +9,22 @@ export interface RowsProps<T> {
   readonly items: readonly T[];
   /** The number of rows shown initially and added per click. */
   readonly step?: number;
+  /** The number of leading rows that are always shown. */
+  readonly pinned?: number;
   /** Renders an item as a keyed `<li>`. */
   readonly children: (item: T) => ComponentChildren;
 }
 
-export function Rows<T>({ items, step = STEP, children }: RowsProps<T>) {
-  const [limit, setLimit] = useState(step);
+export function Rows<T>({ items, step = STEP, pinned = 0, children }: RowsProps<T>) {
+  const [requested, setRequested] = useState(step);
+  const limit = Math.max(requested, pinned);
   const more = items.length - limit;
   return (
     <>
       <ul class="rows">{items.slice(0, limit).map(children)}</ul>
       {more > 0 && (
         <p class="more">
-          <button type="button" onClick={() => setLimit(limit + step)}>
+          <button type="button" onClick={() => setRequested(limit + step)}>
             Show {Math.min(more, step)} more of {more}
           </button>
         </p>

@@ -1,7 +1,7 @@
 /** The home page: current failures, grouped by cause. */
 
 import { parseJson } from '../api.ts';
-import { type Cause, causesOf, classify, servicesOn } from '../causes.ts';
+import { type Cause, causesOf, classify, outagesOf, servicesOn } from '../causes.ts';
 import { Changes } from '../changes.tsx';
 import { numbers, pluralize } from '../format.ts';
 import { type HealthChanges, latestOnsetMs, type Onset, useHealthChanges } from '../health-changes.ts';
@@ -136,7 +136,7 @@ function Causes({ causes, changes, isPartial, services }: CausesProps) {
           )}
         </Rows>
       )}
-      <Rows items={causes} step={SHOWN_CAUSES}>
+      <Rows items={causes} step={SHOWN_CAUSES} pinned={causes.filter((cause) => outagesOf(cause) > 0).length}>
         {(cause) => (
           <li class="row" key={`${cause.kind} ${cause.name} ${cause.output}`}>
             <StatusIcon status="critical" />

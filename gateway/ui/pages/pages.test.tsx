@@ -107,6 +107,34 @@ describe('services', () => {
   });
 });
 
+test('overview: services without a healthy instance come first, and are never hidden', async () => {
+  const page = await showPage(<Overview />);
+  const named = (prefix, states) => Array.from({ length: 14 }, (_, n) => [`${prefix}${n}`, states]);
+  const services = [
+    ...named('api', { passing: 22, critical: 2 }),
+    ['slow', { warning: 1, critical: 23 }],
+    ...named('payments', { critical: 24 }),
+  ];
+  await page.respond(
+    '/v1/internal/ui/services',
+    services.map(([Name, InstanceStates]) => ({ Name, InstanceCount: 24, InstanceStates })),
+  );
+  await page.respond(
+    '/v1/health/state/critical',
+    services.map(([name]) => ({
+      Node: 'n',
+      CheckID: name,
+      ServiceID: name,
+      ServiceName: name,
+      Output: name,
+    })),
+  );
+  const shown = () => page.text().match(/[a-z]+(?=\d* \d+ of 24)/g);
+  expect(shown()).toEqual(Array(14).fill('payments'));
+  await page.press('Show 12 more of 15');
+  expect(shown().slice(13, 16)).toEqual(['payments', 'slow', 'api']);
+});
+
 test('overview: groups failures by cause, largest impact first, with check output', async () => {
   const page = await showPage(<Overview />);
   const check = (node: string, service: string, output: string) => ({
@@ -147,14 +175,14 @@ test('overview: groups failures by cause, largest impact first, with check outpu
   ]);
   expect(page.text()).toContain('2 servers · leader s2 · failure tolerance 1 · 1 healthy · 6 failing');
   expect(page.text()).toMatch(
-    /n1 is down: 3 services Agent not live or unreachable .*2 services with the same failure: payments 1\/3 , ledger 1\/2 connection to postgres refused .*mail 0 of 1 healthy alive$/,
+    /n1 is down: 3 services Agent not live or unreachable .*mail 0 of 1 healthy alive .*2 services with the same failure: payments 1\/3 , ledger 1\/2 connection to postgres refused$/,
   );
   await page.respond('/v1/history', [
     { Time: minutesAgo(3), Node: 'n3', Service: 'payments', CheckID: 'payments-alive' },
     { Time: minutesAgo(18), Node: 'n3', Service: 'ledger', CheckID: 'ledger-alive' },
   ]);
   expect(page.text()).toMatch(/postgres refused since [\d: APM]+\( 18 min \)/);
-  expect(page.text()).toMatch(/alive since before [\d: APM]+$/);
+  expect(page.text()).toMatch(/alive since before [\d: APM]+/);
   const registered = [
     {
       Time: minutesAgo(9),
