@@ -200,7 +200,7 @@ export interface MetricsReport {
   readonly Samples: readonly SampleRow[];
 }
 
-/** What a series has recorded since its creation. */
+/** Cumulative values of a series since its creation. */
 export interface SeriesTotals {
   readonly metric: MetricIdentity;
   /** A gauge's value, or else the sum of all values. */

@@ -64,7 +64,7 @@ export class RaftDriver implements RaftNode {
   #stopping: Promise<void> | undefined;
   /** The batch that was overdue at the previous storage check. */
   #lateBatch: number | undefined;
-  /** What the observer has been told. */
+  /** The peers and commit index last reported to the observer. */
   #observedPeers: readonly RaftPeer[] | undefined;
   #observedCommitIndex = 0;
   #lastAnnounced:
