@@ -26,7 +26,11 @@ async function hold(server: Server, define: (address: string) => CheckDefinition
   const stop = holdConnection(
     { ...define(address), Interval: 5e9, Timeout: TIMEOUT_MS * 1e6 },
     { clock, outputMaxSize: 4096, tls: () => ({}), denied },
-    { opened: () => events.push('opened'), closed: () => events.push('closed') },
+    {
+      opened: () => events.push('opened'),
+      closed: () => events.push('closed'),
+      missed: () => events.push('missed'),
+    },
   );
   onTestFinished(() => {
     stop?.();
@@ -99,6 +103,22 @@ describe('a held connection', () => {
     for (const ms of [1_000, 2_000, 4_000, 5_000, 5_000]) await pass(ms);
     await eventually(() => sockets.length === 6 && sockets.every((socket) => socket.destroyed));
     expect(events).toEqual([]);
+  });
+
+  // Tomcat closes idle connections after a minute, and any connection after status 503.
+  it('reports each failure to reopen, because a crash during the pause closes no connection', async () => {
+    let response = 'HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n';
+    const server = createServer((socket) => socket.on('data', () => socket.write(response)));
+    const { sockets, events, pass } = await hold(server, http);
+    await pass(100);
+    response = 'HTTP/1.1 503 No\r\nConnection: close\r\nContent-Length: 0\r\n\r\n';
+    sockets[0]?.destroy();
+    await pass(900);
+    await eventually(() => sockets[1]?.destroyed);
+    server.close();
+    await pass(1_000);
+    await pass(2_000);
+    expect(events.slice(0, 4)).toEqual(['opened', 'closed', 'missed', 'missed']);
   });
 
   it('is dropped at the timeout if the response is incomplete', async () => {

@@ -6,11 +6,13 @@ import type { Timer } from '../../../shared/env.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { createConnection, MIN_INTERVAL_MS, type ProbeSettings, timeoutMsOf } from './kinds.ts';
 
-/** The events alternate, starting with `opened`. */
+/** `opened` and `closed` alternate, starting with `opened`. */
 export interface ConnectionEvents {
   /** A response is complete, whatever its status, and its connection stays open. */
   readonly opened: () => void;
   readonly closed: () => void;
+  /** An attempt to reopen a closed connection has failed. The target may have crashed while none was open. */
+  readonly missed: () => void;
 }
 
 /** Some servers close each connection without announcing it. One that lasts this long after its response is held. */
@@ -33,6 +35,7 @@ export function holdConnection(
   const { clock } = settings;
   const maxMs = Math.max(MIN_INTERVAL_MS, (definition.Interval ?? 0) / NS_PER_MS);
   let isStopped = false;
+  let wasOpen = false;
   let failures = 0;
   /** Whether the last connection settled. If so, the next one counts at once, which leaves no gap between them. */
   let hasSettled = false;
@@ -48,6 +51,7 @@ export function holdConnection(
     const announce = () => {
       if (isOpen) return;
       isOpen = true;
+      wasOpen = true;
       events.opened();
     };
     const responded = () => {
@@ -71,6 +75,7 @@ export function holdConnection(
     const spacingMs = backoffMs({ initialMs: MIN_INTERVAL_MS, maxMs }, Math.max(0, failures - 1));
     timer = clock.setTimer(Math.max(0, startedMs + spacingMs - clock.monotonicMs()), open);
     if (isOpen) events.closed();
+    else if (wasOpen) events.missed();
   };
 
   void open();

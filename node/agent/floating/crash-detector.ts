@@ -83,7 +83,7 @@ export class CrashDetector {
     this.#schedule(port, HINT_DELAYS_MS);
   }
 
-  /** Probes the port once, for an instance whose heartbeats cannot arrive. */
+  /** Probes the port once, for an instance whose heartbeats cannot arrive or whose connection cannot be reopened. */
   probe(serviceId: string): void {
     const port = this.#portOf(serviceId);
     if (port?.dueMs.length === 0 && this.#hasAccepted(port)) this.#schedule(port, [0]);

@@ -33,6 +33,7 @@ export class HeldConnections {
     const stop = this.#registry().runner.holdConnection(definition, {
       opened: () => this.#crashes.connected(serviceId),
       closed: () => this.#crashes.suspect(serviceId),
+      missed: () => this.#crashes.probe(serviceId),
     });
     this.#held.set(serviceId, { definition, stop });
   }
