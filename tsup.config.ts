@@ -30,11 +30,30 @@ const SCHEMA_DESCRIPTION = /\b(bool|duration|durationText|int|struct|text)\(\s*(
 // The web UI is built first, because the gateway library and the worker embed it.
 await build({
   ...ui,
-  entry: ['gateway/ui/app.tsx', 'gateway/ui/app.css'],
+  entry: {
+    start: 'gateway/ui/app.tsx',
+    'on-demand': 'gateway/ui/on-demand-pages.ts',
+    app: 'gateway/ui/app.css',
+  },
   publicDir: 'gateway/ui/static',
+  define: { PROCONSUL_UI_VERSION: JSON.stringify(JSON.parse(readFileSync('package.json', 'utf8')).version) },
+  // Both scripts contain the application, so all of it becomes their shared chunk, `app.js`. A page then starts with one
+  // script, and cannot get halves of two releases from a load balancer.
+  splitting: true,
+  esbuildOptions(options) {
+    options.chunkNames = 'app';
+  },
   // The import page loads the file readers and the planner on demand.
   noExternal: [/^[^.]/],
   esbuildPlugins: [
+    {
+      name: 'share-application',
+      setup: ({ onLoad }) =>
+        onLoad({ filter: /on-demand-pages\.ts$/ }, ({ path }) => ({
+          contents: `import './app.tsx';\n${readFileSync(path, 'utf8')}`,
+          loader: 'ts',
+        })),
+    },
     {
       name: 'separate-readers',
       setup: ({ onResolve }) =>
@@ -51,6 +70,7 @@ await build({
     },
   ],
 });
+await rm('dist/ui/start.js');
 await build({ ...ui, entry: { readers: 'shared/apply/preview.ts' } });
 const uiFiles = Object.keys(UI_FILE_TYPES).map((name) => [name, readFileSync(`dist/ui/${name}`, 'utf8')]);
 const embeddedUi = { PROCONSUL_UI: JSON.stringify(Object.fromEntries(uiFiles)) };

@@ -14,6 +14,7 @@ export type UiFiles = (name: string) => UiFile | undefined;
 export const UI_FILE_TYPES: Readonly<Record<string, string>> = {
   'index.html': 'text/html; charset=utf-8',
   'app.js': 'text/javascript; charset=utf-8',
+  'on-demand.js': 'text/javascript; charset=utf-8',
   'readers.js': 'text/javascript; charset=utf-8',
   'app.css': 'text/css; charset=utf-8',
   'favicon.svg': 'image/svg+xml',

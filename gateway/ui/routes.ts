@@ -1,7 +1,7 @@
 /** The route table. To add a page, create a file in `pages` and list it here. */
 
 import type { ComponentType } from 'preact';
-import { Access } from './pages/access.tsx';
+import { onDemand } from './on-demand.tsx';
 import { Cluster } from './pages/cluster.tsx';
 import { InstancesSection } from './pages/instances.tsx';
 import { KeyValue } from './pages/kv.tsx';
@@ -37,7 +37,7 @@ export const ROUTES: readonly Route[] = [
   { section: 'sessions', label: 'Sessions', page: Sessions },
   { section: 'timeline', label: 'Timeline', page: Timeline },
   { section: 'cluster', label: 'Cluster', page: Cluster },
-  { section: 'acls', label: 'Access', page: Access, needsAcls: true },
+  { section: 'acls', label: 'Access', page: onDemand('Access'), needsAcls: true },
 ];
 
 /** The routes available in this cluster. */
