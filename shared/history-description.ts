@@ -22,6 +22,12 @@ export function describeHistoryEntry(entry: HistoryEntry): HistoryDescription {
         detail: Detail,
       };
     case 'service':
+      if (isMoveEntry(entry))
+        return {
+          subject: ServiceID,
+          change: 'moved',
+          detail: joined(arrow(From, To), Detail && `(${Detail} changed)`),
+        };
       return { subject: ServiceID, change: REGISTERED[Action], detail: joined(Detail, `on ${Node}`) };
     case 'node':
       return { subject: Node, change: REGISTERED[Action], detail: Detail };
@@ -40,6 +46,11 @@ export function describeHistoryEntry(entry: HistoryEntry): HistoryDescription {
 
 export function isMaintenanceEntry({ CheckID = '' }: HistoryEntry): boolean {
   return isMaintenanceCheck({ CheckID });
+}
+
+/** Whether a floating service went from the node `From` to the node `Node`. */
+export function isMoveEntry({ From, Kind }: HistoryEntry): boolean {
+  return Kind === 'service' && From !== undefined;
 }
 
 const REGISTERED = { created: 'registered', changed: 'changed', deleted: 'deregistered' } as const;

@@ -134,8 +134,9 @@ function canReadChange(entry: HistoryEntry, filter: AclFilter): boolean {
   const { From = '', Key = '', Kind, Node = '', Service = '' } = entry;
   switch (Kind) {
     case 'health':
-    case 'service':
       return canReadInstance(filter, Node, Service);
+    case 'service':
+      return canReadInstance(filter, Node, Service) && (From === '' || filter.canRead('node', From));
     case 'node':
       return filter.canRead('node', Node);
     case 'leader':

@@ -16,7 +16,14 @@ import {
   prefixedSteps,
   Refusal,
 } from './change.ts';
-import { checksOn, deleteCheck, ensureCheck, removeCheck } from './checks.ts';
+import {
+  checksOn,
+  deleteCheck,
+  ensureCheck,
+  recordEndedFailure,
+  removeCheck,
+  SERF_HEALTH,
+} from './checks.ts';
 import {
   currentParts,
   floatingOn,
@@ -41,8 +48,6 @@ import {
 import { markRemoved, raiseNode, raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
-
-export const SERF_HEALTH = 'serfhealth';
 
 /**
  * Writes a node, its service and its checks. Unchanged parts keep their indexes.
@@ -319,7 +324,10 @@ export function* removeEntry(change: Change, nodeKey: string, serviceId: string)
   if (node === undefined) throw new Error('state: an instance without its node');
   // Remove the instance first, or each check removal would copy its check list.
   removeInstance(change, instance, node.node.Node);
-  for (const check of instance.checks) yield* removeCheck(change, nodeKey, check);
+  for (const check of instance.checks) {
+    yield* removeCheck(change, nodeKey, check);
+    recordEndedFailure(change, check);
+  }
   const { ID: ServiceID, Service } = instance.service;
   record(change, 'service', 'deleted', { Node: node.node.Node, Service, ServiceID });
 }
@@ -352,6 +360,7 @@ export function* deleteNode(change: Change, nodeKey: string): Steps<void> {
   if (existing.node.ID !== '') tables.nodesById.delete(existing.node.ID.toLowerCase());
   for (const check of checksOn(tables, nodeKey)) {
     yield* removeCheck(change, nodeKey, check);
+    recordEndedFailure(change, check);
     yield;
   }
   for (const { ID } of tables.sessionsByNode.values(keysUnder(nodeKey))) yield* invalidateSession(change, ID);

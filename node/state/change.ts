@@ -13,6 +13,8 @@ export interface Change {
   readonly nowMs: number;
   /** Accessor ID of the caller's token. '' without a token and for server-initiated changes. */
   readonly by: string;
+  /** The keys of service IDs that are changing nodes. The mover records their history. */
+  readonly moving?: ReadonlySet<string>;
 }
 
 /** A deterministic rejection of a command. `message` is returned to the caller. */

@@ -4,7 +4,7 @@
  */
 
 import type { HealthCheck } from '../../shared/model/catalog.ts';
-import { isMaintenanceCheck } from '../../shared/model/instance-state.ts';
+import { explainsFailures, isMaintenanceCheck } from '../../shared/model/instance-state.ts';
 import type { Steps } from '../lib/steps.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import type { CheckRegistration } from './catalog-records.ts';
@@ -30,6 +30,8 @@ import { topic } from './topics.ts';
 
 export const CRITICAL = 'critical';
 export const PASSING = 'passing';
+const PENDING = 'pending';
+export const SERF_HEALTH = 'serfhealth';
 
 /**
  * Adds or changes a check.
@@ -100,7 +102,7 @@ function* storeCheck(change: Change, registration: CheckRegistration): Steps<rea
   indexCheck(tables, nodeKey, check);
   raiseTable(tables, 'checks', index);
   yield* touchCheck(change, nodeKey, check);
-  if (existing?.Status !== check.Status) recordHistory(change, existing, check);
+  recordStatusChange(change, existing, check);
   return ended;
 }
 
@@ -109,26 +111,49 @@ export function* deleteCheck(change: Change, nodeKey: string, checkId: string): 
   const existing = change.tables.checks.get(compoundKey(nodeKey, nameKey(checkId)));
   if (existing === undefined) return;
   yield* removeCheck(change, nodeKey, existing);
-  recordHistory(change, existing, undefined);
+  recordStatusChange(change, existing, undefined);
 }
 
-function recordHistory(
+/** Adds a history entry if the status differs. Undefined stands for a check that does not exist. */
+export function recordStatusChange(
   change: Change,
   before: HealthCheck | undefined,
   after: HealthCheck | undefined,
 ): void {
   const check = after ?? before;
   if (check === undefined) return;
+  // With `discard_check_output` a failure looks pending too, so no check returns to that status.
+  const From = after?.Output !== '' && isPending(change.tables, before) ? PENDING : before?.Status;
+  const To = before === undefined && isPending(change.tables, after) ? PENDING : after?.Status;
+  if (From === To) return;
   const hasReason = isMaintenanceCheck(check) && clusterLevel(change.tables) >= 4;
   record(change, 'health', before === undefined ? 'created' : after === undefined ? 'deleted' : 'changed', {
     Node: check.Node,
     Service: check.ServiceName,
     ServiceID: check.ServiceID,
     CheckID: check.CheckID,
-    From: before?.Status ?? '',
-    To: after?.Status ?? '',
+    From: From ?? '',
+    To: To ?? '',
     Detail: firstLineOf((hasReason ? after?.Notes : after?.Output) ?? ''),
   });
+}
+
+/** Records the removal of a check with its service or node only if it was failing, which no other entry tells. */
+export function recordEndedFailure(change: Change, check: HealthCheck): void {
+  const { tables } = change;
+  const isFailing = check.Status === CRITICAL && !isMaintenanceCheck(check) && !isPending(tables, check);
+  if (isFailing && clusterLevel(tables) >= 5) recordStatusChange(change, check, undefined);
+}
+
+/** Whether the check awaits its first result, as `instanceHealth` defines it. */
+function isPending(tables: Tables, check: HealthCheck | undefined): boolean {
+  return (
+    check?.Status === CRITICAL &&
+    check.Output === '' &&
+    explainsFailures(check) &&
+    clusterLevel(tables) >= 5 &&
+    tables.checks.get(compoundKey(nameKey(check.Node), SERF_HEALTH)) !== undefined
+  );
 }
 
 /** Removes a check without a history entry, as when its service or node is removed. */

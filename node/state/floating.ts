@@ -15,10 +15,10 @@ import {
 } from '../../shared/model/floating.ts';
 import { runToCompletion } from '../lib/steps.ts';
 import { compoundKey, nameKey } from './byte-text.ts';
-import { ensureService, quoted, registerNode, removeEntry, SERF_HEALTH } from './catalog-writes.ts';
+import { ensureService, quoted, registerNode, removeEntry } from './catalog-writes.ts';
 import type { Change } from './change.ts';
 import { Refusal } from './change.ts';
-import { deleteCheck, ensureCheck } from './checks.ts';
+import { deleteCheck, ensureCheck, recordStatusChange, SERF_HEALTH } from './checks.ts';
 import { clusterLevel } from './cluster-level.ts';
 import {
   currentParts,
@@ -27,9 +27,11 @@ import {
   storeFloating,
   withoutService,
 } from './floating-records.ts';
+import { changedFields, record as recordHistory } from './history.ts';
 import { internDeep } from './interning.ts';
-import type { FloatingRecord } from './records.ts';
+import type { FloatingRecord, InstanceRecord } from './records.ts';
 import type { Tables } from './tables.ts';
+import { topic } from './topics.ts';
 
 /**
  * Places a service on the registering agent's node, moving it unless `stays` is set. Existing checks keep
@@ -120,18 +122,56 @@ export function deregisterFloating(change: Change, request: FloatingDeregistrati
   return change.index;
 }
 
-/** Adds the new entries before removing the old ones, so that the service always has an instance. */
 function place(change: Change, record: FloatingRecord, before: FloatingRecord | undefined): void {
+  if (before !== undefined && nameKey(before.node) !== nameKey(record.node)) move(change, record, before);
+  else {
+    if (before !== undefined) removeDropped(change, record, before);
+    store(change, record);
+  }
+}
+
+/** Adds the new entries before removing the old ones, so that the service always has an instance. */
+function move(change: Change, record: FloatingRecord, before: FloatingRecord): void {
   const { tables } = change;
-  const nodeKey = nameKey(record.node);
-  const isMove = before !== undefined && nameKey(before.node) !== nodeKey;
-  if (before !== undefined && !isMove) removeDropped(change, record, before);
+  const [oldKey, newKey] = [nameKey(before.node), nameKey(record.node)];
+  const entryOn = (nodeKey: string, id: string) => tables.instances.get(compoundKey(nodeKey, nameKey(id)));
+  const moved = record.parts.flatMap(({ service: { ID } }) =>
+    clusterLevel(tables) >= 5 && !entryOn(newKey, ID) ? (entryOn(oldKey, ID) ?? []) : [],
+  );
+  const unrecorded = { ...change, moving: new Set(moved.map(({ service }) => nameKey(service.ID))) };
+  store(unrecorded, record);
+  for (const { service } of before.parts)
+    if (tables.nodes.get(oldKey)) runToCompletion(removeEntry(unrecorded, oldKey, service.ID));
+  for (const old of moved) {
+    const current = entryOn(newKey, old.service.ID);
+    if (current === undefined) throw new Error('state: a moved service is missing');
+    recordMove(change, before.node, record.node, old, current);
+  }
+}
+
+/** Records one entry for the move, and the checks that a new registration has added or removed with it. */
+function recordMove(
+  change: Change,
+  From: string,
+  Node: string,
+  before: InstanceRecord,
+  { service, checks }: InstanceRecord,
+): void {
+  const Detail = changedFields({ ...before.service, CreateIndex: service.CreateIndex }, service);
+  const { ID: ServiceID, Service } = service;
+  recordHistory(change, 'service', 'changed', { Node, Service, ServiceID, From, To: Node, Detail });
+  const gone = new Map(before.checks.map((check) => [nameKey(check.CheckID), { ...check, Node }]));
+  for (const check of checks) {
+    recordStatusChange(change, gone.get(nameKey(check.CheckID)), check);
+    gone.delete(nameKey(check.CheckID));
+  }
+  for (const check of gone.values()) recordStatusChange(change, check, undefined);
+  if (gone.size > 0) change.watches.touch(topic.nodeChecks(Node));
+}
+
+function store(change: Change, record: FloatingRecord): void {
   for (const part of record.parts) storePart(change, record.node, part);
   storeFloating(change, record);
-  if (!isMove) return;
-  const oldKey = nameKey(before.node);
-  for (const { service } of before.parts)
-    if (tables.nodes.get(oldKey)) runToCompletion(removeEntry(change, oldKey, service.ID));
 }
 
 /** Removes the services and checks that the new record no longer contains. */

@@ -158,7 +158,9 @@ class Source {
       entry.TimeMs >= sinceMs &&
       (untilMs === 0 || firstTimeMs(entry) <= untilMs) &&
       (service === '' || isSameName(entry.Service, service)) &&
-      (node === '' || isSameName(entry.Node, node)) &&
+      (node === '' ||
+        isSameName(entry.Node, node) ||
+        (this.#kind === 'service' && isSameName(entry.From, node))) &&
       (key === '' || isOfKey(entry, key))
     );
   };

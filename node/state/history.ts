@@ -5,6 +5,7 @@
 
 import type { AclToken } from '../../shared/model/acl.ts';
 import { HISTORY_KINDS, type HistoryEntry, type HistoryKind } from '../../shared/model/history.ts';
+import { nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
 import { clusterLevel } from './cluster-level.ts';
 import { intern, internDeep, isSameData } from './interning.ts';
@@ -74,7 +75,7 @@ export function record(
   lastIndex = 0,
 ): void {
   const { by, index, nowMs, tables } = change;
-  if (historyLimit(tables) === 0) return;
+  if (historyLimit(tables) === 0 || change.moving?.has(nameKey(fields.ServiceID ?? ''))) return;
   const entry: StoredHistoryEntry = {
     Index: index,
     TimeMs: nowMs,

@@ -7,7 +7,7 @@ import { instanceHealth } from '../../shared/model/instance-state.ts';
 import { outputSummary } from '../../shared/output-summary.ts';
 import { mapInChunks, type Steps } from '../lib/steps.ts';
 import { nameKey } from './byte-text.ts';
-import { SERF_HEALTH } from './catalog-writes.ts';
+import { SERF_HEALTH } from './checks.ts';
 import { currentParts, placedHere } from './floating-records.ts';
 import { type QueryResult, resultFrom } from './query-result.ts';
 import type { InstanceRecord } from './records.ts';

@@ -31,7 +31,11 @@ export const HistoryEntry = struct(
     CheckID: optional(text()),
     Key: optional(text('The key or deleted prefix. `KIND/NAME` for configuration entries and ACL objects.')),
     Session: optional(text('The session. For a key, the current lock holder.')),
-    From: optional(text('The previous status or leader.')),
+    From: optional(
+      text(
+        'The previous status or leader, or the node from which a floating service moved. The status of a check without a result is `pending`.',
+      ),
+    ),
     To: optional(text()),
     Detail: optional(
       text(

@@ -76,11 +76,12 @@ test('a returning agent gets its share of 500 services back gradually, and nothi
     const changes = await read(cluster, historyList, {
       ...NO_FILTER,
       service: 'app',
-      kinds: ['health'],
+      kinds: ['health', 'service'],
       limit: 10_000,
     });
-    expect(changes.length).toBeGreaterThan(ids.length);
-    expect(changes.filter(({ To }) => To !== undefined && To !== 'passing')).toEqual([]);
+    const recorded = changes.filter(({ Kind }) => Kind === 'health').map(({ To }) => To);
+    expect(recorded).toEqual(ids.map(() => 'passing'));
+    expect(changes.filter(({ From }) => From === 'client2').length).toBeGreaterThanOrEqual(shares.client2);
     expect(await cluster.ok('GET', 'session/list')).toHaveLength(20);
   };
   await SecuredCluster.run(scenario, undefined, { probe });

@@ -13,6 +13,8 @@ import {
   catalogDeregister,
   catalogRegister,
   configEntryApply,
+  floatingAssign,
+  floatingRegister,
   historyList,
   kvApply,
   sessionCreate,
@@ -20,7 +22,16 @@ import {
 } from '../../rpc/endpoints.ts';
 import { recentChanges } from '../../state/history-queries.ts';
 import { Harness, readHandler, streamOf } from '../testing/harness.ts';
-import { check, deregistration, kvWrite, registration, service, sessionArgs } from '../testing/samples.ts';
+import {
+  check,
+  deregistration,
+  floatingCheck,
+  floatingPart,
+  kvWrite,
+  registration,
+  service,
+  sessionArgs,
+} from '../testing/samples.ts';
 import { leaderRecorded } from './history.ts';
 
 const LIMIT_BYTES = 256 * 1024;
@@ -70,6 +81,52 @@ describe('the history', () => {
       'service n1 web-1 created',
       'node n1 created',
       'leader n1 changed n1',
+    ]);
+  });
+
+  it('records a check without a result as pending, and the removal of a failing one', () => {
+    harness
+      .raiseLevel()
+      .write(catalogRegister, registration('n1', { Check: check('serfHealth', 'passing') }));
+    const report = (Output: string) => {
+      const Check = check('up', 'critical', { ServiceID: 'web-1', Type: 'http', Output });
+      harness.write(catalogRegister, registration('n1', { Service: service('web-1', 'web'), Check }));
+    };
+    for (const output of ['', '', 'refused', 'timeout']) report(output);
+    harness.write(catalogDeregister, deregistration('n1', { ServiceID: 'web-1' }));
+    expect(words({ service: 'web', kinds: ['health'] })).toEqual([
+      'health n1 web-1 up deleted critical',
+      'health n1 web-1 up changed pending critical refused',
+      'health n1 web-1 up created pending',
+    ]);
+  });
+
+  it('records a move as one entry, once all servers do', () => {
+    for (const node of ['n1', 'n2']) harness.write(catalogRegister, registration(node));
+    const register = (node: string, Port: number, checkId: string) => {
+      const parts = [
+        floatingPart(service('web-1', 'web', { Port }), [floatingCheck(checkId, 'web-1', 'critical')]),
+      ];
+      return harness.write(floatingRegister, { node: registration(node), parts, replaceChecks: true });
+    };
+    const moveTo = (node: string) =>
+      harness.write(floatingAssign, { moves: [{ id: 'web-1', generation: harness.index, node }] });
+    const last = (query = {}) =>
+      found(query)
+        .filter(({ Index }) => Index === harness.index)
+        .map(inWords);
+    register('n1', 80, 'up');
+    moveTo('n2');
+    expect(last()).toHaveLength(3);
+    harness.raiseLevel();
+    register('n2', 80, 'up');
+    moveTo('n1');
+    for (const node of ['', 'n1', 'n2']) expect(last({ node })).toEqual(['service n1 web-1 changed n2 n1']);
+    register('n2', 81, 'alive');
+    expect(last()).toEqual([
+      'health n2 web-1 up deleted critical',
+      'health n2 web-1 alive created critical',
+      'service n2 web-1 changed n1 n2 Port',
     ]);
   });
 

@@ -17,9 +17,8 @@ import {
   sessionNodeSessions,
 } from '../../rpc/endpoints.ts';
 import { compoundKey, nameKey } from '../../state/byte-text.ts';
-import { SERF_HEALTH } from '../../state/catalog-writes.ts';
 import { type Change, prefixed } from '../../state/change.ts';
-import { CRITICAL, PASSING, updateSessionChecks } from '../../state/checks.ts';
+import { CRITICAL, PASSING, SERF_HEALTH, updateSessionChecks } from '../../state/checks.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
 import type { SessionOwner } from '../../state/records.ts';
 import { sessionOwner } from '../../state/session-owners.ts';
