@@ -1,27 +1,25 @@
-/** Groups failing checks by root cause, so that a failed node appears once instead of once per service. */
+/** Groups failing checks by cause: one node, one host, or one error. */
 
 import { instanceHealth, isMaintenanceCheck } from '../../shared/model/instance-state.ts';
-import { outputSummary } from '../../shared/output-summary.ts';
+import { failureReason, isUnreachable, probedHost } from '../../shared/output-summary.ts';
 import { byName } from './format.ts';
 import type { Check, ServiceRow } from './model.ts';
 
 export interface Cause {
-  /** `alike` groups several services whose checks fail with the same output. */
-  readonly kind: 'node' | 'service' | 'alike';
-  /** The node or service name. */
+  readonly kind: 'node' | 'host' | 'error';
+  /** The node, the host, or the error without addresses and IDs. Unique within a kind and status. */
   readonly name: string;
-  /** The affected services. */
+  readonly status: 'critical' | 'warning';
+  /** The affected services, worst first. */
   readonly services: readonly ServiceRow[];
-  /** The most common check name and output among `checks`. */
-  readonly check: string;
-  readonly output: string;
+  /** The number of affected instances. */
+  readonly instances: number;
   readonly checks: readonly Check[];
-  /** Whether the node's agent is unreachable. */
-  readonly isDown: boolean;
+  /** The most common reason, or the check's name if it has no output. */
+  readonly reason: string;
+  /** A check with that reason. */
+  readonly example: Check;
 }
-
-/** The minimum number of services with the same failure that form one cause. */
-const MIN_GROUP_SIZE = 2;
 
 /** Separates the critical checks of Consul's API into failures and maintenance, and drops the pending ones. */
 export function classify(
@@ -50,86 +48,148 @@ function mayBePending({ id, output, serviceId, status, type }: Check): boolean {
   return instanceHealth({ Checks: [AGENT_CHECK, check] }, 'proconsul').state === 'pending';
 }
 
-/** Returns the causes, worst first. */
-export function causesOf(checks: readonly Check[], services: readonly ServiceRow[]): Cause[] {
-  const nodes = Map.groupBy(
-    checks.filter(({ serviceId }) => serviceId === ''),
-    ({ node }) => node,
-  );
-  const rows = new Map(services.map((row) => [row.name, row]));
-  const owners = new Map(
-    services.flatMap(({ name, sidecars }) => sidecars.map((sidecar) => [sidecar, name])),
-  );
-  const others = checks.filter(({ node, serviceId }) => serviceId !== '' && !nodes.has(node));
-  const byService = Map.groupBy(others, ({ service }) => owners.get(service) ?? service);
-  const ofServices = [...byService].map(([name, failed]): Cause => {
-    const row = rows.get(name);
-    return {
-      kind: 'service',
-      name,
-      services: row ? [row] : [],
-      checks: failed,
-      isDown: false,
-      ...mostCommon(failed),
-    };
-  });
-  const byFailure = Map.groupBy(ofServices, ({ check, output }) => `${check}\n${output}`);
-  return [
-    ...[...nodes].map(
-      ([name, failed]): Cause => ({
-        kind: 'node',
-        name,
-        services: servicesOn(name, services),
-        checks: failed,
-        isDown: failed.some(({ id }) => id === 'serfHealth'),
-        ...mostCommon(failed),
-      }),
+/**
+ * Returns the causes, worst first.
+ *
+ * @param checks the failing and warning checks
+ * @param deadHosts those of `suspectHosts` on which no check passes
+ */
+export function causesOf(
+  checks: readonly Check[],
+  services: readonly ServiceRow[],
+  deadHosts: ReadonlySet<string>,
+): Cause[] {
+  const rows = rowsByName(services);
+  const hosts = new Map(
+    [...suspectHosts(checks, services)].flatMap(([host, all]) =>
+      deadHosts.has(host) ? all.map((check) => [check, host] as const) : [],
     ),
-    ...[...byFailure.values()].flatMap((same): Cause[] => {
-      const [first] = same;
-      if (first === undefined || same.length < MIN_GROUP_SIZE || first.output === '') return same;
-      return [
-        {
-          ...first,
-          kind: 'alike',
-          name: '',
-          services: same.flatMap((cause) => cause.services).sort(byHealthyFraction),
-          checks: same.flatMap((cause) => cause.checks),
-        },
-      ];
-    }),
-  ].sort(
-    (a, b) =>
-      outagesOf(b) - outagesOf(a) ||
-      b.services.length - a.services.length ||
-      lowestHealthyFraction(a) - lowestHealthyFraction(b) ||
-      byName(a.name, b.name),
   );
+  const groups = Map.groupBy(withoutConsequences(checks), (check) => {
+    if (check.serviceId === '') return `node\n${check.node}\n${statusOf(check)}`;
+    return hosts.has(check) ? `host\n${hosts.get(check)}` : `error\n${errorOf(check)}\n${statusOf(check)}`;
+  });
+  return [...groups]
+    .map(([key, group]): Cause => {
+      const [kind, name] = key.split('\n') as [Cause['kind'], string];
+      const [reason, [example]] = [...Map.groupBy(group, reasonOf)].reduce((most, next) =>
+        next[1].length > most[1].length ? next : most,
+      ) as [string, [Check]];
+      const affected =
+        kind === 'node'
+          ? servicesOn(name, services)
+          : [...new Set(group.flatMap(({ service }) => rows.get(service) ?? []))];
+      return {
+        kind,
+        name,
+        status: statusOf(example),
+        services: affected.sort(worstServiceFirst),
+        instances:
+          kind === 'node' ? (instancesByNode(affected).get(name) ?? 0) : new Set(group.map(instanceOf)).size,
+        checks: group,
+        reason,
+        example,
+      };
+    })
+    .sort(
+      (a, b) =>
+        byName(a.status, b.status) ||
+        outagesOf(b) - outagesOf(a) ||
+        b.instances - a.instances ||
+        byName(a.name, b.name),
+    );
 }
 
-/** The number of the cause's services for which discovery returns no instance. */
-export function outagesOf({ services }: Cause): number {
-  return services.filter(({ healthy, states }) => healthy + states.warning === 0).length;
+/**
+ * The hosts on which several services get no response, with those checks, most checks first. A service that is down
+ * and unreachable on several hosts is no evidence against one of them.
+ */
+export function suspectHosts(
+  checks: readonly Check[],
+  services: readonly ServiceRow[],
+): Map<string, Check[]> {
+  const rows = rowsByName(services);
+  const unreachable = withoutConsequences(checks).filter(
+    ({ output, serviceId, status }) => serviceId !== '' && status === 'critical' && isUnreachable(output),
+  );
+  const local = [...Map.groupBy(unreachable, ({ service }) => rows.get(service))].flatMap(([row, own]) =>
+    row !== undefined && isDown(row) && new Set(own.map(hostOf)).size > 1 ? [] : own,
+  );
+  const hosts = [...Map.groupBy(local, hostOf)].filter(
+    ([, all]) => new Set(all.map(({ service }) => rows.get(service))).size > 1,
+  );
+  return new Map(hosts.sort(([, a], [, b]) => b.length - a.length));
 }
 
-function lowestHealthyFraction({ services }: Cause): number {
-  return services.reduce((lowest, { healthy, instances }) => Math.min(lowest, healthy / instances), 1);
+/** The host that a check probes, which for a loopback address is its node. '' if the output names none. */
+export function hostOf({ node, output }: Check): string {
+  const host = probedHost(output) ?? '';
+  return /^(?:localhost|127\.0\.0\.1|\[::1\])$/.test(host) ? node : host;
+}
+
+/** Whether the service fails and discovery returns none of its instances. */
+export function isDown({ healthy, state, states }: ServiceRow): boolean {
+  return state === 'critical' && healthy + states.warning === 0;
+}
+
+/** The number of services that are down among those of a failure. */
+export function outagesOf({ services, status }: Cause): number {
+  return status === 'critical' ? services.filter(isDown).length : 0;
+}
+
+/** Sorts services that are down first, and then by the fraction of healthy instances. */
+export function worstServiceFirst(a: ServiceRow, b: ServiceRow): number {
+  return Number(isDown(b)) - Number(isDown(a)) || a.healthy / a.instances - b.healthy / b.instances;
 }
 
 export function servicesOn(node: string, services: readonly ServiceRow[]): ServiceRow[] {
   return services.filter(({ nodes }) => nodes.includes(node));
 }
 
-/** Sorts by the fraction of healthy instances, ascending. */
-function byHealthyFraction(a: ServiceRow, b: ServiceRow): number {
-  return a.healthy / a.instances - b.healthy / b.instances;
+/** Like the list of instances, leaves out the servers' own service. */
+export function instancesByNode(services: readonly ServiceRow[]): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const { name, placements } of services)
+    if (name !== 'consul') for (const node of placements) counts.set(node, (counts.get(node) ?? 0) + 1);
+  return counts;
 }
 
-function mostCommon(checks: readonly Check[]): Pick<Cause, 'check' | 'output'> {
-  const groups = [
-    ...Map.groupBy(checks, ({ name, output }) => `${name}\n${outputSummary(output).trimEnd()}`),
-  ];
-  const [largest] = groups.sort(([, a], [, b]) => b.length - a.length);
-  const [check = '', output = ''] = largest?.[0].split('\n') ?? [];
-  return { check, output };
+/** A sidecar counts as its instance. */
+export function instanceIdOf(serviceId: string): string {
+  return serviceId.replace(/-sidecar-proxy$/, '');
+}
+
+function instanceOf({ node, serviceId }: Check): string {
+  return `${node}\n${instanceIdOf(serviceId)}`;
+}
+
+/** Drops what a failed node explains: its warnings and the checks of its services. */
+function withoutConsequences(checks: readonly Check[]): Check[] {
+  const isNodeFailure = ({ serviceId, status }: Check) => serviceId === '' && status === 'critical';
+  const failed = new Set(checks.filter(isNodeFailure).map(({ node }) => node));
+  return checks.filter((check) => isNodeFailure(check) || !failed.has(check.node));
+}
+
+/** A sidecar's name stands for its service. */
+function rowsByName(services: readonly ServiceRow[]): Map<string, ServiceRow> {
+  return new Map(services.flatMap((row) => [row.name, ...row.sidecars].map((name) => [name, row])));
+}
+
+function statusOf({ status }: Check): Cause['status'] {
+  return status === 'warning' ? status : 'critical';
+}
+
+function reasonOf({ name, output }: Check): string {
+  return failureReason(output) || name;
+}
+
+/** The reason without URLs, addresses, IDs and numbers, except the HTTP status. Without one, only the service is known. */
+function errorOf({ node, output, service, serviceId }: Check): string {
+  const [, status = '', rest = ''] = /^(\d{3}\b)?(.*)/s.exec(failureReason(output)) ?? [];
+  const isId = (word: string) => /\d/.test(word) || word === node || (word === serviceId && word !== service);
+  const text = rest
+    .replace(/\w+:\/\/\S+|\[[\da-f:]+\]/gi, '#')
+    .replace(/[\w-]+/g, (word) => (isId(word) ? '#' : word))
+    .replace(/#[#.:]*/g, '#');
+  return status + text || `\t${service}`;
 }

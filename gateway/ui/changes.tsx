@@ -4,8 +4,10 @@ import {
   describeHistoryEntry,
   type HistoryDescription,
   isMaintenanceEntry,
+  isMoveEntry,
 } from '../../shared/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
+import { failureReason } from '../../shared/output-summary.ts';
 import { pluralize, type Status } from './format.ts';
 import { authorOf, type ChangeRow, keyOf, readChanges } from './history.ts';
 import { kvParts } from './kv-key.ts';
@@ -51,7 +53,7 @@ export function Changes({ caption, items }: ChangesProps) {
         return (
           <>
             <StatusBadge status={statusOf(entry)}>{change}</StatusBadge>
-            <span title={detail}>{detail}</span>
+            <span title={entry.Kind === 'health' ? entry.Detail : detail}>{detail}</span>
           </>
         );
       },
@@ -66,6 +68,39 @@ export function Changes({ caption, items }: ChangesProps) {
   return <Table caption={caption} columns={columns} items={items} keyOf={keyOf} />;
 }
 
+/** Deliberate changes in a narrow column, where long names wrap. */
+export function ChangeList({ items }: Pick<ChangesProps, 'items'>) {
+  const { href } = useScope();
+  return (
+    <ul class="rows">
+      {items.map((row) => {
+        const { change, detail, subject } = describeRow(row);
+        const link = linkOf(row, href);
+        return (
+          <li class="row" key={keyOf(row)}>
+            <Timestamp time={row.Time} />
+            <div class="main">
+              <p>
+                {link === false ? (
+                  <b class="title">{subject}</b>
+                ) : (
+                  <a class="title" href={link}>
+                    {subject}
+                  </a>
+                )}{' '}
+                {change} <span class="quiet">{detail}</span>
+              </p>
+              <span class="quiet" title={row.Accessor}>
+                {authorOf(row)}
+              </span>
+            </div>
+          </li>
+        );
+      })}
+    </ul>
+  );
+}
+
 function statusOf(entry: HistoryEntry): Status {
   const { Kind, To = 'passing' } = entry;
   if (Kind !== 'health') return 'none';
@@ -73,28 +108,42 @@ function statusOf(entry: HistoryEntry): Status {
 }
 
 const BULK_NOUNS: Readonly<Record<string, string>> = { service: 'instance', node: 'node', key: 'key' };
-const MAX_NAMED = 5;
+const MAX_NAMED = 3;
 
-function describeRow(row: ChangeRow): HistoryDescription {
+export function describeRow(row: ChangeRow): HistoryDescription {
   const { bulk, isIncomplete, Kind } = row;
-  if (bulk === undefined) return describeHistoryEntry(row);
-  const names = [...new Set(bulk.map(({ Key, Node, Service }) => Service ?? Key ?? Node))];
+  const description = describeHistoryEntry(bulk ? { ...row, Count: 1 } : row);
+  if (Kind === 'health' && !isMaintenanceEntry(row))
+    return { ...description, detail: failureReason(description.detail) };
+  if (bulk === undefined) return description;
+  const isMove = isMoveEntry(row);
+  const names = [
+    ...new Set(bulk.map(({ Key, Node, Service }) => (isMove ? Node : (Service ?? Key ?? Node)))),
+  ];
   return {
     subject: (isIncomplete ? 'At least ' : '') + pluralize(bulk.length, BULK_NOUNS[Kind] ?? Kind),
-    change: describeHistoryEntry({ ...row, Count: 1 }).change,
-    detail: names.slice(0, MAX_NAMED).join(', ') + (names.length > MAX_NAMED ? ', …' : ''),
+    change: description.change,
+    detail:
+      (isMove ? 'to ' : '') + names.slice(0, MAX_NAMED).join(', ') + (names.length > MAX_NAMED ? ', …' : ''),
   };
 }
 
-/** A timestamp. Includes the date unless it is today. */
-function Timestamp({ time }: { time: string }) {
-  const { clock } = useScope();
+/** `02:14`, or with the date if it is not that of `nowMs`. */
+export function timeOf(
+  time: number | string,
+  nowMs: number,
+  timeStyle: 'short' | 'medium' = 'short',
+): string {
   const at = new Date(time);
-  const isToday = at.toDateString() === new Date(clock.nowMs()).toDateString();
+  const isToday = at.toDateString() === new Date(nowMs).toDateString();
   const day = isToday ? '' : `${at.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} `;
+  return day + at.toLocaleTimeString('en-GB', { timeStyle });
+}
+
+function Timestamp({ time }: { time: string }) {
   return (
-    <time dateTime={time} title={at.toLocaleString()}>
-      {day + at.toLocaleTimeString('en-GB')}
+    <time dateTime={time} title={new Date(time).toLocaleString()}>
+      {timeOf(time, useScope().clock.nowMs(), 'medium')}
     </time>
   );
 }

@@ -1,9 +1,9 @@
 /** Finds the last health change of services, nodes and checks in the servers' change history. */
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { isMaintenanceEntry } from '../../shared/history-description.ts';
+import { isMaintenanceEntry, isMoveEntry } from '../../shared/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
-import { authorOf, HISTORY_LIMIT, readChanges } from './history.ts';
+import { authorOf, followMoves, HISTORY_LIMIT, keyOf, readChanges } from './history.ts';
 import type { Check, ServiceRow } from './model.ts';
 import { useLive, useScope } from './scope.ts';
 
@@ -55,7 +55,7 @@ export function useHealthChanges(
     const subjects = Map.groupBy(hidden, ({ node, service }) => (service === '' ? `\n${node}` : service));
     const lookups = [...subjects.keys()].slice(0, MAX_LOOKUPS).map((subject) => {
       const [service, node] = subject.split('\n');
-      const narrowed = { ...query, kind: 'health', service, node };
+      const narrowed = { ...query, ...(service === '' && { kind: 'health' }), service, node };
       return call({ path: '/v1/history', query: narrowed, signal: controller.signal }).then(readChanges);
     });
     Promise.all(lookups).then(
@@ -80,6 +80,13 @@ export function latestOnsetMs(
   return known.reduce((latest, { timeMs }) => Math.max(latest, timeMs), 0) || undefined;
 }
 
+/** The checks' onsets, earliest first. An onset that predates the history counts as earliest. */
+export function sortedOnsets(checks: readonly CheckName[], changes: HealthChanges): Onset[] {
+  return checks
+    .map((check) => changes.ofCheck(check))
+    .sort((a, b) => Number(b.isBefore) - Number(a.isBefore) || a.timeMs - b.timeMs);
+}
+
 /**
  * @param changes the latest changes, newest first
  * @param older changes of selected services and nodes, newest first
@@ -91,14 +98,17 @@ function healthChanges(
   const oldest = changes.at(-1);
   if (oldest === undefined) return undefined;
   const latest = new Map<string, HistoryEntry>();
-  for (const entry of [...changes, ...older]) {
+  const known = new Set(changes.map(keyOf));
+  for (const entry of followMoves([...changes, ...older.filter((each) => !known.has(keyOf(each)))])) {
+    if (isMoveEntry(entry) && entry.Detail === undefined) continue;
     const { Action, CheckID, Kind, Node, Service, ServiceID } = entry;
     const note = (key: string) => latest.has(key) || latest.set(key, entry);
     if (CheckID) note(`check ${Node}\n${CheckID}`);
     if (Service && isMaintenanceEntry(entry) && authorOf(entry)) note(`maintenance ${CheckID}`);
     if (Kind === 'service' && Action === 'created') note(`instance ${Node}\n${ServiceID}`);
-    // A node change affects all services on the node.
-    note(Service ? `service ${Service}` : `node ${Node}`);
+    // A node change affects all services on the node, but those that moved to a new node have not changed.
+    if (Service || Action !== 'created' || entry.To !== 'passing')
+      note(Service ? `service ${Service}` : `node ${Node}`);
   }
   return {
     ofCheck: ({ node, id, serviceId }) => {
@@ -106,7 +116,7 @@ function healthChanges(
       const entry = latest.get(`check ${node}\n${id}`) ?? latest.get(`instance ${node}\n${serviceId}`);
       if (entry === undefined) return { timeMs: Date.parse(oldest.Time), isBefore: true };
       if (!isMaintenanceEntry(entry)) return { timeMs: Date.parse(entry.Time), isBefore: false };
-      // The servers create the check again, without an author, when they move a floating service.
+      // Earlier releases create the check again, without an author, when they move a floating service.
       const start = authorOf(entry) ? entry : (latest.get(`maintenance ${id}`) ?? entry);
       return { timeMs: Date.parse(start.Time), isBefore: false, by: start.To && authorOf(start) };
     },

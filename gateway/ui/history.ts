@@ -1,6 +1,7 @@
 /** Reads the servers' change history, and condenses the changes that preceded a failure. */
 
 import { useEffect, useState } from 'preact/hooks';
+import { isMoveEntry } from '../../shared/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { type ApiResponse, parseJson } from './api.ts';
 import { useLive, useScope } from './scope.ts';
@@ -33,7 +34,8 @@ export interface ChangeRow extends HistoryEntry {
 }
 
 export interface PrecedingOptions {
-  readonly untilMs: number;
+  /** Undefined selects the latest changes. */
+  readonly untilMs: number | undefined;
   readonly sinceMs?: number;
   /** The number of rows. */
   readonly count: number;
@@ -42,7 +44,7 @@ export interface PrecedingOptions {
 }
 
 /** History kinds that result from deliberate actions, as opposed to health changes and sessions. */
-const DELIBERATE_KINDS = ['service', 'node', 'key', 'leader', 'config', 'acl'];
+export const DELIBERATE_KINDS = ['service', 'node', 'key', 'leader', 'config', 'acl'];
 const FIRST_PAGE = 200;
 const MAX_OLDER_PAGES = 15;
 
@@ -50,20 +52,22 @@ const MAX_OLDER_PAGES = 15;
 export function usePrecedingChanges({ untilMs, sinceMs, count, select }: PrecedingOptions): ChangeRow[] {
   const { call, dc } = useScope();
   const [since, until] = [sinceMs, untilMs].map((ms) => (ms === undefined ? ms : new Date(ms).toISOString()));
-  const query = { dc, since, until, kind: DELIBERATE_KINDS, limit: FIRST_PAGE };
+  const query = { dc, since, until, kind: DELIBERATE_KINDS, limit: until ? FIRST_PAGE : HISTORY_LIMIT };
   const newest = useLive({ path: '/v1/history', query }, readChanges).value ?? [];
   const [older, setOlder] = useState({ call, until, pages: [] as readonly HistoryEntry[][] });
   const pages = older.call === call && older.until === until ? older.pages : [];
+  // Older pages would not adjoin a first page that keeps changing.
+  const maxPages = untilMs === undefined ? 0 : MAX_OLDER_PAGES;
   // Pages overlap, because each starts at the time at which the previous one ends.
   const all = [...new Map([newest, ...pages].flat().map((entry) => [keyOf(entry), entry])).values()];
   const last = pages.at(-1) ?? newest;
-  const hasMore = last.length === (pages.length === 0 ? FIRST_PAGE : HISTORY_LIMIT);
+  const hasMore = last.length === (pages.length === 0 ? query.limit : HISTORY_LIMIT);
   const rows = groupBulkWrites(
     select(all.map((entry) => asOf(entry, untilMs))),
     hasMore ? all.at(-1) : undefined,
   );
   const isEnough = rows.length >= count && !rows.slice(0, count).some(({ isIncomplete }) => isIncomplete);
-  const next = hasMore && !isEnough && pages.length < MAX_OLDER_PAGES ? last.at(-1)?.Time : undefined;
+  const next = hasMore && !isEnough && pages.length < maxPages ? last.at(-1)?.Time : undefined;
   useEffect(() => {
     if (next === undefined) return;
     const controller = new AbortController();
@@ -83,23 +87,62 @@ const FREQUENT_WRITE_COUNT = 3;
 const FREQUENT_WRITE_COUNT_AT_FAILURE = 10;
 
 /** Of a merged entry that continues after `untilMs`, only the first change is known to precede that time. */
-function asOf(entry: HistoryEntry, untilMs: number): HistoryEntry {
+function asOf(entry: HistoryEntry, untilMs = Number.POSITIVE_INFINITY): HistoryEntry {
   const { Count = 1, FirstTime, Time } = entry;
   if (FirstTime === undefined || Date.parse(Time) <= untilMs) return entry;
   return { ...entry, Time: FirstTime, Count: Count < FREQUENT_WRITE_COUNT_AT_FAILURE ? 1 : Count };
 }
 
-/**
- * Keeps the last change per object. Drops frequently written keys such as locks and counters, which would
- * crowd out the rest.
- */
-export function withoutFrequentWrites(changes: readonly HistoryEntry[]): HistoryEntry[] {
-  const byObject = Map.groupBy(changes, ({ Key, Kind, Node, ServiceID }) =>
-    [Kind, Key, Node, ServiceID].join('\n'),
-  );
+/** The description that the servers give the token of a login, after the person's name if there is one. */
+const LOGIN_TOKEN = /(?:^|: )token created via (?:OIDC )?login/;
+
+/** Drops sign-ins, sign-outs and frequently written keys such as locks and counters, which would crowd out the rest. */
+export function withoutRoutineWrites(changes: readonly HistoryEntry[]): HistoryEntry[] {
   const isFrequent = ({ Action, Count = 1 }: HistoryEntry) =>
     Action !== 'deleted' && Count >= FREQUENT_WRITE_COUNT;
-  return [...byObject.values()].flatMap((all) => (all.some(isFrequent) ? [] : all.slice(0, 1)));
+  const isLogin = ({ Action, Detail = '', Key = '', Kind }: HistoryEntry) =>
+    Kind === 'acl' && Action !== 'changed' && Key.startsWith('token/') && LOGIN_TOKEN.test(Detail);
+  const frequent = new Set(changes.filter(isFrequent).map(objectOf));
+  return changes.filter((entry) => !isLogin(entry) && !frequent.has(objectOf(entry)));
+}
+
+/**
+ * Keeps the last change per object. An agent completes its node just after joining, which counts as the registration.
+ *
+ * @param changes newest first
+ */
+export function lastOfEachObject(changes: readonly HistoryEntry[]): HistoryEntry[] {
+  return [...Map.groupBy(changes, objectOf).values()].flatMap(([last, before]) =>
+    last?.Kind === 'node' &&
+    last.Action === 'changed' &&
+    before?.Action === 'created' &&
+    isClose(last, before)
+      ? before
+      : (last ?? []),
+  );
+}
+
+/** A move does not supersede an edit of the same instance. */
+function objectOf(entry: HistoryEntry): string {
+  return [entry.Kind, entry.Key, entry.Node, entry.ServiceID, isMoveEntry(entry)].join('\n');
+}
+
+/**
+ * Gives each entry of a floating service the node that the service is on now.
+ *
+ * @param changes newest first
+ */
+export function followMoves(changes: readonly HistoryEntry[]): HistoryEntry[] {
+  const homes = new Map<string, string>();
+  return changes.map((entry) => {
+    const key = `${entry.Node}\n${entry.ServiceID}`;
+    const Node = homes.get(key);
+    if (isMoveEntry(entry)) {
+      homes.delete(key);
+      homes.set(`${entry.From}\n${entry.ServiceID}`, Node ?? entry.Node ?? '');
+    }
+    return Node === undefined ? entry : { ...entry, Node };
+  });
 }
 
 const MIN_BULK_CHANGES = 5;
@@ -110,16 +153,19 @@ const BULK_KINDS = ['service', 'node', 'key'];
  * Combines changes of one kind, action and token that follow each other closely.
  *
  * @param cut the oldest change that was read, if there are older ones
+ * @param mayCombine selects the changes to combine
  */
-export function groupBulkWrites(changes: readonly HistoryEntry[], cut?: HistoryEntry): ChangeRow[] {
-  const isClose = (a: HistoryEntry | undefined, b: HistoryEntry | undefined) =>
-    a !== undefined && b !== undefined && Date.parse(a.Time) - Date.parse(b.Time) <= MAX_BULK_GAP_MS;
+export function groupBulkWrites(
+  changes: readonly HistoryEntry[],
+  cut?: HistoryEntry,
+  mayCombine = ({ Kind }: HistoryEntry) => BULK_KINDS.includes(Kind),
+): ChangeRow[] {
   const runs: HistoryEntry[][] = [];
   const open = new Map<string, HistoryEntry[]>();
   for (const entry of changes.toSorted(newestFirst)) {
-    const signature = [entry.Kind, entry.Action, entry.Accessor].join();
+    const signature = [entry.Kind, entry.Action, entry.Accessor, isMoveEntry(entry)].join();
     const run = open.get(signature);
-    if (BULK_KINDS.includes(entry.Kind) && isClose(run?.at(-1), entry)) run?.push(entry);
+    if (mayCombine(entry) && isClose(run?.at(-1), entry)) run?.push(entry);
     else open.set(signature, runs[runs.push([entry]) - 1] ?? []);
   }
   return runs
@@ -131,6 +177,14 @@ export function groupBulkWrites(changes: readonly HistoryEntry[], cut?: HistoryE
     .sort(newestFirst);
 }
 
+function isClose(newer: HistoryEntry | undefined, older: HistoryEntry | undefined): boolean {
+  return (
+    newer !== undefined &&
+    older !== undefined &&
+    Date.parse(newer.Time) - Date.parse(older.Time) <= MAX_BULK_GAP_MS
+  );
+}
+
 function newestFirst(a: HistoryEntry, b: HistoryEntry): number {
-  return Date.parse(b.Time) - Date.parse(a.Time);
+  return Date.parse(b.Time) - Date.parse(a.Time) || b.Index - a.Index;
 }

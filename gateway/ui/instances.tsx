@@ -2,6 +2,8 @@
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
+import { failureReason } from '../../shared/output-summary.ts';
+import { CheckOutput } from './check-output.tsx';
 import { Copy } from './copy.tsx';
 import { FilteredList } from './filtered-list.tsx';
 import { hostPort, pluralize } from './format.ts';
@@ -10,7 +12,6 @@ import { type HealthChanges, type Onset, useHealthChanges } from './health-chang
 import type { Instance } from './model.ts';
 import { Facts, Since, StatusIcon, Tags } from './parts.tsx';
 import { Rows } from './rows.tsx';
-import { Scroll } from './scroll.tsx';
 import { SyncBadge, type SyncProblem, useSyncProblems } from './sync-problems.tsx';
 
 export type AssessedInstance = Omit<Instance, 'checks'> & Health;
@@ -143,6 +144,7 @@ function CheckLine({ check, of, onset }: CheckLineProps) {
   const { id, name, node, state, type, interval, notes, output, serviceId } = check;
   const owner = serviceId === '' ? 'node check' : 'sidecar check';
   const isFailing = state !== 'passing';
+  const reason = isFailing ? failureReason(output) : '';
   const facts = [
     serviceId !== of && owner,
     state !== 'maintenance' && type,
@@ -160,9 +162,9 @@ function CheckLine({ check, of, onset }: CheckLineProps) {
       </span>{' '}
       {!isFailing && <code class="quiet">{output}</code>}
       {isFailing && output !== '' && (
-        <Scroll label={`Output of ${name} (${id}, ${node})`}>
-          <pre>{output.trimEnd()}</pre>
-        </Scroll>
+        <CheckOutput output={output} reason={reason} label={`Output of ${name} (${id}, ${node})`}>
+          <code>{reason || 'Output'}</code>
+        </CheckOutput>
       )}
     </li>
   );

@@ -1,12 +1,12 @@
 /** A bar that shows a service's failures, maintenance and configuration changes over the last 24 hours. */
 
 import { useState } from 'preact/hooks';
-import { isMaintenanceEntry } from '../../shared/history-description.ts';
+import { isMaintenanceEntry, isMoveEntry } from '../../shared/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { compareStates, type InstanceState } from '../../shared/model/instance-state.ts';
 import { span } from './format.ts';
 import type { AssessedCheck } from './health.ts';
-import { HISTORY_LIMIT, readChanges } from './history.ts';
+import { followMoves, HISTORY_LIMIT, readChanges } from './history.ts';
 import type { AssessedInstance } from './instances.tsx';
 import { checkStatus } from './parts.tsx';
 import { useLive, useNow, useScope } from './scope.ts';
@@ -23,7 +23,9 @@ export function LastDay({ service, instances }: LastDayProps) {
   // Changes may be newer than the last tick.
   const nowMs = Math.max(useNow(60_000), clock.nowMs());
   const query = { dc, service, kind: ['health', 'service', 'config'], since: '24h', limit: HISTORY_LIMIT };
-  const changes = useLive({ path: '/v1/history', query }, readChanges).value;
+  const changes = useLive({ path: '/v1/history', query }, (response) =>
+    followMoves(readChanges(response)),
+  ).value;
   const dayStartMs = nowMs - DAY_MS;
   const [until] = useState(new Date(dayStartMs).toISOString());
   const earlier = useLive(
@@ -36,8 +38,8 @@ export function LastDay({ service, instances }: LastDayProps) {
   // Skip node checks: the service's history does not include their changes.
   const checks = instances.flatMap((instance) => instance.checks.filter(({ serviceId }) => serviceId !== ''));
   const periods = periodsOf(changes, checks, sinceMs, nowMs);
-  const marks = changes.flatMap(({ Kind, Time }) =>
-    Kind === 'health' ? [] : percent(Date.parse(Time) - dayStartMs),
+  const marks = changes.flatMap((entry) =>
+    entry.Kind === 'health' || isMoveEntry(entry) ? [] : percent(Date.parse(entry.Time) - dayStartMs),
   );
   const isComplete = sinceMs <= dayStartMs;
   const known = isComplete ? '24 h' : span(nowMs - sinceMs);
@@ -95,7 +97,7 @@ export interface Period {
   readonly state: InstanceState;
 }
 
-/** A new check is critical without output until its first result, which the history does not record if it fails. */
+/** Earlier releases record a new check as critical without output, and do not record a first result that fails. */
 const FIRST_RESULT_MS = 60_000;
 
 /**

@@ -24,6 +24,7 @@ test('services are counted by node, not by instance', () => {
       tags: [],
       instances: 3,
       nodes: ['a', 'b'],
+      placements: ['a', 'a', 'b'],
       healthy: 3,
       state: 'passing',
       states: { critical: 0, warning: 0, maintenance: 0, pending: 0, unchecked: 0, passing: 3 },

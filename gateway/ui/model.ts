@@ -26,6 +26,8 @@ export interface ServiceRow {
   readonly output: string;
   /** Names of the nodes that run an instance. */
   readonly nodes: readonly string[];
+  /** The node of each instance. */
+  readonly placements: readonly string[];
   /** The destination service of a sidecar proxy, otherwise ''. */
   readonly proxyFor: string;
   /** Names of this service's sidecar services. */
@@ -118,6 +120,7 @@ function readService(row: Fields): ServiceRow {
     check: text(row.FailingCheck),
     output: text(row.FailingOutput),
     nodes: [...new Set(stringList(row.Nodes))],
+    placements: stringList(row.Nodes),
     proxyFor: text(row.ProxyFor),
     sidecars: [],
   };

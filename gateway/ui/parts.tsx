@@ -40,9 +40,9 @@ export function StatusBadge({ status, children }: { status: Status; children: Co
   return <span class={`badge ${status}`}>{children}</span>;
 }
 
-/** Parses a check status from the API. An unknown status counts as critical. */
+/** Parses a check status from the history. An unknown status counts as critical. */
 export function checkStatus(status: string): InstanceState {
-  return status === 'passing' || status === 'warning' ? status : 'critical';
+  return status === 'passing' || status === 'warning' || status === 'pending' ? status : 'critical';
 }
 
 /** A list of tags. Clicking one filters the enclosing list by it. */

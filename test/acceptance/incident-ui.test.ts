@@ -8,6 +8,8 @@ import { freePorts } from '../../shared/testing/ports.ts';
 import { type Browser, type BrowserPage, INSECURE_HOST, startBrowser, violations } from '../e2e/browser.ts';
 import { startPrometheusWith } from '../e2e/prometheus.ts';
 import { findPrometheus, hasTool } from '../e2e/tools.ts';
+import { closeShop, EDITED_KEY, openShop, playIncident } from '../screenshots/incident.ts';
+import { createTargets, SERVICES } from '../screenshots/shop.ts';
 import { READ_RULES, startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
 
 const program = findPrometheus();
@@ -63,6 +65,105 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     for (let at = 0; at < operations.length; at += 128) await call('txn', operations.slice(at, at + 128));
   }
 
+  test('the first screen tells how bad it is, what is down, why, and what changed', async () => {
+    const token = async (Description: string) =>
+      (await call('acl/token', { Description, Policies: [{ Name: 'global-management' }] })).SecretID;
+    const agent = await site.cluster.agent('client1', {}, 'client');
+    const stage = {
+      url: site.gateway.url,
+      tokens: {
+        management: site.cluster.token,
+        deployments: await token('Deployments'),
+        databaseTeam: await token('Database team'),
+        platformTeam: await token('Platform team'),
+      },
+      targets: createTargets('127.20.1', await freePorts(SERVICES.length)),
+      joinAgent: async () => agent.start(),
+    };
+    onTestFinished(async () => {
+      await page.send('Emulation.clearDeviceMetricsOverride');
+      await agent.process.stop('SIGTERM');
+      await closeShop(stage);
+      for (const target of stage.targets) target.stop();
+    });
+    await playIncident(stage, await openShop(stage));
+    const resize = (width: number, height: number) =>
+      page.send('Emulation.setDeviceMetricsOverride', { width, height, deviceScaleFactor: 1, mobile: false });
+    await resize(1366, 768);
+    await open('', 'Preceding changes');
+
+    await eventuallyHolds(async () => {
+      expect(await text('.totals > a')).toEqual([
+        '2 services down',
+        '13 services degraded',
+        '55 instances failing',
+        '4 instances warning',
+      ]);
+      expect(await text('.failing .down')).toEqual(['search down, 0 of 12', 'thumbnails down, 0 of 12']);
+      expect((await text('.failing li'))[2]).toBe('payments 3 of 12');
+      expect(
+        (await text('.causes .main')).map((row) =>
+          row.replace(/from [\d.]+|9\d%/, '…').replace(/ since .*?\)/, ''),
+        ),
+      ).toEqual([
+        '503: disk full 12 instances thumbnails down, 0 of 12',
+        'connection refused 12 instances search down, 0 of 12',
+        '503: postgres: too many clients (…) 21 instances payments 3 of 12 orders 5 of 12 ledger 7 of 12',
+        'connection refused on host 127.20.1.40 10 instances mail node-exporter catalog checkout invoices reports shipping tax tracking web',
+        '429: queue is … full 4 instances mail 7 of 12',
+      ]);
+      const changes = await text('.latest .main');
+      expect(changes[0]).toMatch(/^\d+ instances moved to client1$/);
+      expect(changes).toContain(`${EDITED_KEY} changed Database team`);
+      expect(changes.join()).not.toMatch(/via login|deregistered/);
+      expect(await text('.planned .row')).toEqual([
+        expect.stringContaining('node-exporter 2 instances: New disks started by Platform team'),
+      ]);
+      expect(await page.evaluate(`document.querySelector('.plot title')?.textContent`)).toBe(
+        'From 0 to 55 failing instances',
+      );
+      expect(await text('.chart')).toEqual([expect.stringMatching(/peak 5\d .* no data before/)]);
+      expect(await text('.plot i')).not.toEqual([]);
+    });
+    const PARTS = ['.totals', '.chart', '.failing', '.causes', '.latest'];
+    const edges = (edge: string) =>
+      page.evaluate<number[]>(
+        `${JSON.stringify(PARTS)}.map((part) => document.querySelector(part).getBoundingClientRect().${edge})`,
+      );
+    expect(Math.max(...(await edges('bottom')))).toBeLessThanOrEqual(768);
+    const background = (selector: string) =>
+      page.evaluate(`getComputedStyle(document.querySelector('.failing ${selector}')).backgroundColor`);
+    expect(await background('.down')).not.toBe(await background('.service:not(.down)'));
+    expect((await text('main')).join()).not.toContain('/health');
+    await page.click('.causes summary');
+    await shows('/health: 503 Service Unavailable Output: disk full');
+    await expectAccessible();
+
+    // The onset is that of the first failure, although the instances have moved since.
+    const failures = await call('history?service=thumbnails&kind=health');
+    expect(await page.evaluate(`document.querySelector('.causes time').dateTime`)).toBe(
+      failures.findLast(({ To }) => To === 'critical').Time,
+    );
+
+    await resize(390, 844);
+    const [tops, bottoms] = [await edges('top'), await edges('bottom')];
+    for (let i = 1; i < PARTS.length; i++) expect(tops[i]).toBeGreaterThanOrEqual(bottoms[i - 1]);
+    expect(Math.max(...(await edges('right')))).toBeLessThanOrEqual(390);
+
+    await resize(1366, 768);
+    await page.click('.totals > a');
+    await eventuallyHolds(async () =>
+      expect(await text('tbody tr')).toEqual([
+        expect.stringMatching(/search ?down 0\/12 connection refused/),
+        expect.stringMatching(/thumbnails ?down 0\/12 503: disk full/),
+      ]),
+    );
+    await page.press('Overview');
+    await page.click('.totals > a:nth-child(3)');
+    await shows('55 of 301 instances');
+    expect((await text('tbody')).join()).not.toContain('http://');
+  });
+
   test('a real failure comes before maintenance, which shows who started it and why', async () => {
     for (const n of [1, 2, 3, 4]) await register(`db-${n}`, 'db', `10.2.0.${10 - n}`, ttlCheck(`db-${n}`));
     const { SecretID } = await call('acl/token', {
@@ -78,13 +179,12 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
 
     await open('', 'disk full');
     await shows('started by Night shift');
-    expect(await text('.rows .row')).toEqual([
-      expect.stringMatching(/critical db 1 of 4 healthy, 2 in maintenance disk full since/),
+    expect(await text(':is(.causes, .planned) .row')).toEqual([
+      expect.stringMatching(/critical disk full since .* 1 instance db 1 of 4/),
       expect.stringMatching(/maintenance db 2 instances: new disks started by Night shift, since/),
     ]);
-    await expectAccessible();
     await open('services', '2 in maintenance');
-    expect((await text('tbody tr'))[0]).toMatch(/critical db 1\/4 2 in maintenance ?disk full/);
+    expect((await text('tbody tr'))[0]).toMatch(/critical db 1\/4 disk full 2 in maintenance/);
     await expectAccessible();
     await open('services/db', 'started by Night shift');
     expect(await text('.chips button')).toEqual(['All 4', 'Critical 1', 'Warning 0', 'Maintenance 2']);
@@ -161,8 +261,10 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     expect(await text('.chips button')).toEqual(expect.arrayContaining(['Critical 1', 'Pending 1']));
     await expectAccessible();
     await open('', 'disk full');
-    await shows('1 failing · 1 pending');
-    expect((await text('.rows')).join()).not.toContain('slow');
+    await shows('1 instance pending');
+    expect((await text('.totals > a'))[2]).toBe('1 instance failing');
+    expect((await text('.causes')).join()).not.toContain('slow');
+    await open('timeline?service=slow', '→ pending');
     await call('agent/service/deregister/slow-1', {});
   });
 
@@ -225,13 +327,12 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
       await put(`kv/${key}`, '100');
       return (await call(`history?key=${key}`))[0].Count === 3 && key;
     }, 'three changes in one minute');
-    for (const [path, heading] of [
-      ['services/cart', 'Changes before the failure'],
-      ['', 'Preceding changes'],
+    for (const [path, section] of [
+      ['services/cart', '.changes'],
+      ['', '.latest'],
     ]) {
-      await open(path, heading);
-      const rows = `[...document.querySelectorAll('table')].find((table) => table.caption.textContent === '${heading}').innerText`;
-      await page.until('the change', `${rows}.replace(/\\s+/g, ' ').includes('${key} changed')`);
+      await open(path, `bad ${key}`);
+      await eventuallyHolds(async () => expect((await text(section)).join()).toContain(`${key} changed`));
     }
   });
 
@@ -256,7 +357,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     await shows('before-import');
     await shows('started by Night shift');
     await eventuallyHolds(async () =>
-      expect((await text('tbody tr')).filter((row) => row.includes('imported'))).toEqual([
+      expect((await text('.latest .row')).filter((row) => row.includes('imported'))).toEqual([
         expect.stringMatching(/\d 1,\d{3} instances registered ?imported/),
       ]),
     );
@@ -321,7 +422,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     await eventually(async () => (await site.instance('db-1')).Node !== Node, 'the move');
     await open('', 'Maintenance');
     await eventuallyHolds(async () =>
-      expect(await text('section .row')).toEqual(
+      expect(await text('.planned .row')).toEqual(
         expect.arrayContaining([
           expect.stringContaining(`${Node} node: upgrade started by Day shift`),
           expect.stringContaining('from-file 1 instance: upgrade started by Day shift'),

@@ -75,7 +75,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await page.evaluate('history.back()');
     await shows('1 of 3 services');
     await page.click('a[href="/ui/dc1/"]');
-    await shows('0 of 1 healthy');
+    await shows('web down, 0 of 1');
     await shows('<i>down</i>');
     // This page sends the same request as the previous one, but uses the result differently.
     await page.click('a[href="/ui/dc1/cluster"]');
@@ -314,12 +314,17 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       await Promise.all(['web', 'db'].map(register));
       await fetch(`${server?.url}/v1/kv/config/limits`, { method: 'PUT', body: '1' });
       await page.open(`${server?.url}/ui/dc1/`);
-      await shows('3 without a check');
+      await shows('2 instances without a check');
       await client?.process.stop('SIGKILL');
-      await shows('client1 is down: 2 services');
+      await shows('client1 is down');
+      await shows('db down, 0 of 1');
+      await page.click('.causes summary');
       await shows('Agent not live or unreachable');
       await shows('config/limits');
-      await shows('2 failing · 1 without a check');
+      await page.until(
+        'the chart',
+        `document.querySelector('.plot title')?.textContent.endsWith('to 2 failing instances')`,
+      );
     } finally {
       await pool.stop();
     }

@@ -11,25 +11,25 @@ interface Shot {
   readonly name: string;
   /** The URL path after the datacenter. */
   readonly address: string;
-  /** Text whose presence shows that the page has loaded. */
-  readonly shows: string;
+  /** Texts whose presence shows that the page has loaded. */
+  readonly shows: string | readonly string[];
   /** An interaction to perform before the capture. */
   readonly act?: (page: BrowserPage) => Promise<void>;
 }
 
 const SHOTS: readonly Shot[] = [
-  { name: 'now', address: '', shows: 'Preceding changes' },
+  { name: 'now', address: '', shows: ['Preceding changes', 'on host', 'peak'] },
   { name: 'services', address: 'services', shows: 'payments' },
   { name: 'service', address: 'services/payments', shows: 'Changes before the failure' },
   {
     name: 'instances',
-    address: 'instances?service=node-exporter&columns=team,site,rack',
-    shows: 'vpn-4',
+    address: 'instances?columns=team,site,rack',
+    shows: 'payments-9',
     async act(page) {
-      for (const id of ['mail-3', 'mail-4']) await page.click(`[aria-label="Select ${id}"]`);
+      for (const id of ['ledger-3', 'ledger-4']) await page.click(`[aria-label="Select ${id}"]`);
     },
   },
-  { name: 'instance', address: 'instances/edit/nas-1', shows: 'Full definition' },
+  { name: 'instance', address: 'instances/edit/node-exporter-1', shows: 'Full definition' },
   {
     name: 'import',
     address: 'instances/import',
@@ -37,9 +37,9 @@ const SHOTS: readonly Shot[] = [
     async act(page) {
       const rows = [
         'name,id,address,port,tags,meta.team,meta.site,meta.rack',
-        'node-exporter,nas-3,10.20.30.13,9100,metrics,storage,oslo,03',
-        'node-exporter,nas-4,10.20.30.14,9100,metrics,storage,bergen,01',
-        'node-exporter,nas-5,10.20.30.15,9100,metrics,storage,bergen,02',
+        'node-exporter,node-exporter-13,10.20.1.41,9100,http,platform,oslo,03',
+        'node-exporter,node-exporter-14,10.20.1.42,9100,http,platform,bergen,01',
+        'node-exporter,node-exporter-15,10.20.1.43,9100,http,platform,bergen,02',
       ];
       await page.type('#cells', rows.join('\n'));
       await page.click('form button:enabled');
@@ -48,8 +48,8 @@ const SHOTS: readonly Shot[] = [
     },
   },
   { name: 'scrape', address: 'instances/prometheus?service=node-exporter', shows: 'REPLACE_ME' },
-  { name: 'nodes', address: 'nodes', shows: 'app-7' },
-  { name: 'node', address: 'nodes/app-5', shows: 'since 02:38' },
+  { name: 'nodes', address: 'nodes', shows: 'agent-4' },
+  { name: 'node', address: 'nodes/agent-4', shows: 'since 02:29' },
   {
     name: 'key',
     address: 'kv/config/payments/limits.json/edit',
@@ -61,8 +61,8 @@ const SHOTS: readonly Shot[] = [
     },
   },
   { name: 'sessions', address: 'sessions', shows: 'nightly invoices' },
-  { name: 'timeline', address: 'timeline', shows: 'max_connections' },
-  { name: 'cluster', address: 'cluster', shows: 'app-7' },
+  { name: 'timeline', address: 'timeline', shows: 'instances' },
+  { name: 'cluster', address: 'cluster', shows: 'agent-4' },
   { name: 'access', address: 'acls', shows: 'Database team' },
   {
     name: 'find',
@@ -77,7 +77,7 @@ const SHOTS: readonly Shot[] = [
 ];
 
 const FOLDER = fileURLToPath(new URL('../../docs/screenshots/', import.meta.url));
-const WIDE = { width: 1280, height: 800, deviceScaleFactor: 1.5, mobile: false };
+const WIDE = { width: 1366, height: 768, deviceScaleFactor: 1.5, mobile: false };
 const PHONE = { width: 390, height: 800, deviceScaleFactor: 1.5, mobile: true };
 
 /** @param only the screenshots to take; empty takes all, plus the dark and phone contact sheets */
@@ -136,7 +136,8 @@ async function take(page: BrowserPage, url: string, { address, shows, act }: Sho
   await page.open(`${url}/ui/dc1/${address}`);
   await page.until(
     `${address} to show ${shows}`,
-    `document.querySelector('main')?.innerText.includes(${JSON.stringify(shows)}) && !document.querySelector('.loading')`,
+    `${JSON.stringify([shows].flat())}.every((text) => document.querySelector('main')?.innerText.includes(text)) &&
+      !document.querySelector('.loading')`,
   );
   await act?.(page);
   return capture(page);

@@ -1,4 +1,4 @@
-/** Three servers with realistic addresses and ports, and fake hosts that only take part in gossip. */
+/** Three servers, three client agents and a gateway with realistic addresses and ports, and a clock that stands still. */
 
 import { execFileSync } from 'node:child_process';
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -6,44 +6,34 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LocalCluster } from '../../launch/local-cluster.ts';
 import type { AgentMember } from '../../launch/member.ts';
-import { PRODUCT_VERSION } from '../../node/agent/product-version.ts';
-import { testConfig, testPool } from '../../node/gossip/testing/pool-fixture.ts';
-import { LAN_TIMERS } from '../../node/gossip/types.ts';
-import { VERSION_TAG } from '../../node/rpc/server-members.ts';
-import { realEnv } from '../../shared/env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { requestJson } from '../../shared/testing/request.ts';
 
 /** The management token's secret. */
 export const SECRET = '5d1f3a60-7c1e-4b52-9d0c-2f7a4e8b1c11';
 
-export interface Host {
-  readonly name: string;
-  readonly address: string;
-}
+const AGENT_SECRET = '7cdfc08f-8bc9-4a7f-90dc-cedfeff00118';
+const SERVERS = 3;
+const CLIENTS = 3;
+/** The leader moves services once per second. */
+const MOVES_OVER_MS = 3000;
 
 export interface Cluster {
+  /** The first server's. */
   readonly url: string;
-  /** Sets the servers' frozen wall clock, for example to `2026-03-12T02:47:00Z`. */
+  readonly gatewayUrl: string;
+  /** Sets the frozen wall clock, for example to `2026-03-12T02:47:00Z`. */
   setTime(time: string): void;
   /** @throws Error with the response body if the request fails */
   put(path: string, body: unknown, token?: string): Promise<unknown>;
   get<T>(path: string): Promise<T>;
-  /** Stops a host's gossip and resolves when the catalog marks it as failed. */
-  fail(host: string): Promise<void>;
+  /** Starts another client agent, and resolves when it has received its share of the floating services. */
+  joinAgent(): Promise<void>;
   stop(): Promise<void>;
 }
 
-function serverId(index: number): string {
-  return `${`${index + 1}`.repeat(8)}-20aa-4c1d-8e2f-0123456789ab`;
-}
-
 /** Starts the cluster and resolves when it is ready. Must run in a private network namespace. */
-export async function startCluster(
-  servers: readonly Host[],
-  hosts: readonly Host[],
-  time: string,
-): Promise<Cluster> {
+export async function startCluster(time: string): Promise<Cluster> {
   execFileSync('ip', ['link', 'set', 'lo', 'up']);
   execFileSync('ip', ['route', 'add', 'local', '10.20.0.0/16', 'dev', 'lo']);
   const clockFile = join(tmpdir(), `proconsul-screenshots-${process.pid}.time`);
@@ -53,62 +43,65 @@ export async function startCluster(
     renameSync(`${clockFile}.new`, clockFile);
   };
   setTime(time);
-  const first = servers[0]?.address ?? '';
   const fixture = new LocalCluster({
-    network: (index) => ({ address: servers[index]?.address ?? '' }),
+    network: (index) => ({ address: `10.20.0.${index < SERVERS ? 11 + index : 21 + index - SERVERS}` }),
     env: { NODE_OPTIONS: `--import=${import.meta.resolve('./clock.ts')}`, CLOCK_FILE: clockFile },
     token: SECRET,
   });
-  for (const [i, { name }] of servers.entries())
-    await fixture.agent(name, {
-      server: true,
-      bootstrap_expect: servers.length,
-      node_id: serverId(i),
-      acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: SECRET } },
-      ui_config: { enabled: true },
+  const addAgent = (name: string, server: boolean, token = SECRET) =>
+    fixture.agent(name, {
+      ...(server && { server, bootstrap_expect: SERVERS, ui_config: { enabled: true } }),
+      node_id: `${String(fixture.agents.length + 1).repeat(8)}-20aa-4c1d-8e2f-0123456789ab`,
+      acl: {
+        enabled: true,
+        default_policy: 'deny',
+        tokens: { agent: token, ...(server && { initial_management: SECRET }) },
+      },
       // Prevent leader changes on a busy machine.
       performance: { raft_multiplier: 10 },
     });
-  const pools = new Map(
-    hosts.map(({ name, address }, i) => {
-      const id = `${String(i + 10).repeat(4)}-51bb-4d2e-9f30-0123456789ab`;
-      const tags = { role: 'node', dc: 'dc1', id, build: '1.16.4:', [VERSION_TAG]: PRODUCT_VERSION };
-      const options = { bindAddress: address, bindPort: 8301, tags, timers: LAN_TIMERS };
-      return [name, testPool(testConfig(name, options), realEnv).pool];
-    }),
-  );
-  const url = `http://${first}:8500`;
+  for (let n = 1; n <= SERVERS; n++) await addAgent(`server-${n}`, true);
+  for (let n = 1; n <= CLIENTS; n++) await addAgent(`agent-${n}`, false);
+  const gateway = await fixture.gateway('gateway', { GATEWAY_TOKEN: SECRET });
+  const first = fixture.servers[0] as AgentMember;
+  const { url } = first;
   const cluster: Cluster = {
     url,
+    gatewayUrl: gateway.url,
     setTime,
     put: (path, body, token = SECRET) => requestJson(`${url}/v1/${path}`, { method: 'PUT', token, body }),
     get: (path) => requestJson(`${url}/v1/${path}`, { token: SECRET }),
-    async fail(host) {
-      await pools.get(host)?.shutdown();
+    async joinAgent() {
+      const agent = await addAgent(`agent-${fixture.clients.length + 1}`, false, AGENT_SECRET);
+      agent.start();
+      let last = { count: 0, atMs: 0 };
       await eventually(async () => {
-        const checks = await cluster.get<{ Status: string }[]>(`health/node/${host}`);
-        return checks.some(({ Status }) => Status === 'critical');
-      }, `${host} to be down`);
+        const count = (await cluster.get<unknown[]>(`health/node/${agent.name}`)).length;
+        if (count !== last.count) last = { count, atMs: performance.now() };
+        return count > 1 && performance.now() - last.atMs > MOVES_OVER_MS;
+      }, 'the moves to end');
     },
     async stop() {
-      await Promise.all([...[...pools.values()].map((pool) => pool.shutdown()), fixture.stop()]);
+      await fixture.stop();
       rmSync(clockFile);
     },
   };
   try {
     await fixture.start();
-    for (const pool of pools.values()) {
-      await pool.start();
-      await eventually(() => pool.join([`${first}:8301`], true), 'a server to join');
-    }
-    await eventually(async () => {
-      const nodes = await cluster.get<unknown[]>('catalog/nodes');
-      const health = await cluster.get<{ FailureTolerance: number }>('operator/autopilot/health');
-      return nodes.length === servers.length + hosts.length && health.FailureTolerance > 0;
-    }, 'all nodes to be in the catalog');
     // Make the first server the leader, so that screenshots are reproducible.
-    await fixture.transferLeader(fixture.servers[0] as AgentMember);
+    await fixture.transferLeader(first);
+    // The history names this token as the author of check results.
+    const Policies = [{ Name: 'global-management' }];
+    await cluster.put('acl/token', {
+      AccessorID: '8de0d190-9cda-4b80-a1ed-dfe0f0011229',
+      SecretID: AGENT_SECRET,
+      Description: 'Agents',
+      Policies,
+    });
+    for (const agent of fixture.agents)
+      await fixture.call(agent, 'agent/token/agent', { Token: AGENT_SECRET });
   } catch (error) {
+    fixture.printLogs();
     await cluster.stop();
     throw error;
   }

@@ -3,6 +3,7 @@
 import { useMemo, useState } from 'preact/hooks';
 import { instanceKey, type RegisteredInstance, readOnlyReason } from '../../../shared/apply/registry.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
+import { failureReason } from '../../../shared/output-summary.ts';
 import type { Searchable } from '../filter.ts';
 import { FilteredList } from '../filtered-list.tsx';
 import { pluralize } from '../format.ts';
@@ -263,7 +264,7 @@ function State({ instance, by }: { instance: RegisteredInstance; by: string | un
     return <span class="quiet">{stateName(stateOf(instance))}</span>;
   return (
     <span title={[FailingOutput, maintenance].filter(Boolean).join('\n')}>
-      {FailingOutput !== undefined && <span class="mono">{FailingOutput} </span>}
+      {FailingOutput !== undefined && <span class="mono">{failureReason(FailingOutput)} </span>}
       {maintenance !== '' && <StatusBadge status="maintenance">{maintenance}</StatusBadge>}
     </span>
   );

@@ -2,7 +2,7 @@
 
 import { useMemo } from 'preact/hooks';
 import type { AgentProduct } from '../../../shared/model/instance-state.ts';
-import { outputSummary } from '../../../shared/output-summary.ts';
+import { failureReason } from '../../../shared/output-summary.ts';
 import { parseJson } from '../api.ts';
 import { Copy } from '../copy.tsx';
 import { FilteredList } from '../filtered-list.tsx';
@@ -104,6 +104,10 @@ function Failing({ checks: [worst], failing }: NodeRow) {
   if (worst?.state === 'maintenance')
     return <span class="tally maintenance">Maintenance: {worst.notes}</span>;
   if (worst !== undefined && worst.state !== 'passing')
-    return <span class="mono">{outputSummary(worst.output) || worst.name}</span>;
+    return (
+      <span class="mono" title={worst.output}>
+        {failureReason(worst.output) || worst.name}
+      </span>
+    );
   return failing === 0 ? null : <span class="quiet">{pluralize(failing, 'service')}</span>;
 }

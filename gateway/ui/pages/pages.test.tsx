@@ -30,7 +30,7 @@ describe('services', () => {
     await page.respond('/v1/internal/ui/services', [
       summary('a/b'),
       summary('db', 1, { FailingCheck: 'alive' }),
-      summary('web', 3, { FailingCheck: 'HTTP', FailingOutput: 'refused' }),
+      summary('web', 3, { FailingCheck: 'HTTP', FailingOutput: 'dial tcp 10.0.0.1:80: connect: refused' }),
     ]);
     expect(page.text()).toMatch(/critical web 1\/4 refused v1 <b> .*db 3\/4 alive .*passing a\/b 4\/4 v1/);
     expect(page.links()).toEqual(['/ui/dc1/services/web', '/ui/dc1/services/db', '/ui/dc1/services/a%2Fb']);
@@ -51,7 +51,7 @@ describe('services', () => {
     ];
     const instances = [1, 2, 3].map((n) => ({ ID: `db-${n}`, Service: 'db' }));
     await page.respond('/v1/internal/ui/nodes', [{ Node: 'n1', Services: instances, Checks }]);
-    expect(page.text()).toMatch(/critical db 1\/3 1 in maintenance.* disk full/);
+    expect(page.text()).toMatch(/critical db 1\/3 disk full 1 in maintenance/);
   });
 
   test('show their last change if it is in the history', async () => {
@@ -126,13 +126,18 @@ test('overview: services without a healthy instance come first, and are never hi
       CheckID: name,
       ServiceID: name,
       ServiceName: name,
-      Output: name,
+      Status: 'critical',
     })),
   );
-  const shown = () => page.text().match(/[a-z]+(?=\d* \d+ of 24)/g);
-  expect(shown()).toEqual(Array(14).fill('payments'));
-  await page.press('Show 12 more of 15');
-  expect(shown().slice(13, 16)).toEqual(['payments', 'slow', 'api']);
+  await page.respond('/v1/health/state/warning', []);
+  const shown = (selector) =>
+    page.attributes(`${selector} .service`, 'href').map((link) => /(\w+?)\d*$/.exec(link)[1]);
+  const down = Array(14).fill('payments');
+  expect(shown('.failing')).toEqual([...down, 'slow', ...Array(13).fill('api')]);
+  expect(page.attributes('.failing .down', 'href')).toHaveLength(14);
+  expect(shown('.causes')).toEqual(down);
+  await page.press('Show 6 more of 15');
+  expect(shown('.causes')).toEqual([...down, ...Array(6).fill('api')]);
 });
 
 test('overview: groups failures by cause, largest impact first, with check output', async () => {
@@ -143,6 +148,7 @@ test('overview: groups failures by cause, largest impact first, with check outpu
     Name: service === '' ? 'Serf Health Status' : 'alive',
     ServiceID: service === '' ? '' : `${service}-1`,
     ServiceName: service,
+    Status: 'critical',
     Output: output,
   });
   const service = (Name: string, Nodes: string[], InstancesCritical: number) => ({
@@ -173,15 +179,18 @@ test('overview: groups failures by cause, largest impact first, with check outpu
     check('n3', 'ledger', 'connection to postgres refused'),
     check('n2', 'mail', ''),
   ]);
-  expect(page.text()).toContain('2 servers · leader s2 · failure tolerance 1 · 1 healthy · 6 failing');
+  await page.respond('/v1/health/state/warning', [{ ...check('n2', 'fine', 'slow'), Status: 'warning' }]);
+  expect(page.text()).toContain(
+    '2 servers · leader s2 · failure tolerance 1 3 services down 3 services degraded 6 instances failing',
+  );
   expect(page.text()).toMatch(
-    /n1 is down: 3 services Agent not live or unreachable .*mail 0 of 1 healthy alive .*2 services with the same failure: payments 1\/3 , ledger 1\/2 connection to postgres refused$/,
+    /n1 is down .*3 instances cache down, 0 of 1 db down, 0 of 1 web 1 of 2 .*alive 1 instance mail down, 0 of 1 .*postgres refused .*2 instances payments 1 of 3 ledger 1 of 2 ! warning slow 1 instance fine/,
   );
   await page.respond('/v1/history', [
     { Time: minutesAgo(3), Node: 'n3', Service: 'payments', CheckID: 'payments-alive' },
     { Time: minutesAgo(18), Node: 'n3', Service: 'ledger', CheckID: 'ledger-alive' },
   ]);
-  expect(page.text()).toMatch(/postgres refused since [\d: APM]+\( 18 min \)/);
+  expect(page.text()).toMatch(/at line 3 since [\d: APM]+\( 18 min \)/);
   expect(page.text()).toMatch(/alive since before [\d: APM]+/);
   const registered = [
     {
@@ -207,7 +216,7 @@ test('overview: groups failures by cause, largest impact first, with check outpu
   });
   const busy = Array.from({ length: 20 }, (_, i) => [changed('lock'), changed('lock', 30 + i)]).flat();
   await page.respond('/v1/history', [...busy, changed('limits'), changed('limits'), ...registered]);
-  expect(page.text()).toMatch(/Change By [\d:]+ limits changed [\d:]+ mail-1 registered/);
+  expect(page.text()).toMatch(/All changes [\d:]+ limits changed [\d:]+ mail-1 registered/);
   expect(page.text()).not.toContain('will lose quorum');
   await page.respond('/v1/operator/autopilot/health', { FailureTolerance: 0 });
   expect(page.text()).toContain('another server failure will lose quorum');
@@ -219,6 +228,7 @@ test('overview: groups failures by cause, largest impact first, with check outpu
   await page.respond('/v1/internal/proconsul/pool', pool(true));
   expect(page.text()).toMatch(/warning n2 is not responding: 5 services .*n1 is down/);
   await page.respond('/v1/health/state/critical', []);
+  await page.respond('/v1/health/state/warning', []);
   expect(page.text()).toMatch(/n2 is not responding: 5 services .*n1 is not responding: 3 services/);
   await page.respond('/v1/internal/proconsul/pool', []);
   expect(page.text()).toContain('No check is critical.');
@@ -291,9 +301,7 @@ test('service: outputs of checks with the same name have unique labels', async (
   const instance = (Node: string, ID: string) => ({
     Node: { Node, Address: '10.0.0.1' },
     Service: { ID, Service: 'web' },
-    Checks: [
-      { Node, CheckID: `of-${ID}`, Name: 'HTTP', ServiceID: ID, Status: 'critical', Output: 'refused' },
-    ],
+    Checks: [{ Node, CheckID: `of-${ID}`, Name: 'HTTP', ServiceID: ID, Status: 'critical', Output: 'a\nb' }],
   });
   const instances = [instance('n1', 'a'), instance('n1', 'b'), instance('n2', 'a')];
   await page.respond('/v1/health/service/web', instances);
@@ -345,11 +353,35 @@ test('overview: maintenance keeps its author after a move, and hides no failure 
     { Node: 'n3', CheckID: '_node_maintenance', Notes: 'kernel' },
     { Node: 'n3', CheckID: 'up', ServiceID: 'db-2', ServiceName: 'db', Output: 'disk full' },
   ]);
+  await page.respond('/v1/health/state/warning', []);
   const started = { ...moved, Kind: 'health', Service: 'db', To: 'critical' };
   await page.respond('/v1/history', [
     { ...started, Time: minutesAgo(1) },
     { ...started, Time: minutesAgo(7), Node: 'n1', By: 'Night shift' },
   ]);
-  expect(page.text()).toMatch(/critical db 0 of 2 healthy disk full .*Maintenance .*n3 node: kernel/);
+  expect(page.text()).toMatch(/critical disk full .*db down, 0 of 2 .*Maintenance .*n3 node: kernel/);
   expect(page.text()).toMatch(/db 1 instance: new disks started by Night shift, since [\d:]+ \( 7 min \)/);
+});
+
+test('overview: a move keeps the onset of a failure', async () => {
+  const page = await showPage(<Overview />);
+  await page.respond('/v1/internal/ui/services', [
+    { Name: 'db', InstanceCount: 1, InstanceStates: { critical: 1 } },
+  ]);
+  const check = { Node: 'n2', CheckID: 'up', ServiceID: 'db-1' };
+  await page.respond('/v1/health/state/critical', [{ ...check, ServiceName: 'db', Output: 'disk full' }]);
+  await page.respond('/v1/health/state/warning', []);
+  await page.respond('/v1/history', [
+    {
+      Time: minutesAgo(1),
+      Kind: 'service',
+      Service: 'db',
+      ServiceID: 'db-1',
+      Node: 'n2',
+      From: 'n1',
+      To: 'n2',
+    },
+    { ...check, Time: minutesAgo(7), Kind: 'health', Service: 'db', Node: 'n1', To: 'critical' },
+  ]);
+  expect(page.text()).toMatch(/disk full since [\d:]+ \( 7 min \)/);
 });

@@ -1,6 +1,8 @@
 /** All services, worst first. */
 
 import { useMemo } from 'preact/hooks';
+import { failureReason } from '../../../shared/output-summary.ts';
+import { isDown, worstServiceFirst } from '../causes.ts';
 import { FilteredList } from '../filtered-list.tsx';
 import { byUrgency } from '../health.ts';
 import { useHealthChanges } from '../health-changes.ts';
@@ -20,13 +22,14 @@ export function Services() {
     {
       title: 'Service',
       width: '26%',
-      cell: ({ name, kind, state }) => (
+      cell: (service) => (
         <>
-          <StatusIcon status={state} />
-          <a href={href('services', name)} title={name}>
-            {name}
+          <StatusIcon status={service.state} />
+          <a href={href('services', service.name)} title={service.name}>
+            {service.name}
           </a>
-          {kind !== '' && <span class="kind">{kind}</span>}
+          {isDown(service) && <span class="kind down">down</span>}
+          {service.kind !== '' && <span class="kind">{service.kind}</span>}
         </>
       ),
     },
@@ -40,10 +43,10 @@ export function Services() {
       class: 'below',
       cell: (service) => (
         <>
-          <OtherStates {...service} />
           <span class="mono" title={`${service.check}: ${service.output}`}>
-            {service.output || service.check}
-          </span>
+            {failureReason(service.output) || service.check}
+          </span>{' '}
+          <OtherStates {...service} />
         </>
       ),
     },
@@ -67,7 +70,7 @@ export function Services() {
           rows.length > 0 && (
             <FilteredList
               items={sorted}
-              search={({ name, tags, nodes }) => ({ name: [name], tag: tags, node: nodes })}
+              search={searchable}
               status={({ state, inMaintenance }) => ({ state, isInMaintenance: inMaintenance > 0 })}
               noun={['service', 'services']}
             >
@@ -83,7 +86,12 @@ export function Services() {
   );
 }
 
-/** Sorts by state, then by the fraction of healthy instances. Ties keep their order by name. */
+function searchable(service: ServiceRow) {
+  const health = service.state === 'critical' ? [isDown(service) ? 'down' : 'degraded'] : [];
+  return { name: [service.name], tag: service.tags, node: service.nodes, health };
+}
+
+/** Ties keep their order by name. */
 function worstFirst(a: ServiceRow, b: ServiceRow): number {
-  return byUrgency(a, b) || a.healthy / a.instances - b.healthy / b.instances;
+  return byUrgency(a, b) || worstServiceFirst(a, b);
 }

@@ -62,3 +62,22 @@ test('a failing service shows related changes that preceded the failure', async 
   expect(page.text()).toContain('config/web/db');
   expect(page.text()).not.toContain('jobs/7');
 });
+
+test('the timeline shows reasons first, new checks as pending, and many moves as one row', async () => {
+  const page = await showPage(<Timeline />);
+  const Detail = 'HTTP GET http://10.0.0.1/health: 503 Service Unavailable Output: disk full';
+  const move = { Time, Kind: 'service', Action: 'changed', Service: 'web', Node: 'n2', From: 'n1', To: 'n2' };
+  const moves = [1, 2, 3, 4, 5].map((n) => ({ ...move, Index: 1, ServiceID: `web-${n}` }));
+  await page.respond('/v1/history', [
+    { ...failed, Detail },
+    { ...failed, Index: 8, From: undefined, To: 'pending', Detail: '' },
+    ...moves,
+  ]);
+  expect(page.text()).toMatch(
+    /→ critical 503: disk full .*pending web-1 → pending .*5 instances moved to n2$/,
+  );
+  expect(page.attributes('span[title]', 'title')).toContain(Detail);
+  await page.press('Services');
+  await page.respond('/v1/history', moves);
+  expect(page.text()).toContain('web-5 moved n1 → n2');
+});

@@ -1,10 +1,11 @@
 /** The timeline of recent changes and their authors. The query is stored in the URL. */
 
+import { isMoveEntry } from '../../../shared/history-description.ts';
 import type { HistoryEntry, HistoryKind } from '../../../shared/model/history.ts';
 import { Changes } from '../changes.tsx';
 import { FilteredList } from '../filtered-list.tsx';
 import { numbers } from '../format.ts';
-import { readChanges } from '../history.ts';
+import { groupBulkWrites, readChanges } from '../history.ts';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
 import { useLive, useScope } from '../scope.ts';
 
@@ -44,7 +45,21 @@ export function Timeline() {
             <>
               {entries.length === LIMIT && <More entries={entries} />}
               <FilteredList items={entries} search={searched} noun={['change', 'changes']}>
-                {(found) => <Changes caption="Changes" items={found} />}
+                {(found) => (
+                  <Changes
+                    caption="Changes"
+                    // A combined row links to its kind, which lists each move.
+                    items={
+                      kind
+                        ? found
+                        : groupBulkWrites(
+                            found,
+                            entries.length === LIMIT ? entries.at(-1) : undefined,
+                            isMoveEntry,
+                          )
+                    }
+                  />
+                )}
               </FilteredList>
             </>
           )
