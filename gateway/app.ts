@@ -11,10 +11,11 @@ import { errorHandler } from './middleware/error-handler.ts';
 import { rateLimit } from './middleware/rate-limit.ts';
 import { tracing } from './middleware/tracing.ts';
 import { requireToken, validateAgentToken } from './middleware/validate-token.ts';
+import { prometheusRoute, watchRoute } from './routes/counted.ts';
 import { dnsOverHttps } from './routes/dns/route.ts';
 import { metrics, ready } from './routes/health.ts';
 import { openApiText } from './routes/openapi.ts';
-import { proxy, route } from './routes/proxy.ts';
+import { proxy } from './routes/proxy.ts';
 import { uiRoutes } from './routes/ui.ts';
 import type { Services } from './services.ts';
 
@@ -42,9 +43,14 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
 
   app.all('/dns-query', dnsOverHttps(services.resolvers, services));
   app.all('/resolve', dnsOverHttps(services.resolvers, services));
-  app.all('/v1/watch', agentCors(services), requireToken(services.tokens), route(services.watch));
-  app.all('/v1/prometheus/sd', agentCors(services), route(services.prometheusTargets));
-  app.all('/v1/prometheus/health', agentCors(services), route(services.prometheusHealth));
+  app.all(
+    '/v1/watch',
+    agentCors(services),
+    requireToken(services.tokens),
+    watchRoute(services.watch, services),
+  );
+  app.all('/v1/prometheus/sd', agentCors(services), prometheusRoute(services.prometheusTargets, services));
+  app.all('/v1/prometheus/health', agentCors(services), prometheusRoute(services.prometheusHealth, services));
   app.use('/v1/agent/*', validateAgentToken(services.tokens));
   app.get('/v1/agent/service/hold/*', services.holds.route);
   app.all('*', proxy(services));

@@ -1,5 +1,6 @@
 /** The gateway's composition root: the long-lived objects that middleware and routes use. */
 
+import type { Timer } from '../shared/env.ts';
 import { MAX_BATCH_READS } from '../shared/model/read-batch.ts';
 import type { MetricFamily } from '../shared/telemetry-export.ts';
 import type { UiFiles } from '../shared/ui-bundle.ts';
@@ -20,6 +21,7 @@ import { createOwnerLookup } from './routes/virtual-agent/owner-lookup.ts';
 import { detectSilentAgents } from './routes/virtual-agent/silent-agents.ts';
 import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
 import { type Changes, createChanges } from './routes/watch/changes.ts';
+import { reportConsumers } from './telemetry/consumers.ts';
 import { metricFamilies } from './telemetry/metrics.ts';
 import type { Upstream } from './upstream/attempt.ts';
 import { withinInvocationLimit } from './upstream/connection-limits.ts';
@@ -43,7 +45,7 @@ export interface Runtime extends UpstreamOptions {
   readonly ui?: UiFiles | undefined;
 }
 
-export interface Services extends Runtime, Upstream, Layers {
+export interface Services extends Omit<Runtime, 'name'>, Upstream, Layers {
   /** Requests in progress, including open streams other than held requests. */
   readonly inFlight: Gauge;
   /** Undefined if nothing is limited. HTTP and DNS draw on the same limits. */
@@ -56,6 +58,8 @@ export interface Services extends Runtime, Upstream, Layers {
   readonly prometheusHealth: PrometheusRoute;
   readonly resolvers: DnsResolvers;
   metrics(): readonly MetricFamily[];
+  /** Starts the background work, which Workers cannot do. */
+  start(): void;
   /** Fails readiness, completes blocking queries, ends streams and closes each connection after its next response. */
   drain(): void;
   isDraining(): boolean;
@@ -76,6 +80,7 @@ export function createServices(runtime: Runtime): Services {
   const inFlight = createGauge(upstream);
   const agents = { sendTo: sendingTo(live), virtualAgent: virtualAgentOf(live, upstream, layers) };
   const holds = createHolds({ ...upstream, ...agents, logger: runtime.logger });
+  let reports: Timer | undefined;
   let isDraining = false;
   const drain = () => {
     isDraining = true;
@@ -113,11 +118,16 @@ export function createServices(runtime: Runtime): Services {
         runtime.redis,
         clock.monotonicMs(),
       ),
+    start: () => {
+      upstream.poller.start();
+      reports ??= upstream.lookups && reportConsumers(upstream.lookups, live, upstream, runtime.logger);
+    },
     drain,
     isDraining: () => isDraining,
     stop: async () => {
       drain();
       upstream.poller.stop();
+      reports?.cancel();
       await Promise.all([
         runtime.transport.close(),
         runtime.sharedState.close(),

@@ -38,6 +38,8 @@ const OBSTACLES: { readonly [Key in keyof GatewaySettings]?: Obstacle } = {
   maxBlockingQueries: needsSharedWork,
   coalesce: needsSharedWork,
   maxViews: needsSharedWork,
+  consumerReportIntervalMs: (_, deployment) =>
+    deployment.startsWith('worker') && 'on Workers, the agents count the lookups that reach them',
   drainMs: (_, deployment) => deployment === 'worker' && 'the platform stops a Worker',
   dnsToken: needsDnsListener,
   dnsRecursors: needsDnsListener,

@@ -3,6 +3,7 @@
 import { parseServerAddress } from '../shared/dns/addresses.ts';
 import type { DnsSettings } from '../shared/dns/config.ts';
 import { type LogLevel, parseLogLevel } from '../shared/log.ts';
+import { REPORT_INTERVAL_MS } from '../shared/model/consumers.ts';
 import { otlpEndpoint } from '../shared/otlp-endpoint.ts';
 import { type AddressBlocks, parseBlocks } from './http/caller.ts';
 import {
@@ -11,6 +12,7 @@ import {
   integer,
   listOf,
   matching,
+  orZero,
   type Parse,
   parseDnsConfig,
   parseDomain,
@@ -131,6 +133,11 @@ const SETTINGS = {
     help: 'Interval between refreshes of pool membership and leadership. A failure triggers an immediate refresh.',
     type: duration(50, 60_000),
     default: '1s',
+  }),
+  consumerReportIntervalMs: setting('GATEWAY_CONSUMER_REPORT_INTERVAL', {
+    help: 'How often the gateway reports the lookups that it has counted, for `proconsul consumers`; 0 turns counting off.',
+    type: orZero(duration(REPORT_INTERVAL_MS.min, REPORT_INTERVAL_MS.max)),
+    default: '30s',
   }),
   retryDeadlineMs: setting('GATEWAY_RETRY_DEADLINE', {
     help: 'How long a request is retried. An election in Consul can take up to 20s.',

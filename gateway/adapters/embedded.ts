@@ -35,7 +35,7 @@ export function embedGateway(
   const services = createServices(runtime);
   const app = mountable(createApp(services, { mayBeMounted: true }));
   app.onError(errorHandler(services.logger));
-  if (runtime.isLongRunning) services.poller.start();
+  if (runtime.isLongRunning) services.start();
   let closing: Promise<void> | undefined;
   return {
     app,

@@ -24,6 +24,7 @@ const RETRY_FOR_MS = 7000;
 
 export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: Logger): DnsResolvers {
   const { dnsRecursors, token: ownToken } = upstream.settings;
+  const { lookups } = upstream;
   const config = dnsConfigOf(upstream.settings);
   const warning = missingLocalityWarning(config, '-locality-zone or -locality-region');
   if (warning !== undefined) log.warn(warning);
@@ -37,7 +38,15 @@ export function createDnsResolvers(dispatch: Dispatch, upstream: Upstream, log: 
     createResolver(
       { ...config, datacenter: datacenter || config.datacenter, recursors: recursor ? dnsRecursors : [] },
       createHttpLookups({ read, token, maxCached: MAX_CACHED_LOOKUPS, staleness: config }),
-      { env: upstream, log, recursor },
+      {
+        env: upstream,
+        log,
+        recursor,
+        onLookup:
+          lookups &&
+          ((subject, address, transport) =>
+            lookups.count(subject, { protocol: transport === 'https' ? 'doh' : 'dns', address, token })),
+      },
     );
   const cached = (token: string, recursor: Recursor | undefined): DnsResolver => {
     // A resolver may hold pending lookups, which another request cannot await on Workers.

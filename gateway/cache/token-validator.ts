@@ -266,7 +266,7 @@ function unchangedSince(previous: Validation | undefined, epoch: PermissionEpoch
   return epoch === previous.epoch ? previous.unchangedSinceMs : previous.sentMs + REVALIDATE_MS;
 }
 
-async function readToken(dispatch: Dispatch, token: string): Promise<UpstreamResponse> {
+export async function readToken(dispatch: Dispatch, token: string): Promise<UpstreamResponse> {
   const response = await dispatch({
     ...internalRead(SELF, credentials(token)),
     ...TIMEOUT,

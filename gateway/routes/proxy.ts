@@ -6,6 +6,7 @@ import { exchangeOf, executionContextOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { CLIENT_ADDRESS_HEADER, requestHeaders } from '../http/headers.ts';
 import { type HeaderList, headerOf, textResponse, type UpstreamResponse } from '../http/message.ts';
+import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, kindOf, type PoolRequest } from '../upstream/request.ts';
 import type { SendToAgent } from './virtual-agent/agents.ts';
@@ -23,7 +24,7 @@ interface Dependencies extends AgentCallDependencies {
 type ClientRequest = Pick<Exchange, 'method' | 'target' | 'headers' | 'clientAddress' | 'body' | 'gone'>;
 
 export function proxy(services: Dependencies): Handler {
-  const { cached, isLongRunning, settings } = services;
+  const { cached, isLongRunning, lookups, settings } = services;
   const toPoolRequest = poolRequests(settings.trustedProxies);
   return (c) => {
     const exchange = exchangeOf(c);
@@ -31,6 +32,15 @@ export function proxy(services: Dependencies): Handler {
     const pending = request.kind.isAgentCall
       ? callAgent(services, request, headerOf(exchange.headers, NODE_HEADER))
       : cached(request);
+    const { subject, blocking } = request.kind;
+    const client = lookups && subject && clientOf(exchange, 'http', settings.trustedProxies);
+    if (lookups !== undefined && subject !== undefined && client !== undefined) {
+      if (blocking === undefined) lookups.count(subject, client);
+      else {
+        const end = lookups.watch(subject, client);
+        pending.then(end, end);
+      }
+    }
     // Lets a write finish on Workers after its client has disconnected.
     if (!isLongRunning && !request.kind.isRead)
       executionContextOf(c)?.waitUntil(Promise.allSettled([pending]));
@@ -42,14 +52,6 @@ export function proxy(services: Dependencies): Handler {
 export function agentCalls(services: AgentCallDependencies): Dispatch<ClientRequest> {
   const toPoolRequest = poolRequests(services.settings.trustedProxies);
   return (request) => callAgent(services, toPoolRequest(request), headerOf(request.headers, NODE_HEADER));
-}
-
-/** Wraps a function that returns an upstream response as a route handler. */
-export function route(serve: (exchange: Exchange) => Promise<UpstreamResponse>): Handler {
-  return async (c) => {
-    const exchange = exchangeOf(c);
-    return respond(exchange, await serve(exchange));
-  };
 }
 
 function poolRequests(trustedProxies: AddressBlocks): (exchange: ClientRequest) => PoolRequest {

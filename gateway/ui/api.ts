@@ -1,6 +1,7 @@
 /** The UI's calls through the client's transport, and user-facing explanations of its errors. */
 
 import { exchange, type Query, RequestError } from '../../shared/client/transport.ts';
+import { UNCOUNTED } from '../../shared/consumers/header.ts';
 import type { Clock } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 
@@ -34,6 +35,7 @@ export interface ApiRequest {
   /** Absolute and percent-encoded: `/v1/kv/a%20b`. */
   readonly path: string;
   readonly query?: Query;
+  readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array<ArrayBuffer>;
   readonly signal?: AbortSignal;
   /** Polling interval for endpoints without blocking queries. Default: 10 s. */
@@ -81,7 +83,14 @@ export function createApi(token: () => string, clock: Clock, prefix = ''): CallA
       return await exchange(
         { fetch: fetchUncached, token: secret, clock, timeoutMs, datacenter: undefined },
         prefix,
-        { ...input, method, accept: [404, acceptedStatus], options: { signal } },
+        // Looking at a service does not make the browser its consumer.
+        {
+          ...input,
+          headers: { ...input.headers, ...UNCOUNTED },
+          method,
+          accept: [404, acceptedStatus],
+          options: { signal },
+        },
         read,
       );
     } catch (error) {

@@ -1,5 +1,6 @@
 /** A single upstream attempt, with load accounting and health tracking for its agent. */
 
+import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import type { TokenBucket } from '../../shared/token-bucket.ts';
 import type { Counters } from '../counters.ts';
@@ -28,6 +29,10 @@ export interface Upstream extends Env {
    */
   readonly budget: TokenBucket;
   readonly counters: Counters;
+  /** Undefined if lookups are not counted, as on Workers. */
+  readonly lookups: LookupCounter | undefined;
+  /** Identifies this process to the leader. */
+  readonly name: string;
   /**
    * False on Workers, where a request's promises, timers and I/O end with it. State that requests share there holds
    * only plain values, and none that a request has to release.

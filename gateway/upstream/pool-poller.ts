@@ -3,6 +3,7 @@
  * other agents are polled too, because they learn of its replacement first.
  */
 
+import { IGNORED, LOOKUP_HEADER } from '../../shared/consumers/header.ts';
 import { type Clock, type Random, randomUuid, repeat, type Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { credentials, type HeaderList, NO_BODY } from '../http/message.ts';
@@ -81,6 +82,9 @@ const FIRST_LISTING_MS = 10_000;
 /** Minimum interval between refreshes. */
 const MIN_SPACING_MS = 20;
 
+/** Without it, an agent would take a request for the pool as the poll of an old gateway. */
+const NOT_A_POLL = [LOOKUP_HEADER, IGNORED];
+
 const HIDDEN =
   'the gateway lacks permission to list the pool: set GATEWAY_TOKEN to a token with node_prefix "" read';
 
@@ -106,7 +110,12 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     presence: given.isLongRunning
       ? new Presence(given.name ?? randomUuid(given.random), given.pollMs)
       : undefined,
-    restrict: restrictToConfigured(given.seeds, getter(given), fanOutWidth(given.transport), given.clock),
+    restrict: restrictToConfigured(
+      given.seeds,
+      getter(given, NOT_A_POLL),
+      fanOutWidth(given.transport),
+      given.clock,
+    ),
     outage: createOutageDetector({ ...given, saved, get: getter(given) }),
   };
   const { pool, transport, clock, random, logger, outage, presence } = options;

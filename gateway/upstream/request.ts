@@ -1,9 +1,10 @@
 /** Classifies upstream requests for routing, retries and caching. */
 
 import { Cancellation } from '../../shared/cancellation.ts';
+import { nameIn, type Subject } from '../../shared/consumers/lookup.ts';
 import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
-import type { Idempotency } from '../../shared/model/api/operation.ts';
+import type { Idempotency, Operation } from '../../shared/model/api/operation.ts';
 import { findOperation } from '../http/find-operation.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { queryValue, splitTarget, withoutQuery, withQuery } from '../http/target.ts';
@@ -63,6 +64,8 @@ export interface RequestKind {
   readonly maxStaleMs: number | undefined;
   /** Whether the path is under `/v1/agent/`, which serves agent-local state. */
   readonly isAgentCall: boolean;
+  /** From the operation table: what the request looks up, if it makes its client a consumer. */
+  readonly subject: Subject | undefined;
 }
 
 /**
@@ -162,7 +165,15 @@ function newKindOf(method: string, target: string): RequestKind {
     isShareable: isSameForAllCallers && !isAgentCall,
     maxStaleMs: isSameForAllCallers ? staleMs : undefined,
     isAgentCall,
+    subject: operation && subjectOf(operation, path, query),
   };
+}
+
+function subjectOf(operation: Operation, path: string, query: string): Subject | undefined {
+  const kind = operation.looksUp;
+  const name = kind && nameIn(operation, path);
+  if (kind === undefined || !name) return undefined;
+  return { kind, name, datacenter: queryValue(query, 'datacenter') || queryValue(query, 'dc') || '' };
 }
 
 const UNSHARED = {
@@ -172,6 +183,7 @@ const UNSHARED = {
   isShareable: false,
   maxStaleMs: undefined,
   isAgentCall: false,
+  subject: undefined,
 } as const;
 
 function readPreference(path: string, query: string, isStale: boolean, isBlocking: boolean): Preference {

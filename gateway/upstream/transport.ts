@@ -1,7 +1,8 @@
 /** The transport interface: sends one request to one agent, without routing or retries. */
 
+import { IGNORED, LOOKUP_HEADER } from '../../shared/consumers/header.ts';
 import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
-import type { HeaderList, RequestBody, UpstreamResponse } from '../http/message.ts';
+import { type HeaderList, headerOf, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 
 export interface UpstreamRequest {
   readonly method: string;
@@ -54,9 +55,17 @@ export function isOverLimit(error: unknown): boolean {
 /** A request that an agent, including Consul, serves without a token or a server. */
 export const PING = { method: 'OPTIONS', target: '/v1/status/leader' } as const;
 
-/** Returns the request's headers, including its request ID. */
-export function allHeaders({ headers, requestId }: UpstreamRequest): HeaderList {
-  return requestId === undefined ? headers : [...headers, REQUEST_ID_HEADER, requestId];
+/** The headers over plain HTTP, where an agent cannot tell a gateway by its connection. */
+export function allHeaders(request: UpstreamRequest): HeaderList {
+  const headers = withLookupMark(request, IGNORED);
+  return request.requestId === undefined ? headers : [...headers, REQUEST_ID_HEADER, request.requestId];
+}
+
+/** Tells the agent whether to count a read, unless an earlier sender has. */
+export function withLookupMark({ method, headers }: UpstreamRequest, mark: string): HeaderList {
+  return method !== 'GET' || headerOf(headers, LOOKUP_HEADER) !== undefined
+    ? headers
+    : [...headers, LOOKUP_HEADER, mark];
 }
 
 export interface Transport {

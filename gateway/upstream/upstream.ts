@@ -1,6 +1,8 @@
 /** Creates the state that all upstream requests share: the pool, its poller, the counters and the retry budget. */
 
-import type { Env, Timer } from '../../shared/env.ts';
+import { RELAYED } from '../../shared/consumers/header.ts';
+import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
+import { type Env, randomUuid, type Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { TokenBucket } from '../../shared/token-bucket.ts';
 import { createCounters } from '../counters.ts';
@@ -10,6 +12,7 @@ import { startLeaderProbes } from './leader-contact.ts';
 import { NodePool } from './node-pool.ts';
 import { createPoolPoller, getter } from './pool-poller.ts';
 import type { PoolStore } from './saved-pool.ts';
+import { type Transport, withLookupMark } from './transport.ts';
 
 export interface UpstreamOptions extends Pick<Upstream, 'settings' | 'transport' | 'isLongRunning'> {
   readonly env: Env;
@@ -24,14 +27,17 @@ const RETRY_BUDGET = { burst: 500, perSecond: 50 };
 
 export function createUpstream({
   settings,
-  transport,
+  transport: given,
   isLongRunning,
   env,
   logger,
-  name,
+  name: givenName,
   durableState: store,
 }: UpstreamOptions): Upstream {
   const { nodes: seeds, discovery, pollMs, token, maxBlockingQueries } = settings;
+  const transport = isLongRunning ? given : relaying(given);
+  // Workers provide no randomness in the global scope, and need no name.
+  const name = givenName ?? (isLongRunning ? randomUuid(env.random) : '');
   const common = { ...env, transport, isLongRunning, pool: new NodePool(seeds, env.random) };
   const log = logger.named('pool');
   const poller = createPoolPoller({ ...common, seeds, discovery, pollMs, token, name, store, logger: log });
@@ -51,8 +57,19 @@ export function createUpstream({
         probes?.cancel();
       },
     },
+    name,
     counters: createCounters(),
+    lookups:
+      isLongRunning && settings.consumerReportIntervalMs > 0 ? new LookupCounter(env.clock) : undefined,
     latencies: new RecentLatencies(),
     budget: new TokenBucket(RETRY_BUDGET),
+  };
+}
+
+/** On Workers nothing outlives a request to send a report, so the agents count the lookups that reach them. */
+function relaying(transport: Transport): Transport {
+  return {
+    ...transport,
+    send: (url, request) => transport.send(url, { ...request, headers: withLookupMark(request, RELAYED) }),
   };
 }

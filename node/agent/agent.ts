@@ -1,5 +1,6 @@
 /** The composition root: one agent, server or client, built from its configuration. */
 
+import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import { type Env, until } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -21,6 +22,7 @@ import {
 } from './agent-metrics.ts';
 import { createAutoEncrypt, trustAutoEncryptRoots } from './auto-encrypt.ts';
 import { watchExpiry } from './certificate-expiry.ts';
+import { reportConsumers } from './consumer-reports.ts';
 import { type Core, createClientCore, createServerCore } from './core.ts';
 import { ensureDataDir, startFailure } from './data-dir.ts';
 import { DataDirInUseError, type DataDirLock, lockDataDir } from './data-dir-lock.ts';
@@ -171,9 +173,20 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         count: Math.min(MAX_DNS_THREADS, threads),
         cacheValidity,
       };
-      dns = await startAgentDns(config, core.backend, () => tokens.dns, env, metrics, log, dnsThreads);
+      const lookups = config.consumerReportIntervalMs > 0 ? new LookupCounter(env.clock) : undefined;
+      if (lookups !== undefined) stops.push(reportConsumers(lookups, options, core, tokens).cancel);
+      dns = await startAgentDns(
+        config,
+        core.backend,
+        () => tokens.dns,
+        env,
+        metrics,
+        log,
+        dnsThreads,
+        lookups,
+      );
       audit = await openAuditLog(config.audit, env.clock, log.named('audit'), metrics);
-      http = await startHttp(options, core, tokens, api, metrics, tls, audit, cacheValidity);
+      http = await startHttp(options, core, tokens, api, metrics, tls, audit, cacheValidity, lookups);
       log.info('started state syncer');
       if (config.docker.enabled) {
         const { startDockerRegistration } = await import('./sources/docker/docker.ts');

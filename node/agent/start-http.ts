@@ -1,6 +1,7 @@
 /** Starts an agent's HTTP listeners and worker threads from its configuration. */
 
 import { availableParallelism } from 'node:os';
+import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { otlpEndpoint } from '../../shared/otlp-endpoint.ts';
@@ -25,6 +26,7 @@ export async function startHttp(
   tls: AgentTls,
   audit: AuditLog | undefined,
   cacheValidity: CacheValidity | undefined,
+  lookups: LookupCounter | undefined,
 ): Promise<HttpServer | undefined> {
   const listen = listenAddresses(config);
   if (listen.length === 0) return undefined;
@@ -42,6 +44,7 @@ export async function startHttp(
       agent: api,
       env,
       metrics,
+      lookups,
       audit: audit?.write,
       log: log.named('http'),
     },

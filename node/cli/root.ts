@@ -16,6 +16,7 @@ export const rootCommand: CommandGroup = {
     connect: async () => ({ command: (await import('./commands/mesh.ts')).connect }),
     completion: () => import('./completion.ts'),
     config: () => import('./commands/config.ts'),
+    consumers: () => import('./commands/consumers.ts'),
     debug: () => import('./commands/debug.ts'),
     diff: () => import('./commands/migration/diff.ts'),
     doctor: () => import('./commands/doctor/doctor.ts'),

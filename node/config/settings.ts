@@ -10,6 +10,7 @@ import { parseServerAddress } from '../../shared/dns/addresses.ts';
 import { DNS_SETTINGS } from '../../shared/dns/config.ts';
 import { metadataProblem } from '../../shared/metadata.ts';
 import { AutopilotSettings, DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
+import { REPORT_INTERVAL_MS } from '../../shared/model/consumers.ts';
 import { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';
 import { isTree, type Leaf, leavesOf } from '../../shared/model/read-tree.ts';
 import { anything, struct, transformed, unused } from '../../shared/model/schema.ts';
@@ -330,6 +331,16 @@ export const SETTINGS = struct('', {
       default: 8 * 1024 * 1024,
       min: 0,
     },
+  ),
+  consumerReportIntervalMs: checked(
+    durationMs(
+      'How often the agent reports the lookups that it has counted, for `proconsul consumers`: from 1s to 5m. 0 turns counting off, and on the leader also the list.',
+      { default: 30_000 },
+    ),
+    (ms, key) =>
+      ms !== 0 &&
+      (ms < REPORT_INTERVAL_MS.min || ms > REPORT_INTERVAL_MS.max) &&
+      `${key} must be 0, or from 1s to 5m`,
   ),
   sessionTtlMinMs: durationMs('Minimum session TTL.', { default: 10_000, self: 'SessionTTLMin' }),
   floatingMoveAfterMs: durationMs('Delay before the floating services of a failed agent are reassigned.', {

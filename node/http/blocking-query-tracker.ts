@@ -3,6 +3,8 @@
 import { ConsulError } from '../../shared/errors.ts';
 import type { Outgoing } from './message.ts';
 
+export type ClosingResponse = Pick<Outgoing, 'once' | 'writableFinished'>;
+
 /** Invariant: a controller is in `#open` from its creation until its response is closed. */
 export class BlockingQueryTracker {
   #isClosing = false;
@@ -14,7 +16,7 @@ export class BlockingQueryTracker {
   }
 
   /** Returns a signal whose abort reason is the `ConsulError` to respond with. */
-  begin(response: Outgoing): AbortSignal {
+  begin(response: ClosingResponse): AbortSignal {
     const controller = new AbortController();
     if (this.#isClosing) {
       controller.abort(shuttingDown());

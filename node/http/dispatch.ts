@@ -8,6 +8,7 @@ import { traced } from '../lib/telemetry.ts';
 import { type AccessRules, accessRules } from './access.ts';
 import { beginAudit } from './audit.ts';
 import { require } from './authorize.ts';
+import { countCachedLookups, countLookup } from './lookups.ts';
 import type { Incoming, Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
 import { QuerySyntaxError } from './query-string.ts';
@@ -23,6 +24,9 @@ import { cleanPath, escapePath, parseTarget, type RequestTarget } from './url-pa
 import type { CacheHits } from './workers/messages.ts';
 
 const NO_HEADERS: readonly string[] = [];
+const NO_BYTES = new Uint8Array(0);
+/** A response that a worker thread has already sent. */
+const SENT = { writableFinished: true, once: () => undefined };
 const EMPTY_FAILURE: Reply = { status: 500, headers: NO_HEADERS, body: '' };
 const FOREIGN_ORIGIN: Reply = textReply(
   403,
@@ -50,7 +54,7 @@ export function createDispatcher(
   const holds = new HeldRequests(dependencies.env.clock);
   const context: HttpContext = { dependencies, config, tokenEpochs, holds, dispatch, ...lifetime };
   const rules = accessRules(config);
-  const { audit, log, env, metrics } = dependencies;
+  const { audit, log, env, lookups, metrics } = dependencies;
   const requestTimer = metrics === undefined ? () => undefined : requestTimers(metrics, router.routes);
   const countCacheHits = metrics && cacheHitCounter(metrics);
   const countersOf = metrics === undefined ? () => undefined : apiCounters(metrics, config.nodeName);
@@ -106,7 +110,10 @@ export function createDispatcher(
     const startedMs = isLogged || timer !== undefined ? env.clock.monotonicMs() : 0;
     const request = new HttpRequest(incoming, response, target, match.path, context);
     const audited = audit && beginAudit(audit, env.clock, request, incoming);
+    let endWatch: (() => void) | undefined;
     const respond = (reply: Reply | StreamReply): void => {
+      endWatch?.();
+      endWatch = undefined;
       audited?.(reply.status);
       const isGone = response.destroyed;
       if (counters !== undefined) countOutcome(counters, reply);
@@ -135,6 +142,7 @@ export function createDispatcher(
       if (isLogged) logFinished(log, incoming, tookMs);
     };
     try {
+      if (lookups !== undefined) endWatch = countLookup(lookups, request, match);
       const reply = config.isTracing ? tracedHandle(request, match, rules) : handle(request, match, rules);
       if (reply instanceof Promise) reply.then(respond, (error: unknown) => respond(failureReply(error)));
       else respond(reply);
@@ -161,6 +169,11 @@ export function createDispatcher(
     const match = target && router.match(target.path);
     if (target === undefined || match === undefined || match === 'add-slash') return;
     countCacheHits?.(match, target, hits);
+    for (const { rawHeaders, times: byAddress } of match.lookup === undefined ? [] : hits.clients) {
+      const incoming = { method: 'GET', url, rawHeaders, socket: {}, body: NO_BYTES };
+      const request = new HttpRequest(incoming, SENT, target, match.path, context);
+      if (lookups !== undefined) countCachedLookups(lookups, request, match, byAddress);
+    }
     const timer = requestTimer('GET', match);
     const counters = countersOf(match, 'GET');
     for (let i = 0; i < times; i++) {

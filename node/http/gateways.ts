@@ -42,13 +42,15 @@ export function acceptGateways(
         socket.destroy();
         return;
       }
+      const { remoteAddress, remotePort } = socket;
+      const peer: PeerAddress = { remoteAddress, remotePort, isGateway: true };
       const connection: Connection = new Connection({
         clock,
         hello: { service: 'http' },
         helloLimitMs: HELLO_LIMIT_MS,
         admit: () => ({
           request(stream, head, body) {
-            const request = readRequest(head, body, socket);
+            const request = readRequest(head, body, peer);
             dispatch(request, new WireResponse(stream, request.method));
           },
         }),

@@ -37,7 +37,12 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   };
   const listeners: Listeners = await (threads > 0
     ? openWorkerListeners(
-        { ...listening, cacheValidity, served: (requests) => dispatcher.count(requests) },
+        {
+          ...listening,
+          cacheValidity,
+          countsLookups: dependencies.lookups !== undefined,
+          served: (requests) => dispatcher.count(requests),
+        },
         threads,
         dependencies.log,
       )

@@ -11,6 +11,8 @@ import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 export interface PeerAddress {
   readonly remoteAddress?: string | undefined;
   readonly remotePort?: number | undefined;
+  /** The connection is a gateway's multiplexed one. */
+  readonly isGateway?: true;
 }
 
 /** A request that node:http has not parsed, with the subset of `IncomingMessage` that routes use. */

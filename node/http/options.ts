@@ -1,6 +1,7 @@
 /** The HTTP server's options: listen addresses, dependencies and configuration. */
 
 import type { TlsOptions } from 'node:tls';
+import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
@@ -31,6 +32,8 @@ export interface HttpDependencies {
   readonly env: Env;
   /** Records request latencies. */
   readonly metrics?: Metrics;
+  /** Undefined if lookups are not counted. */
+  readonly lookups?: LookupCounter | undefined;
   /** Receives audit log lines. Must not throw or block. */
   readonly audit?: ((line: string) => void) | undefined;
   /** The `agent.http` logger. */

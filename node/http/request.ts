@@ -6,7 +6,7 @@ import { plainAddress } from '../../shared/ip.ts';
 import type { TokenEpochs } from '../acl/token-epochs.ts';
 import type { AgentCache } from '../cache/agent-cache.ts';
 import type { JsonReply } from '../rpc/backend.ts';
-import type { BlockingQueryTracker } from './blocking-query-tracker.ts';
+import type { BlockingQueryTracker, ClosingResponse } from './blocking-query-tracker.ts';
 import { bodyChunks, drain, dropRest, readBody } from './body.ts';
 import { findHeader, type Incoming, type Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
@@ -37,13 +37,13 @@ export class HttpRequest {
   readonly rawQuery: string;
   readonly context: HttpContext;
   readonly #incoming: Incoming;
-  readonly #response: Outgoing;
+  readonly #response: ClosingResponse;
   #query: QueryString | undefined;
   #wait: AbortSignal | undefined;
 
   constructor(
     incoming: Incoming,
-    response: Outgoing,
+    response: ClosingResponse,
     { path, rawQuery }: RequestTarget,
     route: string,
     context: HttpContext,
@@ -75,6 +75,10 @@ export class HttpRequest {
   /** IP address of the peer, IPv4 in its plain form; '' for a unix socket. */
   get remoteAddress(): string {
     return plainAddress(this.#incoming.socket.remoteAddress ?? '');
+  }
+
+  get isFromGateway(): boolean {
+    return 'isGateway' in this.#incoming.socket;
   }
 
   /** The value of the first header of that name (given in lower case). */

@@ -31,11 +31,14 @@ export interface Route {
   allow: string;
   /** See `Operation.isNested`. */
   readonly isNested: boolean;
+  /** The operation among the route's GET requests that is a lookup. */
+  lookup: Pick<Operation, 'route' | 'looksUp'> | undefined;
   /** Fallback handler for all other methods. */
   anyMethod?: Handler;
 }
 
-type RoutedOperation = Pick<Operation, 'method' | 'path'> & Partial<Pick<Operation, 'query' | 'isNested'>>;
+type RoutedOperation = Pick<Operation, 'method' | 'path'> &
+  Partial<Pick<Operation, 'query' | 'isNested' | 'route' | 'looksUp'>>;
 
 export type RouteMatch = Route | 'add-slash' | undefined;
 
@@ -66,6 +69,7 @@ export class Router {
       const handler = handlers[id];
       if (handler === undefined) continue;
       const route = this.#add(operation.path.replace(/\{.*/, ''), operation, handler);
+      if (operation.looksUp !== undefined) route.lookup = { route: '', ...operation };
       const needs = needsOf(id);
       if (needs !== undefined) route.needs.set(operation.method, needs);
     }
@@ -85,6 +89,7 @@ export class Router {
       needs: new Map(),
       allow: 'OPTIONS',
       isNested: isNested === true,
+      lookup: undefined,
     };
     segment[kind] = route;
     this.#routes.add(route);

@@ -19,6 +19,7 @@ import {
 import { CheckReport, CheckReportOutcome } from '../../shared/model/check-report.ts';
 import { type ConfigEntry, ConfigEntryDefinition, GatewayService } from '../../shared/model/config-entry.ts';
 import { CaConfiguration, CaConfigurationUpdate, CaRoots, SignedLeaf } from '../../shared/model/connect.ts';
+import { ConsumerList, ConsumerReport } from '../../shared/model/consumers.ts';
 import { Coordinate, DatacenterCoordinates, NodeCoordinate } from '../../shared/model/coordinate.ts';
 import {
   FloatingCheckChange,
@@ -369,6 +370,16 @@ export const catalogServiceAtAddress = followable(
 
 /** History entries, newest first. */
 export const historyList = readEndpoint('History.List', HistoryQuery, listOf(HistoryEntry));
+
+/** Adds to the leader's memory. Nothing is logged. */
+export const consumersReport = writeEndpoint(
+  'Consumers.Report',
+  { source: choice('', 'agent', 'gateway'), report: ConsumerReport },
+  done,
+  5,
+);
+/** An empty `service` lists the dependencies of all services. */
+export const consumersList = readEndpoint('Consumers.List', { service: text() }, ConsumerList, 5);
 
 /** The placements assigned to a node, ordered by service ID. */
 export const floatingOnNode = readEndpoint('Floating.OnNode', { node: text() }, listOf(FloatingPlace));

@@ -404,6 +404,15 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     },
   },
 
+  // The only write permission in the gateways' policy is that on this session name.
+  consumersReport: {
+    needs: ({ source, report }) => [
+      source === 'agent' ? writing('node', report.Name) : writing('session', 'gateway'),
+    ],
+  },
+  // The leader filters while it merges its records; see `listConsumers`.
+  consumersList: { needs: ({ service }) => (service === '' ? [] : [reading('service', service)]) },
+
   internalServiceDump: { filter: { by: ['node', 'service'], keep: visibleEntries } },
   internalLocks: {
     filter: {

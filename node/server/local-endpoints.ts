@@ -2,12 +2,15 @@
 
 import { messageOf, refused } from '../../shared/errors.ts';
 import type { Coordinate, DatacenterCoordinates } from '../../shared/model/coordinate.ts';
+import type { Caller } from '../acl/caller.ts';
 import type { GossipPool } from '../gossip/types.ts';
 import type { NodeId, RaftNode } from '../raft/types.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../rpc/endpoint.ts';
 import {
   aclReplicationStatus,
   catalogListDatacenters,
+  consumersList,
+  consumersReport,
   coordinateListDatacenters,
   floatingDrain,
   floatingExchange,
@@ -32,6 +35,7 @@ import { toKeyringResult } from './keyring-result.ts';
 import { NO_REPLICATION } from './leader/acl-replication.ts';
 import type { LeaderDuties } from './leader/leader-duties.ts';
 import { notLeader } from './leader/leadership.ts';
+import type { LevelGate } from './level-gate.ts';
 import type { AnyLogCommand, Command } from './writes/commands.ts';
 
 /** A read computed on demand. It never blocks and is not cached. */
@@ -41,7 +45,8 @@ export interface LiveRead {
   readonly needsLeader: boolean;
   /** If false, the datacenter argument is ignored. */
   readonly isPerDatacenter: boolean;
-  read(): unknown;
+  /** May return a promise. */
+  read(args: never, caller: Caller): unknown;
 }
 
 export type Commit = (command: Command) => Promise<unknown>;
@@ -72,6 +77,7 @@ export interface LocalEndpointsOptions {
   readonly lan: GossipPool;
   readonly wan: GossipPool | undefined;
   readonly datacenters: Datacenters;
+  readonly levels: LevelGate;
   /** undefined while this server does not lead. */
   readonly duties: () => LeaderDuties | undefined;
 }
@@ -81,16 +87,16 @@ const LEADER_ONLY = { needsLeader: true, isPerDatacenter: true };
 const ANY_DATACENTER = { needsLeader: false, isPerDatacenter: false };
 const NO_HEALTH = { Healthy: false, FailureTolerance: 0, Servers: [] };
 
-function live<Result>(
-  { name }: ReadEndpoint<object, Result>,
+function live<Args, Result>(
+  { name }: ReadEndpoint<Args, Result>,
   where: Pick<LiveRead, 'isPerDatacenter' | 'needsLeader'>,
-  read: () => Result,
+  read: (args: Args, caller: Caller) => Result | Promise<Result>,
 ): LiveRead {
   return { ...where, name, read };
 }
 
 export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] {
-  const { datacenters, duties, raft, wan } = options;
+  const { datacenters, duties, levels, raft, wan } = options;
   return [
     live(statusLeader, ANY_SERVER, () => raft.status().leader?.address ?? ''),
     live(statusPeers, ANY_SERVER, () => raft.status().peers.map(({ address }) => address)),
@@ -100,6 +106,10 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
     live(aclReplicationStatus, LEADER_ONLY, () => duties()?.replication ?? NO_REPLICATION),
     live(operatorServerHealth, LEADER_ONLY, () => duties()?.health() ?? NO_HEALTH),
     live(floatingFindings, LEADER_ONLY, () => duties()?.floating.findings() ?? []),
+    live(consumersList, LEADER_ONLY, (args, caller) => {
+      levels.requireCall(consumersList.name, args);
+      return leading(duties).consumers.list(args.service, caller);
+    }),
   ];
 }
 
@@ -113,11 +123,7 @@ export function operation<Args, Result>(
 
 export function localOperations(options: LocalEndpointsOptions): readonly ServerOperation[] {
   const { datacenter, duties, lan, raft } = options;
-  const floating = () => {
-    const current = duties();
-    if (current === undefined) throw notLeader();
-    return current.floating;
-  };
+  const floating = () => leading(duties).floating;
   return [
     { ...operation(floatingExchange, true, (request) => floating().exchange(request)), isLongPoll: true },
     operation(floatingHeartbeat, true, (heartbeat) => floating().relay(heartbeat)),
@@ -130,6 +136,9 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
       floating()
         .drain(node)
         .then(() => true as const),
+    ),
+    operation(consumersReport, true, ({ source, report }) =>
+      leading(duties).consumers.report(source, report),
     ),
     operation(sessionRenew, true, async ({ id }) => duties()?.renewSession(id) ?? []),
     operation(operatorRaftRemovePeer, true, ({ id, address }) => removePeer(raft, id, address)),
@@ -144,6 +153,12 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
       return result === undefined ? [] : [toKeyringResult(result, datacenter, pool === 'wan')];
     }),
   ];
+}
+
+function leading(duties: LocalEndpointsOptions['duties']): LeaderDuties {
+  const current = duties();
+  if (current === undefined) throw notLeader();
+  return current;
 }
 
 /** `LastIndex` is available only on the leader. */

@@ -110,7 +110,7 @@ export class ServerCore {
       holdMs,
       crossDatacenter: metrics.crossDatacenter,
     });
-    const local = { datacenter, raft, lan, wan, datacenters, duties: () => this.#duties };
+    const local = { datacenter, raft, lan, wan, datacenters, levels, duties: () => this.#duties };
     const liveReads = byName(localReads(local), (read) => read.name);
     // Live reads take precedence over state store handlers.
     const stored = READ_HANDLERS.filter(({ endpoint }) => !liveReads.has(endpoint.name));

@@ -41,6 +41,10 @@ export interface Step {
 }
 
 export interface ServiceStep extends Step {
+  /** The instance that the step replaces or removes. */
+  readonly before?: RegisteredInstance | undefined;
+  /** The service name that it registers. */
+  readonly service?: string;
   readonly write: (send: Send) => Promise<unknown>;
 }
 
@@ -106,7 +110,14 @@ export function planServices(
     const name = shownId(instance.Definition);
     const reason = unmanagedReason(instance);
     if (reason !== undefined) problems.push(`cannot prune ${JSON.stringify(name)}. ${reason}`);
-    else steps.push({ action: 'remove', name, details: [], write: (send) => deregister(send, instance) });
+    else
+      steps.push({
+        action: 'remove',
+        name,
+        details: [],
+        before: instance,
+        write: (send) => deregister(send, instance),
+      });
   }
   return { steps, unchanged, problems: problems.map(hidePasswords) };
 }
@@ -201,7 +212,16 @@ function planService(
     definitionProblem(definition) ??
     addressProblem(definition, present?.Definition) ??
     options.validate?.(definition);
-  return problem ?? { action, name, details, write: (send) => register(send, definition, present) };
+  return (
+    problem ?? {
+      action,
+      name,
+      details,
+      before: present,
+      service: definition.Name,
+      write: (send) => register(send, definition, present),
+    }
+  );
 }
 
 /** Why a file cannot describe the instance, or undefined. */

@@ -1,6 +1,7 @@
 /** Keeps a service instance registered and healthy with TTL heartbeats. */
 
 import { backoffMs } from '../backoff.ts';
+import { UNCOUNTED } from '../consumers/header.ts';
 import { pause, randomUuid } from '../env.ts';
 import type { HealthCheck, HealthEntry, Node } from '../model/catalog.ts';
 import type { ServiceRegistration } from '../model/requests.ts';
@@ -227,6 +228,7 @@ async function readChecks(
     method: 'GET',
     path: `/v1/health/service/${pathSegment(name)}`,
     query,
+    headers: UNCOUNTED,
     options: { signal },
   });
   const entries = decodeJsonResponse<HealthEntry[]>(response).value;

@@ -79,6 +79,7 @@ export interface RequestInput {
   /** The percent-encoded path, starting with `/v1/`. */
   readonly path: string;
   readonly query?: Query;
+  readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array | undefined;
   readonly options?: ReadOptions | undefined;
   /** Statuses to accept in addition to 200. */
@@ -175,7 +176,7 @@ export function exchange<T>(
   const url = address + path + queryText(parametersOf(datacenter, input));
 
   async function attempt(secret: string | undefined, signal: AbortSignal): Promise<T | RequestError> {
-    const headers = secret == null ? {} : { 'X-Consul-Token': secret };
+    const headers = { ...input.headers, ...(secret != null && { 'X-Consul-Token': secret }) };
     // The error of `fetch` would quote the token.
     if (/[^\t -~\x80-\xff]/.test(secret?.trim() ?? ''))
       throw new TypeError('the token contains characters that a header cannot carry');

@@ -1,5 +1,6 @@
 /** The DNS resolver: parses a query, performs the lookup and encodes the reply. */
 
+import type { Subject } from '../consumers/lookup.ts';
 import type { Env } from '../env.ts';
 import { formatIp } from '../ip.ts';
 import type { Logger } from '../log.ts';
@@ -27,7 +28,7 @@ import {
 import { REFUSED_SECTIONS, SERVFAIL_SECTIONS, type Sections } from './sections.ts';
 import { type DnsTransport, sizeLimits } from './trimming.ts';
 import { answerReverse } from './zone-answer.ts';
-import { resolveHost, zoneSections } from './zone-lookup.ts';
+import { resolveHost, subjectOf, zoneSections } from './zone-lookup.ts';
 
 export interface DnsResolverDeps {
   readonly env: Env;
@@ -36,6 +37,10 @@ export interface DnsResolverDeps {
   readonly recursor?: Recursor | undefined;
   /** Called with every answered query about the zones or a reverse name, for telemetry. `elapsedMs` ≥ 0. */
   readonly onAnswered?: ((kind: 'domain' | 'ptr', elapsedMs: number) => void) | undefined;
+  /** Called once for each answered question about a service or a prepared query, even if the lookup failed. */
+  readonly onLookup?:
+    | ((subject: Subject, clientAddress: string, transport: DnsTransport) => void)
+    | undefined;
 }
 
 export interface DnsResolver {
@@ -92,6 +97,7 @@ export function createResolver(config: DnsConfig, lookups: DnsLookups, deps: Dns
 interface ResolverState {
   readonly context: ResolverContext;
   readonly writer: MessageWriter;
+  readonly onLookup: DnsResolverDeps['onLookup'];
   /** Parsed names, keyed case-sensitively. SRV has a separate cache because its name grammar differs. */
   readonly names: LruCache<string, ParsedName>;
   readonly srvNames: LruCache<string, ParsedName>;
@@ -100,7 +106,7 @@ interface ResolverState {
 function activate(
   config: DnsConfig,
   lookups: DnsLookups,
-  { env, log, recursor }: DnsResolverDeps,
+  { env, log, recursor, onLookup }: DnsResolverDeps,
   writer: MessageWriter,
 ): ResolverState {
   const hasRecursion = recursor !== undefined && config.recursors.length > 0;
@@ -122,6 +128,7 @@ function activate(
   const active: ResolverState = {
     context,
     writer,
+    onLookup,
     names: new LruCache(MAX_CACHED_NAMES),
     srvNames: new LruCache(MAX_CACHED_NAMES),
   };
@@ -228,8 +235,19 @@ function answerTarget(
         clientAddress: addressOfSubnet(request.edns?.subnet) ?? incoming.clientAddress,
         depth: MAX_CNAME_DEPTH,
       };
-      const write = (sections: Sections) =>
-        replyTo(active, incoming, sections, FLAG_AA | recursionFlag(active), true, target.kind === 'query');
+      const write = (sections: Sections) => {
+        // Not earlier, because a question that a worker delegates is resolved twice.
+        const subject = active.onLookup && subjectOf(question);
+        if (subject !== undefined) active.onLookup?.(subject, incoming.clientAddress, incoming.transport);
+        return replyTo(
+          active,
+          incoming,
+          sections,
+          FLAG_AA | recursionFlag(active),
+          true,
+          target.kind === 'query',
+        );
+      };
       const sections = zoneSections(active, question);
       return isPromise(sections) ? sections.then(write) : write(sections);
     }

@@ -1,5 +1,6 @@
 /** Dispatches in-zone queries to their lookup, trims the result and resolves CNAME targets. */
 
+import type { Subject } from '../consumers/lookup.ts';
 import { type ConsulError, toConsulError } from '../errors.ts';
 import { chain, type MaybePromise } from '../maybe-promise.ts';
 import { recoverUnlessDelegated } from './lookups.ts';
@@ -33,6 +34,14 @@ export function zoneSections(zone: Zone, question: ZoneQuestion): MaybePromise<S
       ),
     (thrown) => toQueriedZone(context, question, sectionsOfError(context, toConsulError(thrown))),
   );
+}
+
+/** The service or prepared query that the question looks up, if any. */
+export function subjectOf({ target, type }: ZoneQuestion): Subject | undefined {
+  if (type === TYPE_SOA || type === TYPE_NS || type === TYPE_AXFR) return undefined;
+  if (target.kind === 'query') return { kind: 'query', name: target.query, datacenter: target.datacenter };
+  if (target.kind !== 'service') return undefined;
+  return { kind: 'service', name: target.lookup.service, datacenter: target.lookup.datacenter };
 }
 
 function toQueriedZone(

@@ -108,7 +108,10 @@ test('warns about a service that does not fit in a default DNS answer', async ()
   expect((await cli(server, 'doctor')).stdout).toContain(`Warning: dns-answer-size: ${Text}\n`);
   expect(await report(server, (await createToken(server.url, RULES)).secret)).toMatchObject({
     Warnings: [],
-    Unseen: ['DNS answer sizes of the services that the token cannot read'],
+    Unseen: [
+      'DNS answer sizes of the services that the token cannot read',
+      expect.stringMatching(/^lookups of services .*'service:read'/),
+    ],
   });
   await client.process.stop();
   client.start([

@@ -65,7 +65,9 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
     const { Findings, Unseen } = JSON.parse(output) as { Findings: { Name: string }[]; Unseen: string[] };
     // The monitoring token cannot read services.
     expect(
-      Unseen.filter((what) => token === 'management' || !what.startsWith('DNS answer sizes of')),
+      Unseen.filter(
+        (what) => token === 'management' || !/^(DNS answer sizes of|lookups of services)/.test(what),
+      ),
     ).toEqual([]);
     return Findings.map(({ Name }) => Name).filter((name) => !/^disk-|^slow-disk|^late-gossip/.test(name));
   }

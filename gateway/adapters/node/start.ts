@@ -89,7 +89,7 @@ export async function startGateway({
     await close();
     throw error;
   }
-  services.poller.start();
+  services.start();
   logger.info('gateway is listening', { url: listener.url, nodes: nodes.join(',') });
   let stopping: Promise<void> | undefined;
   return {

@@ -37,7 +37,7 @@ import {
   parseSelection,
   type ReadFromView,
   type Selection,
-  selectedServices,
+  type SelectServices,
 } from './selection.ts';
 
 export interface HealthMetricsOptions {
@@ -69,7 +69,7 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
   const countPeers = peerCounter(options);
   const renderDump = dumpRenderer(clock);
 
-  return catalogRoute(options.read, async (parameters, readAny, credentials) => {
+  return catalogRoute(options.read, async (parameters, readAny, select, credentials) => {
     const selection = parseSelection(parameters);
     let isStale = false;
     const read: Read = async (target) => {
@@ -87,7 +87,7 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
     const series = selection.isEverything
       ? await renderDump(nodes, format)
       : await encodeInSlices(
-          catalogSeries(await readSelection(nodes, selection, read, concurrency), format),
+          catalogSeries(await readSelection(nodes, selection, read, select, concurrency), format),
           clock,
         );
 
@@ -161,10 +161,11 @@ async function readSelection(
   nodes: BufferedResponse,
   selection: Selection,
   read: Read,
+  select: SelectServices,
   concurrency: number,
 ): Promise<CatalogHealth> {
   const nodeCount = nodesOf(nodes).length;
-  const lists = await inParallel(await selectedServices(selection, read), concurrency, async (name) => {
+  const lists = await inParallel(await select(selection, read), concurrency, async (name) => {
     const response = await readByName(name, (segment) =>
       read(`/v1/health/service/${segment}?${selection.instanceQuery}`),
     );

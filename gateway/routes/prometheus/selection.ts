@@ -24,6 +24,8 @@ export type PrometheusRoute = (request: {
   readonly headers: HeaderList;
   /** Cancelled when the client disconnects. */
   readonly gone?: Cancellation;
+  /** Receives the services that the request reads one by one. */
+  readonly onSelected?: (services: readonly string[], datacenter: string) => void;
 }) => Promise<UpstreamResponse>;
 
 /** Covers several of Prometheus's default one-minute refresh intervals. */
@@ -51,16 +53,19 @@ export interface Selection {
 /** Reads a path and query with the caller's credentials. */
 export type ScrapeRead = (target: string) => Promise<UpstreamResponse>;
 
+export type SelectServices = (selection: Selection, read: ScrapeRead) => Promise<readonly string[]>;
+
 /** @param serve fails as a whole if `expectOk` rejects one of its reads */
 export function catalogRoute(
   readFromView: ReadFromView,
   serve: (
     parameters: URLSearchParams,
     read: ScrapeRead,
+    select: SelectServices,
     credentials: HeaderList,
   ) => Promise<UpstreamResponse>,
 ): PrometheusRoute {
-  return async ({ method, target, headers, gone }) => {
+  return async ({ method, target, headers, gone, onSelected }) => {
     if (method !== 'GET' && method !== 'HEAD') return textResponse(405, `method ${method} not allowed`);
     const credentials = onlyHeaders(headers, CREDENTIALS);
     const read: ScrapeRead = (path) =>
@@ -68,8 +73,13 @@ export function catalogRoute(
       gone?.isCancelled
         ? Promise.reject(new ConsulError('shutting-down', 503, 'The client disconnected.'))
         : readFromView(path, credentials, IDLE_MS);
+    const select: SelectServices = async (selection, readList) => {
+      const services = await selectedServices(selection, readList);
+      onSelected?.(services, selection.datacenter);
+      return services;
+    };
     try {
-      return await serve(new URLSearchParams(splitTarget(target).query), read, credentials);
+      return await serve(new URLSearchParams(splitTarget(target).query), read, select, credentials);
     } catch (error) {
       if (error instanceof UnexpectedResponse) return error.response;
       throw error;
@@ -118,7 +128,7 @@ function pairsOf(parameters: URLSearchParams, names: readonly string[]): string[
  * Returns the named services, or those whose combined tags include all selected tags. The per-service read then
  * filters instances.
  */
-export async function selectedServices(
+async function selectedServices(
   { services, tags, catalogQuery }: Selection,
   read: ScrapeRead,
 ): Promise<readonly string[]> {

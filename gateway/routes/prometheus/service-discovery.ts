@@ -19,7 +19,6 @@ import {
   type ReadFromView,
   type ScrapeRead,
   type Selection,
-  selectedServices,
 } from './selection.ts';
 import { targetsOf } from './targets.ts';
 
@@ -56,9 +55,9 @@ export function createServiceDiscovery(
     return found;
   };
 
-  return catalogRoute(readFromView, async (parameters, read) => {
+  return catalogRoute(readFromView, async (parameters, read, select) => {
     const selection = parseSelection(parameters);
-    const services = await selectedServices(selection, read);
+    const services = await select(selection, read);
     const texts = await inParallel(services, concurrency, (service) => targetsText(service, selection, read));
     const body = new TextEncoder().encode(`[${texts.filter((text) => text !== '').join(',')}]`);
     return { status: 200, headers: ['Content-Type', 'application/json'], body };

@@ -1,5 +1,6 @@
 import dgram from 'node:dgram';
 import { afterEach, describe, expect, test } from 'vitest';
+import { LookupCounter } from '../../../shared/consumers/lookup-counter.ts';
 import { buildQuery, plainAnswer } from '../../../shared/dns/testing/fake-catalog.ts';
 import { realEnv } from '../../../shared/env.ts';
 import { createLogger, type LogLevel, type LogRecord } from '../../../shared/log.ts';
@@ -38,17 +39,28 @@ async function start(changes: Partial<Config> = {}) {
   const shown = { token: '', level: 'INFO' as LogLevel };
   const sink = { wants: (level: LogLevel) => level === shown.level, write: (r: LogRecord) => logged.push(r) };
   const log = createLogger('agent', [sink], realEnv.clock.nowMs);
+  const counter = new LookupCounter(realEnv.clock);
   const open = () =>
-    startAgentDns(config, server, () => shown.token, realEnv, metrics, log, {
-      count: 2,
-      cacheValidity,
-    });
+    startAgentDns(
+      config,
+      server,
+      () => shown.token,
+      realEnv,
+      metrics,
+      log,
+      {
+        count: 2,
+        cacheValidity,
+      },
+      counter,
+    );
   const dns = await open();
   if (dns === undefined) throw new Error('no DNS');
   opened.push(dns);
   await cluster.leader();
   return {
     config,
+    counter,
     dns,
     logged,
     metrics,
@@ -86,7 +98,7 @@ function exchange(port: number, query: Uint8Array): Promise<Uint8Array> {
 
 describe('DNS worker threads', () => {
   test('see a change as soon as it is acknowledged', async () => {
-    const { ask, metrics, register } = await start();
+    const { ask, counter, metrics, register } = await start();
     expect(await ask('web.service.consul')).toBe('NXDOMAIN');
     for (let i = 1; i <= 30; i++) {
       await register('web', `10.0.0.${i}`);
@@ -98,6 +110,14 @@ describe('DNS worker threads', () => {
     const queries = () =>
       metrics.totals().find(({ metric }) => metric.name === 'consul.health.service.query.all');
     await eventually(() => (queries()?.value ?? 0) >= 121);
+    await expect
+      .poll(() =>
+        counter
+          .due()
+          .map(({ name, datacenter, address, count }) => `${name} ${datacenter} ${address} ${count}`)
+          .sort(),
+      )
+      .toEqual(['web dc1 127.0.0.1 121', 'web dc9 127.0.0.1 1']);
   });
 
   test('limit their concurrent requests to the main thread', async () => {
@@ -140,7 +160,7 @@ describe('DNS worker threads', () => {
   });
 
   test('delegate oversized services to the main thread', async () => {
-    const { ask, metrics, register } = await start();
+    const { ask, counter, metrics, register } = await start();
     const meta = Object.fromEntries(Array.from({ length: 60 }, (_, i) => [`k${i}`, 'x'.repeat(500)]));
     for (let i = 1; i <= 12; i++) {
       await register('web', '10.0.0.1', '', `w${i}`, meta);
@@ -149,6 +169,7 @@ describe('DNS worker threads', () => {
     await eventually(
       () => metrics.report().Samples.find(({ Name }) => Name === 'consul.dns.domain_query')?.Count === 12,
     );
+    await expect.poll(() => counter.due().map(({ count }) => count)).toEqual([12]);
   });
 
   test("apply the ACLs of the agent's token", async () => {

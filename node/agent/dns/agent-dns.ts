@@ -1,5 +1,6 @@
 /** Starts and reloads the agent's DNS server. */
 
+import type { LookupCounter } from '../../../shared/consumers/lookup-counter.ts';
 import type { DnsConfig } from '../../../shared/dns/config.ts';
 import { missingLocalityWarning } from '../../../shared/dns/locality.ts';
 import type { Env } from '../../../shared/env.ts';
@@ -47,6 +48,7 @@ export async function startAgentDns(
   metrics: Metrics,
   log: Logger,
   threads?: { readonly count: number; readonly cacheValidity: CacheValidity },
+  counter?: LookupCounter,
 ): Promise<AgentDns | undefined> {
   if (config.ports.dns <= 0) return undefined;
   const labels = { node: config.nodeName };
@@ -58,6 +60,7 @@ export async function startAgentDns(
     times: { domain: metrics.sample(DOMAIN_TIME, labels), ptr: metrics.sample(PTR_TIME, labels) },
     staleQueries: metrics.counter(STALE, labels),
     countServiceQuery: serviceQueryCounter(metrics),
+    counter,
   };
   const warnAboutLocality = (active: DnsConfig) => {
     const warning = missingLocalityWarning(active, 'locality.zone or locality.region');

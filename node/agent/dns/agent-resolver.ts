@@ -1,5 +1,6 @@
 /** Builds the agent's DNS resolver, for the main thread or a worker. */
 
+import type { LookupCounter } from '../../../shared/consumers/lookup-counter.ts';
 import type { DnsConfig } from '../../../shared/dns/config.ts';
 import { createResolver, type DnsResolver } from '../../../shared/dns/resolver.ts';
 import type { Env } from '../../../shared/env.ts';
@@ -18,10 +19,12 @@ export interface AgentResolverOptions {
   /** Query latencies in milliseconds. */
   readonly times: { readonly domain: Pick<Sample, 'add'>; readonly ptr: Pick<Sample, 'add'> };
   readonly staleQueries: Pick<Counter, 'add'>;
+  /** Undefined if lookups are not counted. */
+  readonly counter?: LookupCounter | undefined;
 }
 
 export function createAgentResolver(config: DnsConfig, options: AgentResolverOptions): DnsResolver {
-  const { backend, env, log, staleQueries, times, token } = options;
+  const { backend, counter, env, log, staleQueries, times, token } = options;
   let staleness = config;
   const lookups = createDnsLookups(backend, {
     datacenter: config.datacenter,
@@ -36,6 +39,8 @@ export function createAgentResolver(config: DnsConfig, options: AgentResolverOpt
     log,
     recursor: createRecursor({ env, log }),
     onAnswered: (kind, elapsedMs) => times[kind].add(elapsedMs),
+    onLookup:
+      counter && ((subject, address) => counter.count(subject, { protocol: 'dns', address, token: token() })),
   });
   return {
     ...resolver,

@@ -1,6 +1,7 @@
 /** A worker that serves DNS over UDP and calls the main thread only on a cache miss. */
 
 import { parentPort, workerData } from 'node:worker_threads';
+import { LookupCounter } from '../../../shared/consumers/lookup-counter.ts';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import { realEnv, repeat } from '../../../shared/env.ts';
 import { createLogger, isAtLeast } from '../../../shared/log.ts';
@@ -15,6 +16,8 @@ import { ReadCache } from './read-cache.ts';
 const REPORT_INTERVAL_MS = 1000;
 /** Limit on pending log records. Above it the worker blocks, as the main thread would on its output. */
 const MAX_PENDING_LOGS = 1024;
+/** The pairs of name and client per second, which the main thread merges in one turn. */
+const MAX_TALLIES = 4096;
 
 const { clock } = realEnv;
 const task = workerData as DnsWorkerData;
@@ -77,8 +80,10 @@ const backend = new ReadCache(
 );
 
 let counted = { domain: [] as number[], ptr: [] as number[], stale: 0 };
+const counter = task.countsLookups ? new LookupCounter(clock, MAX_TALLIES) : undefined;
 const resolver = createAgentResolver(task.config, {
   backend,
+  counter,
   token: () => '',
   env: realEnv,
   log,
@@ -99,6 +104,14 @@ const answer: DnsResolver['answer'] = (message, transport, address, port) =>
       }),
   );
 
+function reportLookups(): void {
+  const tallies = counter?.due() ?? [];
+  if (counter === undefined || tallies.length === 0) return;
+  postToMain({ kind: 'lookups', tallies, hasDropped: counter.hasDropped });
+  counter.hasDropped = false;
+  for (const tally of tallies) counter.reported(tally, tally.count, 0);
+}
+
 async function run(): Promise<void> {
   const listeners = await Promise.all(
     task.addresses.map(({ address, port }) =>
@@ -116,6 +129,7 @@ async function run(): Promise<void> {
     if (counted.domain.length + counted.ptr.length + hits.length > 0)
       postToMain({ kind: 'answered', ...counted, hits });
     counted = { domain: [], ptr: [], stale: 0 };
+    reportLookups();
   };
   repeat(clock, REPORT_INTERVAL_MS, reportMetrics);
   parentPort?.on('message', (message: ToDns) => {

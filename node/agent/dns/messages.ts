@@ -1,5 +1,6 @@
 /** Messages between the main thread and the DNS workers. */
 
+import type { Tally } from '../../../shared/consumers/lookup-counter.ts';
 import type { DnsConfig } from '../../../shared/dns/config.ts';
 import type { ErrorCode } from '../../../shared/errors.ts';
 import type { LogLevel, LogRecord } from '../../../shared/log.ts';
@@ -13,6 +14,7 @@ export interface DnsWorkerData {
   readonly logLevel: LogLevel | undefined;
   /** Shared memory that invalidates cached reads. */
   readonly cacheValidity: SharedArrayBuffer;
+  readonly countsLookups: boolean;
 }
 
 /** A read of the cluster's state. */
@@ -73,6 +75,8 @@ export type FromDns =
     }
   /** `written` counts the thread's records that have reached the log. */
   | { readonly kind: 'log'; readonly record: LogRecord; readonly written: Int32Array<SharedArrayBuffer> }
+  /** The lookups since the last such message. */
+  | { readonly kind: 'lookups'; readonly tallies: readonly Tally[]; readonly hasDropped: boolean }
   /** Query latencies in milliseconds and the number of stale answers since the last report. */
   | {
       readonly kind: 'answered';

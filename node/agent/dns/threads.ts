@@ -47,7 +47,7 @@ export interface DnsThreads {
 
 /** @throws Error when an address can't be bound */
 export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptions): Promise<DnsThreads> {
-  const { addresses, env, log, resolver, staleQueries, cacheValidity, times, count } = options;
+  const { addresses, counter, env, log, resolver, staleQueries, cacheValidity, times, count } = options;
   const levelNow = () => LOG_LEVELS.find((level) => log.isEnabled(level));
   const published = { config, logLevel: levelNow() };
   const answer = createReadHandler(options);
@@ -55,7 +55,12 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
     count,
     clock: env.clock,
     start() {
-      const task: DnsWorkerData = { addresses, ...published, cacheValidity: cacheValidity.memory };
+      const task: DnsWorkerData = {
+        addresses,
+        ...published,
+        cacheValidity: cacheValidity.memory,
+        countsLookups: counter !== undefined,
+      };
       return startThread('./dns-thread.ts', import.meta.url, task);
     },
     onMessage(message: Exclude<FromDns, WorkerLifecycleMessage>, worker) {
@@ -76,6 +81,11 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
                 message: reply && new Uint8Array(reply),
               } satisfies ToDns),
           );
+          break;
+        case 'lookups':
+          for (const tally of message.tallies)
+            counter?.count(tally, { ...tally, token: options.token() }, tally.count);
+          if (counter !== undefined) counter.hasDropped ||= message.hasDropped;
           break;
         case 'log':
           log.write(message.record.level, message.record.message, message.record.fields);

@@ -21,11 +21,13 @@ import {
   writeSessionOpen,
 } from '../../rpc/endpoints.ts';
 import { filterByAcl } from '../authorize.ts';
+import { noteGateway } from '../lookups.ts';
 import { PLAIN_READ, type ServeStyle, serveRead, serveValue } from '../read.ts';
 import { jsonReply, NOT_FOUND, type Reply, rawJsonReply, textReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { batch } from './batch.ts';
+import { reportConsumers } from './consumers.ts';
 import { floatingPlacement } from './floating-placement.ts';
 import { decodeBytes, gatewayReportOf, requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 
@@ -54,9 +56,10 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
     internalUiLocks: (request) => serveRead(request, internalLocks, {}, UI_READ),
   }),
   internalPool: async (request) => {
-    const { agent } = request.context.dependencies;
+    const { agent, lookups } = request.context.dependencies;
     const report = gatewayReportOf(request);
     if (report !== undefined) agent.reportGateway(report, request.token());
+    if (lookups !== undefined) noteGateway(lookups, request, report?.name);
     const pool = await agent.pool();
     const { headers, items } = await filterByAcl(request, 'internalPool', pool);
     return jsonReply(items, request.isPretty, headers);
@@ -65,6 +68,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   internalFloatingCheck: (request) => floatingPlacement(request, 'check'),
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
   internalBrokenLinks: (request) => serveRead(request, floatingFindings, {}, PLAIN_READ),
+  internalConsumerReport: reportConsumers,
   internalMigration: (request) => serveRead(request, migrationGet, {}, PLAIN_READ),
   internalMigrationLedger: (request) => serveRead(request, migrationLedger, {}, PLAIN_READ),
   internalMigrationUpdate: async (request) => {

@@ -8,6 +8,7 @@ import { agentHandlers } from './agent.ts';
 import { catalogHandlers } from './catalog.ts';
 import { configHandlers } from './config.ts';
 import { meshHandlers } from './connect.ts';
+import { consumerHandlers } from './consumers.ts';
 import { coordinateHandlers } from './coordinate.ts';
 import { eventHandlers } from './event.ts';
 import { healthHandlers } from './health.ts';
@@ -25,6 +26,7 @@ const HANDLERS: Handlers<keyof typeof OPERATIONS> = {
   ...agentHandlers,
   ...catalogHandlers,
   ...configHandlers,
+  ...consumerHandlers,
   ...coordinateHandlers,
   ...eventHandlers,
   ...healthHandlers,

@@ -63,7 +63,7 @@ function dispatch(incoming: Incoming, response: Outgoing): void {
     const key = request.join('\n');
     const writeCached = ({ body, headers, status }: CachedResponse) =>
       writeResponse(response, status, [...headers], body, body.length);
-    if (responseCache.serve(key, writeCached)) return;
+    if (responseCache.serve(key, writeCached, task.countsLookups ? socket.remoteAddress : undefined)) return;
     keep = responseCache.prepareStore(key, url);
   }
   const head = headText([`${socket.remoteAddress} ${socket.remotePort}`, ...request]);

@@ -23,6 +23,8 @@ export interface HttpWorkerData extends Pick<ListenersOptions, 'listen'> {
   readonly ownCounts: SharedArrayBuffer;
   /** Shared memory that invalidates cached responses. Undefined disables caching. */
   readonly cacheValidity: SharedArrayBuffer | undefined;
+  /** Whether cache hits are reported with their clients. */
+  readonly countsLookups: boolean;
 }
 
 /** A worker's cache hits for one request target. */
@@ -33,6 +35,8 @@ export interface CacheHits {
   emptyTimes: number;
   /** Total over all hits. */
   tookMs: number;
+  /** For each set of request headers, the hits by client address. Empty unless lookups are counted. */
+  readonly clients: { readonly rawHeaders: readonly string[]; readonly times: Map<string, number> }[];
 }
 
 export type ToHttpWorker =

@@ -22,6 +22,8 @@ interface Entry extends CachedResponse {
   readonly isEmptyList: boolean;
   readonly isValid: ValidityCheck;
   readonly expiresAtMs: number;
+  /** The hits by address, as they appear in `served`. */
+  clients: { readonly served: CacheHits; readonly times: Map<string, number> } | undefined;
 }
 
 export class ResponseCache {
@@ -41,9 +43,10 @@ export class ResponseCache {
   /**
    * Passes a valid cached response to `write`.
    * @param request the cache key: method, target and all headers
+   * @param address the client's, if lookups are counted
    * @returns whether it was a hit
    */
-  serve(request: string, write: (response: CachedResponse) => void): boolean {
+  serve(request: string, write: (response: CachedResponse) => void, address?: string): boolean {
     const entry = this.#entries.get(request);
     if (entry === undefined) return false;
     const startedMs = this.#clock.monotonicMs();
@@ -52,11 +55,23 @@ export class ResponseCache {
       return false;
     }
     write(entry);
-    const served = this.#served.get(entry.url) ?? { url: entry.url, times: 0, emptyTimes: 0, tookMs: 0 };
+    const served = this.#served.get(entry.url) ?? {
+      url: entry.url,
+      times: 0,
+      emptyTimes: 0,
+      tookMs: 0,
+      clients: [],
+    };
     served.times++;
     if (entry.isEmptyList) served.emptyTimes++;
     served.tookMs += this.#clock.monotonicMs() - startedMs;
     this.#served.set(entry.url, served);
+    if (address === undefined) return true;
+    if (entry.clients?.served !== served) {
+      entry.clients = { served, times: new Map() };
+      served.clients.push({ rawHeaders: request.split('\n').slice(2), times: entry.clients.times });
+    }
+    entry.clients.times.set(address, (entry.clients.times.get(address) ?? 0) + 1);
     return true;
   }
 
@@ -76,6 +91,7 @@ export class ResponseCache {
         isEmptyList: body.length <= '[]\n'.length && String.fromCharCode(...body).startsWith('[]'),
         isValid: taken(stamp),
         expiresAtMs,
+        clients: undefined,
       });
     };
   }

@@ -25,6 +25,7 @@ const TLS_POLL_MS = 1000;
 export interface WorkerListenersOptions extends ListenersOptions {
   /** Invalidates the workers' response caches. Undefined disables caching. */
   readonly cacheValidity: CacheValidity | undefined;
+  readonly countsLookups: boolean;
   /** Receives the counts of requests that workers served from their caches. */
   readonly served: (requests: CacheHits) => void;
 }
@@ -63,6 +64,7 @@ export async function openWorkerListeners(
     counts,
     ownCounts: new SharedArrayBuffer(COUNTS_BYTES),
     cacheValidity: options.cacheValidity?.memory,
+    countsLookups: options.countsLookups,
   });
   const start = () => {
     const begun = task();

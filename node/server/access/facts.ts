@@ -44,7 +44,7 @@ export function factsOf(tables: Tables, enableKeyListPolicy: boolean): Permissio
 }
 
 /** Returns undefined if the query is missing or cannot be resolved. The handler reports that error. */
-function executedQuery(tables: Tables, nameOrId: string): PreparedQuery | undefined {
+export function executedQuery(tables: Tables, nameOrId: string): PreparedQuery | undefined {
   try {
     return resolveQuery(tables, nameOrId);
   } catch (thrown) {

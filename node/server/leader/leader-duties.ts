@@ -22,6 +22,7 @@ import {
 } from '../../rpc/endpoints.ts';
 import { AclReplication, NO_REPLICATION } from './acl-replication.ts';
 import { initializeAcls } from './acl-start.ts';
+import { Consumers } from './consumers/consumers.ts';
 import { DeadServers } from './dead-servers.ts';
 import { FloatingCoordinator } from './floating/coordinator.ts';
 import type { LeaderContext } from './leader-context.ts';
@@ -60,6 +61,7 @@ const MAY_DELETE_KEYS: ReadonlySet<string> = new Set(
 /** The tasks of one leadership term. Invariant: no new work starts after `stop`. */
 export class LeaderDuties {
   readonly floating: FloatingCoordinator;
+  readonly consumers: Consumers;
   readonly #options: LeaderContext;
   readonly #leadership: Leadership;
   readonly #settle: () => Promise<void>;
@@ -88,6 +90,7 @@ export class LeaderDuties {
     this.#health = new ServerHealthMonitor(parts);
     this.#snapshots = new ScheduledSnapshots(parts);
     this.floating = new FloatingCoordinator(parts);
+    this.consumers = new Consumers(parts);
   }
 
   /** Starts the tasks once all previously committed entries are applied. */

@@ -4,6 +4,7 @@ import type { Env } from '../../../shared/env.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
 import { isEmptyJson, renderJson } from '../../../shared/json.ts';
 import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
+import { TRUSTED } from '../../acl/caller.ts';
 import type { RaftNode } from '../../raft/types.ts';
 import type { JsonReply, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import { statusLeader } from '../../rpc/endpoints.ts';
@@ -233,8 +234,9 @@ export class ReadPath {
   }
 
   async #live(live: LiveRead, call: ReadCall, meta: ReadMeta): Promise<ReadRpcReply> {
-    await this.#options.guard?.admit(call.name, call.args, call.token);
-    return liveReply(live, call, meta);
+    const admitted = await this.#options.guard?.admit(call.name, call.args, call.token);
+    // The endpoint's name fixes the type of its arguments.
+    return liveReply(await live.read(call.args as never, admitted?.caller ?? TRUSTED), call, meta);
   }
 
   async #forward(address: string, call: ReadCall, isForwarded: boolean): Promise<ReadRpcReply> {
@@ -270,8 +272,7 @@ function replyOf(call: ReadCall, cached: CachedResult, contact: ReadMeta): ReadR
     : { kind: 'read', reply: cached.read(meta) };
 }
 
-function liveReply(live: LiveRead, call: ReadCall, meta: ReadMeta): ReadRpcReply {
-  const value = live.read();
+function liveReply(value: unknown, call: ReadCall, meta: ReadMeta): ReadRpcReply {
   if (call.kind === 'read') return { kind: 'read', reply: { meta, value } };
   const body = encoder.encode(renderJson(value, call.pretty));
   const reply: JsonReply = { meta, body, isEmpty: isEmptyJson(value) };

@@ -49,6 +49,8 @@ export interface Operation {
    * such a read may be served from a copy that a blocking query keeps current.
    */
   readonly isFollowable?: true;
+  /** What the path parameter names, if callers count as consumers of that service, or of that query's service. */
+  readonly looksUp?: 'service' | 'query';
 }
 
 /** Operations by name. The first word of a name is its group. */
@@ -66,6 +68,7 @@ export const INSTANCES = [...LISTING, 'cached', 'passing'] as const;
 export const UNWATCHED: readonly QueryParameter[] = ['near'];
 
 export const FOLLOWABLE = { isFollowable: true } as const;
+export const SERVICE_LOOKUP = { ...FOLLOWABLE, looksUp: 'service' } as const;
 export const BYTES = { bytes: 'application/octet-stream' };
 export const PLAIN_TEXT = { bytes: 'text/plain' };
 export const MISSING = { 404: 'Not found.' };
@@ -75,7 +78,7 @@ type Details = readonly [
   summary: string,
   response?: Content | undefined,
   query?: readonly QueryParameter[],
-  extra?: Pick<Operation, 'body' | 'otherwise' | 'isEndless' | 'isNested' | 'isFollowable'>,
+  extra?: Pick<Operation, 'body' | 'otherwise' | 'isEndless' | 'isNested' | 'isFollowable' | 'looksUp'>,
 ];
 
 function operation(

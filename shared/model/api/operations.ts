@@ -1,6 +1,7 @@
 /** The table of all HTTP API operations. It drives both the agent's routing and the OpenAPI document. */
 
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
+import { CONSUMER_REPORT_PATH, ConsumerReport } from '../consumers.ts';
 import { Holders, HostBoundService, LinkFinding } from '../floating.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
 import { LedgerEntry, MIGRATION_PATH, Migration, MigrationOutcome, MigrationUpdate } from '../migration.ts';
@@ -107,6 +108,14 @@ export const INTERNAL_OPERATIONS = {
     "Lists agents whose check results disagree with the others', or that a gateway cannot reach.",
     listOf(LinkFinding),
     READ,
+  ),
+  internalConsumerReport: put(
+    CONSUMER_REPORT_PATH,
+    'no-key',
+    "Adds a gateway's lookups to the leader's list of consumers.",
+    undefined,
+    [],
+    { body: ConsumerReport },
   ),
   internalMigration: get(
     MIGRATION_PATH,

@@ -14,6 +14,7 @@ import {
   ServiceNode,
 } from '../catalog.ts';
 import { GatewayService } from '../config-entry.ts';
+import { ConsumerList } from '../consumers.ts';
 import { CoordinateUpdate, DatacenterCoordinates, NodeCoordinate } from '../coordinate.ts';
 import { HistoryEntry } from '../history.ts';
 import { KvEntry } from '../kv.ts';
@@ -36,6 +37,7 @@ import {
   put,
   READ,
   remove,
+  SERVICE_LOOKUP,
 } from './operation.ts';
 
 const CreatedId = struct(
@@ -83,7 +85,7 @@ export const SERVER_OPERATIONS = {
     'Instances of a service.',
     listOf(ServiceNode),
     [...LISTING, 'cached', 'tag'],
-    FOLLOWABLE,
+    SERVICE_LOOKUP,
   ),
   catalogConnect: get(
     '/v1/catalog/connect/{service}',
@@ -91,7 +93,7 @@ export const SERVER_OPERATIONS = {
     `Mesh proxies of a service. ${TAG_IS_IGNORED}`,
     listOf(ServiceNode),
     [...LISTING, 'cached', 'tag'],
-    FOLLOWABLE,
+    SERVICE_LOOKUP,
   ),
   catalogNode: get(
     '/v1/catalog/node/{node}',
@@ -140,7 +142,7 @@ export const SERVER_OPERATIONS = {
     'Checks of a service.',
     listOf(HealthCheck),
     LISTING,
-    FOLLOWABLE,
+    SERVICE_LOOKUP,
   ),
   healthState: get(
     '/v1/health/state/{state}',
@@ -156,7 +158,7 @@ export const SERVER_OPERATIONS = {
     'Instances of a service with their checks.',
     listOf(HealthEntry),
     [...INSTANCES, 'tag'],
-    FOLLOWABLE,
+    SERVICE_LOOKUP,
   ),
   healthConnect: get(
     '/v1/health/connect/{service}',
@@ -164,7 +166,7 @@ export const SERVER_OPERATIONS = {
     `Mesh proxies of a service with their checks. ${TAG_IS_IGNORED}`,
     listOf(HealthEntry),
     [...INSTANCES, 'tag'],
-    FOLLOWABLE,
+    SERVICE_LOOKUP,
   ),
   healthIngress: get(
     '/v1/health/ingress/{service}',
@@ -172,7 +174,7 @@ export const SERVER_OPERATIONS = {
     `Ingress gateways of a service with their checks. ${TAG_IS_IGNORED}`,
     listOf(HealthEntry),
     [...INSTANCES, 'tag'],
-    FOLLOWABLE,
+    SERVICE_LOOKUP,
   ),
 
   kvGet: get(
@@ -252,7 +254,7 @@ export const SERVER_OPERATIONS = {
     'Executes a prepared query.',
     QueryResult,
     [...CONSISTENCY, 'cached', 'near', 'limit', 'connect'],
-    { otherwise: MISSING },
+    { otherwise: MISSING, looksUp: 'query' },
   ),
   queryExplain: get(
     '/v1/query/{query}/explain',
@@ -289,6 +291,15 @@ export const SERVER_OPERATIONS = {
     'history-until',
     'history-limit',
   ]),
+
+  consumersAll: get('/v1/consumers', 'no-store', 'Which services look up which.', ConsumerList, ['dc']),
+  consumersOfService: get(
+    '/v1/consumers/{service}',
+    'no-store',
+    'Who looks a service up, and what it looks up itself.',
+    ConsumerList,
+    ['dc'],
+  ),
 
   coordinateDatacenters: get(
     '/v1/coordinate/datacenters',

@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { consumerList } from '../../../../shared/testing/consumer-list.ts';
 import { startFakeAgent } from '../../testing/fake-agent.ts';
 import { runCli } from '../../testing/run-cli.ts';
 
@@ -37,6 +38,34 @@ function file(name: string, content: string): string {
   writeFileSync(join(folder, name), content);
   return `-f=${join(folder, name)}`;
 }
+
+test("removing or renaming a service's last instance warns about its consumers, or says that they are unknown", async () => {
+  const body = ['web', 'db', 'mail', 'idle'].map((Name) => ({
+    Source: 'floating',
+    Node: 'a',
+    Version: 1,
+    Definition: { ID: Name, Name, Meta: { 'proconsul-owner': 'a' } },
+  }));
+  const next = file('next.yaml', 'services: [{name: web, id: web2}, {name: post, id: mail}]');
+  const plan = async (routes: object) => {
+    const { code, err } = await run(['apply', next, '-owner=a', '-check', '-prune'], {
+      [CATALOG]: { body },
+      ...routes,
+    });
+    expect(code).toBe(2);
+    return err.split('\n').filter((line) => line.includes('last instance'));
+  };
+  expect(
+    await plan({ 'GET /v1/consumers': { body: consumerList([['web', 'x'], ['db', 'web'], ['mail']]) } }),
+  ).toEqual([
+    expect.stringContaining('"mail", which has consumers: unidentified clients (last seen'),
+    expect.stringContaining('"db", which has consumers: web (last seen'),
+    expect.stringContaining('"idle". No consumer is known. Lookups are counted since'),
+  ]);
+  expect(await plan({})).toEqual([
+    expect.stringMatching(/"mail", "db", "idle", whose consumers could not be .*0\.5\.0/),
+  ]);
+});
 
 test('the plan lists skipped rows, and warns about an empty file and about pruning most instances', async () => {
   const body = [1, 2, 3].map((n) => ({

@@ -2,6 +2,7 @@
 
 import { setFlagsFromString } from 'node:v8';
 import { type BulkFailure, writeAll } from '../../../../shared/apply/bulk.ts';
+import { emptiedServices } from '../../../../shared/apply/emptied.ts';
 import { hidePasswords } from '../../../../shared/apply/passwords.ts';
 import {
   type Action,
@@ -12,6 +13,7 @@ import {
   type Step,
 } from '../../../../shared/apply/plan.ts';
 import { readInstances, statusOf } from '../../../../shared/apply/registry.ts';
+import { removalWarnings } from '../../../../shared/consumers/describe.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { requireAddressable } from '../../../../shared/id-paths.ts';
 import { ownerOf } from '../../../../shared/instances/canonical-definition.ts';
@@ -128,6 +130,12 @@ export const command = clientCommand({
         `keys of owner "${owner}"`,
       ),
     ]);
+    const emptied = emptiedServices(
+      instances,
+      services.steps.flatMap(({ before }) => before ?? []),
+      services.steps.flatMap(({ service }) => service ?? []),
+    );
+    warn(io, await removalWarnings(emptied, (path) => client.get(path), io.clock.nowMs()));
     if (flags.check) return plan.steps.some(({ action }) => action !== 'adopt') ? EXIT_DRIFT : 0;
     if (plan.steps.length === 0) return 0;
     if (!flags.yes) await confirm(io);

@@ -1,11 +1,11 @@
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { NO_MIGRATION } from '../../../../shared/model/migration.ts';
+import { consumerList } from '../../../../shared/testing/consumer-list.ts';
 import { type FakeAgent, startFakeAgent } from '../../testing/fake-agent.ts';
 import { runCli } from '../../testing/run-cli.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
-import { FINDINGS } from './findings.ts';
-import { LARGE_SERVICES } from './large-services.ts';
+import { FINDINGS, WARNINGS } from './findings.ts';
 
 const DEBUG_CONFIG = {
   ACLDefaultPolicy: 'deny',
@@ -289,6 +289,7 @@ describe('doctor', () => {
       'GET /v1/internal/proconsul/host-bound': { body: HEALTHY.hostBound },
       'GET /v1/internal/proconsul/broken-links': { body: [] },
       'GET /v1/internal/proconsul/migration': { body: NO_MIGRATION },
+      'GET /v1/consumers': { body: consumerList() },
       'GET /v1/status/leader': { body: '"10.0.0.1:8300"' },
       'GET /v1/operator/autopilot/state': { body: HEALTHY.autopilot },
       'GET /v1/internal/proconsul/pool': { body: others },
@@ -344,6 +345,28 @@ describe('doctor', () => {
     );
   });
 
+  test('warns about current lookups that find no healthy instance', async () => {
+    const list = consumerList([['old'], ['db', 'web'], ['paymnets', 'web'], ['xyz']], {
+      old: 'missing',
+      db: 'critical',
+      paymnets: 'missing',
+      xyz: 'missing',
+    });
+    list.Dependencies[0].IsActive = false;
+    const target = await start(server('n1'), [], {
+      'GET /v1/consumers': { body: list },
+      'GET /v1/catalog/services': { body: { db: [], payments: [], web: [] } },
+    });
+    const { code, out } = await runCli(['doctor'], target);
+    expect([code, ...out.split('\n').filter((line) => /^\w/.test(line))]).toEqual([
+      0,
+      'All is well with n1.',
+      'Warning: consumers-without-instance: "db" has no healthy instance, but is looked up by web',
+      'Warning: unknown-service: "paymnets" is not registered (the closest name is "payments"), but is looked up by web',
+      'Warning: unknown-service: "xyz" is not registered, but is looked up by unidentified clients',
+    ]);
+  });
+
   test('exits with 0 when healthy and with 1 when the agent is unreachable', async () => {
     const target = await start(server('n1'));
     expect(await runCli(['doctor'], target)).toEqual({ code: 0, out: 'All is well with n1.\n', err: '' });
@@ -368,7 +391,7 @@ describe('doctor', () => {
 
 /** Regenerate with `vitest run node/cli/commands/doctor -u`. */
 test('docs/reference/doctor.md lists every finding', async () => {
-  const rows = FINDINGS.map(({ name, remedy, when }) => `| \`${name}\` | ${when} | ${remedy} |\n`);
+  const rows = (kinds) => kinds.map(({ name, remedy, when }) => `| \`${name}\` | ${when} | ${remedy} |\n`);
   const page = `# \`proconsul doctor\` findings
 
 \`proconsul doctor\` checks a running agent and its servers through their HTTP APIs. It is read-only and lists findings by
@@ -379,7 +402,7 @@ report lists the server as not checked. Run the command on that server as well.
 
 | Finding | Condition | Remedy |
 | --- | --- | --- |
-${rows.join('')}
+${rows(FINDINGS).join('')}
 ## Warnings
 
 A warning matters only to some installations and does not change the exit status. It covers the services that the token
@@ -387,7 +410,6 @@ can read (\`service:read\`).
 
 | Warning | Condition | Remedy |
 | --- | --- | --- |
-| \`${LARGE_SERVICES.name}\` | ${LARGE_SERVICES.when} | ${LARGE_SERVICES.remedy} |
-`;
+${rows(WARNINGS).join('')}`;
   await expect(page).toMatchFileSnapshot(join(import.meta.dirname, '../../../../docs/reference/doctor.md'));
 });

@@ -9,9 +9,10 @@ import { type CliIo, command as defineCommand, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
 import { importerState } from '../migration/importer-state.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
+import { readFailingLookups } from './consumers.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
-import { FINDINGS } from './findings.ts';
-import { LARGE_SERVICES, readLargeServices } from './large-services.ts';
+import { FINDINGS, type FindingKind, WARNINGS } from './findings.ts';
+import { readLargeServices } from './large-services.ts';
 
 /** Keeps an unreachable server from blocking the report. */
 const TIMEOUT_MS = 5000;
@@ -47,7 +48,7 @@ export const command = defineCommand({
   Exits with 0 if there are no findings, and with 1 if there are findings or
   the agent could not be queried. Warnings do not change the exit status.
   With ACLs the token needs 'agent:read', 'node:read' and 'operator:read', and
-  'service:read' for the warning about DNS answer sizes.
+  'service:read' for the warnings about services.
 
       $ proconsul doctor -http-addr=https://10.0.0.1:8501 -token-file=management.token`,
   flags: { format: text('Output format: "pretty" or "json".', 'pretty'), ...CLIENT_FLAGS },
@@ -58,12 +59,8 @@ export const command = defineCommand({
     const given = new Map(Object.entries(clientFlags).filter(([name]) => isGiven(name)));
     const clientAt = (address: string) => createApiClient(new Map([...given, ['http-addr', address]]), io);
     const { facts, unseen } = await collectFacts(await createApiClient(given, io), clientAt, io);
-    const findings = FINDINGS.flatMap(({ find, name, remedy }) =>
-      find(facts).map((found): Finding => ({ Name: name, Text: found, Remedy: remedy })),
-    );
-    const warnings = (facts.largeServices ?? []).map(
-      (Text): Finding => ({ Name: LARGE_SERVICES.name, Text, Remedy: LARGE_SERVICES.remedy }),
-    );
+    const findings = findingsOf(FINDINGS, facts);
+    const warnings = findingsOf(WARNINGS, facts);
     const isHealthy = findings.length === 0;
     if (format === 'json')
       io.out(
@@ -73,6 +70,12 @@ export const command = defineCommand({
     return isHealthy ? 0 : 1;
   },
 });
+
+function findingsOf(kinds: readonly FindingKind[], facts: ClusterFacts): Finding[] {
+  return kinds.flatMap(({ find, name, remedy }) =>
+    find(facts).map((Text) => ({ Name: name, Text, Remedy: remedy })),
+  );
+}
 
 function report(
   findings: readonly Finding[],
@@ -130,7 +133,7 @@ async function collectFacts(
   const servers = await Promise.all(
     others.map((server) => orSkipped(`${server.node} itself`, serverFacts(server, clientAt, io, orSkipped))),
   );
-  const [autopilot, catalogDrift, hostBound, brokenLinks, large, importer] =
+  const [autopilot, catalogDrift, hostBound, brokenLinks, large, importer, failingLookups] =
     leader === ''
       ? []
       : await Promise.all([
@@ -146,6 +149,7 @@ async function collectFacts(
           ),
           orSkipped('DNS answer sizes', readLargeServices(client, target.self.DebugConfig)),
           orSkipped('the migration from Consul', importerState(client, io)),
+          orSkipped('lookups of services', readFailingLookups(client)),
         ]);
   if (large?.isFiltered) unseen.push('DNS answer sizes of the services that the token cannot read');
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
@@ -162,6 +166,7 @@ async function collectFacts(
       brokenLinks,
       largeServices: large?.messages,
       importer,
+      failingLookups,
       syncRefused,
     },
     unseen: unseen.sort(),

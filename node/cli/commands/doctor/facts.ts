@@ -4,6 +4,7 @@ import type { Member } from '../../../../shared/model/agent.ts';
 import type { HostBoundService, LinkFinding } from '../../../../shared/model/floating.ts';
 import type { MetricsReport } from '../../../lib/metrics.ts';
 import type { ImporterState } from '../migration/importer-state.ts';
+import type { FailingLookups } from './consumers.ts';
 import type { DnsDebugConfig } from './large-services.ts';
 
 /** The state that one agent reports about itself. */
@@ -62,6 +63,7 @@ export interface ClusterFacts {
   readonly syncRefused?: readonly string[] | undefined;
   /** Services that do not fit in a default DNS answer. */
   readonly largeServices?: readonly string[] | undefined;
+  readonly failingLookups?: FailingLookups | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;
   readonly brokenLinks?: readonly LinkFinding[] | undefined;
   readonly importer?: ImporterState | undefined;

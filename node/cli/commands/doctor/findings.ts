@@ -6,7 +6,9 @@ import {
   type LinkFinding,
 } from '../../../../shared/model/floating.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
+import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
+import { LARGE_SERVICES } from './large-services.ts';
 
 const DAY_S = 86_400;
 const MAX_LISTED = 10;
@@ -392,6 +394,13 @@ export const FINDINGS: readonly FindingKind[] = [
       );
     }),
   },
+];
+
+/** They concern services rather than the cluster, and do not change the exit status. */
+export const WARNINGS: readonly FindingKind[] = [
+  { ...CONSUMERS_DOWN, find: ({ failingLookups }) => failingLookups?.down ?? [] },
+  { ...UNKNOWN_NAME, find: ({ failingLookups }) => failingLookups?.unknown ?? [] },
+  { ...LARGE_SERVICES, find: ({ largeServices = [] }) => largeServices },
 ];
 
 function capped(messages: readonly string[]): readonly string[] {

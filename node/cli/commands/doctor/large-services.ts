@@ -1,5 +1,6 @@
 /** Finds the services that have more healthy instances than a default DNS answer holds. */
 
+import { UNCOUNTED } from '../../../../shared/consumers/header.ts';
 import { isHealthy } from '../../../../shared/dns/health.ts';
 import type { HealthEntry } from '../../../../shared/model/catalog.ts';
 import type { ApiClient } from '../../api-client.ts';
@@ -38,7 +39,9 @@ export async function readLargeServices(
     .slice(0, MAX_SERVICES);
   const messages: string[] = [];
   for (const { Name } of largest) {
-    const entries = await client.get<HealthEntry[]>(`/v1/health/service/${encodeURIComponent(Name)}`);
+    const path = `/v1/health/service/${encodeURIComponent(Name)}`;
+    const { bytes } = await client.send({ method: 'GET', path, headers: UNCOUNTED });
+    const entries = JSON.parse(new TextDecoder().decode(bytes)) as HealthEntry[];
     const healthy = entries.filter((entry) => isHealthy(entry, false)).length;
     if (healthy > limit)
       messages.push(

@@ -1,0 +1,66 @@
+/** Counts the lookups among a gateway's HTTP requests, and reports them to the leader. */
+
+import { LOOKUP_HEADER } from '../../shared/consumers/header.ts';
+import type { Client } from '../../shared/consumers/lookup.ts';
+import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
+import { startReporting } from '../../shared/consumers/reporter.ts';
+import type { Timer } from '../../shared/env.ts';
+import type { Logger } from '../../shared/log.ts';
+import { CONSUMER_REPORT_PATH } from '../../shared/model/consumers.ts';
+import { readToken } from '../cache/token-validator.ts';
+import { type AddressBlocks, addressOf, tokenOf } from '../http/caller.ts';
+import type { Exchange } from '../http/exchange.ts';
+import { credentials, headerOf, isRecord, jsonOf, textOf } from '../http/message.ts';
+import type { Upstream } from '../upstream/attempt.ts';
+import { type Dispatch, internalRead, kindOf } from '../upstream/request.ts';
+
+/** @returns undefined if the request asks not to be counted */
+export function clientOf(
+  { target, headers, clientAddress }: Exchange,
+  protocol: Client['protocol'],
+  trustedProxies: AddressBlocks,
+): Client | undefined {
+  if (headerOf(headers, LOOKUP_HEADER) !== undefined) return undefined;
+  return {
+    protocol,
+    address: addressOf(clientAddress, headers, trustedProxies),
+    token: tokenOf(target, headers),
+  };
+}
+
+export function reportConsumers(
+  counter: LookupCounter,
+  live: Dispatch,
+  upstream: Upstream,
+  log: Logger,
+): Timer {
+  const { name, settings, poller } = upstream;
+  const requireAgents = () => {
+    if (poller.isPlainConsul()) throw new Error('the agents run Consul, or hide the pool from GATEWAY_TOKEN');
+  };
+  return startReporting(counter, {
+    name,
+    intervalMs: settings.consumerReportIntervalMs,
+    env: upstream,
+    log,
+    async accessorOf(token) {
+      requireAgents();
+      // No token has such characters, and a header could not carry them.
+      if (!/^[ -~]*$/.test(token)) return '';
+      const response = await readToken(live, token);
+      if (response.status >= 429) throw new Error(textOf(response));
+      const found = jsonOf(response);
+      return isRecord(found) && typeof found.AccessorID === 'string' ? found.AccessorID : '';
+    },
+    async send(report) {
+      requireAgents();
+      const response = await live({
+        ...internalRead(CONSUMER_REPORT_PATH, credentials(settings.token)),
+        method: 'PUT',
+        body: { kind: 'bytes', bytes: new TextEncoder().encode(JSON.stringify(report)), isChunked: false },
+        kind: kindOf('PUT', CONSUMER_REPORT_PATH),
+      });
+      if (response.status !== 200) throw new Error(textOf(response));
+    },
+  });
+}

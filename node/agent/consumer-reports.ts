@@ -1,0 +1,36 @@
+/** Connects the reporter of an agent's lookups to the servers. */
+
+import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
+import { startReporting } from '../../shared/consumers/reporter.ts';
+import type { Env, Timer } from '../../shared/env.ts';
+import { toConsulError } from '../../shared/errors.ts';
+import type { Logger } from '../../shared/log.ts';
+import type { AgentTokens } from '../acl/agent-tokens.ts';
+import type { Config } from '../config/config.ts';
+import { consumersReport } from '../rpc/endpoints.ts';
+import type { Core } from './core.ts';
+
+export function reportConsumers(
+  counter: LookupCounter,
+  { config, env, log }: { readonly config: Config; readonly env: Env; readonly log: Logger },
+  { backend, callers }: Core,
+  tokens: AgentTokens,
+): Timer {
+  return startReporting(counter, {
+    name: config.nodeName,
+    intervalMs: config.consumerReportIntervalMs,
+    env,
+    log,
+    async accessorOf(token) {
+      try {
+        return (await callers(token)).accessor;
+      } catch (error) {
+        // `refused` is a secret that no token can have.
+        if (['permission-denied', 'refused'].includes(toConsulError(error).code)) return '';
+        throw error;
+      }
+    },
+    send: (report) =>
+      backend.write(consumersReport, { source: 'agent', report }, { datacenter: '', token: tokens.agent }),
+  });
+}

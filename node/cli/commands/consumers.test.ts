@@ -1,0 +1,48 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { consumerList, SEEN } from '../../../shared/testing/consumer-list.ts';
+import { stallTolerantEnv } from '../../../shared/testing/stall-tolerant-env.ts';
+import { startFakeAgent } from '../testing/fake-agent.ts';
+import { runCli } from '../testing/run-cli.ts';
+
+async function run(args: string[], response: object) {
+  const agent = await startFakeAgent({ 'GET /v1/consumers*': response });
+  onTestFinished(() => agent.close());
+  const clock = { ...stallTolerantEnv().clock, nowMs: () => Date.parse(SEEN) + 5000 };
+  return runCli(['consumers', ...args], { address: agent.address, clock });
+}
+
+test('lists the consumers of a service', async () => {
+  const list = consumerList([['web', 'a', 'b']]);
+  const consumer = {
+    Address: '10.0.0.1',
+    Accessor: '',
+    Protocol: 'dns',
+    IsQuery: true,
+    PerMinute: 1.5,
+    Watchers: 0,
+  };
+  const body = { ...list, Consumers: [{ ...list.Dependencies[0], ...consumer }] };
+  expect((await run(['web'], { body })).out).toBe(
+    `Caller       Address   Accessor  Protocol   Lookups/min  Watchers  Last seen
+one of a, b  10.0.0.1  -         dns query  1.5          0         5 s ago
+
+Lookups are counted since ${SEEN} (5 s ago).
+These are lookups, not calls. A DNS forwarder hides its clients.
+`,
+  );
+  expect(await run([], { body })).toMatchObject({ code: 1, err: 'Specify the name of a service.\n' });
+});
+
+test('an empty list says what it may lack, and an older cluster is an error', async () => {
+  const Unreported = [{ Kind: 'agent', Reason: 'it is old', Count: 3, Names: ['n1'] }];
+  const { out } = await run(['web'], { body: { ...consumerList(), HasDropped: true, Unreported } });
+  expect(out).toMatch(
+    /^No consumer is known.*since.*3 agents \(n1, …\) may be missing: it is old.*table was full/s,
+  );
+  for (const response of [{ status: 404 }, { status: 400, body: "rpc: can't find method Consumers.List" }])
+    expect(await run(['web'], response)).toMatchObject({
+      code: 1,
+      out: '',
+      err: expect.stringContaining('0.5.0'),
+    });
+});

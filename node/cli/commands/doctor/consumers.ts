@@ -1,0 +1,56 @@
+/** Finds the lookups that cannot succeed: those of unknown names, and those of services without a healthy instance. */
+
+import { CONSUMERS_PATH, callersText, failureText } from '../../../../shared/consumers/describe.ts';
+import type { ConsumerList, ServiceHealth } from '../../../../shared/model/consumers.ts';
+import { closestName } from '../../../config/closest-name.ts';
+import type { ApiClient } from '../../api-client.ts';
+import { printable } from '../../table.ts';
+
+const MAX_LISTED = 10;
+
+export const CONSUMERS_DOWN = {
+  name: 'consumers-without-instance',
+  when: 'A service was looked up in the last ten minutes, but none of its instances is healthy.',
+  remedy: '`proconsul history SERVICE` shows what failed, and `proconsul consumers SERVICE` who is affected.',
+};
+
+export const UNKNOWN_NAME = {
+  name: 'unknown-service',
+  when: 'A name was looked up in the last ten minutes, but no service has it. The closest registered name is suggested.',
+  remedy: 'Correct the name in the client that `proconsul consumers NAME` shows, or register the service.',
+};
+
+export interface FailingLookups {
+  readonly down: readonly string[];
+  readonly unknown: readonly string[];
+}
+
+/** Both reads are filtered by the token, so no message names a service that it cannot read. */
+export async function readFailingLookups(client: ApiClient): Promise<FailingLookups> {
+  const list = await client.get<ConsumerList>(CONSUMERS_PATH).catch((error: unknown) => {
+    throw new Error(failureText(error));
+  });
+  const active = Map.groupBy(
+    list.Dependencies.filter(({ IsActive }) => IsActive),
+    ({ Service }) => Service,
+  );
+  const inState = (health: ServiceHealth) =>
+    list.Services.flatMap(({ Name, Health }) => (Health === health && active.has(Name) ? Name : []));
+  const describe = (names: readonly string[], problem: (name: string) => string) => [
+    ...names.slice(0, MAX_LISTED).map((name) => {
+      const callers = callersText(active.get(name) ?? []);
+      return printable(`${JSON.stringify(name)} ${problem(name)}, but is looked up by ${callers}`);
+    }),
+    ...(names.length > MAX_LISTED ? [`and ${names.length - MAX_LISTED} more`] : []),
+  ];
+  const missing = inState('missing');
+  const registered =
+    missing.length === 0 ? [] : Object.keys(await client.get<object>('/v1/catalog/services'));
+  return {
+    down: describe(inState('critical'), () => 'has no healthy instance'),
+    unknown: describe(missing, (name) => {
+      const closest = closestName(name, registered);
+      return `is not registered${closest === undefined ? '' : ` (the closest name is ${JSON.stringify(closest)})`}`;
+    }),
+  };
+}

@@ -1,0 +1,91 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
+import { CacheValidity } from '../cache/cache-validity.ts';
+import { send, startTestServer } from './testing/test-server.ts';
+
+async function start(listener = {}) {
+  const lookups = new LookupCounter({ monotonicMs: () => 0 });
+  const server = await startTestServer({}, { lookups }, listener);
+  onTestFinished(() => server.server.close());
+  server.backend.stub('Health.ServiceNodes', (_, { minIndex, signal }) =>
+    minIndex > 0
+      ? new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
+      : [],
+  );
+  const counted = () =>
+    lookups
+      .due()
+      .map(({ kind, name, datacenter, address, token, count, watchers }) =>
+        [kind, name, datacenter, address, token, count, watchers].filter((each) => each !== '').join(' '),
+      )
+      .sort();
+  const get = (path: string, headers = {}) => send(server, 'GET', `/v1/${path}`, { headers });
+  return { server, lookups, counted, get };
+}
+
+test('the declared lookups are counted, before the agent cache', async () => {
+  const { counted, get } = await start();
+  for (let i = 0; i < 3; i++) await get('health/service/web?cached', { 'X-Consul-Token': 't' });
+  for (const path of [
+    'catalog/service/a%2Fb?dc=dc2',
+    'query/near/execute',
+    'query/near/explain',
+    'health/node/web',
+  ])
+    await get(path);
+  await get('health/service/web', { 'X-Proconsul-Lookup': 'ignored' });
+  await get('health/service/web', { 'X-Proconsul-Lookup': 'relayed', Authorization: 'Bearer u' });
+  expect(counted()).toEqual([
+    'query near 127.0.0.1 1 0',
+    'service a/b dc2 127.0.0.1 1 0',
+    'service web 127.0.0.1 t 3 0',
+    'service web u 1 0',
+  ]);
+});
+
+test('a blocking query is a watcher until its client leaves', async () => {
+  const { counted, server } = await start();
+  const client = new AbortController();
+  const blocked = send(server, 'GET', '/v1/health/service/web?index=7', { signal: client.signal });
+  await expect.poll(counted).toEqual(['service web 127.0.0.1 1 1']);
+  client.abort();
+  await expect(blocked).rejects.toThrow();
+  await expect.poll(counted).toEqual(['service web 127.0.0.1 1 0']);
+});
+
+test("hits in a worker thread's cache are counted", async () => {
+  const cacheValidity = new CacheValidity();
+  const { counted, get, server } = await start({ threads: 1, cacheValidity });
+  server.backend.stamp = cacheValidity.stamp(cacheValidity.allocate() ?? 0);
+  cacheValidity.setLease(1e6);
+  let sent = 0;
+  for (; sent < server.backend.calls.length + 5; sent++)
+    await get('health/service/web', { 'X-Consul-Token': 't' });
+  await expect.poll(counted).toEqual([`service web 127.0.0.1 t ${sent} 0`]);
+});
+
+test('gateways are noted when they list the pool, and other clients are not', async () => {
+  const { get, lookups } = await start();
+  for (const headers of [{}, { 'X-Proconsul-Gateway': 'g1 0 0' }, { 'X-Proconsul-Lookup': 'relayed' }])
+    await get('internal/proconsul/pool', headers);
+  expect([...lookups.gateways.values()]).toEqual([
+    { Name: 'g1', Kind: 'current' },
+    { Name: '127.0.0.1', Kind: 'workers' },
+  ]);
+});
+
+test('a malformed report is refused before it reaches a server', async () => {
+  const { server } = await start();
+  const report = { Name: 'g1', IntervalMs: 1000, Gateways: [], Lookups: [] };
+  const lookup = { Kind: 'service', Name: 'web', Protocol: 'http' };
+  const statusOf = async (changes: object) => {
+    const body = JSON.stringify({ ...report, ...changes });
+    return (await send(server, 'PUT', '/v1/internal/proconsul/consumers', { body })).status;
+  };
+  server.backend.stub('Consumers.Report', () => true);
+  expect(await statusOf({ Lookups: [lookup] })).toBe(200);
+  expect(server.backend.lastCall().args).toMatchObject({ source: 'gateway' });
+  for (const changes of [{ Count: -1 }, { Protocol: 'ftp' }, { Name: 'x'.repeat(257) }])
+    expect(await statusOf({ Lookups: [{ ...lookup, ...changes }] })).toBe(400);
+  expect(await statusOf({ IntervalMs: 1e9 })).toBe(400);
+});

@@ -1,0 +1,63 @@
+/** Names the services that a lookup may have come from, by its token and its address. */
+
+import type { Clock } from '../../../../shared/env.ts';
+import type { Steps } from '../../../lib/steps.ts';
+import { linked, ROLES, tokenByAccessor } from '../../../state/acl.ts';
+import { nameKey } from '../../../state/byte-text.ts';
+import { ALL } from '../../../state/ordered-map.ts';
+import { tableIndex } from '../../../state/table-indexes.ts';
+import type { Tables } from '../../../state/tables.ts';
+
+const MAX_CANDIDATES = 10;
+/** Limits rebuilding the index to about a hundredth of the leader's time: 100,000 instances are read every 10 s. */
+const INDEX_AGE_MS_PER_INSTANCE = 0.1;
+const OWN_HOST: ReadonlySet<string> = new Set(['', '127.0.0.1', '::1', 'localhost']);
+
+export type AddressIndex = ReadonlyMap<string, ReadonlySet<string>>;
+
+/** @returns a function that finds the names of the services at each address, and reuses a recent result */
+export function addressIndexer(clock: Clock): (tables: Tables) => Steps<AddressIndex> {
+  let names: AddressIndex = new Map();
+  let version = 0;
+  let untilMs = 0;
+  return function* (tables) {
+    const current = tableIndex(tables, 'services', 'nodes');
+    if (current === version || clock.monotonicMs() < untilMs) return names;
+    untilMs = clock.monotonicMs() + INDEX_AGE_MS_PER_INSTANCE * tables.instances.size;
+    const found = new Map<string, Set<string>>();
+    yield* tables.instances.scanInSteps(ALL, ({ nodeKey, service: { Address, ID, Kind, Service } }) => {
+      // A floating service does not run on the node that checks it.
+      const isFloating = tables.floatingByService.get(nameKey(ID)) !== undefined;
+      const address = isFloating ? Address : addressOnNode(tables, nodeKey, Address);
+      if (address === '' || Service === 'consul' || Kind === 'connect-proxy') return;
+      found.set(address, (found.get(address) ?? new Set()).add(Service));
+    });
+    [names, version] = [found, current];
+    return found;
+  };
+}
+
+/** Replaces an address that means the node itself with the one that other machines see. */
+export function addressOnNode(tables: Tables, node: string, address: string): string {
+  return OWN_HOST.has(address) ? (tables.nodes.get(nameKey(node))?.node.Address ?? address) : address;
+}
+
+/** A service identity outranks the address, which only narrows a token that has several. */
+export function callersOf(
+  tables: Tables,
+  accessor: string,
+  atAddress: ReadonlySet<string> = new Set(),
+): string[] {
+  const token = tokenByAccessor(tables, accessor);
+  const holders = token === undefined ? [] : [token, ...linked(tables, ROLES, token.Roles)];
+  const identities = new Set(
+    holders.flatMap(({ ServiceIdentities = [], TemplatedPolicies = [] }) => [
+      ...ServiceIdentities.map(({ ServiceName }) => ServiceName),
+      ...TemplatedPolicies.flatMap(({ TemplateName, TemplateVariables }) =>
+        TemplateName === 'builtin/service' ? (TemplateVariables?.name ?? []) : [],
+      ),
+    ]),
+  );
+  const names = [identities.intersection(atAddress), identities].find(({ size }) => size > 0) ?? atAddress;
+  return [...names.values().take(MAX_CANDIDATES)].sort();
+}

@@ -1,0 +1,270 @@
+import { expect, test } from 'vitest';
+import { randomUuid } from '../../../../shared/env.ts';
+import { ConsumerList } from '../../../../shared/model/consumers.ts';
+import { validationError } from '../../../../shared/model/schema.ts';
+import { createAuthorizer } from '../../../acl/authorizer.ts';
+import { TRUSTED } from '../../../acl/caller.ts';
+import { admit } from '../../../rpc/access.ts';
+import {
+  catalogDeregister,
+  catalogRegister,
+  consumersList,
+  consumersReport,
+} from '../../../rpc/endpoints.ts';
+import { LEVEL_TAG } from '../../../rpc/server-members.ts';
+import { storeToken } from '../../../state/acl.ts';
+import { clientTags, FakeLan, fakeMember, serverTags } from '../../testing/fake-gossip.ts';
+import { Harness } from '../../testing/harness.ts';
+import { fakeLeaderContext } from '../../testing/leader-context.ts';
+import { Consumers } from './consumers.ts';
+
+const INTERVAL_MS = 30_000;
+const LOOKUP = {
+  Kind: 'service',
+  Name: 'web',
+  Datacenter: '',
+  Protocol: 'http',
+  Address: '10.9.0.1',
+  Accessor: '',
+  Count: 1,
+  Watchers: 0,
+  IdleMs: 0,
+  IsSteady: false,
+};
+const REPORT = {
+  Name: 'g1',
+  IntervalMs: INTERVAL_MS,
+  PeriodMs: INTERVAL_MS,
+  HasDropped: false,
+  Gateways: [],
+};
+
+/** @param rules such as `service:web` for read access, or `node:n1:write` */
+const callerWith = (...rules: string[]) => ({
+  accessor: 'a',
+  authorizer: createAuthorizer(
+    [
+      {
+        name: 'test',
+        rules: rules.map((rule) => {
+          const [resource, name = '', level = 'read'] = rule.split(':');
+          return { resource, name, isPrefix: false, level };
+        }),
+      },
+    ],
+    'deny',
+  ),
+});
+
+function leader({ seed = 1, capacity = undefined, ...parts } = {}) {
+  const harness = new Harness(seed);
+  const { env, store } = harness;
+  const lan = new FakeLan();
+  const context = fakeLeaderContext({ env, lan: lan.pool('n1'), tables: () => store.tables, ...parts });
+  const consumers = new Consumers(context, capacity);
+  const register = (Node: string, Service: string, Address = '', Status = 'passing') =>
+    harness.write(catalogRegister, {
+      Node,
+      Address: `10.0.0.${Node.slice(1)}`,
+      Service: { ID: Service, Service, Address },
+      Check: { CheckID: Service, Name: Service, ServiceID: Service, Status },
+    });
+  register('n1', 'web');
+  return {
+    env,
+    lan,
+    harness,
+    register,
+    consumers,
+    token: (AccessorID: string, grants: object) =>
+      storeToken(store.tables, { AccessorID, SecretID: `secret of ${AccessorID}`, ...grants }),
+    async report(lookups: object[], rest = {}, source = 'gateway') {
+      await env.clock.advanceAsync(1);
+      await consumers.report(source, {
+        ...REPORT,
+        Lookups: lookups.map((each) => ({ ...LOOKUP, ...each })),
+        ...rest,
+      });
+    },
+    async list(service = 'web', caller = TRUSTED) {
+      const list = await consumers.list(service, caller);
+      expect(validationError(ConsumerList, list)).toBeUndefined();
+      return list;
+    },
+  };
+}
+
+const callers = ({ Consumers }) =>
+  Object.fromEntries(Consumers.map(({ Address, Caller, Candidates }) => [Address, Caller || Candidates]));
+
+test('a caller is named by its token or its address, and a shared address names none', async () => {
+  const { list, register, report, token } = leader();
+  register('n2', 'orders');
+  register('n3', 'mail');
+  register('n3', 'audit', '127.0.0.1');
+  register('n3', 'pod', '10.1.0.1');
+  token('one', { ServiceIdentities: [{ ServiceName: 'billing' }] });
+  token('two', {
+    ServiceIdentities: [{ ServiceName: 'mail' }],
+    TemplatedPolicies: [{ TemplateName: 'builtin/service', TemplateVariables: { name: 'shop' } }],
+  });
+  await report([
+    { Address: '::ffff:10.1.0.1' },
+    { Address: '10.0.0.3' },
+    { Address: '10.9.0.1', Accessor: 'one' },
+    { Address: '10.9.0.2', Accessor: 'two' },
+    { Address: '10.9.0.3', Accessor: 'one', Protocol: 'dns' },
+    { Address: '127.0.0.1' },
+    { Address: '10.9.0.4', Datacenter: 'dc2' },
+  ]);
+  await report([{ Address: '127.0.0.1' }, { Address: '' }], { Name: 'n2' }, 'agent');
+  expect(callers(await list('WEB'))).toEqual({
+    '10.1.0.1': 'pod',
+    '10.0.0.3': ['audit', 'mail'],
+    '10.9.0.1': 'billing',
+    '10.9.0.2': ['mail', 'shop'],
+    '10.9.0.3': [],
+    '127.0.0.1': [],
+    '10.0.0.2': 'orders',
+    '': [],
+  });
+  await report([{ Name: 'orders', Address: '10.0.0.3', Accessor: 'two' }]);
+  expect(callers(await list('orders'))).toEqual({ '10.0.0.3': 'mail' });
+});
+
+test('totals, rates and watchers add up across reporters, and end when the reports do', async () => {
+  const { env, list, report } = leader();
+  for (let round = 0; round < 4; round++) {
+    await env.clock.advanceAsync(INTERVAL_MS);
+    for (const Name of ['g1', 'g2']) await report([{ Count: 30, Watchers: 2 }], { Name });
+  }
+  const [consumer] = (await list()).Consumers;
+  expect(consumer).toMatchObject({ Lookups: 240, Watchers: 4 });
+  expect(Math.abs(consumer.PerMinute - 120)).toBeLessThan(12);
+  await env.clock.advanceAsync(3_600_000);
+  expect(await list()).toMatchObject({
+    Consumers: [{ Lookups: 240, Watchers: 0, PerMinute: 0, LastSeen: consumer.LastSeen }],
+    Dependencies: [{ IsActive: false }],
+  });
+  await env.clock.advanceAsync(24 * 3_600_000);
+  const later = await list();
+  expect(later.Consumers).toEqual([]);
+  expect(Math.round((env.clock.nowMs() - Date.parse(later.Since)) / 3_600_000)).toBe(24);
+});
+
+test('a service lists what it looks up, with the health of each, and keeps its consumers when it is removed', async () => {
+  const { harness, list, register, report } = leader();
+  register('n2', 'db', '', 'critical');
+  register('n3', 'cache');
+  register('n4', 'cache', '', 'critical');
+  await report([
+    ...['db', 'cache', 'typo'].map((Name) => ({ Name, Address: '10.0.0.1' })),
+    { Name: 'db' },
+    {},
+  ]);
+  const health = async () =>
+    Object.fromEntries((await list()).Services.map(({ Name, Health }) => [Name, Health]));
+  expect(await health()).toEqual({ web: 'passing', db: 'critical', cache: 'warning', typo: 'missing' });
+  expect([(await list()).Dependencies.length, (await list('')).Dependencies.length]).toEqual([4, 5]);
+  harness.write(catalogDeregister, { Node: 'n1', ServiceID: 'web' });
+  await report([{}]);
+  expect([(await health()).web, (await list()).Consumers]).toMatchObject(['missing', [{ Lookups: 2 }]]);
+});
+
+test('a team learns nothing about the services, addresses and tokens that it may not read', async () => {
+  const { lan, list, register, report, token } = leader();
+  lan.set(fakeMember('hidden-node', clientTags('id')));
+  register('n2', 'hidden-caller');
+  register('n3', 'mail');
+  register('n3', 'hidden-neighbour');
+  register('n4', 'Hidden-Db');
+  token('hidden-accessor', { ServiceIdentities: [{ ServiceName: 'hidden-identity' }] });
+  await report(
+    [
+      { Address: '10.0.0.2' },
+      { Address: '10.0.0.3' },
+      { Accessor: 'hidden-accessor' },
+      ...['hidden-db', 'hidden-typo'].map((Name) => ({ Name, Address: '10.0.0.1' })),
+    ],
+    { Gateways: [{ Name: 'hidden-gateway', Kind: 'old' }] },
+  );
+  const team = callerWith('service:web', 'service:mail', 'service:hidden-db');
+  for (const service of ['web', 'mail', ''])
+    expect(JSON.stringify(await list(service, team))).not.toMatch(/hidden|10\./i);
+  expect(await list('web', team)).toMatchObject({
+    Consumers: [{ Caller: '', Candidates: [], Lookups: 3 }],
+    Unreported: [{ Count: 1 }, { Count: 1 }],
+  });
+  expect(await list('hidden-db', team)).toMatchObject({ Consumers: [], Services: [{ Health: 'missing' }] });
+  await expect(list('', callerWith('operator'))).rejects.toThrow("'service:read'");
+  const operator = JSON.stringify(await list('web', callerWith('service:web', 'operator')));
+  expect([operator.includes('10.0.0.2'), operator.includes('hidden-accessor')]).toEqual([true, false]);
+  expect(JSON.stringify(await list('web', callerWith('service:web', 'acl')))).toContain('hidden-accessor');
+  expect(() => admit(consumersList.name, { service: 'hidden-caller' }, team, {})).toThrow("'service:read'");
+});
+
+test('an agent reports only for itself, and a gateway with the permission that its policy has', () => {
+  const send =
+    (source: string, ...rules: string[]) =>
+    () =>
+      admit(consumersReport.name, { source, report: { Name: 'n1' } }, callerWith(...rules), {});
+  expect(send('agent', 'node:n1:write')).not.toThrow();
+  expect(send('agent', 'node:n2:write', 'session:gateway:write')).toThrow("'node:write'");
+  expect(send('gateway', 'session:gateway:write')).not.toThrow();
+  expect(send('gateway', 'node:n1', 'service:web:write')).toThrow("'session:write'");
+});
+
+test('the list names whoever does not report', async () => {
+  const wan = new FakeLan();
+  wan.set(fakeMember('s.dc2', { ...serverTags('id', 1), dc: 'dc2' }));
+  const { env, lan, list, report } = leader({ wan: wan.pool('n1') });
+  for (const [name, level] of Object.entries({ n1: '5', off: '5', old: '4' }))
+    lan.set(fakeMember(name, { ...clientTags(name), [LEVEL_TAG]: level }));
+  const gaps = async () => (await list()).Unreported.map(({ Kind, Names }) => `${Kind} ${Names}`).sort();
+  expect(await gaps()).toEqual(['agent n1,off', 'agent old', 'datacenter dc2']);
+  const seen = {
+    g1: 'current',
+    'g2#1/2': 'current',
+    'g2#2/2': 'current',
+    '10.0.0.8': 'old',
+    '10.0.0.9': 'workers',
+  };
+  const Gateways = Object.entries(seen).map(([Name, Kind]) => ({ Name, Kind }));
+  await report([]);
+  await env.clock.advanceAsync(2 * INTERVAL_MS);
+  await report([], { Name: 'n1', Gateways }, 'agent');
+  // g1 has stopped, which is no gap.
+  await env.clock.advanceAsync(2 * INTERVAL_MS);
+  const lasting = ['agent off', 'agent old', 'datacenter dc2'];
+  expect(await gaps()).toEqual([...lasting, 'gateway 10.0.0.8', 'gateway 10.0.0.9', 'gateway g2']);
+  await env.clock.advanceAsync(INTERVAL_MS);
+  expect(await gaps()).toEqual(lasting.with(0, 'agent n1,off'));
+});
+
+test('an oversized report is refused, and so is the list while the setting is off', async () => {
+  await expect(leader().report(Array(1001).fill({}))).rejects.toThrow('at most 1000 lookups');
+  const off = leader({ consumerReportIntervalMs: 0 });
+  await expect(off.list()).rejects.toThrow('consumer_report_interval is 0');
+});
+
+test.each([1, 2, 3])(
+  'a flood evicts no steady consumer, and random names evict none (seed %i)',
+  async (seed) => {
+    const { env, list, report } = leader({ seed, capacity: { registered: 100, missing: 20 } });
+    const flood = (field: string) =>
+      report(Array.from({ length: 1000 }, () => ({ [field]: randomUuid(env.random) })));
+    const steady = Array.from({ length: 50 }, (_, i) => ({ Address: `10.2.0.${i}`, IsSteady: i % 2 === 0 }));
+    await report([...steady, { Address: '10.3.0.1' }, { Name: 'typo', IsSteady: true }]);
+    await report(steady.filter(({ IsSteady }) => !IsSteady));
+    expect((await list()).HasDropped).toBe(false);
+    await flood('Name');
+    expect((await list()).Consumers).toHaveLength(51);
+    expect((await list('typo')).Consumers).toHaveLength(1);
+    for (const field of ['Address', 'Accessor', 'Address']) await flood(field);
+    const { Consumers, HasDropped } = await list();
+    expect(Consumers).toEqual(
+      expect.arrayContaining(steady.map(({ Address }) => expect.objectContaining({ Address }))),
+    );
+    expect([Consumers.length, HasDropped]).toEqual([100, true]);
+  },
+);

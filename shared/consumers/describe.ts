@@ -1,0 +1,96 @@
+/** Puts a list of consumers into words, for the CLI and the web UI. */
+
+import { messageOf } from '../errors.ts';
+import type { ConsumerList, Dependency } from '../model/consumers.ts';
+
+const MAX_NAMED = 5;
+
+export const CONSUMERS_PATH = '/v1/consumers';
+export const LOOKUPS_NOT_CALLS = 'These are lookups, not calls. A DNS forwarder hides its clients.';
+
+export const consumersPath = (service: string): string =>
+  service === '' ? CONSUMERS_PATH : `${CONSUMERS_PATH}/${encodeURIComponent(service)}`;
+
+/** `orders`, `one of orders, billing`, or ''. */
+export function callerText({ Caller, Candidates }: Pick<Dependency, 'Caller' | 'Candidates'>): string {
+  return Caller || (Candidates.length === 0 ? '' : `one of ${Candidates.join(', ')}`);
+}
+
+/** `orders; one of billing, mail; unidentified clients` */
+export function callersText(dependencies: readonly Dependency[]): string {
+  const callers = dependencies.map(callerText).filter(Boolean).sort();
+  const hasUnknown = callers.length < dependencies.length;
+  const more = callers.length > MAX_NAMED ? [`${callers.length - MAX_NAMED} more`] : [];
+  return [...callers.slice(0, MAX_NAMED), ...more, ...(hasUnknown ? ['unidentified clients'] : [])].join(
+    '; ',
+  );
+}
+
+/** `40 s`, `18 min`, `3 h` */
+export function ageText(time: string, nowMs: number): string {
+  const seconds = Math.max(0, Math.round((nowMs - Date.parse(time)) / 1000));
+  if (seconds < 120) return `${seconds} s`;
+  return seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3600)} h`;
+}
+
+/** Since when the list counts, then the reasons why consumers may be missing from it. */
+export function coverageOf(
+  { HasDropped, Omitted, Since, Unreported }: ConsumerList,
+  nowMs: number,
+): string[] {
+  return [
+    `Lookups are counted since ${Since} (${ageText(Since, nowMs)} ago).`,
+    ...Unreported.map(({ Count, Kind, Names, Reason }) => {
+      const names = Names.length === 0 ? '' : ` (${Names.join(', ')}${Count > Names.length ? ', …' : ''})`;
+      return `Lookups at ${Count} ${Kind}${Count === 1 ? '' : 's'}${names} may be missing: ${Reason}.`;
+    }),
+    ...(HasDropped ? ['A table was full, so occasional consumers may be missing.'] : []),
+    ...(Omitted > 0 ? [`${Omitted} entries are omitted.`] : []),
+  ];
+}
+
+/** An agent before 0.5.0 lacks the route, and a server the RPC. */
+export function failureText(error: unknown): string {
+  const isOld = Object(error).status === 404 || messageOf(error).includes("can't find method");
+  return isOld ? 'this needs Proconsul 0.5.0 or later on the agent and on every server' : messageOf(error);
+}
+
+/**
+ * The warnings before services lose their last instance. They never imply that a service is unused without saying
+ * what was counted.
+ *
+ * @param read requests a path and parses the response
+ */
+export async function removalWarnings(
+  services: readonly string[],
+  read: (path: string) => Promise<ConsumerList>,
+  nowMs: number,
+): Promise<string[]> {
+  const [first] = services;
+  if (first === undefined) return [];
+  const named = (names: readonly string[]) =>
+    names
+      .slice(0, MAX_NAMED)
+      .map((name) => JSON.stringify(name))
+      .join(', ') + (names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : '');
+  const lastOf = (names: readonly string[]) => `This removes the last instance of ${named(names)}`;
+  let list: ConsumerList;
+  try {
+    list = await read(consumersPath(services.length === 1 ? first : ''));
+  } catch (error) {
+    return [`${lastOf(services)}, whose consumers could not be determined: ${failureText(error)}.`];
+  }
+  const byService = Map.groupBy(list.Dependencies, ({ Service }) => Service.toLowerCase());
+  const unseen = services.filter((name) => !byService.has(name.toLowerCase()));
+  const used = services.flatMap((name) => {
+    const found = byService.get(name.toLowerCase()) ?? [];
+    const last = found
+      .map(({ LastSeen }) => LastSeen)
+      .sort()
+      .at(-1);
+    if (last === undefined) return [];
+    return `${lastOf([name])}, which has consumers: ${callersText(found)} (last seen ${ageText(last, nowMs)} ago).`;
+  });
+  if (unseen.length === 0) return used;
+  return [...used, `${lastOf(unseen)}. No consumer is known. ${coverageOf(list, nowMs).join(' ')}`];
+}

@@ -1,0 +1,107 @@
+import { expect, test } from 'vitest';
+import { randomUuid } from '../env.ts';
+import { silentLogger } from '../log.ts';
+import { ConsumerReport } from '../model/consumers.ts';
+import { validationError } from '../model/schema.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
+import { LookupCounter } from './lookup-counter.ts';
+import { startReporting } from './reporter.ts';
+
+const INTERVAL_MS = 30_000;
+const service = (name: string) => ({ kind: 'service', name, datacenter: '' }) as const;
+const from = (address: string, token = 'secret') => ({ protocol: 'http', address, token }) as const;
+
+function reporting(seed = 1, capacity?: number) {
+  const env = simulatedEnv(seed);
+  const counter = new LookupCounter(env.clock, capacity);
+  const state = { isDown: false, resolved: 0, reports: [] as ConsumerReport[] };
+  startReporting(counter, {
+    name: 'n1',
+    intervalMs: INTERVAL_MS,
+    env,
+    log: silentLogger,
+    accessorOf: async (token) => `accessor ${token.length} ${++state.resolved}`,
+    async send(report) {
+      if (state.isDown) throw new Error('no leader');
+      expect(validationError(ConsumerReport, report)).toBeUndefined();
+      state.reports.push(report);
+    },
+  });
+  /** The reports of the next interval. */
+  const next = async () => {
+    await env.clock.advanceAsync(INTERVAL_MS);
+    await new Promise(setImmediate);
+    return state.reports.splice(0);
+  };
+  const lookups = async () => (await next()).flatMap(({ Lookups }) => Lookups);
+  return { counter, env, state, next, lookups };
+}
+
+test('each lookup is reported once, with an accessor in place of the secret', async () => {
+  const { counter, lookups, state } = reporting();
+  for (const address of ['10.0.0.1', '10.0.0.1', '10.0.0.2']) counter.count(service('web'), from(address));
+  const sent = await lookups();
+  expect(sent.map(({ Address, Count, Accessor }) => [Address, Count, Accessor]).sort()).toEqual([
+    ['10.0.0.1', 2, 'accessor 6 1'],
+    ['10.0.0.2', 1, 'accessor 6 1'],
+  ]);
+  expect(JSON.stringify(sent)).not.toContain('secret');
+  expect(await lookups()).toEqual([]);
+
+  state.isDown = true;
+  counter.count(service('web'), from('10.0.0.1'));
+  await lookups();
+  state.isDown = false;
+  counter.count(service('web'), from('10.0.0.1'));
+  expect(await lookups()).toMatchObject([{ Count: 2, IsSteady: true, Accessor: 'accessor 6 1' }]);
+});
+
+test('a watcher is in every report until the one after its end', async () => {
+  const { counter, lookups } = reporting();
+  const end = counter.watch(service('web'), from('10.0.0.1'));
+  expect(await lookups()).toMatchObject([{ Count: 1, Watchers: 1 }]);
+  expect(await lookups()).toMatchObject([{ Count: 0, Watchers: 1, IdleMs: 0 }]);
+  end();
+  expect(await lookups()).toMatchObject([{ Count: 0, Watchers: 0 }]);
+  expect(await lookups()).toEqual([]);
+});
+
+test('fields that a report could not hold are dropped, and the report says so', async () => {
+  const { counter, next } = reporting();
+  counter.count(service('x'.repeat(257)), from('10.0.0.1'));
+  counter.count(service('web'), from('10.0.0.1', 'a\nsecret'));
+  expect(await next()).toMatchObject([{ HasDropped: true, Lookups: [] }]);
+  expect(await next()).toMatchObject([{ HasDropped: false }]);
+});
+
+test('many lookups are split into reports, and only a bounded number of new tokens is resolved', async () => {
+  const { counter, next, state } = reporting();
+  for (let i = 0; i < 2500; i++) counter.count(service('web'), from('10.0.0.1', `token ${i}`));
+  expect((await next()).map(({ Lookups }) => Lookups.length)).toEqual([1000, 1000, 500]);
+  expect(state.resolved).toBe(1000);
+});
+
+test.each([1, 2, 3])(
+  'a flood of names, addresses and tokens evicts no steady client (seed %i)',
+  async (seed) => {
+    const { counter, env, next } = reporting(seed, 100);
+    const steady = Array.from({ length: 60 }, (_, i) => `10.0.0.${i}`);
+    const flood = () => {
+      for (let i = 0; i < 1000; i++) {
+        const fields = ['web', '10.9.9.9', 'secret'].with(i % 3, randomUuid(env.random));
+        counter.count(service(fields[0]), from(fields[1], fields[2]));
+      }
+    };
+    for (let round = 0; round < 10; round++) {
+      // Some return only every third round.
+      const active = steady.filter((_, i) => round < 2 || i % 2 === 0 || round % 3 === 0);
+      for (const address of active) counter.count(service('web'), from(address));
+      if (round === 4) counter.watch(service('web'), from('10.1.1.1'));
+      if (round >= 2) flood();
+      const [{ Lookups, HasDropped }] = await next();
+      const reported = Lookups.map(({ Address }) => Address);
+      expect(reported).toEqual(expect.arrayContaining([...active, ...(round >= 4 ? ['10.1.1.1'] : [])]));
+      expect([Lookups.length <= 100, HasDropped]).toEqual([true, round >= 2]);
+    }
+  },
+);

@@ -1,0 +1,97 @@
+/** Sends an agent's or a gateway's counts to the leader, with accessor IDs in place of token secrets. */
+
+import { type Env, repeat, type Timer } from '../env.ts';
+import { messageOf } from '../errors.ts';
+import type { Logger } from '../log.ts';
+import {
+  type ConsumerReport,
+  MAX_FIELD_LENGTH,
+  MAX_REPORTED_LOOKUPS,
+  type ReportedLookup,
+} from '../model/consumers.ts';
+import type { LookupCounter, Tally } from './lookup-counter.ts';
+
+/** Per report. The lookups of further new tokens are reported without an accessor. */
+const MAX_RESOLVED_TOKENS = 1000;
+const MAX_RESOLVING_MS = 5000;
+
+export interface ReporterOptions {
+  readonly name: string;
+  readonly intervalMs: number;
+  readonly env: Env;
+  readonly log: Logger;
+  /** Resolves to '' for a token that does not exist, and rejects if no server can tell. */
+  accessorOf(token: string): Promise<string>;
+  send(report: ConsumerReport): Promise<unknown>;
+}
+
+/** Also sends empty reports, which tell the leader that nothing is missing. */
+export function startReporting(counter: LookupCounter, options: ReporterOptions): Timer {
+  const { clock, random } = options.env;
+  let sinceMs = clock.monotonicMs();
+  const report = async (): Promise<void> => {
+    const startMs = clock.monotonicMs();
+    try {
+      await sendDue(counter, Math.round(startMs - sinceMs), options);
+      sinceMs = startMs;
+    } catch (error) {
+      // The counts wait for the next report, and the leader lists this sender as not reporting.
+      options.log.debug('failed to report consumers', { error: messageOf(error) });
+    }
+  };
+  let timer = clock.setTimer(random.next() * options.intervalMs, () => {
+    timer = repeat(clock, options.intervalMs, report);
+    void report();
+  });
+  return { cancel: () => timer.cancel() };
+}
+
+async function sendDue(counter: LookupCounter, PeriodMs: number, options: ReporterOptions): Promise<void> {
+  const due = counter.due();
+  await resolveTokens(due, options);
+  do {
+    const nowMs = options.env.clock.monotonicMs();
+    const sent = due.splice(0, MAX_REPORTED_LOOKUPS).map((tally) => ({ tally, as: lookupOf(tally, nowMs) }));
+    const { hasDropped: HasDropped, gateways } = counter;
+    const Gateways = [...gateways.values()];
+    const [Name, IntervalMs] = [options.name.slice(0, MAX_FIELD_LENGTH), Math.round(options.intervalMs)];
+    gateways.clear();
+    await options.send({
+      Name,
+      IntervalMs,
+      PeriodMs,
+      HasDropped,
+      Gateways,
+      Lookups: sent.map(({ as }) => as),
+    });
+    if (HasDropped) counter.hasDropped = false;
+    for (const { tally, as } of sent) counter.reported(tally, as.Count, as.Watchers);
+  } while (due.length > 0);
+}
+
+async function resolveTokens(tallies: readonly Tally[], { accessorOf, env }: ReporterOptions): Promise<void> {
+  const endMs = env.clock.monotonicMs() + MAX_RESOLVING_MS;
+  const accessors = new Map<string, string>();
+  for (const tally of tallies) {
+    const { accessor, token } = tally;
+    const hasBudget = accessors.size < MAX_RESOLVED_TOKENS && env.clock.monotonicMs() < endMs;
+    if (accessor === undefined && hasBudget && !accessors.has(token))
+      accessors.set(token, await accessorOf(token));
+    tally.accessor ??= accessors.get(token);
+  }
+}
+
+function lookupOf(tally: Tally, nowMs: number): ReportedLookup {
+  return {
+    Kind: tally.kind,
+    Name: tally.name,
+    Datacenter: tally.datacenter,
+    Protocol: tally.protocol,
+    Address: tally.address,
+    Accessor: tally.accessor ?? '',
+    Count: tally.count,
+    Watchers: tally.watchers,
+    IdleMs: tally.watchers > 0 ? 0 : Math.round(nowMs - tally.seenMs),
+    IsSteady: tally.reports > 0,
+  };
+}

@@ -1,0 +1,109 @@
+/** Schemas for the lookups that agents and gateways report, and for the consumers that the leader derives from them. */
+
+import { bool, choice, float, int, listOf, type Static, struct, text } from './schema.ts';
+
+export const CONSUMER_REPORT_PATH = '/v1/internal/proconsul/consumers';
+export const MAX_REPORTED_LOOKUPS = 1000;
+export const MAX_REPORTED_GATEWAYS = 256;
+export const MAX_FIELD_LENGTH = 256;
+export const REPORT_INTERVAL_MS = { min: 1000, max: 300_000 };
+
+const short = (doc: string) => text(doc, { pattern: new RegExp(`^.{0,${MAX_FIELD_LENGTH}}$`, 's') });
+const count = (doc: string) => int(doc, { min: 0 });
+const time = (doc: string) => text(doc, { format: 'date-time' });
+
+const Protocol = choice(
+  '`doh` is DNS over HTTPS, `stream` is `/v1/watch`, and `prometheus` is `/v1/prometheus`.',
+  'http',
+  'dns',
+  'doh',
+  'stream',
+  'prometheus',
+);
+
+const ReportedLookup = struct('The lookups of one name by one client.', {
+  Kind: choice('Whether the name is that of a service or of a prepared query.', 'service', 'query'),
+  Name: short('The name as the client sent it.'),
+  Datacenter: short('The datacenter that the client named, if any.'),
+  Protocol,
+  Address: short("The client's address. Empty if unknown."),
+  Accessor: short("The accessor ID of the client's token. Empty if unknown."),
+  Count: count('The lookups since the previous report.'),
+  Watchers: count('The blocking queries and streams that are open.'),
+  IdleMs: count('The time since the last lookup.'),
+  IsSteady: bool('The client was also in an earlier report.'),
+});
+export type ReportedLookup = Static<typeof ReportedLookup>;
+
+const SeenGateway = struct('A gateway that has listed the pool at the reporting agent.', {
+  Name: short('Its name, or its address if it sends none.'),
+  Kind: choice('Only a `current` gateway sends reports.', 'current', 'old', 'workers'),
+});
+export type SeenGateway = Static<typeof SeenGateway>;
+
+export const ConsumerReport = struct('The lookups that an agent or gateway has counted.', {
+  Name: short('The name of the agent or gateway.'),
+  IntervalMs: int('The time between its reports.', REPORT_INTERVAL_MS),
+  PeriodMs: count('The time that the counts cover.'),
+  HasDropped: bool('Some lookups did not fit in its table.'),
+  Gateways: listOf(SeenGateway, `At most ${MAX_REPORTED_GATEWAYS}.`),
+  Lookups: listOf(ReportedLookup, `At most ${MAX_REPORTED_LOOKUPS}.`),
+});
+export type ConsumerReport = Static<typeof ConsumerReport>;
+
+const edge = {
+  Service: text('The name that was looked up.'),
+  Caller: text('The calling service. Empty if it is unknown or ambiguous, or the token cannot read it.'),
+  Candidates: listOf(text(), 'If several services share the address or token, up to ten of them.'),
+  LastSeen: time('The last lookup, or the last report of an open watcher.'),
+};
+
+const Consumer = struct('A client that looks a service up.', {
+  ...edge,
+  Address: text('Empty without `operator:read`.'),
+  Accessor: text("The accessor ID of the client's token. Empty without `acl:read`."),
+  Protocol,
+  IsQuery: bool('It executes a prepared query.'),
+  Lookups: int('The total so far.'),
+  PerMinute: float('The rate over about five minutes.'),
+  Watchers: int('The open blocking queries and streams.'),
+});
+export type Consumer = Static<typeof Consumer>;
+
+const Dependency = struct('The consumers of a service that have the same caller.', {
+  ...edge,
+  IsActive: bool('The last lookup was within ten minutes.'),
+});
+export type Dependency = Static<typeof Dependency>;
+
+const ServiceHealth = choice(
+  '`warning`: some instances fail or warn. `critical`: none is healthy. `missing`: none is registered.',
+  'passing',
+  'warning',
+  'critical',
+  'missing',
+);
+export type ServiceHealth = Static<typeof ServiceHealth>;
+
+const Unreported = struct('Agents, gateways or datacenters whose lookups are missing for the same reason.', {
+  Kind: choice('', 'agent', 'gateway', 'datacenter'),
+  Reason: text(),
+  Count: int(),
+  Names: listOf(text(), 'Up to ten. Agents need `node:read`, and gateways `operator:read`.'),
+});
+export type Unreported = Static<typeof Unreported>;
+
+export const ConsumerList = struct(
+  'Who looks services up, according to the leader.',
+  {
+    Consumers: listOf(Consumer, 'Of the requested service, busiest first. Empty if none was requested.'),
+    Dependencies: listOf(Dependency, 'Those in which the requested service takes part, or all.'),
+    Services: listOf(struct('', { Name: text(), Health: ServiceHealth }), 'The requested one first.'),
+    Since: time('The start of the count: the last election, or 24 hours ago.'),
+    HasDropped: bool('A table was full, so occasional consumers may be missing.'),
+    Omitted: int('The consumers beyond 1,000 and the dependencies beyond 10,000.'),
+    Unreported: listOf(Unreported),
+  },
+  { name: 'ConsumerList' },
+);
+export type ConsumerList = Static<typeof ConsumerList>;
