@@ -18,7 +18,7 @@ test.for([
   ['patroni', 'keeps its primary across a leader kill and fails over to its replica'],
   [
     'spring',
-    'registers, discovers and reloads its configuration across a leader kill, and crashes are detected',
+    'registers, discovers and reloads its configuration across a leader kill, crashes are detected, and consumers are named',
   ],
   ['vault', 'keeps its data across a leader kill and fails over to its standby'],
   ['opentofu', 'locks and stores a 2 MB state through the gateway'],

@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { LocalCluster } from '../../../launch/local-cluster.ts';
+import { LocalCluster, type Topology } from '../../../launch/local-cluster.ts';
 import { CURRENT, type Member } from '../../../launch/member.ts';
 import { type LocalProcess, startProcess } from '../../../launch/process.ts';
 import { AbortPolling, eventually } from '../../../shared/testing/eventually.ts';
@@ -41,6 +41,7 @@ export async function runScenario(
   sections: string | readonly string[],
   serverCount: number,
   steps: (scenario: Scenario) => Promise<void>,
+  { settings = {}, gatewayEnv = {} }: Pick<Topology, 'settings' | 'gatewayEnv'> = {},
 ): Promise<never> {
   assert.deepEqual(Object.keys(networkInterfaces()), ['lo'], 'run this through programs.test.ts');
   const cluster = new LocalCluster();
@@ -55,8 +56,11 @@ export async function runScenario(
   });
   await cluster.init(CURRENT, serverCount);
   const servers: Member[] = [];
-  for (let n = 1; n <= serverCount; n++) servers.push(await cluster.agent(`server${n}`));
-  const [agent, gateway] = [await cluster.agent('client'), await cluster.gateway('gateway')];
+  for (let n = 1; n <= serverCount; n++) servers.push(await cluster.agent(`server${n}`, settings));
+  const [agent, gateway] = [
+    await cluster.agent('client', settings),
+    await cluster.gateway('gateway', gatewayEnv),
+  ];
   const machines = [...servers, agent, gateway];
   const programs: LocalProcess[] = [];
   let exitedProgram: string | undefined;

@@ -4,14 +4,17 @@ import assert from 'node:assert/strict';
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { request } from '../../../shared/testing/request.ts';
+import { FREQUENT_REPORTS, startConsumers } from './consumers.ts';
 import { detectCrashes } from './crash-detection.ts';
-import { CACHE, runScenario } from './scenario.ts';
+import { CACHE, runScenario, type Scenario } from './scenario.ts';
 
 const QUICK_START = '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xms128m';
 
 const read = async (path: string): Promise<string> => (await request(`http://127.0.0.1:8080/${path}`)).text;
 
-await runScenario('Spring Cloud Consul', 3, async (scenario) => {
+await runScenario('Spring Cloud Consul', 3, steps, FREQUENT_REPORTS);
+
+async function steps(scenario: Scenario): Promise<void> {
   const { api, commands, killLeader, sh, start, until } = scenario;
   const [setup, run] = commands;
   await sh(setup);
@@ -31,9 +34,11 @@ await runScenario('Spring Cloud Consul', 3, async (scenario) => {
 
   // Takes the place of the crashed instance.
   const app = startSpring();
+  const consumers = await startConsumers(scenario, () => read('instances/stock'));
   await until(async () => (await read('instances/orders')) === '[8080]');
   assert.equal(await read('greeting'), 'hello');
   assert.equal(await read('instances/stock'), '[1]');
+  const since = await consumers.expectAll();
 
   await killLeader(async () => {
     assert.equal(await read('instances/stock'), '[1]');
@@ -41,7 +46,9 @@ await runScenario('Spring Cloud Consul', 3, async (scenario) => {
   });
   await until(async () => (await read('greeting')) === 'welcome');
   assert.equal(await read('instances/orders'), '[8080]');
+  assert.ok((await consumers.expectAll()) > since);
+  await consumers.expectCommands();
 
   await app.stop('SIGTERM', 120_000);
   assert.deepEqual(await api('catalog/service/orders'), []);
-});
+}
