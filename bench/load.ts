@@ -5,10 +5,12 @@
  *
  * npm run bench -- [--seconds 3] [--connections 64] [--peer consul=http://127.0.0.1:9500,9600] [--only
  * kv-get]
+ * npm run bench -- --consumers    (see consumers.ts)
  */
 
 import { parseArgs } from 'node:util';
 import { startCluster } from '../launch/local-cluster.ts';
+import { compareCounting } from './consumers.ts';
 import { compare, fill, parsePeer, TABLE_HEAD, type Target, tableRow, WORKLOADS } from './workloads.ts';
 
 const { values: flags } = parseArgs({
@@ -16,10 +18,16 @@ const { values: flags } = parseArgs({
     seconds: { type: 'string', default: '3' },
     connections: { type: 'string', default: '64' },
     peer: { type: 'string', multiple: true, default: [] },
+    consumers: { type: 'boolean', default: false },
     only: { type: 'string', multiple: true, default: [] },
   },
 });
 const options = { connections: Number(flags.connections), durationMs: Number(flags.seconds) * 1000 };
+
+if (flags.consumers) {
+  await compareCounting(options.connections);
+  process.exit();
+}
 
 const pool = await startCluster({ servers: 3, clients: 2 });
 try {
