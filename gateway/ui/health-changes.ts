@@ -65,10 +65,33 @@ export function useHealthChanges(
     );
     return () => controller.abort();
   }, [call, dc, hidden.map(({ id, node }) => `${node}\n${id}`).join()]);
-  return useMemo(
+  const changes = useMemo(
     () => (older.length === 0 ? latest : healthChanges(live.value ?? [], older)),
     [latest, older],
   );
+  return useOnsetsDuringMoves(changes, wanted);
+}
+
+/** Keeps a check's onset while the checks and the history, which arrive separately, disagree about its node. */
+function useOnsetsDuringMoves(
+  changes: HealthChanges | undefined,
+  wanted: readonly CheckName[],
+): HealthChanges | undefined {
+  const shown = useRef(new Map<string, { readonly node: string; readonly onset: Onset }>());
+  if (changes === undefined) return undefined;
+  const before = shown.current;
+  const present = new Set(wanted.map(({ id, node }) => `${node}\n${id}`));
+  const ofCheck = (check: CheckName) => {
+    const { id, node, serviceId } = check;
+    const onset = changes.ofCheck(check);
+    const last = onset.isBefore && serviceId !== '' ? before.get(`${serviceId}\n${id}`) : undefined;
+    const isSameCheck = last !== undefined && (last.node === node || !present.has(`${last.node}\n${id}`));
+    return isSameCheck && !last.onset.isBefore ? last.onset : onset;
+  };
+  shown.current = new Map(
+    wanted.map((check) => [`${check.serviceId}\n${check.id}`, { node: check.node, onset: ofCheck(check) }]),
+  );
+  return { ...changes, ofCheck };
 }
 
 /** The start of the most recent of these failures, if any start is known. */

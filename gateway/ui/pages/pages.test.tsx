@@ -384,4 +384,9 @@ test('overview: a move keeps the onset of a failure', async () => {
     { ...check, Time: minutesAgo(7), Kind: 'health', Service: 'db', Node: 'n1', To: 'critical' },
   ]);
   expect(page.text()).toMatch(/disk full since [\d:]+ \( 7 min \)/);
+  // The history does not have the next move yet.
+  await page.respond('/v1/health/state/critical', [
+    { ...check, Node: 'n3', ServiceName: 'db', Output: 'disk full' },
+  ]);
+  expect(page.text()).toMatch(/disk full since [\d:]+ \( 7 min \)/);
 });
