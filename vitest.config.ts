@@ -53,6 +53,8 @@ const withInstallations = {
 const summaryFolder = process.env.PROCONSUL_TEST_SUMMARY;
 
 export default defineConfig({
+  // The build defines it for the web UI's on-demand script.
+  define: { PROCONSUL_UI_VERSION: '"test"' },
   test: {
     // Longer than the `eventually` timeout. These limits catch hangs; slowness never fails a test.
     testTimeout: 300_000,

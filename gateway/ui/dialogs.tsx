@@ -36,6 +36,7 @@ export function Dialog({ title, onClose, children }: DialogProps) {
 export function ConfirmationDialog({
   title,
   text,
+  detail,
   verb,
   act,
   close,
@@ -49,6 +50,7 @@ export function ConfirmationDialog({
       }}
     >
       <p>{text}</p>
+      {detail}
       <div class="actions">
         <button type="submit" value="cancel" autofocus>
           Cancel

@@ -1,5 +1,6 @@
-/** The entry point of `on-demand.js`: the views that nobody needs during an outage, and that `app.js` omits. */
+/** The entry point of `on-demand.js`: the views that need a leader or are rarely used, and that `app.js` omits. */
 
+import { Dependents, RemovalWarning, ServiceConsumers } from './consumers/views.tsx';
 import { InstanceForm } from './instance-editing/form.tsx';
 import { ImportPage } from './instance-editing/import.tsx';
 import { InstancePage } from './instance-editing/instance.tsx';
@@ -9,4 +10,13 @@ import { Access } from './pages/access.tsx';
 declare const PROCONSUL_UI_VERSION: string;
 
 export const version = PROCONSUL_UI_VERSION;
-export const views = { Access, ImportPage, InstanceForm, InstancePage, ScrapeConfigPage };
+export const views = {
+  Dependents,
+  RemovalWarning,
+  ServiceConsumers,
+  Access,
+  ImportPage,
+  InstanceForm,
+  InstancePage,
+  ScrapeConfigPage,
+};

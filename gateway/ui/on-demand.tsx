@@ -10,8 +10,10 @@ type Views = typeof views;
 
 let loaded: Views | undefined;
 
+/** @param isPage false for a part of a page, which leaves the focus where it is */
 export function onDemand<Name extends keyof Views>(
   name: Name,
+  isPage = true,
 ): FunctionComponent<ComponentProps<Views[Name]>> {
   return (props) => {
     const [outcome, setOutcome] = useState<'loaded' | 'failed'>();
@@ -20,7 +22,7 @@ export function onDemand<Name extends keyof Views>(
     }, []);
     // The heading was missing when the navigation moved the focus.
     useEffect(() => {
-      if (outcome === 'loaded')
+      if (outcome === 'loaded' && isPage)
         document.querySelector<HTMLElement>('main h1')?.focus({ preventScroll: true });
     }, [outcome]);
     if (loaded !== undefined) return h(loaded[name] as FunctionComponent<object>, props);

@@ -1,6 +1,6 @@
 /** The context available to every page, and hooks for live data. */
 
-import { createContext } from 'preact';
+import { type ComponentChildren, createContext } from 'preact';
 import { useContext, useEffect, useLayoutEffect, useMemo, useReducer, useState } from 'preact/hooks';
 import type { Clock } from '../../shared/env.ts';
 import type { ApiRequest, ApiResponse, CallApi } from './api.ts';
@@ -48,6 +48,8 @@ export interface PageProps {
 export interface Confirmation {
   readonly title: string;
   readonly text: string;
+  /** Follows the text. */
+  readonly detail?: ComponentChildren;
   /** The label of the confirm button. */
   readonly verb: string;
   readonly act: () => void;

@@ -61,6 +61,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await shows('redis');
     await page.click('a[href="/ui/dc1/services/web"]');
     await shows('127.0.0.1:80');
+    await shows('Lookups are counted since');
     expect(await page.evaluate('document.activeElement.innerText')).toBe('web');
     await put('agent/check/update/web-ttl', '{"Status":"critical","Output":"<i>down</i>"}');
     await shows('0/1');

@@ -1,5 +1,6 @@
 /** The maintenance and deregistration buttons, for one instance or a selection. */
 
+import type { ComponentType } from 'preact';
 import { useState } from 'preact/hooks';
 import {
   deregister,
@@ -19,10 +20,12 @@ interface InstanceActionsProps {
   /** Writable instances, at least one. */
   readonly instances: readonly RegisteredInstance[];
   readonly writer: Writer;
+  /** Passed in, because only some callers need to load it on demand. */
+  readonly RemovalWarning: ComponentType<Pick<InstanceActionsProps, 'instances'>>;
   readonly onDone: (isRemoved: boolean) => void;
 }
 
-export function InstanceActions({ instances, writer, onDone }: InstanceActionsProps) {
+export function InstanceActions({ instances, writer, onDone, RemovalWarning }: InstanceActionsProps) {
   const { confirm } = useScope();
   const [isAskingReason, setAskingReason] = useState(false);
   const active = instances.filter(({ Maintenance }) => Maintenance === '');
@@ -41,6 +44,7 @@ export function InstanceActions({ instances, writer, onDone }: InstanceActionsPr
     confirm({
       title: `Deregister ${pluralize(instances.length, 'instance')}?`,
       text: `This removes ${namesOf(instances)}.${hasOwner ? ' Instances with an owner return with its next apply.' : ''}`,
+      detail: <RemovalWarning instances={instances} />,
       verb: 'Deregister',
       act: async () => onDone(await run(instances, deregister)),
     });

@@ -4,6 +4,7 @@ import { useMemo } from 'preact/hooks';
 import { type RegisteredInstance, readOnlyReason } from '../../../shared/apply/registry.ts';
 import { fileForm, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import { LastChanges } from '../changes.tsx';
+import { RemovalWarning } from '../consumers/views.tsx';
 import { EmptyState, Loaded, Note, PageHead } from '../parts.tsx';
 import { useScope } from '../scope.ts';
 import { Scroll } from '../scroll.tsx';
@@ -41,6 +42,7 @@ export function InstancePage({ id, node, isClone }: InstancePageProps) {
             </a>
             <InstanceActions
               instances={[current]}
+              RemovalWarning={RemovalWarning}
               writer={writer}
               onDone={(isRemoved) => (isRemoved ? go(href('instances')) : instances.refresh())}
             />

@@ -7,6 +7,7 @@ import { failureReason } from '../../../shared/output-summary.ts';
 import type { Searchable } from '../filter.ts';
 import { FilteredList } from '../filtered-list.tsx';
 import { pluralize } from '../format.ts';
+import { onDemand } from '../on-demand.tsx';
 import { Loaded, PageHead, StatusBadge, StatusIcon, stateName, Tags } from '../parts.tsx';
 import { IfAllowed, writingAny } from '../permissions.tsx';
 import { useScope } from '../scope.ts';
@@ -21,6 +22,8 @@ import { useMaintenanceOnsets } from './maintenance.tsx';
 import { ColumnFilters, matchesColumns, metaKeys, metaValue, shownKeys } from './meta-columns.tsx';
 import { instancePath, useInstances } from './registry.ts';
 import { useWriter, type Writer } from './writer.tsx';
+
+const RemovalWarning = onDemand('RemovalWarning', false);
 
 export function InstanceList() {
   const { href, query } = useScope();
@@ -234,7 +237,12 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
                 {each}
               </button>
             ))}
-            <InstanceActions instances={selected} writer={writer} onDone={refresh} />
+            <InstanceActions
+              instances={selected}
+              writer={writer}
+              onDone={refresh}
+              RemovalWarning={RemovalWarning}
+            />
           </>
         )}
       </div>

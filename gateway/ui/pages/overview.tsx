@@ -15,10 +15,13 @@ import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
 import { SERVER_POLL_MS, usePeers } from '../leader.ts';
 import type { Live } from '../live.ts';
 import { type Check, readChecks, readToleratedFailures, type ServiceRow } from '../model.ts';
+import { onDemand } from '../on-demand.tsx';
 import { Loaded, PageHead, Since, StatusBadge, StatusIcon } from '../parts.tsx';
 import { Rows } from '../rows.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { useServices } from '../services.ts';
+
+const Dependents = onDemand('Dependents', false);
 
 export function Overview() {
   const critical = useChecks('critical');
@@ -97,6 +100,7 @@ function Problems({ checks, isPartial, services }: Checks & { readonly services:
   const deadHosts = useDeadHosts(useMemo(() => [...suspectHosts(failures, services).keys()], [current]));
   const causes = useMemo(() => causesOf(problems, services, deadHosts), [problems, deadHosts]);
   const changes = useHealthChanges(problems, [...causes.flatMap((cause) => cause.checks), ...maintenance]);
+  const down = services.filter(isDown).map(({ name }) => name);
   return (
     <div class="overview">
       <Totals current={current} />
@@ -110,6 +114,7 @@ function Problems({ checks, isPartial, services }: Checks & { readonly services:
       </section>
       <div>
         <LatestChanges untilMs={latestOnsetMs(failures, changes)} />
+        {down.length > 0 && <Dependents down={down} />}
         {maintenance.length > 0 && <Maintenance checks={maintenance} changes={changes} />}
       </div>
     </div>

@@ -11,9 +11,12 @@ import { useCatalogInstances } from '../instance-editing/registry.ts';
 import { Instances, useCheckChanges } from '../instances.tsx';
 import { LastDay, type LastDayProps } from '../last-day.tsx';
 import { type Instance, readDns, readInstances, withSidecars, worstState } from '../model.ts';
+import { onDemand } from '../on-demand.tsx';
 import { EmptyState, HealthBar, Loaded, OtherStates, PageHead } from '../parts.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
 import { ChangesBeforeFailure } from '../service-changes.tsx';
+
+const Consumers = onDemand('ServiceConsumers', false);
 
 export function Service({ parts: [name = ''] }: PageProps) {
   const { dc, href, origin } = useScope();
@@ -52,6 +55,7 @@ export function Service({ parts: [name = ''] }: PageProps) {
           );
         }}
       </Loaded>
+      {instances.value !== undefined && <Consumers service={name} />}
     </>
   );
 }

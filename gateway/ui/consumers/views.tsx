@@ -1,0 +1,157 @@
+/** Who uses a service: on its page, on the overview while it is down, and before its last instance is removed. */
+
+import { useEffect, useState } from 'preact/hooks';
+import { emptiedServices } from '../../../shared/apply/emptied.ts';
+import { CATALOG_DEFINITIONS_PATH } from '../../../shared/apply/registry.ts';
+import {
+  ageText,
+  callersText,
+  callerText,
+  coverageOf,
+  failureText,
+  LOOKUPS_NOT_CALLS,
+  removalWarnings,
+} from '../../../shared/consumers/describe.ts';
+import type { Consumer } from '../../../shared/model/consumers.ts';
+import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
+import { type CallApi, parseJson } from '../api.ts';
+import { byName, numbers } from '../format.ts';
+import { useNow, useScope } from '../scope.ts';
+import { Scroll } from '../scroll.tsx';
+import { ConsumerGraph } from './graph.tsx';
+import { type ConsumersState, readList, useConsumers } from './use-consumers.ts';
+
+const MAX_ROWS = 50;
+const MAX_DOWN = 12;
+const TIMEOUT_MS = 10_000;
+
+export function ServiceConsumers({ service }: { service: string }) {
+  const state = useConsumers(service);
+  const { list } = state;
+  return (
+    <section class="consumers">
+      <h2>Consumers</h2>
+      {list && <ConsumerGraph service={service} list={list} />}
+      {list?.Consumers.length === 0 && <p>No consumer is known.</p>}
+      {list && list.Consumers.length > 0 && <ConsumerTable consumers={list.Consumers} />}
+      <Coverage {...state} />
+    </section>
+  );
+}
+
+function ConsumerTable({ consumers }: { consumers: readonly Consumer[] }) {
+  const nowMs = useNow();
+  return (
+    <Scroll label="Consumers">
+      <table>
+        <thead>
+          <tr>
+            {['Caller', 'Address', 'Token accessor', 'Protocol'].map((title) => (
+              <th key={title}>{title}</th>
+            ))}
+            <th class="number">Lookups/min</th>
+            <th class="number">Watchers</th>
+            <th>Last seen</th>
+          </tr>
+        </thead>
+        <tbody>
+          {consumers.slice(0, MAX_ROWS).map((each, i) => (
+            <tr key={i}>
+              <td>{callerText(each) || '–'}</td>
+              <td>{each.Address || '–'}</td>
+              <td title={each.Accessor}>{each.Accessor.slice(0, 8) || '–'}</td>
+              <td>{each.IsQuery ? `${each.Protocol} query` : each.Protocol}</td>
+              <td class="number">{numbers.format(each.PerMinute)}</td>
+              <td class="number">{numbers.format(each.Watchers)}</td>
+              <td>{ageText(each.LastSeen, nowMs)} ago</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {consumers.length > MAX_ROWS && (
+        <p class="quiet">
+          <code>proconsul consumers</code> lists {consumers.length - MAX_ROWS} more.
+        </p>
+      )}
+    </Scroll>
+  );
+}
+
+function Coverage({ list, failure }: ConsumersState) {
+  const nowMs = useNow();
+  if (failure !== undefined) return <p class="quiet">Consumers could not be determined: {failure}.</p>;
+  if (list === undefined) return <p class="quiet loading">Loading…</p>;
+  const [since, ...gaps] = coverageOf(list, nowMs);
+  return (
+    <div class="coverage quiet">
+      <p>
+        {since} {LOOKUPS_NOT_CALLS}
+      </p>
+      {gaps.map((gap) => (
+        <p key={gap}>{gap}</p>
+      ))}
+    </div>
+  );
+}
+
+/** @param down the names of the services without a healthy instance */
+export function Dependents({ down }: { down: readonly string[] }) {
+  const { href } = useScope();
+  const state = useConsumers('');
+  const needed = (state.list?.Dependencies ?? []).filter(
+    ({ Service, Caller }) => down.includes(Service) && Caller !== Service,
+  );
+  const groups = [...Map.groupBy(needed, ({ Service }) => Service)].sort(([a], [b]) => byName(a, b));
+  return (
+    <section class="dependents">
+      <h2>Dependent services</h2>
+      {state.list && groups.length === 0 && <p>No consumer of a service that is down is known.</p>}
+      <ul>
+        {groups.slice(0, MAX_DOWN).map(([service, dependencies]) => (
+          <li key={service}>
+            <a href={href('services', service)}>{service}</a>{' '}
+            <span class="quiet">is down and looked up by</span> {callersText(dependencies)}
+          </li>
+        ))}
+        {groups.length > MAX_DOWN && <li class="quiet">and {groups.length - MAX_DOWN} more</li>}
+      </ul>
+      <Coverage {...state} />
+    </section>
+  );
+}
+
+export function RemovalWarning({ instances }: { instances: readonly InstanceDefinition[] }) {
+  const { call, clock } = useScope();
+  const [warnings, setWarnings] = useState<readonly string[]>();
+  useEffect(() => {
+    const read = async (path: string) => readList(await call({ path, timeoutMs: TIMEOUT_MS }));
+    void readNamesakes(call, instances)
+      .then((all) => removalWarnings(emptiedServices(all, instances), read, clock.nowMs()))
+      .catch((error: unknown) => [`Consumers could not be determined: ${failureText(error)}.`])
+      .then(setWarnings);
+  }, [call, instances]);
+  return (
+    <div class="removal-warning" role="status">
+      {warnings === undefined && <p class="quiet">Checking for consumers…</p>}
+      {warnings !== undefined && warnings.length > 0 && (
+        <ul class="note warning">
+          {warnings.slice(0, MAX_DOWN).map((warning) => (
+            <li key={warning}>{warning}</li>
+          ))}
+          {warnings.length > MAX_DOWN && <li>And {warnings.length - MAX_DOWN} more warnings.</li>}
+        </ul>
+      )}
+    </div>
+  );
+}
+
+/** Reads at least the instances of the same services. */
+async function readNamesakes(
+  call: CallApi,
+  instances: readonly InstanceDefinition[],
+): Promise<InstanceDefinition[]> {
+  const [name = '', other] = new Set(instances.map(({ Definition }) => Definition.Name));
+  const query = other === undefined ? { 'service-name': name } : {};
+  const response = await call({ path: CATALOG_DEFINITIONS_PATH, query, timeoutMs: TIMEOUT_MS });
+  return (parseJson(response) ?? []) as InstanceDefinition[];
+}
