@@ -11,7 +11,8 @@ import type {
 import { inSteps, type Steps } from '../lib/steps.ts';
 import { compoundKey, exactKey, keysUnder, nameKey } from './byte-text.ts';
 import { BULK_THRESHOLD, type Change, Refusal } from './change.ts';
-import { firstLineOf, record, userOf } from './history.ts';
+import { clusterLevel } from './cluster-level.ts';
+import { firstLineOf, ownerOf, record, userOf } from './history.ts';
 import { intern, internDeep } from './interning.ts';
 import type { OrderedMap } from './ordered-map.ts';
 import { raiseTable } from './table-indexes.ts';
@@ -349,9 +350,12 @@ function touch(
   const object = after ?? before;
   const name = object !== undefined && 'Name' in object ? object.Name : id;
   const user = object !== undefined && 'User' in object && userOf(tables, object);
+  // A logout has deleted the token in which the history would look up the author.
+  const isOwnToken = object !== undefined && 'AccessorID' in object && object.AccessorID === change.by;
   record(change, 'acl', before === undefined ? 'created' : after === undefined ? 'deleted' : 'changed', {
     Key: intern(`${WORDS[table]}/${name}`),
     Detail: firstLineOf([user, object?.Description].filter(Boolean).join(': ')),
+    ...(isOwnToken && clusterLevel(tables) >= 5 && { By: ownerOf(tables, object) }),
   });
 }
 

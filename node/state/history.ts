@@ -14,9 +14,9 @@ import type { HistoryChunk, HistoryRecord, StoredHistoryEntry } from './records.
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
-/** The entry fields supplied by the caller of `record`. */
+/** The entry fields supplied by the caller of `record`. `By` defaults to the owner of the change's token. */
 export type HistoryFields = Partial<
-  Omit<StoredHistoryEntry, 'Accessor' | 'Action' | 'By' | 'FirstTimeMs' | 'Index' | 'TimeMs'>
+  Omit<StoredHistoryEntry, 'Accessor' | 'Action' | 'FirstTimeMs' | 'Index' | 'TimeMs'>
 >;
 
 const EMPTY_HISTORY: HistoryRecord = {
@@ -91,7 +91,7 @@ export function record(
     Detail: fields.Detail ?? '',
     Count: fields.Count ?? 0,
     Accessor: by,
-    By: by === '' ? '' : authorOf(tables, by),
+    By: fields.By ?? (by === '' ? '' : authorOf(tables, by)),
   };
   const before = tables.history.get(kind) ?? { ...EMPTY_HISTORY, recent: [] };
   before.recent[before.count] = entry;
@@ -109,9 +109,12 @@ export function record(
   if (isFull) dropOldest(change);
 }
 
-/** The person who signed in for a token, or else its description. */
 export function authorOf(tables: Tables, accessor: string): string {
-  const token = tables.aclTokens.get(accessor.toLowerCase());
+  return ownerOf(tables, tables.aclTokens.get(accessor.toLowerCase()));
+}
+
+/** The person who signed in for a token, or else its description. */
+export function ownerOf(tables: Tables, token: AclToken | undefined): string {
   const author = userOf(tables, token) ?? token?.Description ?? '';
   return author.length > MAX_DETAIL_LENGTH ? firstLineOf(author) : author;
 }

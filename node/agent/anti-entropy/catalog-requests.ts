@@ -21,6 +21,7 @@ import {
   deregisterRequest,
   isDenied,
   type NodeEntry,
+  outcomeOf,
   registerRequest,
   withAnyToken,
 } from './messages.ts';
@@ -114,7 +115,7 @@ export class CatalogRequests {
     const { service } = operation;
     if (operation.kind === 'deregister-check') await this.#requireDispensable(service, operation.check);
     try {
-      await this.#sendItems(operation, withNode);
+      if (!(await this.#removeAsCaller(operation))) await this.#sendItems(operation, withNode);
     } catch (error) {
       if (!isDenied(error) || !isRegistration(operation)) throw error;
       const isNodeCheck = operation.kind === 'register-check' && service === '';
@@ -134,6 +135,26 @@ export class CatalogRequests {
     const isStandIn = () => this.#reports.standInOf(serviceId)?.CheckID === checkId;
     if (isStandIn()) await this.#reports.ofService(serviceId);
     if (isStandIn()) throw permissionDenied();
+  }
+
+  /**
+   * Sends a removal with the token that requested it, so that the history names its owner. The servers authorize it
+   * like that token's own request.
+   *
+   * @returns whether they accepted it. If not, the agent removes the entry under its own identity.
+   * @throws ConsulError if no server responded
+   */
+  async #removeAsCaller(operation: Operation): Promise<boolean> {
+    const token = 'callerToken' in operation ? operation.callerToken : undefined;
+    if (token === undefined || token === this.#ownToken()) return false;
+    try {
+      await this.#call(token, (call) => this.#write(operation, false, call));
+      return true;
+    } catch (error) {
+      // Without `node:write`, the removal of an entry that the catalog lacks is refused instead of denied.
+      if (outcomeOf(error) === 'failed') throw error;
+      return false;
+    }
   }
 
   async #sendItems(operation: Operation, withNode: boolean): Promise<void> {

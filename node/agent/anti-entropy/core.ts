@@ -1,6 +1,6 @@
 /**
  * The anti-entropy state machine: tracks which local items are out of sync with the catalog and orders their
- * updates. It stores only IDs; the driver looks up the items when it sends them.
+ * updates. It stores only IDs and the tokens of removals; the driver looks up the items when it sends them.
  */
 
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
@@ -11,9 +11,14 @@ export type Operation =
   | { readonly kind: 'register-service'; readonly service: string; readonly checks: readonly string[] }
   /** One check; its service, if any, is in the catalog. */
   | { readonly kind: 'register-check'; readonly check: string; readonly service: string }
-  | { readonly kind: 'deregister-service'; readonly service: string }
-  | { readonly kind: 'deregister-check'; readonly check: string; readonly service: string }
+  | ({ readonly kind: 'deregister-service'; readonly service: string } & Removal)
+  | ({ readonly kind: 'deregister-check'; readonly check: string; readonly service: string } & Removal)
   | { readonly kind: 'update-node' };
+
+interface Removal {
+  /** The token of the request that removed the item. Absent if the agent removed it by itself. */
+  readonly callerToken?: string;
+}
 
 type ItemOperation = Exclude<Operation, { kind: 'update-node' }>;
 
@@ -50,6 +55,8 @@ interface Item {
   version: number;
   /** The version in flight, or 0. */
   sending: number;
+  /** See `Removal`. '' unless the item is `removed`. */
+  callerToken: string;
   onTried: (() => void)[];
 }
 
@@ -96,14 +103,14 @@ export class SyncCore {
     this.#setSyncState(this.#check(id, serviceId), isNew ? 'changed' : 'unverified');
   }
 
-  checkRemoved(id: string): void {
-    this.#setSyncState(this.#checks.get(id) ?? this.#check(id, ''), 'removed');
+  checkRemoved(id: string, callerToken = ''): void {
+    this.#setSyncState(this.#checks.get(id) ?? this.#check(id, ''), 'removed', callerToken);
   }
 
   /** The catalog removes a service's checks with it, so they need no operation of their own. */
-  serviceRemoved(id: string, checkIds: readonly string[]): void {
-    for (const checkId of checkIds) this.#setSyncState(this.#check(checkId, id), 'removed');
-    this.#setSyncState(this.#service(id), 'removed');
+  serviceRemoved(id: string, checkIds: readonly string[], callerToken = ''): void {
+    for (const checkId of checkIds) this.#setSyncState(this.#check(checkId, id), 'removed', callerToken);
+    this.#setSyncState(this.#service(id), 'removed', callerToken);
   }
 
   /** Marks a service as in sync and discards its pending updates. */
@@ -265,9 +272,10 @@ export class SyncCore {
     return item;
   }
 
-  #setSyncState(item: Item, syncState: Item['syncState']): void {
+  #setSyncState(item: Item, syncState: Item['syncState'], callerToken = ''): void {
     if (syncState === 'unverified' && (item.syncState === 'changed' || item.sending !== 0)) return;
     item.syncState = syncState;
+    item.callerToken = callerToken;
     item.version++;
     this.#dirty.add(item.unit);
     this.#removed.delete(item);
@@ -280,6 +288,7 @@ export class SyncCore {
   #markSynced(item: Item): void {
     this.#removed.delete(item);
     item.syncState = 'synced';
+    item.callerToken = '';
     // Any operation in flight is now outdated.
     item.version++;
     notifyWaiters(item);
@@ -339,7 +348,7 @@ function nextOf({ checks, service }: Unit): ItemOperation | undefined {
   const all = [...checks.values()];
   // A check may still be in flight as part of its previous unit.
   if (all.some((check) => check.sending !== 0)) return undefined;
-  if (service?.syncState === 'removed') return { kind: 'deregister-service', service: service.id };
+  if (service?.syncState === 'removed') return { kind: 'deregister-service', service: service.id, ...removalOf(service) };
   const changed = all.filter((check) => check.syncState === 'changed').map((check) => check.id);
   const mayBeMissing = service?.syncState === 'unverified' || service?.syncState === 'refused';
   if (service?.syncState === 'changed' || (mayBeMissing && changed.length > 0))
@@ -347,7 +356,11 @@ function nextOf({ checks, service }: Unit): ItemOperation | undefined {
   const at = { service: service?.id ?? '' };
   if (changed[0] !== undefined) return { kind: 'register-check', check: changed[0], ...at };
   const gone = all.find((check) => check.syncState === 'removed');
-  return gone && { kind: 'deregister-check', check: gone.id, ...at };
+  return gone && { kind: 'deregister-check', check: gone.id, ...at, ...removalOf(gone) };
+}
+
+function removalOf({ callerToken }: Item): Removal {
+  return callerToken === '' ? {} : { callerToken };
 }
 
 /** Whether the operation can carry the node entry. */
@@ -356,7 +369,7 @@ export function isRegistration(operation: Operation): boolean {
 }
 
 function newItem(id: string, unit: Unit): Item {
-  return { id, unit, syncState: 'unverified', version: 0, sending: 0, onTried: [] };
+  return { id, unit, syncState: 'unverified', version: 0, sending: 0, callerToken: '', onTried: [] };
 }
 
 /** Whether the item is waiting to be sent or in flight. */

@@ -349,6 +349,39 @@ describe('changes', () => {
     expect(backend.writes.map((write) => write.token)).toEqual(['secret', 'default']);
   });
 
+  it("remove with the caller's token, also after an outage, and with the agent's if nobody asked", async () => {
+    for (const id of ['web', 'db', 'reaped']) setService(id);
+    setCheck('maintenance', 'db');
+    await settle();
+    backend.failure = noClusterLeader();
+    state.removeService('web', false, 'ada');
+    state.removeCheck('maintenance', false, 'bob');
+    state.removeService('reaped');
+    await settle();
+    backend.failure = undefined;
+    backend.writes.length = 0;
+    await env.clock.advanceAsync(30_000);
+    expect(backend.log().map((write, i) => `${write} as ${backend.writes[i]?.token}`).sort()).toEqual([
+      'deregister check:maintenance as bob',
+      'deregister reaped as agent',
+      'deregister web as ada',
+    ]);
+  });
+
+  it.each([permissionDenied(), refused('ACL not found'), refused("Unknown service ID 'web'")])(
+    "remove with the agent's token if the caller's gets $message",
+    async (error) => {
+      setService('web');
+      await settle();
+      backend.writes.length = 0;
+      backend.refuse = ({ token }) => (token === 'ada' ? error : undefined);
+      state.removeService('web', false, 'ada');
+      await sync.pushed(['web'], []);
+      expect(backend.writes.map(({ token }) => token)).toEqual(['ada', 'agent']);
+      expect([backend.services.size, refusalReports]).toEqual([0, []]);
+    },
+  );
+
   it('stay pending while the servers are down, with one probe in flight, and are all sent on retry', async () => {
     backend.failure = noClusterLeader();
     setService('a');

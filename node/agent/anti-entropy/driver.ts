@@ -186,7 +186,7 @@ class SyncDriver implements AntiEntropy {
           this.#refusals.delete(checkSubject(checkId));
         }
         if (change.isKnown) core.serviceForgotten(change.id, change.checkIds);
-        else core.serviceRemoved(change.id, change.checkIds);
+        else core.serviceRemoved(change.id, change.checkIds, change.callerToken);
         break;
       case 'check-set':
         this.#cancelDeferred(change.id);
@@ -196,7 +196,7 @@ class SyncDriver implements AntiEntropy {
       case 'check-removed':
         this.#cancelDeferred(change.id);
         if (change.isKnown) core.checkForgotten(change.id);
-        else core.checkRemoved(change.id);
+        else core.checkRemoved(change.id, change.callerToken);
         break;
       case 'check-reported':
         if (change.outputOnly && this.#options.checkUpdateIntervalMs > 0) {

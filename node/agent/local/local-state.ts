@@ -43,7 +43,10 @@ export interface CheckRecord {
   readonly criticalSinceMs: number | undefined;
 }
 
-/** `isKnown` means that the catalog already reflects the change. */
+/**
+ * `isKnown` means that the catalog already reflects the change. `callerToken` is the token of the request that removed
+ * the item, or ''.
+ */
 export type LocalChange =
   | { readonly kind: 'service-set'; readonly id: string; readonly isKnown: boolean }
   | {
@@ -51,6 +54,7 @@ export type LocalChange =
       readonly id: string;
       readonly checkIds: readonly string[];
       readonly isKnown: boolean;
+      readonly callerToken: string;
     }
   | {
       readonly kind: 'check-set';
@@ -70,6 +74,7 @@ export type LocalChange =
       readonly id: string;
       readonly serviceId: string;
       readonly isKnown: boolean;
+      readonly callerToken: string;
     };
 
 /**
@@ -207,7 +212,7 @@ export class LocalState {
   }
 
   /** Removes it with its checks. @returns the checks' IDs, or undefined when there is no such service */
-  removeService(id: string, isKnown = false): readonly string[] | undefined {
+  removeService(id: string, isKnown = false, callerToken = ''): readonly string[] | undefined {
     this.#unlinkPlaced(id);
     if (!this.#serviceRecords.delete(id)) return undefined;
     this.#services.delete(id);
@@ -219,7 +224,7 @@ export class LocalState {
       this.#checkRecords.delete(checkId);
     }
     this.#checkIds.delete(id);
-    this.#emit({ kind: 'service-removed', id, checkIds, isKnown });
+    this.#emit({ kind: 'service-removed', id, checkIds, isKnown, callerToken });
     this.#wakeServiceWatchers(id);
     return checkIds;
   }
@@ -237,7 +242,7 @@ export class LocalState {
   }
 
   /** @returns whether the check existed */
-  removeCheck(id: string, isKnown = false): boolean {
+  removeCheck(id: string, isKnown = false, callerToken = ''): boolean {
     const record = this.#checkRecords.get(id);
     if (record === undefined) return false;
     const serviceId = record.check.ServiceID;
@@ -245,7 +250,7 @@ export class LocalState {
     this.#checks.delete(id);
     this.#checkSpellings.delete(id);
     this.#unlink(id, serviceId);
-    this.#emit({ kind: 'check-removed', id, serviceId, isKnown });
+    this.#emit({ kind: 'check-removed', id, serviceId, isKnown, callerToken });
     return true;
   }
 

@@ -122,7 +122,7 @@ export function createRegistrar({
         unwanted.delete(check.CheckID);
       }
     }
-    for (const id of unwanted) saves.push(...registry.removeCheck(id));
+    for (const id of unwanted) saves.push(...registry.removeCheck(id, caller.token));
     const pushed = sync.pushed(serviceIds, [...checkIds, ...unwanted]);
     await saved(saves, () => {
       for (const { service } of prepared)
@@ -133,7 +133,7 @@ export function createRegistrar({
     // A conditional registration replaces the whole definition, which includes the sidecar.
     const sidecarId = sidecarIdOf(mainId);
     if (cas !== undefined && prepared.length === 1 && registry.state.service(sidecarId)?.isSidecar)
-      await removeService(sidecarId);
+      await removeService(sidecarId, caller.token);
   }
 
   async function deregisterService(
@@ -156,16 +156,16 @@ export function createRegistrar({
         if (!isOwn || !isDenied(error)) throw error;
       }
     }
-    await removeService(serviceId);
+    await removeService(serviceId, caller.token);
   }
 
-  async function removeService(serviceId: string): Promise<void> {
+  async function removeService(serviceId: string, callerToken: string): Promise<void> {
     const { state } = registry;
     if (state.service(serviceId) === undefined) throw unknownId('service', serviceId);
     const sidecarId = sidecarIdOf(serviceId);
     const hasSidecar = state.service(sidecarId)?.isSidecar === true;
     const ids = hasSidecar ? [serviceId, sidecarId] : [serviceId];
-    const removals = ids.flatMap((id) => registry.removeService(id));
+    const removals = ids.flatMap((id) => registry.removeService(id, callerToken));
     const pushed = sync.pushed(ids, []);
     await saved(removals);
     await pushed;
@@ -197,7 +197,7 @@ export function createRegistrar({
     const service = registry.state.serviceOfCheck(checkId);
     if (service?.floating !== undefined)
       return reconciler.changeChecks(service.service.ID, { remove: [checkId] }, caller);
-    const removals = registry.removeCheck(checkId);
+    const removals = registry.removeCheck(checkId, caller.token);
     const pushed = sync.pushed([], [checkId]);
     await saved(removals);
     await pushed;
@@ -232,7 +232,7 @@ export function createRegistrar({
   /** Passes the generation, because a service that has since moved may be healthy on its new agent. */
   async function reapService(serviceId: string): Promise<void> {
     const record = registry.state.service(serviceId);
-    if (record?.floating === undefined) return removeService(serviceId);
+    if (record?.floating === undefined) return removeService(serviceId, '');
     await reconciler.reap(serviceId, record.floating.generation, record.token);
   }
 }

@@ -151,12 +151,12 @@ export class Registry {
   }
 
   /** Removes a service and its checks. @returns the pending file removals */
-  removeService(serviceId: string): Promise<void>[] {
+  removeService(serviceId: string, callerToken = ''): Promise<void>[] {
     if (this.state.service(serviceId)?.floating !== undefined) {
       this.removeFloatingService(serviceId);
       return [];
     }
-    const checkIds = this.state.removeService(serviceId) ?? [];
+    const checkIds = this.state.removeService(serviceId, false, callerToken) ?? [];
     for (const id of checkIds) this.runner.stop(id);
     return [
       this.persistence.removeService(serviceId),
@@ -192,9 +192,9 @@ export class Registry {
     this.state.removeCheck(checkId, true);
   }
 
-  removeCheck(checkId: string): Promise<void>[] {
+  removeCheck(checkId: string, callerToken = ''): Promise<void>[] {
     this.runner.stop(checkId);
-    return this.state.removeCheck(checkId) ? [this.persistence.removeCheck(checkId)] : [];
+    return this.state.removeCheck(checkId, false, callerToken) ? [this.persistence.removeCheck(checkId)] : [];
   }
 
   /** Like `removeService`, but only logs a failed file removal. */

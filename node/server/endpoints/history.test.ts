@@ -9,6 +9,7 @@ import { emptyJson } from '../../lib/go-json.ts';
 import { runToCompletion } from '../../lib/steps.ts';
 import { aclViewOf } from '../../rpc/access.ts';
 import {
+  aclTokenDelete,
   aclTokenSet,
   catalogDeregister,
   catalogRegister,
@@ -161,6 +162,18 @@ describe('the history', () => {
     });
     expect(JSON.stringify(found())).not.toContain(SecretID);
     expect(words({ kinds: ['acl'] })).toEqual([`acl token/${AccessorID} created Deployer`]);
+  });
+
+  it('names a token that deletes itself, once all servers do', () => {
+    const authorOfDeletion = () => {
+      const token = { ...emptyJson(AclTokenRequest), Description: 'Deployer' };
+      harness.by = harness.write(aclTokenSet, { token, isNew: true }).AccessorID;
+      harness.write(aclTokenDelete, { accessor: harness.by, requester: '' });
+      return found({ kinds: ['acl'] })[0]?.By;
+    };
+    expect(authorOfDeletion()).toBeUndefined();
+    harness.raiseLevel();
+    expect(authorOfDeletion()).toBe('Deployer');
   });
 
   it('is disabled and cleared by a size limit of 0', () => {
