@@ -3,7 +3,7 @@
  * overwritten.
  */
 
-import { useRef, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, type ApiResponse, parseJson } from '../api.ts';
 import { Copy } from '../copy.tsx';
 import { Difference } from '../difference.tsx';
@@ -46,6 +46,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
   const path = `/v1/kv/${keyPath(name)}`;
   const live = useLive({ path, query: { dc } }, readStored);
   const { value: versions, refresh: refreshVersions } = useVersions(name);
+  useRefreshOnChange(live.value?.entry.modifyIndex, refreshVersions);
   const url = shellQuote(`${origin}${path}`);
   const id = `${dc} ${name}`;
   const remove = async ({ entry }: Stored) => {
@@ -251,8 +252,11 @@ function readStored(response: ApiResponse): Stored {
 function About({ name, stored: { entry } }: { name: string; stored: Stored }) {
   const { dc, href } = useScope();
   const query = { dc, key: name, kind: 'key', limit: 1 };
-  const last = useLive({ path: '/v1/history', query }, readChanges).value?.[0];
-  const changed = last !== undefined && (
+  const changes = useLive({ path: '/v1/history', query }, readChanges);
+  useRefreshOnChange(entry.modifyIndex, changes.refresh);
+  const last = changes.value?.[0];
+  // An older entry would name the author of the previous value.
+  const changed = last !== undefined && last.Index >= entry.modifyIndex && (
     <a key="changed" href={`${href('timeline')}?key=${encodeURIComponent(name)}`}>
       <Ago timeMs={Date.parse(last.Time)} /> ago{last.By !== undefined && ` by ${last.By}`}
     </a>
@@ -265,6 +269,15 @@ function About({ name, stored: { entry } }: { name: string; stored: Stored }) {
       : [['Locked by', <Holder key="holder" session={entry.session} />] as const]),
   ];
   return <Facts class="meta" facts={facts} />;
+}
+
+/** The watches beside the key's own may be polled, and would lag behind it. */
+function useRefreshOnChange(modifyIndex: number | undefined, refresh: () => void): void {
+  const seen = useRef(modifyIndex);
+  useEffect(() => {
+    if (seen.current !== undefined && seen.current !== modifyIndex) refresh();
+    seen.current = modifyIndex;
+  }, [modifyIndex, refresh]);
 }
 
 /** Shows the name and node of the session that holds the lock. */

@@ -40,6 +40,18 @@ describe('keys', () => {
     expect(page.calls[0]).toMatchObject({ method: 'DELETE', path: '/v1/kv/a/', query: { recurse: true } });
   });
 
+  test('never names the author of the previous value', async () => {
+    const page = await opened();
+    const change = (Index: number, By: string) => [{ Index, By, Time: '2020-01-01T00:00:00Z' }];
+    await page.respond('/v1/history', change(7, 'Ada'));
+    expect(page.text()).toContain('by Ada');
+    await page.respond('/v1/kv/a/b', entry('dHdv', 9));
+    expect(page.text()).not.toContain('by Ada');
+    expect(page.journal).toContain('refresh /v1/history');
+    await page.respond('/v1/history', change(9, 'Bob'));
+    expect(page.text()).toContain('by Bob');
+  });
+
   test("saves with check-and-set on the draft's base index", async () => {
     const page = await opened();
     expect(page.button('Save').disabled).toBe(true);
