@@ -32,10 +32,10 @@ interface RootProps {
 }
 
 export function Root({ root, apiPrefix, env }: RootProps) {
-  const { session, actions, failure } = useSession(root, apiPrefix, env);
+  const [notice, setNotice] = useState('');
+  const { session, actions, failure } = useSession(root, apiPrefix, env, setNotice);
   const { call, state } = session;
   const [place, setPlace] = useState(currentPlace);
-  const [notice, setNotice] = useState('');
   const [confirmation, setConfirmation] = useState<Confirmation>();
   const [isTokenDialogOpen, setTokenDialogOpen] = useState(false);
   const [isPaletteOpen, setPaletteOpen] = useState(false);
@@ -156,7 +156,7 @@ export function Root({ root, apiPrefix, env }: RootProps) {
   return (
     <ScopeContext.Provider value={scope}>
       <BackgroundWrites>
-        {isLockedOut && <SignInPage root={root} actions={actions} problem={problem} />}
+        {isLockedOut && <SignInPage root={root} actions={actions} problem={problem} wasRefused={failure !== ''} />}
         {showsPages && (
           <Shell
             root={root}
@@ -177,6 +177,7 @@ export function Root({ root, apiPrefix, env }: RootProps) {
           state={state}
           actions={actions}
           problem={problem}
+          wasRefused={failure !== ''}
           signOut={signOut}
           onClose={() => setTokenDialogOpen(false)}
         />

@@ -5,12 +5,13 @@ import { messageOf } from '../../../shared/errors.ts';
 import { type CallApi, parseJson } from '../api.ts';
 import { records, text } from '../model.ts';
 import { isUnknownToken } from './account.ts';
+import type { LoginChoice } from './oidc.ts';
 
 export interface SignInActions {
   /** Makes requests without a token. */
   readonly call: CallApi;
   withToken(token: string, isKept: boolean): Promise<void>;
-  withMethod(name: string, isKept: boolean): Promise<void>;
+  withMethod(choice: LoginChoice): Promise<void>;
 }
 
 interface Method {
@@ -18,8 +19,15 @@ interface Method {
   readonly label: string;
 }
 
-/** @param problem why the last sign-in failed or ended, or '' */
-export function SignInForm({ actions, problem }: { actions: SignInActions; problem: string }) {
+interface SignInFormProps {
+  readonly actions: SignInActions;
+  /** Why the last sign-in failed or ended, or ''. */
+  readonly problem: string;
+  /** The account that the provider remembers is signed in or was refused, so every login asks for another. */
+  readonly isSwitching: boolean;
+}
+
+export function SignInForm({ actions, problem, isSwitching }: SignInFormProps) {
   const [methods, setMethods] = useState<readonly Method[] | Error>();
   const [failure, setFailure] = useState<string>();
   const [token, setToken] = useState('');
@@ -40,6 +48,8 @@ export function SignInForm({ actions, problem }: { actions: SignInActions; probl
       )
       .finally(() => setBusy(false));
   };
+  const signInWith = (AuthMethod: string, asksForAccount: boolean) =>
+    isBusy || attempt(actions.withMethod({ AuthMethod, isKept, asksForAccount }));
   const shownFailure = failure ?? problem;
   return (
     <form
@@ -64,14 +74,16 @@ export function SignInForm({ actions, problem }: { actions: SignInActions; probl
         </p>
       ) : (
         methods?.map(({ name, label }) => (
-          <button
-            key={name}
-            class="primary"
-            type="button"
-            onClick={() => isBusy || attempt(actions.withMethod(name, isKept))}
-          >
-            Sign in with {label}
-          </button>
+          <div key={name} class="method">
+            <button class="primary" type="button" onClick={() => signInWith(name, isSwitching)}>
+              Sign in with {label}
+            </button>
+            {!isSwitching && (
+              <button class="plain" type="button" onClick={() => signInWith(name, true)}>
+                Use another {label} account
+              </button>
+            )}
+          </div>
         ))
       )}
       <div class="field">

@@ -8,12 +8,17 @@ import { readStorage, writeStorage } from '../storage.ts';
 const CALLBACK = 'oidc/callback';
 const PENDING_KEY = 'proconsul.oidc';
 
-/** Kept in `sessionStorage`, so that only the tab that began a login can complete it. */
-interface PendingLogin {
+export interface LoginChoice {
   readonly AuthMethod: string;
+  readonly isKept: boolean;
+  /** Makes the provider ask for an account, instead of returning the one that it remembers. */
+  readonly asksForAccount: boolean;
+}
+
+/** Kept in `sessionStorage`, so that only the tab that began a login can complete it. */
+interface PendingLogin extends LoginChoice {
   readonly ClientNonce: string;
   readonly returnTo: string;
-  readonly isKept: boolean;
   /** Signs in through a second window, which leaves the page and its unsaved input as they are. */
   readonly isPopup: boolean;
 }
@@ -27,7 +32,7 @@ export async function beginOidc(
   call: CallApi,
   root: string,
   random: Random,
-  choice: Pick<PendingLogin, 'AuthMethod' | 'isKept' | 'isPopup'>,
+  choice: LoginChoice & Pick<PendingLogin, 'isPopup'>,
 ): Promise<void> {
   const login = { AuthMethod: choice.AuthMethod, ClientNonce: randomUuid(random) };
   const pending: PendingLogin = { ...choice, ...login, returnTo: location.pathname + location.search };
@@ -40,8 +45,11 @@ export async function beginOidc(
     const RedirectURI = location.origin + root + CALLBACK;
     const { AuthURL } = record(await postJson(call, '/v1/acl/oidc/auth-url', { ...login, RedirectURI }));
     if (!/^https?:/.test(text(AuthURL))) throw new Error('The agent returned no sign-in URL.');
+    const url = new URL(text(AuthURL));
+    // OpenID Connect Core 1.0, §3.1.2.1.
+    if (choice.asksForAccount) url.searchParams.set('prompt', 'login');
     if (choice.isPopup) target.opener = null;
-    target.location.assign(text(AuthURL));
+    target.location.assign(url);
   } catch (error) {
     if (choice.isPopup) target.close();
     throw error;

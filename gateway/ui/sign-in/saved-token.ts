@@ -32,14 +32,15 @@ export function savedToken(root: string, { clock, random }: Env): SavedToken {
   const key = `proconsul.sign-in ${root}`;
   const cookie = `proconsul-${location.port}`;
   const attributes = `; Path=${root}; SameSite=Lax${location.protocol === 'https:' ? '; Secure' : ''}`;
+  const unsealed = (): string | undefined => {
+    const [id, sealed, keptPad] = readStorage('localStorage', key).split('.');
+    const pad = keptPad ?? cookieStartingWith(`${cookie}=${id}.`);
+    if (sealed === undefined || pad === undefined) return undefined;
+    return new TextDecoder().decode(xor(bytesFromBase64(sealed), bytesFromBase64(pad)));
+  };
   return {
-    read() {
-      const [id, sealed, keptPad] = readStorage('localStorage', key).split('.');
-      const pad = keptPad ?? cookieStartingWith(`${cookie}=${id}.`);
-      if (sealed === undefined || pad === undefined) return readStorage('sessionStorage', TAB_KEY);
-      return new TextDecoder().decode(xor(bytesFromBase64(sealed), bytesFromBase64(pad)));
-    },
-    isOwn: () => readStorage('localStorage', key).startsWith(OWN),
+    read: () => unsealed() ?? readStorage('sessionStorage', TAB_KEY),
+    isOwn: () => readStorage('localStorage', key).startsWith(OWN) && unsealed() !== undefined,
     write(token, { isKept, isOwn } = { isKept: false }) {
       const bytes = new TextEncoder().encode(token);
       const pad = random.bytes(bytes.length);

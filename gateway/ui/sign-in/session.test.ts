@@ -25,7 +25,13 @@ async function signedIn() {
     write: (token, { isOwn = false } = {}) => Object.assign(world, { saved: token, isOwn }),
     watch: (onStorage) => Object.assign(world, { onStorage }),
   };
-  const session = new Session({ callWith, saved, clock: simulatedEnv(1).clock, onChange: () => undefined });
+  const session = new Session({
+    callWith,
+    saved,
+    clock: simulatedEnv(1).clock,
+    onChange: () => undefined,
+    onLeftover: (error) => Object.assign(world, { leftover: error.message }),
+  });
   await session.start();
   return { session, world };
 }
@@ -81,6 +87,22 @@ test('signing out destroys the token of a login in this browser, but no pasted o
     await session.signOut();
   }
   expect([...world.valid]).toEqual(['ada2', 'bob1']);
+});
+
+test('a new sign-in destroys the login token that it replaces, but no pasted one', async () => {
+  const { session, world } = await signedIn();
+  await session.signIn('bob1', false);
+  await session.save('ada2', { isKept: false, isOwn: true });
+  await session.signIn('ada2', false);
+  await session.signIn('bob1', false);
+  expect([[...world.valid], world.leftover]).toEqual([['ada2', 'bob1'], undefined]);
+});
+
+test('a replaced token that cannot be destroyed is reported, and the new one is kept', async () => {
+  const { session, world } = await signedIn();
+  world.isDown = true;
+  await session.save('bob1', { isKept: false, isOwn: true });
+  expect([world.saved, world.leftover]).toEqual(['bob1', 'Failed to fetch']);
 });
 
 test.each([

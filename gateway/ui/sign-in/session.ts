@@ -18,6 +18,8 @@ export interface SessionOptions {
   readonly saved: SavedToken;
   readonly clock: Clock;
   readonly onChange: () => void;
+  /** A replaced login token could not be deleted. */
+  readonly onLeftover: (error: unknown) => void;
 }
 
 /** Pages have their own loading and error states, so they do not wait longer for the first check. */
@@ -57,18 +59,29 @@ export class Session {
     const account = /^[ -~]+$/.test(token) ? await accountOf(this.#options.callWith(token)) : null;
     if (account === null) throw new ApiError(403, 'ACL not found');
     this.#turn++;
-    this.#options.saved.write(token, { isKept });
+    const saving = this.save(token, { isKept });
     this.#enter(token, { kind: 'signed-in', account });
+    await saving;
+  }
+
+  /** Saves a token for all tabs at once, then deletes the login token that it replaces. Never rejects. */
+  save(...token: Parameters<SavedToken['write']>): Promise<void> {
+    return this.#replace(...token).catch(this.#options.onLeftover);
   }
 
   /** Ends the sign-in in every tab. @throws ApiError if a login token may still be valid */
-  async signOut(): Promise<void> {
-    const { callWith, saved } = this.#options;
-    const [call, isOwn] = [callWith(saved.read()), saved.isOwn() && saved.read() !== ''];
-    saved.write('');
+  signOut(): Promise<void> {
+    const replacing = this.#replace('');
     void this.#adopt('');
-    if (!isOwn) return;
-    await call({ method: 'POST', path: '/v1/acl/logout' }).catch((error: unknown) => {
+    return replacing;
+  }
+
+  async #replace(...[token, options]: Parameters<SavedToken['write']>): Promise<void> {
+    const { callWith, saved } = this.#options;
+    const replaced = saved.isOwn() ? saved.read() : '';
+    saved.write(token, options);
+    if (replaced === '' || replaced === token) return;
+    await callWith(replaced)({ method: 'POST', path: '/v1/acl/logout' }).catch((error: unknown) => {
       if (!isUnknownToken(error)) throw error;
     });
   }

@@ -17,18 +17,22 @@ export interface SignIn {
 }
 
 /** Call this before reading `location`, which the end of an OIDC login changes. */
-export function useSession(root: string, apiPrefix: string, env: Env): SignIn {
+export function useSession(root: string, apiPrefix: string, env: Env, announce: (text: string) => void): SignIn {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
   const [failure, setFailure] = useState('');
   const parts = useMemo(() => {
     const callWith = (token: string) => createApi(() => token, env.clock, apiPrefix);
     const call = callWith('');
-    const saved = savedToken(root, env);
-    const session = new Session({ callWith, saved, clock: env.clock, onChange: () => redraw(undefined) });
+    const session = new Session({
+      callWith,
+      saved: savedToken(root, env),
+      clock: env.clock,
+      onChange: () => redraw(undefined),
+      onLeftover: (error) => announce(`The previous token stays valid until it expires: ${messageOf(error)}`),
+    });
     const login = completeOidc(call, root)?.then(
       ({ isKept, isPopup, token }) => {
-        saved.write(token, { isKept, isOwn: true });
-        if (isPopup) window.close();
+        void session.save(token, { isKept, isOwn: true }).then(() => isPopup && window.close());
       },
       (error: unknown) => setFailure(messageOf(error)),
     );
@@ -36,10 +40,10 @@ export function useSession(root: string, apiPrefix: string, env: Env): SignIn {
     const actions: SignInActions = {
       call,
       withToken: (token, isKept) => session.signIn(token, isKept).then(() => setFailure('')),
-      withMethod: (AuthMethod, isKept) =>
-        beginOidc(call, root, env.random, { AuthMethod, isKept, isPopup: session.state.kind === 'expired' }),
+      withMethod: (choice) =>
+        beginOidc(call, root, env.random, { ...choice, isPopup: session.state.kind === 'expired' }),
     };
     return { session, actions };
-  }, [root, apiPrefix, env]);
+  }, [root, apiPrefix, env, announce]);
   return { ...parts, failure };
 }

@@ -9,10 +9,12 @@ interface SignInPageProps {
   readonly root: string;
   readonly actions: SignInActions;
   readonly problem: string;
+  /** The last single sign-on failed. */
+  readonly wasRefused: boolean;
 }
 
 /** Replaces every page, at that page's own address. */
-export function SignInPage({ root, actions, problem }: SignInPageProps) {
+export function SignInPage({ root, actions, problem, wasRefused }: SignInPageProps) {
   useEffect(() => {
     document.title = 'Sign in · Proconsul';
   }, []);
@@ -22,21 +24,19 @@ export function SignInPage({ root, actions, problem }: SignInPageProps) {
         <img src={`${root}favicon.svg`} alt="" width="28" height="28" />
         Sign in to Proconsul
       </h1>
-      <SignInForm actions={actions} problem={problem} />
+      <SignInForm actions={actions} problem={problem} isSwitching={wasRefused} />
     </main>
   );
 }
 
-interface AccountDialogProps {
+interface AccountDialogProps extends Omit<SignInPageProps, 'root'> {
   readonly state: SessionState;
-  readonly actions: SignInActions;
-  readonly problem: string;
   readonly signOut: () => void;
   readonly onClose: () => void;
 }
 
 /** Closes itself when the user or their token changes. */
-export function AccountDialog({ state, actions, problem, signOut, onClose }: AccountDialogProps) {
+export function AccountDialog({ state, actions, problem, wasRefused, signOut, onClose }: AccountDialogProps) {
   const element = useRef<HTMLDialogElement>(null);
   const close = () => element.current?.close();
   const opened = useRef(state);
@@ -64,7 +64,7 @@ export function AccountDialog({ state, actions, problem, signOut, onClose }: Acc
         </p>
       )}
       {state.kind === 'signed-in' && <p class="quiet">To change the account, sign in again.</p>}
-      <SignInForm actions={actions} problem={problem} />
+      <SignInForm actions={actions} problem={problem} isSwitching={wasRefused || state.kind === 'signed-in'} />
       <div class="actions">
         <button type="button" onClick={close}>
           Close
