@@ -115,7 +115,7 @@ function timeOf(json: unknown): number | undefined {
 /** Whether ACLs are enabled according to `/v1/agent/self`, or undefined while loading. A 403 implies that they are. */
 export function useHasAcls(): boolean | undefined {
   const agent = useLive(
-    { path: '/v1/agent/self', acceptedStatus: 403, everyMs: 600_000 },
+    { path: '/v1/agent/self', acceptedStatus: 403, everyMs: 600_000, isConfiguration: true },
     ({ text: body }) => {
       const isPermitted = body.startsWith('{');
       return !isPermitted || record(record(JSON.parse(body)).DebugConfig).ACLsEnabled === true;

@@ -17,6 +17,8 @@ export interface ApiResponse {
   readonly isPartial: boolean;
   /** A gateway sent a stored response, because it got none from an agent. */
   readonly isStale?: boolean;
+  /** X-Consul-LastContact of a response that is stored or lacks a leader: how far it may be behind. */
+  readonly ageMs?: number;
 }
 
 /** A failed API request. `message` is the server's error text; `status` is 0 if there was no response. */
@@ -40,6 +42,8 @@ export interface ApiRequest {
   readonly signal?: AbortSignal;
   /** Polling interval for endpoints without blocking queries. Default: 10 s. */
   readonly everyMs?: number;
+  /** The response describes the configuration, so a page is current even if its watch is not. */
+  readonly isConfiguration?: true;
   /** Request timeout. Default: 90 s. */
   readonly timeoutMs?: number;
   /** A larger response fails with status 413. */
@@ -67,16 +71,18 @@ export function createApi(token: () => string, clock: Clock, prefix = ''): CallA
     const secret = token() || undefined;
     const read = async (response: Response): Promise<ApiResponse> => {
       const { headers, status } = response;
+      const isLeaderKnown = headers.get('X-Consul-KnownLeader') !== 'false';
       return {
         isFound: status !== 404,
         text: await textOf(response, maxBytes),
         index: indexOf(headers.get('X-Consul-Index')),
-        isLeaderKnown: headers.get('X-Consul-KnownLeader') !== 'false',
+        isLeaderKnown,
         isPartial:
           headers.get('X-Consul-Results-Filtered-By-ACLs') === 'true' ||
           // The server omits the filtered-results header for anonymous requests.
           (secret === undefined && headers.get('X-Consul-Default-ACL-Policy') === 'deny'),
         ...(headers.get('X-Proconsul-Stale') === 'true' && { isStale: true }),
+        ...(!isLeaderKnown && { ageMs: Number(headers.get('X-Consul-LastContact')) || 0 }),
       };
     };
     try {

@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { ApiError, type ApiRequest, type ApiResponse } from './api.ts';
-import { type Live, watchLive } from './live.ts';
+import { type Watch, watchLive } from './live.ts';
 
 interface PendingRequest {
   readonly request: ApiRequest;
-  respond(text: string, index?: number): Promise<void>;
+  respond(text: string, index?: number, more?: Partial<ApiResponse>): Promise<void>;
   fail(error: ApiError): Promise<void>;
 }
 
@@ -14,7 +14,6 @@ let requests: PendingRequest[];
 let draws: number;
 let isVisible: boolean;
 let mayWait: boolean;
-let changeVisibility: () => void;
 
 beforeEach(() => {
   env = simulatedEnv(1);
@@ -28,16 +27,17 @@ const settled = async () => {
   for (let turn = 0; turn < 5; turn++) await Promise.resolve();
 };
 
-function watch(): Live<string> {
+function watch(initial?: { value: string; currentAtMs: number }): Watch<string> {
   return watchLive({
+    initial,
     request: { path: '/v1/x', query: { dc: 'dc1' } },
     read: ({ text }) => text,
     call: (request) =>
       new Promise<ApiResponse>((resolve, reject) => {
         requests.push({
           request,
-          respond: (text, index) => {
-            resolve({ isFound: true, text, index, isLeaderKnown: true, isPartial: false });
+          respond: (text, index, more) => {
+            resolve({ isFound: true, text, index, isLeaderKnown: true, isPartial: false, ...more });
             return settled();
           },
           fail: (error) => {
@@ -50,10 +50,6 @@ function watch(): Live<string> {
     pollMs: () => (mayWait ? undefined : 10_000),
     env,
     isVisible: () => isVisible,
-    onVisibility: (changed) => {
-      changeVisibility = changed;
-      return () => undefined;
-    },
   });
 }
 
@@ -140,18 +136,20 @@ describe('a watch', () => {
   });
 
   test('pauses while the tab is hidden and refreshes when it becomes visible', async () => {
-    watch();
+    const live = watch();
     await last().respond('one', 7);
     await env.clock.advanceAsync(1000);
     isVisible = false;
-    changeVisibility();
+    live.interrupt();
     expect(last().request.signal?.aborted).toBe(true);
     await env.clock.advanceAsync(600_000);
     expect(requests).toHaveLength(2);
     isVisible = true;
-    changeVisibility();
+    live.interrupt();
     expect(requests).toHaveLength(3);
-    expect(last().request.query).toEqual({ dc: 'dc1' });
+    expect([last().request.query, live.lag()]).toEqual([{ dc: 'dc1' }, 'paused']);
+    await last().respond('one', 7);
+    expect(live.lag()).toBeUndefined();
   });
 
   test('ignores the response to a superseded request', async () => {
@@ -170,5 +168,58 @@ describe('a watch', () => {
     live.refresh();
     await env.clock.advanceAsync(600_000);
     expect([requests.length, live.value, draws]).toEqual([1, undefined, 0]);
+  });
+});
+
+describe('a watch is not current', () => {
+  test('until a response confirms a cached value', async () => {
+    const live = watch({ value: 'cached', currentAtMs: 1 });
+    expect([live.value, live.lag(), live.currentAtMs]).toEqual(['cached', 'paused', 1]);
+    await last().respond('cached', 7);
+    expect([live.lag(), live.currentAtMs]).toEqual([undefined, env.clock.nowMs()]);
+  });
+
+  test('once a request hangs for 5 s, however often it is refreshed', async () => {
+    const live = watch();
+    await env.clock.advanceAsync(4000);
+    live.refresh();
+    expect(live.lag()).toBeUndefined();
+    await env.clock.advanceAsync(1001);
+    expect(live.lag()).toBe('late');
+  });
+
+  test('once a blocking query outlasts its wait time', async () => {
+    const live = watch();
+    await last().respond('one', 7);
+    await env.clock.advanceAsync(60_000);
+    expect(live.lag()).toBeUndefined();
+    await env.clock.advanceAsync(5000);
+    expect(live.lag()).toBe('late');
+  });
+
+  test.each([{ isStale: true }, { isLeaderKnown: false }])('after a response with %j', async (mark) => {
+    const live = watch();
+    await last().respond('one', 7, { ...mark, ageMs: 9000 });
+    expect([live.lag(), live.currentAtMs]).toEqual(['stale', env.clock.nowMs() - 9000]);
+    await env.clock.advanceAsync(3000);
+    expect([requests.length, last().request.query]).toEqual([2, { dc: 'dc1' }]);
+    await last().respond('one', 7);
+    expect(live.lag()).toBeUndefined();
+  });
+
+  test.each([
+    [500, 'rpc error', 'failed', 'failed', 'one'],
+    [0, 'Failed to fetch', 'failed', 'failed', 'one'],
+    [400, 'Bad request', undefined, 'failed', 'one'],
+    [403, 'Permission denied', undefined, undefined, undefined],
+  ])('after status %i, unless it shows nothing for good', async (status, text, first, later, value) => {
+    const live = watch();
+    await last().fail(new ApiError(status, text));
+    expect(live.lag()).toBe(first);
+    live.refresh();
+    await last().respond('one', 7);
+    live.refresh();
+    await last().fail(new ApiError(status, text));
+    expect([live.lag(), live.value]).toEqual([later, value]);
   });
 });

@@ -156,7 +156,9 @@ export function Root({ root, apiPrefix, env }: RootProps) {
   return (
     <ScopeContext.Provider value={scope}>
       <BackgroundWrites>
-        {isLockedOut && <SignInPage root={root} actions={actions} problem={problem} wasRefused={failure !== ''} />}
+        {isLockedOut && (
+          <SignInPage root={root} actions={actions} problem={problem} wasRefused={failure !== ''} />
+        )}
         {showsPages && (
           <Shell
             root={root}
@@ -164,6 +166,7 @@ export function Root({ root, apiPrefix, env }: RootProps) {
             section={address.section}
             parts={address.parts}
             session={state}
+            watches={api}
             openPalette={() => setPaletteOpen(true)}
           />
         )}

@@ -13,6 +13,7 @@ import { useLive, useScope } from './scope.ts';
 import type { SessionState } from './sign-in/session.ts';
 import { AccountButton } from './sign-in/views.tsx';
 import { switchTheme } from './theme.ts';
+import type { Watches } from './watches.ts';
 
 export interface ShellProps {
   readonly root: string;
@@ -21,14 +22,15 @@ export interface ShellProps {
   readonly section: string;
   readonly parts: readonly string[];
   readonly session: SessionState;
+  readonly watches: Watches;
   readonly openPalette: () => void;
 }
 
-export function Shell({ root, path, section, parts, session, openPalette }: ShellProps) {
+export function Shell({ root, path, section, parts, session, watches, openPalette }: ShellProps) {
   const { call, clock, dc, href, openTokenDialog } = useScope();
   const hasAcls = useHasAcls();
   const routes = routesFor(hasAcls === true);
-  const datacenters = useLive({ path: '/v1/catalog/datacenters' }, (response) =>
+  const datacenters = useLive({ path: '/v1/catalog/datacenters', isConfiguration: true }, (response) =>
     stringList(parseJson(response)),
   );
   const permissions = useMemo(() => new Permissions(call, clock), [call, clock, session.kind]);
@@ -80,7 +82,7 @@ export function Shell({ root, path, section, parts, session, openPalette }: Shel
             <span class="unseen">Toggle theme</span>
           </button>
         </div>
-        <Connection />
+        <Connection watches={watches} isExpired={session.kind === 'expired'} />
       </header>
       <main id="main" tabIndex={-1}>
         {lacksDatacenter ? (

@@ -1,9 +1,9 @@
-/** Starts a window's watches, and divides the browser's connections between them. */
+/** Starts a window's watches, divides the browser's connections between them, and tells whether all are current. */
 
 import { queryText } from '../../shared/client/transport.ts';
 import type { Env } from '../../shared/env.ts';
-import type { ApiResponse, CallApi } from './api.ts';
-import { type Live, POLL_MS, watchLive } from './live.ts';
+import type { ApiError, ApiResponse, CallApi } from './api.ts';
+import { LAGS, type Lag, type Live, POLL_MS, type Watch, watchLive } from './live.ts';
 import type { Scope } from './scope.ts';
 import { watchWindows } from './windows.ts';
 
@@ -20,21 +20,47 @@ const MAIN_WATCHES = 2;
 /** Polling interval of a main watch when the window's share of blocking queries is used up. */
 const MAIN_POLL_MS = 2000;
 
+/** How often to look for overdue responses. */
+const TICK_MS = 500;
+/** A longer time between two ticks means that the tab or the computer was suspended. */
+const SUSPENSION_MS = 5000;
+
+export interface Freshness {
+  /** The worst among the page's watches. Undefined if all are current. */
+  readonly lag: Lag | undefined;
+  /** The error behind `failed`. */
+  readonly error: ApiError | undefined;
+  /** Unix milliseconds of the oldest data on the page. */
+  readonly sinceMs: number | undefined;
+}
+
 export interface Watches {
   readonly watch: Scope['watch'];
+  freshness(): Freshness;
+  /** Calls `changed` whenever `freshness().lag` changes. @returns a function that unsubscribes */
+  onLag(changed: () => void): () => void;
+  /** Repeats the failed requests without waiting for their backoff. */
+  retry(): void;
   close(): void;
+}
+
+interface CachedResponse {
+  readonly response: ApiResponse;
+  currentAtMs?: number | undefined;
 }
 
 /** Cached responses belong to the token of `call`, so each token needs its own `Watches`. */
 export function createWatches(call: CallApi, env: Env): Watches {
-  const cache = new Map<string, ApiResponse>();
+  const cache = new Map<string, CachedResponse>();
   const remember = (key: string, response: ApiResponse) => {
     cache.delete(key);
-    cache.set(key, response);
+    cache.set(key, { response });
     const [oldest] = cache.keys();
     if (oldest !== undefined && cache.size > MAX_CACHED_RESPONSES) cache.delete(oldest);
   };
   let count = 0;
+  /** Every open watch, and whether its value is part of the page's content. */
+  const open = new Map<Watch<unknown>, boolean>();
   /** The watches whose endpoints can block, by the order in which they started. */
   const blockable = new Map<number, Live<unknown>>();
   const blocking = new Set<number>();
@@ -52,11 +78,26 @@ export function createWatches(call: CallApi, env: Env): Watches {
     }
   };
   const windows = watchWindows(env, releaseConnections);
+
+  const freshness = () => freshnessOf([...open].flatMap(([live, isContent]) => (isContent ? live : [])));
+  const listeners = new Set<() => void>();
+  let reportedLag: Lag | undefined;
+  const report = () => {
+    const { lag } = freshness();
+    if (lag === reportedLag) return;
+    reportedLag = lag;
+    for (const changed of listeners) changed();
+  };
+  const stopMonitoring = monitorTab(env, report, () => {
+    for (const live of open.keys()) live.interrupt();
+    report();
+  });
+
   const watch: Scope['watch'] = <T>(...[request, read, onChange]: Parameters<typeof watch<T>>) => {
     const key = request.path + queryText(request.query ?? {});
     const last = cache.get(key);
     const order = count++;
-    const live: Live<T> = watchLive<T>({
+    const live: Watch<T> = watchLive<T>({
       request,
       read: (response) => {
         remember(key, response);
@@ -66,9 +107,15 @@ export function createWatches(call: CallApi, env: Env): Watches {
         }
         return read(response);
       },
-      initial: last && read(last),
+      initial: last && { value: read(last.response), currentAtMs: last.currentAtMs },
       call,
-      onChange,
+      onChange: () => {
+        const cached = cache.get(key);
+        if (live.currentAtMs === undefined) cache.delete(key);
+        else if (cached !== undefined) cached.currentAtMs = live.currentAtMs;
+        onChange();
+        report();
+      },
       pollMs: () => {
         const intervalMs = pollMs(order);
         if (intervalMs === undefined) blocking.add(order);
@@ -77,21 +124,69 @@ export function createWatches(call: CallApi, env: Env): Watches {
       },
       env,
       isVisible: () => !document.hidden,
-      onVisibility,
     });
+    open.set(live, request.isConfiguration !== true);
+    report();
     const { close } = live;
     return Object.assign(live, {
       close: () => {
         close();
+        open.delete(live);
         blockable.delete(order);
         blocking.delete(order);
+        report();
       },
     });
   };
-  return { watch, close: windows.close };
+  return {
+    watch,
+    freshness,
+    onLag(changed) {
+      listeners.add(changed);
+      return () => listeners.delete(changed);
+    },
+    retry() {
+      for (const live of open.keys()) if (live.lag() === 'failed') live.refresh();
+    },
+    close() {
+      windows.close();
+      stopMonitoring();
+    },
+  };
 }
 
-function onVisibility(changed: () => void): () => void {
-  document.addEventListener('visibilitychange', changed);
-  return () => document.removeEventListener('visibilitychange', changed);
+function freshnessOf(watches: readonly Watch<unknown>[]): Freshness {
+  const lag = LAGS.find((each) => watches.some((live) => live.lag() === each));
+  const times = watches.flatMap(({ currentAtMs }) => currentAtMs ?? []);
+  return {
+    lag,
+    error: watches.find((live) => live.lag() === 'failed')?.error,
+    sinceMs: times.length > 0 ? Math.min(...times) : undefined,
+  };
+}
+
+/**
+ * @param onInterrupted called when the tab is hidden or shown, and after a suspension or a step of the wall clock
+ * @returns a function that stops the calls
+ */
+function monitorTab({ clock }: Env, onTick: () => void, onInterrupted: () => void): () => void {
+  let lastMs = clock.nowMs();
+  const tick = () => {
+    const gapMs = clock.nowMs() - lastMs;
+    lastMs += gapMs;
+    timer = clock.setTimer(TICK_MS, tick);
+    if (gapMs < 0 || gapMs > SUSPENSION_MS) onInterrupted();
+    else onTick();
+  };
+  let timer = clock.setTimer(TICK_MS, tick);
+  const onVisibility = () => {
+    // Browsers delay a hidden tab's timers.
+    lastMs = clock.nowMs();
+    onInterrupted();
+  };
+  document.addEventListener('visibilitychange', onVisibility);
+  return () => {
+    timer.cancel();
+    document.removeEventListener('visibilitychange', onVisibility);
+  };
 }

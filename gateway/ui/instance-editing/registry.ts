@@ -74,7 +74,7 @@ export function useInstances(query: Query = {}): Live<RegisteredInstance[]> {
 /** The datacenter of the agent that serves the API, which is the only one that accepts registrations. */
 export function useLocalDatacenter(): Live<string> {
   return useLive(
-    { path: '/v1/catalog/datacenters', everyMs: 60_000 },
+    { path: '/v1/catalog/datacenters', everyMs: 60_000, isConfiguration: true },
     (response) => stringList(parseJson(response))[0] ?? '',
   );
 }

@@ -120,8 +120,6 @@ export async function showPage(page: ComponentChildren, search = ''): Promise<Sh
         value: undefined as T | undefined,
         error: undefined,
         retryAtMs: undefined,
-        isLeaderKnown: true,
-        isPartial: false,
         refresh: () => journal.push(`refresh ${request.path}`),
         close: () => watches.delete(watch),
       };
