@@ -19,12 +19,13 @@ export function Tokens() {
       {(all) => (
         <FilteredList
           items={all}
-          search={({ accessor, description, identities, policies, roles, user }) => ({
+          search={({ accessor, description, identities, method, policies, roles, user }) => ({
             description: [description, user],
             accessor: [accessor],
             policy: policies.map(({ name }) => name),
             role: roles.map(({ name }) => name),
             identity: identities,
+            method: [method],
           })}
           noun={['token', 'tokens']}
         >

@@ -18,11 +18,35 @@ test('lists tokens with their links and without secrets', async () => {
   await page.respond('/v1/acl/tokens', [{ AccessorID: 'a-2', Roles: [{ ID: 'r-1', Name: 'dev' }] }, token]);
   expect(page.text()).toMatch(/Pipeline deploy service web .* never a-2 role dev/);
   expect(page.links()).toEqual([
-    ...['tokens/create', 'tokens', 'policies', 'roles', 'explain'].map((list) => `/ui/dc1/acls/${list}`),
+    ...['tokens/create', 'tokens', 'policies', 'roles', 'auth-methods', 'binding-rules', 'explain'].map(
+      (list) => `/ui/dc1/acls/${list}`,
+    ),
     ...['tokens/a-1', 'policies/p-1', 'tokens/a-2', 'roles/r-1'].map((item) => `/ui/dc1/acls/${item}`),
   ]);
   await page.type('[type=search]', 'identity:web');
   expect(page.text()).toContain('1 of 2 tokens');
+});
+
+test('lists auth methods, which link to their rules and tokens', async () => {
+  const page = await showPage(<Access parts={['auth-methods']} />);
+  await page.respond('/v1/acl/auth-methods', [
+    { Name: 'sso', Type: 'oidc', DisplayName: 'Company', MaxTokenTTL: '8h0m0s' },
+  ]);
+  expect(page.text()).toContain('sso oidc Company 8h0m0s local tokens');
+  expect(page.links().slice(-2)).toEqual(
+    ['binding-rules', 'tokens'].map((list) => `/ui/dc1/acls/${list}?filter=method%3Asso`),
+  );
+});
+
+test('lists the binding rules of a method, and marks one without a selector', async () => {
+  const page = await showPage(<Access parts={['binding-rules']} />, 'filter=method:sso');
+  await page.respond('/v1/acl/binding-rules', [
+    { ID: 'r-1', AuthMethod: 'sso', BindType: 'role', BindName: 'staff', Selector: '' },
+    { ID: 'r-2', AuthMethod: 'sso', BindType: 'role', BindName: 'ops', Selector: '"ops" in list.groups' },
+    { ID: 'r-3', AuthMethod: 'ci', BindType: 'service', BindName: 'web', Selector: '' },
+  ]);
+  expect(page.text()).toMatch(/role ops "ops" in list.groups r-2 sso role staff Matches every login r-1$/);
+  expect(page.text()).toContain('2 of 3 binding rules');
 });
 
 test("the token page explains the token's permissions", async () => {

@@ -1,4 +1,4 @@
-/** The ACL section: tokens, policies, roles and permission checks. URLs match Consul's. */
+/** The ACL section: tokens, policies, roles, auth methods, binding rules and permission checks. URLs match Consul's. */
 
 import type { ComponentChildren } from 'preact';
 import type { AclKind } from '../acl-form.tsx';
@@ -8,6 +8,7 @@ import { IfAllowed, writing } from '../permissions.tsx';
 import { type PageProps, useScope } from '../scope.ts';
 import { NewItem, PolicyPage, RolePage, TokenPage } from './access-items.tsx';
 import { Policies, Roles, Tokens } from './access-lists.tsx';
+import { AuthMethods, BindingRules } from './access-logins.tsx';
 
 export function Access({ parts: [section = '', id = ''] }: PageProps) {
   const { href } = useScope();
@@ -65,6 +66,8 @@ const VIEWS: readonly View[] = [
     list: () => <Roles />,
     item: (id) => <RolePage id={id} />,
   },
+  { section: 'auth-methods', label: 'Auth methods', list: () => <AuthMethods /> },
+  { section: 'binding-rules', label: 'Binding rules', list: () => <BindingRules /> },
   { section: 'explain', label: 'Check permissions', list: () => <Explain /> },
 ];
 
