@@ -2,7 +2,7 @@
 
 import type { Weights } from './model/catalog.ts';
 
-const MAX_WEIGHT = 65_535;
+export const MAX_WEIGHT = 65_535;
 
 /** @returns Consul's error message, or undefined if the weights are valid */
 export function weightsProblem(weights: Weights | undefined): string | undefined {

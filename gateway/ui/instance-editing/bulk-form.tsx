@@ -17,7 +17,7 @@ import { idOf, ownerOf, withOwner } from '../../../shared/instances/canonical-de
 import { definitionProblem } from '../../../shared/instances/validation.ts';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
-import { cloneOf, retargetedChecks } from './edits.ts';
+import { cloneOf, retargetedChecks, weightProblem, withWeight } from './edits.ts';
 import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';
 import { PlanPreview } from './plan.tsx';
 
@@ -26,6 +26,7 @@ export type BulkMode = 'Edit' | 'Clone';
 const NO_CHANGE = {
   name: '',
   port: '',
+  weight: '',
   interval: '',
   addTags: '',
   removeTags: '',
@@ -66,6 +67,7 @@ export function BulkForm({ mode, selected, all, apply, close }: BulkFormProps) {
       <div class="field-row">
         {field('name', 'Service name')}
         {field('port', 'Port')}
+        {field('weight', 'Weight')}
         {field('interval', 'Check interval')}
       </div>
       <div class="field-row">
@@ -138,6 +140,9 @@ function* planBulk(
   const isClone = mode === 'Clone';
   const taken = new Set(all.map(idKey));
   const problems = new Set<string>();
+  const weight = edit.weight.trim();
+  const badWeight = weightProblem(weight);
+  if (badWeight !== undefined) problems.add(`weight: ${badWeight}`);
   const stepsOf = (instance: RegisteredInstance): ServiceStep[] => {
     const { Definition: base } = instance;
     const row = { ...editedRow(rowOf(base), edit), ...(isClone && { id: '' }) };
@@ -148,9 +153,10 @@ function* planBulk(
     if (isClone && row.address === '') problems.add(`${idOf(base)} has no address of its own`);
     taken.add(name.toLowerCase());
     if (problems.size > 0) return [];
+    const weighted = withWeight(base, weight);
     const definition = isClone
-      ? definitionOfRow(row, cloneOf(base, name))
-      : withOwner(definitionOfRow(row, base), ownerOf(base));
+      ? definitionOfRow(row, cloneOf(weighted, name))
+      : withOwner(definitionOfRow(row, weighted), ownerOf(base));
     const problem = definitionProblem(definition);
     if (problem !== undefined) problems.add(`${name}: ${problem}`);
     const details = differences(base, definition);

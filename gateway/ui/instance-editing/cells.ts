@@ -8,6 +8,7 @@ import { byName, hostPort } from '../format.ts';
 import { checkStatus } from '../parts.tsx';
 import { useScope } from '../scope.ts';
 import type { Sorting } from '../table.tsx';
+import { weightOf } from './edits.ts';
 import { metaValue } from './meta-columns.tsx';
 
 /** Servers of earlier releases report no state. */
@@ -41,6 +42,7 @@ const SORT_TEXTS = new Map<string, (instance: InstanceDefinition) => string>([
   ['instance', ({ Definition }) => idOf(Definition)],
   ['service', ({ Definition }) => Definition.Name],
   ['address', addressOf],
+  ['weight', ({ Definition }) => String(weightOf(Definition))],
   ['tags', ({ Definition }) => Definition.Tags?.join(' ') ?? ''],
   ['notes', originOf],
 ]);

@@ -3,6 +3,7 @@
 import { COLUMNS, type Row } from '../../../shared/apply/row.ts';
 import { withOwner } from '../../../shared/instances/canonical-definition.ts';
 import { checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { MAX_WEIGHT } from '../../../shared/weights.ts';
 import { hostPort } from '../format.ts';
 
 /** A clone has no owner, who would prune it, and none of the original's check IDs or its sidecar port. */
@@ -18,6 +19,31 @@ export function cloneOf(original: ServiceDefinition, ID: string): ServiceDefinit
     ...(Connect?.SidecarService && {
       Connect: { ...Connect, SidecarService: { ...sidecar, Checks: checks(sidecar) } },
     }),
+  };
+}
+
+/** The instance's share of traffic while it is passing. */
+export function weightOf({ Weights }: ServiceDefinition): number {
+  return Weights?.Passing ?? 1;
+}
+
+/** @param text '' keeps the weight */
+export function weightProblem(text: string): string | undefined {
+  const isValid = text === '' || (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= MAX_WEIGHT);
+  return isValid ? undefined : `${JSON.stringify(text)} is not a whole number from 1 to ${MAX_WEIGHT}`;
+}
+
+/**
+ * A warning never raises an instance's share, so a higher warning weight is lowered with the weight.
+ *
+ * @param text a weight without a `weightProblem`
+ */
+export function withWeight(definition: ServiceDefinition, text: string): ServiceDefinition {
+  const Passing = Number(text);
+  if (text === '' || Passing === weightOf(definition)) return definition;
+  return {
+    ...definition,
+    Weights: { Passing, Warning: Math.min(definition.Weights?.Warning ?? 1, Passing) },
   };
 }
 

@@ -24,7 +24,7 @@ import { ownerOf, withOwner } from '../../../shared/instances/canonical-definiti
 import { definitionProblem } from '../../../shared/instances/validation.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { useScope } from '../scope.ts';
-import { cloneOf, mergeRows, retargetedChecks } from './edits.ts';
+import { cloneOf, mergeRows, retargetedChecks, weightOf, weightProblem, withWeight } from './edits.ts';
 import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';
 import { Messages } from './plan.tsx';
 import { useSend } from './registry.ts';
@@ -42,11 +42,13 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
   const [base, setBase] = useState(template);
   const [typed, setTyped] = useState<Partial<Record<Column, string>>>({});
   const [typedPairs, setPairs] = useState<Pairs>();
+  const [typedWeight, setWeight] = useState<string>();
   const [problems, setProblems] = useState<readonly CellProblem[]>([]);
   const [conflict, setConflict] = useState<ServiceDefinition>();
   const [isSaving, setSaving] = useState(false);
   const before = rowOf(base);
-  const isUntouched = Object.keys(typed).length === 0 && typedPairs === undefined;
+  const isUntouched =
+    Object.keys(typed).length === 0 && typedPairs === undefined && typedWeight === undefined;
   // The first template may come from the response cache and be outdated.
   useLayoutEffect(() => {
     if (isUntouched) setBase(template);
@@ -61,6 +63,7 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
     meta: metaOf(pairs),
   };
   const id = rowId(row);
+  const weight = typedWeight === undefined ? '' : typedWeight.trim() || '1';
   const listUrl = (service: string): string =>
     `${href('instances')}${service && `?service=${encodeURIComponent(service)}`}`;
 
@@ -72,9 +75,10 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
       return setProblems([{ column: 'id', message: `${id} is already registered` }]);
     // Definitions are compared instead of versions, which also change with maintenance and failover.
     if (current && differences(base, current.Definition).length > 0) return setConflict(current.Definition);
+    const weighted = withWeight(base, weight);
     const definition = current
-      ? withOwner(definitionOfRow(row, base), ownerOf(current.Definition))
-      : definitionOfRow(row, cloneOf(base, id));
+      ? withOwner(definitionOfRow(row, weighted), ownerOf(current.Definition))
+      : definitionOfRow(row, cloneOf(weighted, id));
     const problem = definitionProblem(definition);
     if (problem !== undefined) throw new Error(problem);
     await register(send, definition, current);
@@ -85,6 +89,8 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
     event.preventDefault();
     const found = [...rowProblems(row, base), ...duplicateKeys(pairs)];
     if (row.address === '' && !editing) found.push({ column: 'address', message: 'an address is required' });
+    const message = weightProblem(weight);
+    if (message !== undefined) found.push({ column: 'weight', message });
     setProblems(found);
     if (found.length > 0) return;
     setSaving(true);
@@ -93,6 +99,7 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
   };
   const rebase = (theirs: ServiceDefinition, mine: Row): void => {
     const { meta, ...cells } = mergeRows(before, mine, rowOf(theirs));
+    if (mine === before || Number(weight) === weightOf(base)) setWeight(undefined);
     setBase(theirs);
     setTyped(cells);
     setPairs(Object.entries(meta));
@@ -109,7 +116,7 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
       change={(value) => setTyped({ ...typed, [column]: value })}
     />
   );
-  const general = problems.filter(({ column }) => !COLUMNS.some((known) => known === column));
+  const general = problems.filter(({ column }) => ![...COLUMNS, 'weight'].some((known) => known === column));
   return (
     <form class="card instance-form" onSubmit={onSubmit}>
       <div class="field-row">
@@ -119,6 +126,14 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
       <div class="field-row">
         {field('address', 'Address', 'Host name or IP address')}
         {field('port', 'Port')}
+        <TextField
+          label="Weight (share of traffic)"
+          name="weight"
+          value={typedWeight ?? String(weightOf(base))}
+          placeholder="1"
+          problem={problems.find(({ column }) => column === 'weight')?.message}
+          change={setWeight}
+        />
       </div>
       {field('tags', 'Tags', 'Separated by commas')}
       <MetaFields legend="Meta" pairs={pairs} change={setPairs} />

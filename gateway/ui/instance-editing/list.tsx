@@ -16,6 +16,7 @@ import { type Column, Table } from '../table.tsx';
 import { InstanceActions } from './actions.tsx';
 import { BulkForm, type BulkMode } from './bulk-form.tsx';
 import { addressOf, maintenanceOf, originOf, sortInstances, stateOf, useSorting } from './cells.ts';
+import { weightOf } from './edits.ts';
 import { ExportButtons } from './export-buttons.tsx';
 import { FirstService } from './first-service.tsx';
 import { useMaintenanceOnsets } from './maintenance.tsx';
@@ -112,6 +113,14 @@ interface SelectableTableProps {
   readonly refresh: () => void;
 }
 
+const WEIGHT: Column<RegisteredInstance> = {
+  title: 'Weight',
+  sortName: 'weight',
+  width: '70px',
+  class: 'number aside',
+  cell: ({ Definition }) => weightOf(Definition),
+};
+
 function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableProps) {
   const { href } = useScope();
   const [checked, setChecked] = useState<ReadonlySet<string>>(new Set());
@@ -162,7 +171,6 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
     {
       title: 'State',
       sortName: 'state',
-      width: '21%',
       class: 'below',
       cell: (instance) => (
         <>
@@ -182,8 +190,10 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
       title: 'Address',
       sortName: 'address',
       width: '12%',
+      class: 'below',
       cell: (instance) => <span class="mono">{addressOf(instance)}</span>,
     },
+    ...(found.some(({ Definition }) => weightOf(Definition) !== 1) ? [WEIGHT] : []),
     {
       title: 'Tags',
       sortName: 'tags',
@@ -194,6 +204,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
       (key): Column<RegisteredInstance> => ({
         title: `meta.${key}`,
         sortName: `meta.${key}`,
+        width: '80px',
         class: 'aside',
         cell: (instance) => <span title={metaValue(instance, key)}>{metaValue(instance, key)}</span>,
       }),
