@@ -71,10 +71,9 @@ export function Versions({ name, current, versions }: VersionsProps) {
           value={shown.Version}
           onInput={({ currentTarget }) => select(Number(currentTarget.value))}
         >
-          {versions.map(({ Version, Deleted, Time, By }) => (
+          {versions.map(({ Version, Deleted, Time }) => (
             <option key={Version} value={Version}>
               {Version}: {Deleted ? 'deleted' : 'replaced'} {new Date(Time).toLocaleString()}
-              {By !== undefined && ` by ${By}`}
             </option>
           ))}
         </select>
@@ -84,6 +83,11 @@ export function Versions({ name, current, versions }: VersionsProps) {
           </button>
         </IfAllowed>
       </div>
+      {shown.By !== undefined && (
+        <p>
+          {shown.Deleted ? 'Deleted' : 'Replaced'} by {shown.By}
+        </p>
+      )}
       <WriteFailure error={failure} />
       <Comparison current={current} version={shown} />
     </section>

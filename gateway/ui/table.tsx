@@ -2,19 +2,20 @@
 
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useColumnWidths } from './column-widths.ts';
 import { Scroll } from './scroll.tsx';
 
 export interface Column<T> {
   readonly title: string;
   readonly cell: (item: T) => ComponentChildren;
   /**
-   * A CSS width such as `12em`. If any column has one, the others share the remaining space and long text is
-   * truncated.
+   * The preferred width, in `px` or `%`. The column grows to fit its content. A column without one holds free text,
+   * which shares the remaining space and is truncated.
    */
   readonly width?: string;
   /**
    * The cells' CSS class. `number` aligns right. In narrow viewports, `aside` is hidden and `below` moves to
-   * a second line.
+   * a line of its own.
    */
   readonly class?: string;
   /** The column's name in `Sorting`. Without it, the column cannot be sorted. */
@@ -41,6 +42,7 @@ export interface TableProps<T> {
 export function Table<T>({ caption, columns, items, keyOf, sorting }: TableProps<T>) {
   const place = useRef<HTMLDivElement>(null);
   const [from, to, rowPx] = useWindow(place, items.length);
+  useColumnWidths(place, columns);
   const isFixed = columns.some(({ width }) => width !== undefined);
   return (
     <Scroll label={caption}>
@@ -48,7 +50,7 @@ export function Table<T>({ caption, columns, items, keyOf, sorting }: TableProps
         ref={place}
         style={{ paddingTop: `${from * rowPx}px`, paddingBottom: `${(items.length - to) * rowPx}px` }}
       >
-        <table class={isFixed ? 'fixed' : ''} aria-rowcount={items.length + 1}>
+        <table class={isFixed ? 'fixed' : ''} aria-rowcount={items.length + 1} onPointerOver={showInFull}>
           <caption class="unseen">{caption}</caption>
           <thead>
             <tr>
@@ -60,13 +62,13 @@ export function Table<T>({ caption, columns, items, keyOf, sorting }: TableProps
           <tbody>
             {items.slice(from, to).map((item, i) => (
               <tr key={keyOf(item)} aria-rowindex={from + i + 2}>
-                {columns.map(({ title, cell, class: kind }, column) =>
+                {columns.map(({ title, cell, class: kind, width }, column) =>
                   column === 0 ? (
                     <th key={title} scope="row" class={kind}>
                       {cell(item)}
                     </th>
                   ) : (
-                    <td key={title} class={kind}>
+                    <td key={title} class={kind} data-free-text={width === undefined || undefined}>
                       {cell(item)}
                     </td>
                   ),
@@ -80,12 +82,18 @@ export function Table<T>({ caption, columns, items, keyOf, sorting }: TableProps
   );
 }
 
+/** Gives a truncated cell its text as a tooltip. */
+function showInFull({ target }: Event): void {
+  const cell = (target as Element).closest<HTMLElement>('th, td');
+  if (cell !== null) cell.title = cell.scrollWidth > cell.clientWidth ? cell.textContent : '';
+}
+
 function Heading<T>({ column, sorting }: { column: Column<T>; sorting: Sorting | undefined }) {
-  const { title, width, class: kind, sortName } = column;
+  const { title, class: kind, sortName } = column;
   const isSorted = sorting !== undefined && sorting.name === sortName;
   const direction = sorting?.isDescending ? 'descending' : 'ascending';
   return (
-    <th scope="col" class={kind} style={{ width }} aria-sort={isSorted ? direction : undefined}>
+    <th scope="col" class={kind} aria-sort={isSorted ? direction : undefined}>
       {sorting === undefined || sortName === undefined ? (
         title
       ) : (
