@@ -5,6 +5,8 @@ import { InstanceForm } from './instance-editing/form.tsx';
 import { ImportPage } from './instance-editing/import.tsx';
 import { InstancePage } from './instance-editing/instance.tsx';
 import { ScrapeConfigPage } from './instance-editing/scrape-config.tsx';
+import { KvExport } from './kv-transfer/export.tsx';
+import { KvImport } from './kv-transfer/import.tsx';
 import { Access } from './pages/access.tsx';
 
 declare const PROCONSUL_UI_VERSION: string;
@@ -18,5 +20,7 @@ export const views = {
   ImportPage,
   InstanceForm,
   InstancePage,
+  KvExport,
+  KvImport,
   ScrapeConfigPage,
 };

@@ -5,22 +5,18 @@ import type { RegisteredInstance } from '../../../shared/apply/registry.ts';
 import { writeCsv } from '../../../shared/apply/tables/csv.ts';
 import { fileForm } from '../../../shared/instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { download } from '../download.ts';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
 
-/** Browsers read the URL after the click has returned. */
-const URL_LIFETIME_MS = 60_000;
-
 export function ExportButtons({ instances }: { instances: readonly RegisteredInstance[] }) {
   const { announce, clock, confirm } = useScope();
-  const download = (fileName: string, write: (definitions: readonly ServiceDefinition[]) => string): void => {
+  const exportAs = (fileName: string, write: (definitions: readonly ServiceDefinition[]) => string): void => {
     const definitions = instances.flatMap((instance) =>
       obstacleOf(instance) === undefined ? instance.Definition : [],
     );
     const act = (): void => {
-      const href = URL.createObjectURL(new Blob([write(definitions)]));
-      Object.assign(document.createElement('a'), { href, download: fileName }).click();
-      clock.setTimer(URL_LIFETIME_MS, () => URL.revokeObjectURL(href));
+      download(clock, fileName, write(definitions));
       announce(`Exported ${pluralize(definitions.length, 'instance')}`);
     };
     if (definitions.length === instances.length) act();
@@ -34,10 +30,10 @@ export function ExportButtons({ instances }: { instances: readonly RegisteredIns
   };
   return (
     <>
-      <button type="button" onClick={() => download('instances.csv', writeCsv)}>
+      <button type="button" onClick={() => exportAs('instances.csv', writeCsv)}>
         Export CSV
       </button>
-      <button type="button" onClick={() => download('instances.json', writeJson)}>
+      <button type="button" onClick={() => exportAs('instances.json', writeJson)}>
         Export JSON
       </button>
     </>

@@ -15,7 +15,9 @@ describe('keys', () => {
   test('folder: lists subfolders first and does not link keys that a URL cannot represent', async () => {
     const page = await showPage(<KeyValue parts={['a', '']} />, 'filter=/');
     await page.respond('/v1/kv/a/', ['a/k', 'a/f/', 'a//']);
-    expect(page.links()).toEqual(['/ui/dc1/kv/', '/ui/dc1/kv/a/create', '/ui/dc1/kv/a/f/']);
+    expect(page.links()).toEqual(
+      ['', 'a/?export', 'a/?import', 'a/create', 'a/f/'].map((path) => `/ui/dc1/kv/${path}`),
+    );
     expect(page.find('li span').title).toContain('two slashes');
     await page.type('input', 'k');
     expect(page.links()).toContain('/ui/dc1/kv/a/k/edit?filter=k');

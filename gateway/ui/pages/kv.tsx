@@ -17,12 +17,16 @@ import {
 import { Crumbs, WriteFailure } from '../kv-parts.tsx';
 import { DeletedKeys } from '../kv-versions.tsx';
 import { stringList } from '../model.ts';
+import { onDemand } from '../on-demand.tsx';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
 import { IfAllowed, writingAny, writingTree } from '../permissions.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
 import { useWindow } from '../table.tsx';
 import { Key } from './key.tsx';
 import { NewKey } from './new-key.tsx';
+
+const KvExport = onDemand('KvExport');
+const KvImport = onDemand('KvImport');
 
 export function KeyValue({ parts }: PageProps) {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
@@ -36,15 +40,7 @@ export function KeyValue({ parts }: PageProps) {
       />
       <div class={`panes ${place.kind}`}>
         <div class="pane">
-          {place.kind === 'folder' && (
-            <>
-              <FolderHead folder={folder} />
-              <DeletedKeys folder={folder} />
-              <div class="aside">
-                <LastChanges of={folder === '' ? { kind: 'key' } : { key: folder }} />
-              </div>
-            </>
-          )}
+          {place.kind === 'folder' && <Folder folder={folder} />}
           {place.kind === 'key' && (
             <Key key={place.key} name={place.key} onUnsaved={() => redraw(undefined)} />
           )}
@@ -63,7 +59,24 @@ export function KeyValue({ parts }: PageProps) {
   );
 }
 
-function FolderHead({ folder }: { folder: string }) {
+/** A query parameter selects the export and the import, because any path could be a key. */
+function Folder({ folder }: { folder: string }) {
+  const { href, query } = useScope();
+  const url = href('kv', ...kvParts({ kind: 'folder', folder }));
+  if (query.has('export')) return <KvExport folder={folder} back={url} />;
+  if (query.has('import')) return <KvImport back={url} />;
+  return (
+    <>
+      <FolderHead folder={folder} url={url} />
+      <DeletedKeys folder={folder} />
+      <div class="aside">
+        <LastChanges of={folder === '' ? { kind: 'key' } : { key: folder }} />
+      </div>
+    </>
+  );
+}
+
+function FolderHead({ folder, url }: { folder: string; url: string }) {
   const { dc, call, announce, confirm } = useScope();
   const [failure, setFailure] = useState<unknown>();
   const removeAll = () => {
@@ -84,13 +97,23 @@ function FolderHead({ folder }: { folder: string }) {
   return (
     <>
       <PageHead title={folder === '' ? 'Key/Value' : lastPart(folder)}>
-        {folder !== '' && (
-          <IfAllowed to={writingTree(folder)}>
-            <button class="danger" type="button" onClick={confirmRemoval}>
-              Delete folder
-            </button>
+        <div class="actions">
+          <a class="button" href={`${url}?export`}>
+            Export
+          </a>
+          <IfAllowed to={writingAny('key')}>
+            <a class="button" href={`${url}?import`}>
+              Import
+            </a>
           </IfAllowed>
-        )}
+          {folder !== '' && (
+            <IfAllowed to={writingTree(folder)}>
+              <button class="danger" type="button" onClick={confirmRemoval}>
+                Delete folder
+              </button>
+            </IfAllowed>
+          )}
+        </div>
       </PageHead>
       <WriteFailure error={failure} />
     </>

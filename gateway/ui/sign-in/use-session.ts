@@ -17,7 +17,12 @@ export interface SignIn {
 }
 
 /** Call this before reading `location`, which the end of an OIDC login changes. */
-export function useSession(root: string, apiPrefix: string, env: Env, announce: (text: string) => void): SignIn {
+export function useSession(
+  root: string,
+  apiPrefix: string,
+  env: Env,
+  announce: (text: string) => void,
+): SignIn {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
   const [failure, setFailure] = useState('');
   const parts = useMemo(() => {

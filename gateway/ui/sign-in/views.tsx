@@ -64,7 +64,11 @@ export function AccountDialog({ state, actions, problem, wasRefused, signOut, on
         </p>
       )}
       {state.kind === 'signed-in' && <p class="quiet">To change the account, sign in again.</p>}
-      <SignInForm actions={actions} problem={problem} isSwitching={wasRefused || state.kind === 'signed-in'} />
+      <SignInForm
+        actions={actions}
+        problem={problem}
+        isSwitching={wasRefused || state.kind === 'signed-in'}
+      />
       <div class="actions">
         <button type="button" onClick={close}>
           Close

@@ -1,6 +1,6 @@
 /** `kv export`: a subtree as JSON, for `kv import`. */
 
-import { renderJson } from '../../../../shared/json.ts';
+import { renderKvExport } from '../../../../shared/kv-export.ts';
 import { clientCommand } from '../../client-command.ts';
 
 export const command = clientCommand({
@@ -9,8 +9,6 @@ export const command = clientCommand({
   maxArgs: 1,
   failure: 'Error querying Consul agent',
   async run({ args, client }) {
-    const entries = await client.kv.list((args[0] ?? '').replace(/^\//, ''));
-    const items = entries.map(({ Flags, Key, Value }) => ({ key: Key, flags: Flags, value: Value ?? '' }));
-    return renderJson(items, true).replace(/^ +/gm, (indent) => '\t'.repeat(indent.length / 4));
+    return renderKvExport(await client.kv.list((args[0] ?? '').replace(/^\//, '')));
   },
 });

@@ -1,0 +1,86 @@
+/** Imports the JSON of `proconsul kv export`, after a preview. */
+
+import { useState } from 'preact/hooks';
+import { MAX_INPUT_BYTES, TOO_LARGE } from '../../../shared/apply/input.ts';
+import type { Plan, ServiceStep } from '../../../shared/apply/plan.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { TextField } from '../instance-editing/fields.tsx';
+import { Messages, PlanPreview } from '../instance-editing/plan.tsx';
+import { useWriter } from '../instance-editing/writer.tsx';
+import { PageHead } from '../parts.tsx';
+import { useScope } from '../scope.ts';
+import { decodeFile, readExport } from './entries.ts';
+import { planImport } from './plan.ts';
+
+interface Source {
+  readonly file: File | undefined;
+  readonly prefix: string;
+}
+
+/** @param back the URL of the folder that was open */
+export function KvImport({ back }: { back: string }) {
+  const { call, dc, go } = useScope();
+  const writer = useWriter();
+  const [source, setSource] = useState<Source>({ file: undefined, prefix: '' });
+  const [preview, setPreview] = useState<{
+    readonly source: Source;
+    readonly result?: Plan<ServiceStep> | string;
+  }>();
+  const plan = async (file: File): Promise<Plan<ServiceStep>> => {
+    if (file.size > MAX_INPUT_BYTES) throw new Error(TOO_LARGE);
+    const text = decodeFile(new Uint8Array(await file.arrayBuffer()));
+    return planImport(call, dc, readExport(text, source.prefix.trim()));
+  };
+  const onSubmit = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    if (source.file === undefined) return;
+    const pending = { source };
+    setPreview(pending);
+    const result = await plan(source.file).catch(messageOf);
+    setPreview((latest) => (latest === pending ? { source, result } : latest));
+  };
+  const apply = async (steps: readonly ServiceStep[]): Promise<void> => {
+    setPreview(undefined);
+    if (await writer.run(steps)) go(back);
+  };
+  const shown = preview?.source === source ? preview : undefined;
+  const result = shown?.result;
+  return (
+    <>
+      <PageHead title="Import keys" />
+      <form class="card instance-form" onSubmit={onSubmit}>
+        <div class="field">
+          <label for="file">A file from Export or from proconsul kv export (up to 16 MiB)</label>
+          <input
+            id="file"
+            type="file"
+            onChange={(event) => setSource({ ...source, file: event.currentTarget.files?.[0] })}
+          />
+        </div>
+        <TextField
+          label="Prefix to add to every key"
+          name="prefix"
+          placeholder="None: the keys keep their full names"
+          value={source.prefix}
+          change={(prefix) => setSource({ ...source, prefix })}
+        />
+        <div class="actions">
+          <button type="submit" disabled={writer.isRunning || source.file === undefined}>
+            Preview
+          </button>
+          <a class="button" href={back}>
+            Cancel
+          </a>
+        </div>
+      </form>
+      {writer.status}
+      {shown !== undefined && result === undefined && (
+        <p class="quiet" role="status">
+          Preparing the preview…
+        </p>
+      )}
+      {typeof result === 'string' && <Messages title="Nothing was imported" lines={[result]} />}
+      {typeof result === 'object' && <PlanPreview plan={result} apply={() => apply(result.steps)} />}
+    </>
+  );
+}

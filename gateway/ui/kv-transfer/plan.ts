@@ -1,0 +1,94 @@
+/** Compares imported keys with the stored ones, and plans writes that overwrite only what the preview showed. */
+
+import type { Plan, ServiceStep } from '../../../shared/apply/plan.ts';
+import type { KvEntry } from '../../../shared/model/kv.ts';
+import { parseUint64Json } from '../../../shared/uint64-json.ts';
+import { ApiError, type CallApi } from '../api.ts';
+import { byteSize } from '../format.ts';
+import { keyPath } from '../kv-key.ts';
+import { bytesFromBase64, formFromBytes } from '../kv-value.ts';
+import { exactFlagsOf, type ImportedKey, type ImportedKeys } from './entries.ts';
+
+/** The most operations that every supported Consul accepts in a transaction. */
+const BATCH_SIZE = 64;
+/** The default of `kv_max_value_size`. */
+const DEFAULT_MAX_BYTES = 512 * 1024;
+const SHOWN_CHARACTERS = 60;
+
+/** Writes nothing. @throws ApiError if the stored keys cannot be read */
+export async function planImport(
+  call: CallApi,
+  dc: string,
+  { keys, problems }: ImportedKeys,
+): Promise<Plan<ServiceStep>> {
+  if (problems.length > 0) return { steps: [], unchanged: 0, problems };
+  const steps: ServiceStep[] = [];
+  const hidden: string[] = [];
+  for (let at = 0; at < keys.length; at += BATCH_SIZE) {
+    const batch = keys.slice(at, at + BATCH_SIZE);
+    const stored = await readStored(call, dc, batch);
+    for (const wanted of batch) {
+      const before = stored.get(wanted.key);
+      if (before === undefined) hidden.push(`The token cannot read ${JSON.stringify(wanted.key)}.`);
+      else steps.push(...stepsOf(call, dc, wanted, before));
+    }
+  }
+  return { steps, unchanged: keys.length - steps.length, problems: hidden };
+}
+
+/** A key that does not exist has index 0. A key that the token cannot read is absent. */
+async function readStored(
+  call: CallApi,
+  dc: string,
+  keys: readonly ImportedKey[],
+): Promise<Map<string, KvEntry>> {
+  const operations = keys.map(({ key }) => ({ KV: { Verb: 'get-or-empty', Key: key } }));
+  const body = new TextEncoder().encode(JSON.stringify(operations));
+  const { isFound, text } = await call({ method: 'PUT', path: '/v1/txn', query: { dc }, body });
+  if (!isFound) throw new ApiError(404, 'The agent does not support /v1/txn.');
+  const { Results } = parseUint64Json(text) as { Results: { KV: KvEntry }[] | null };
+  return new Map(Results?.map(({ KV }) => [KV.Key, KV]));
+}
+
+function stepsOf(
+  call: CallApi,
+  dc: string,
+  { flags, key, value }: ImportedKey,
+  before: KvEntry,
+): ServiceStep[] {
+  const isNew = before.ModifyIndex === 0;
+  const [oldValue, oldFlags] = [before.Value ?? '', exactFlagsOf(before.Flags)];
+  if (!isNew && oldValue === value && oldFlags === flags) return [];
+  const body = bytesFromBase64(value);
+  const details = [
+    isNew ? summaryOf(body) : oldValue !== value && valueChange(bytesFromBase64(oldValue), body),
+    oldFlags !== flags && `flags: ${oldFlags} -> ${flags}`,
+    body.length > DEFAULT_MAX_BYTES && `larger than the default limit of ${byteSize(DEFAULT_MAX_BYTES)}`,
+  ].filter((detail) => detail !== false);
+  const write = async () => {
+    const query = { dc, cas: before.ModifyIndex, flags };
+    const { text } = await call({ method: 'PUT', path: `/v1/kv/${keyPath(key)}`, query, body });
+    if (text.trim() !== 'true') throw new ApiError(409, 'the key was modified after the preview');
+  };
+  return [{ action: isNew ? 'add' : 'change', name: key, details, write }];
+}
+
+/** Long texts are shown from just before their first difference. */
+function valueChange(before: Uint8Array, after: Uint8Array): string {
+  const [old = '', next = ''] = [before, after].map(textOf);
+  let common = 0;
+  while (common < old.length && old[common] === next[common]) common++;
+  const from = common < SHOWN_CHARACTERS / 2 ? 0 : common - SHOWN_CHARACTERS / 4;
+  return `${summaryOf(before, from)} -> ${summaryOf(after, from)}`;
+}
+
+function summaryOf(bytes: Uint8Array, from = 0): string {
+  const text = textOf(bytes);
+  if (text === undefined) return `binary, ${byteSize(bytes.length)}`;
+  const to = from + SHOWN_CHARACTERS;
+  return `${from > 0 ? '…' : ''}${JSON.stringify(text.slice(from, to))}${text.length > to ? '…' : ''}`;
+}
+
+function textOf(bytes: Uint8Array): string | undefined {
+  return formFromBytes('text', bytes) ?? formFromBytes('crlf', bytes)?.replaceAll('\n', '\r\n');
+}
