@@ -8,6 +8,7 @@ import type { Member } from '../../launch/member.ts';
 import type { LocalProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
+import { GREEN_COUNT, layoutProblems } from '../e2e/appearance.ts';
 import { type Browser, type BrowserPage, startBrowser } from '../e2e/browser.ts';
 import { installPackage, RUNTIMES } from './gateway-runtimes.ts';
 import { methodFor, OidcCluster } from './oidc-cluster.ts';
@@ -65,7 +66,11 @@ const press = (label: string, tab = page, within = '') =>
   );
 const address = () => page.evaluate('location.href');
 const tokensOfSso = async () =>
-  (await cluster.call(gateway, 'acl/tokens?authmethod=sso')) as { AccessorID: string }[];
+  (await cluster.call(gateway, 'acl/tokens?authmethod=sso')) as {
+    AccessorID: string;
+    SecretID: string;
+    User: string;
+  }[];
 
 async function expectAccessible() {
   await page.evaluate(axe.source);
@@ -110,7 +115,7 @@ test('a visitor signs in across an election, reaches the requested page, and sig
   expect(await address()).toBe(wanted);
   await page.type('#value', '3');
   await press('Save');
-  await page.until('the author', `document.querySelector('.versions option')?.text.endsWith('by ${ADA}')`);
+  await shows(`Replaced by ${ADA}`);
   await shows(`ago by ${ADA}`);
   expect(
     await page.evaluate('JSON.stringify([localStorage, sessionStorage, document.cookie])'),
@@ -169,6 +174,57 @@ test('a token that ends asks again and keeps an unsaved form, on Workers under a
     .toMatchObject([{ ServicePort: 8081 }]);
 });
 
+test('a person switches accounts, is named in the history, and sees no green once the token is gone', async () => {
+  const earlier = (await tokensOfSso()).map(({ AccessorID }) => AccessorID);
+  const tokens = async () => (await tokensOfSso()).filter(({ AccessorID }) => !earlier.includes(AccessorID));
+  const hasTokensOf = (...users: string[]) =>
+    expect.poll(async () => (await tokens()).map(({ User }) => User)).toEqual(users);
+  const lastAuthor = async (query: string) =>
+    ((await cluster.call(gateway, `history?limit=1&${query}`)) as { By?: string }[])[0].By;
+  await signInAt(`${gateway.url}/ui/dc1/`, 'guest', 'no binding rule grants a permission');
+  await press('Sign in with Company');
+  await enterAccount('reader');
+  await press('reader');
+  await hasTokensOf('reader');
+  await press('Sign in with Company');
+  await enterAccount('ada');
+  await shows(ADA);
+  await hasTokensOf(ADA);
+  expect(await lastAuthor('kind=acl')).toBe('reader');
+
+  const headers = { 'X-Consul-Token': (await tokens())[0].SecretID };
+  const asAda = async (path: string) =>
+    expect((await cluster.fetch(gateway, `agent/service/${path}`, { method: 'PUT', headers })).status).toBe(
+      200,
+    );
+  for (const ID of ['web-2', 'web-3'])
+    await cluster.call(client, 'agent/service/register', {
+      ID,
+      Name: 'web',
+      Check: { TTL: '1h', Status: 'passing' },
+    });
+  await cluster.call(client, 'agent/service/maintenance/web-2?enable=true', '');
+  await asAda('maintenance/web-2?enable=false');
+  expect(await lastAuthor('service=web&kind=health')).toBe(ADA);
+  await asAda('deregister/web-2');
+  expect(await lastAuthor('service=web&kind=service')).toBe(ADA);
+
+  await page.until('green', `${GREEN_COUNT} > 0`);
+  await cluster.call(gateway, `acl/token/${(await tokens())[0].AccessorID}`, '', 'DELETE');
+  await press('Close');
+  await page.until('the dialog to close', `!document.querySelector('dialog')`);
+  await shows('Your sign-in has expired. Showing data from');
+  expect(await page.evaluate(GREEN_COUNT)).toBe(0);
+
+  await page.open('about:blank');
+  await page.open(`${gateway.url}/ui/dc1/`);
+  await press('Use another Company account');
+  await enterAccount('reader');
+  await press('reader');
+  await useToken(cluster.token);
+  await hasTokensOf();
+});
+
 test('a read-only token is offered no write', async () => {
   // Records every action that a page ever offers, however briefly.
   const source = `window.offered = new Set();
@@ -219,4 +275,61 @@ test('a failed sign-in says why, and a callback never leads to another site', as
   await page.open(`${gateway.url}/ui/oidc/callback?error=access_denied`);
   await shows('responded with access_denied');
   expect(await address()).toBe(`${gateway.url}/ui/`);
+});
+
+test('no column is clipped or overlaps another, on any page', async () => {
+  const problems: string[] = [];
+  const inspect = async (name: string) =>
+    problems.push(...(await layoutProblems(page)).map((problem) => `${name}, ${problem}`));
+  await cluster.call(client, 'agent/check/fail/service:web-3?note=HTTP+GET+503:+the+disk+is+full', '');
+  await page.open(`${gateway.url}/ui/dc1/instances/import`);
+  await useToken(cluster.token);
+  const rows = [
+    ['Service', 'Mgmt IP', 'Exporter Port', 'Tags', 'Asset tag', 'Responsible team', 'Rack'],
+    ...[1, 2, 203].map((i) => [
+      'node-exporter',
+      `127.0.62.${i}`,
+      9100,
+      'metrics',
+      `INV-2024-00${i}`,
+      'storage',
+      'B12',
+    ]),
+  ];
+  await page.type('#cells', rows.map((cells) => cells.join('\t')).join('\n'));
+  await press('Preview');
+  await shows('3 to add');
+  await inspect('import');
+  await press('Apply 3 changes');
+  await shows('Applied 3 of 3');
+  for (const [path, text] of [
+    ['', 'web'],
+    ['services', 'node-exporter'],
+    ['services/web', 'the disk is full'],
+    ['instances', 'node-exporter-127.0.62.203-9100'],
+    ['instances/edit/web/client', ADA],
+    ['instances/prometheus', 'scrape_configs'],
+    ['nodes', 'server3'],
+    ['nodes/client', 'web-3'],
+    ['kv/app/', ADA],
+    ['kv/app/?export', 'Download'],
+    ['kv/app/?import', 'Prefix'],
+    ['kv/app/limit/edit', `Replaced by ${ADA}`],
+    ['sessions', 'job'],
+    ['timeline', ADA],
+    ['cluster', 'Gossip address'],
+    ['acls', ADA],
+    ['acls/policies', 'operators'],
+    ['acls/roles', 'operators'],
+    ['acls/auth-methods', 'Company'],
+    ['acls/binding-rules', '"staff" in list.groups'],
+  ]) {
+    await page.evaluate(
+      `history.pushState(null, '', '/ui/dc1/${path}'); dispatchEvent(new Event('popstate'))`,
+    );
+    await shows(text);
+    await page.until('the content', `!document.querySelector('.loading, .outdated')`);
+    await inspect(path);
+  }
+  expect(problems).toEqual([]);
 });

@@ -1,7 +1,7 @@
 /** Manages Prometheus targets in Chromium on a secured cluster. The tests build on each other. */
 
 import { once } from 'node:events';
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -32,7 +32,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     page = browser.page;
     await once(exporter.listen(0, '127.0.0.1'), 'listening');
     port = exporter.address().port;
-    reader = await site.token(READ_RULES);
+    reader = await site.token(`${READ_RULES}\nkey "app/text" { policy = "read" }`);
     await page.send('Emulation.setDeviceMetricsOverride', {
       width: 1280,
       height: 800,
@@ -198,11 +198,20 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await shows('All 2');
     await open('dc1/instances/clone/api', 'Service name');
     await page.type('[name=address]', '127.0.0.3');
+    expect(await page.evaluate(`document.querySelector('[name=weight]').value`)).toBe('9');
+    await page.type('[name=weight]', '5%');
+    await press('Register');
+    await shows('"5%" is not a whole number from 1 to 65535');
+    await page.type('[name=weight]', '5');
     await press('Register');
     await shows('All 3');
+    const canary = await site.instance(`api-127.0.0.3-${port}`);
+    expect(canary.Definition.Weights).toEqual({ Passing: 5, Warning: 1 });
     await page.click('[name=all]');
     await press('Edit');
     await page.type('[name=addTags]', 'bulk');
+    await page.type('[name=weight]', '20');
+    await shows('5 -> 20');
     await shows('3 to change');
     await expectAccessible();
     await press('Apply 3 changes');
@@ -216,6 +225,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await shows('All 6');
     expect((await site.instance('api-127.0.0.3-1')).Definition).toMatchObject({
       Tags: ['mine', 'bulk'],
+      Weights: { Passing: 20, Warning: 1 },
       Checks: [{ HTTP: 'http://127.0.0.3:1/', Header: { Authorization: ['hunter2'] } }],
     });
   });
@@ -238,10 +248,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
       'latin1',
     );
     await open('dc1/instances/import', 'File encoding');
-    const { result } = await page.send('Runtime.evaluate', {
-      expression: `document.querySelector('#files')`,
-    });
-    await page.send('DOM.setFileInputFiles', { objectId: result.objectId, files: [join(folder, 'gbk.csv')] });
+    await page.choose('#files', join(folder, 'gbk.csv'));
     await press('Preview');
     await shows('choose its file encoding');
     await choose('encoding', 'gbk');
@@ -260,10 +267,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     ];
     writeFileSync(path, workbookOf(rows));
     await open('dc1/instances/import', 'File encoding');
-    const { result } = await page.send('Runtime.evaluate', {
-      expression: `document.querySelector('#files')`,
-    });
-    await page.send('DOM.setFileInputFiles', { objectId: result.objectId, files: [path] });
+    await page.choose('#files', path);
     await press('Preview');
     await shows('no column has the service name');
     await page.type('[name=service]', 'sheet');
@@ -281,6 +285,44 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await press('Apply 1 change');
     const { Definition } = await eventually(() => site.instance('sheet-127.0.0.9-9100'), 'the instance');
     expect(Definition.Meta).toEqual({ team: 'storage' });
+  });
+
+  test('exports keys as the CLI does, and imports them after a preview', async () => {
+    const { cluster, gateway } = site;
+    const put = (path: string, body: BodyInit) =>
+      cluster.fetch(gateway, `kv/${path}`, { method: 'PUT', body });
+    const exported = async (prefix: string) => (await cluster.cli(gateway, ['kv', 'export', prefix])).output;
+    await put('app/blob?flags=18446744073709551615', new Uint8Array([0, 255, 128]));
+    await put('app/text', 'größe');
+    await put('app/empty', '');
+    const original = await exported('app/');
+    await open('dc1/kv/app/', 'blob');
+    await press('Export');
+    await shows('Download 3 keys');
+    expect(await page.evaluate('document.body.innerText')).not.toContain('incomplete');
+    await press('Download 3 keys');
+    const path = join(cluster.folder, 'kv-dc1-app.json');
+    await eventually(() => existsSync(path) && !existsSync(`${path}.crdownload`), 'the download');
+    expect(readFileSync(path, 'utf8').trim()).toBe(original.trim());
+
+    await put('app/text', 'changed');
+    await cluster.call(gateway, 'kv/app/blob', '', 'DELETE');
+    const changed = await exported('app/');
+    const damaged = join(cluster.folder, 'damaged.json');
+    writeFileSync(damaged, original.replace('""', '"plain text"'));
+    await press('Import');
+    await page.choose('#file', damaged);
+    await press('Preview');
+    await shows('Entry 2: "app/empty": "value" must be base64.');
+    await page.choose('#file', path);
+    await press('Preview');
+    await shows('1 to add, 1 to change, 0 to remove, 1 unchanged');
+    await shows('"changed" -> "größe"');
+    await expectAccessible();
+    expect(await exported('app/')).toBe(changed);
+    await press('Apply 2 changes');
+    await shows('Applied 2 of 2 changes');
+    expect(await exported('app/')).toBe(original);
   });
 
   test('on a phone, each toolbar takes one row and the page does not scroll sideways', async () => {
@@ -308,6 +350,8 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('instance editing
     await shows('The token lacks service:write');
     expect(await page.evaluate('document.body.textContent')).not.toContain('hunter2');
     await expectAccessible();
+    await open('dc1/kv/app/?export', 'This export is incomplete');
+    await shows('Download 1 key');
     expect(page.consoleErrors.filter((text) => !/status of 40[34]/.test(text))).toEqual([]);
   });
 });

@@ -24,6 +24,8 @@ export interface BrowserPage {
   click(selector: string): Promise<void>;
   /** Waits for an enabled button or a link with this text, in the open dialog if there is one, and clicks it. */
   press(label: string): Promise<void>;
+  /** Waits for the file input and chooses a file in it. */
+  choose(selector: string, path: string): Promise<void>;
   /** Sends a raw DevTools command. */
   send(method: string, parameters?: Readonly<Record<string, unknown>>): Promise<Record<string, unknown>>;
   /** Errors, warnings and Content Security Policy violations reported so far. */
@@ -207,6 +209,12 @@ function createPage(id: string, send: BrowserPage['send'], consoleErrors: readon
         `(() => { const field = document.querySelector(${quoted}); field.focus(); field.select(); })()`,
       );
       await send('Input.insertText', { text });
+    },
+    choose: async (selector, path) => {
+      const expression = `document.querySelector(${JSON.stringify(selector)})`;
+      await until(`${selector} to be there`, expression);
+      const { result } = (await send('Runtime.evaluate', { expression })) as { result: { objectId: string } };
+      await send('DOM.setFileInputFiles', { objectId: result.objectId, files: [path] });
     },
     send,
     consoleErrors,

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startDevAgent } from '../../launch/dev-agent.ts';
 import { startCluster } from '../../launch/local-cluster.ts';
 import { request, requestText } from '../../shared/testing/request.ts';
+import { GREEN_COUNT } from './appearance.ts';
 import { type Browser, type BrowserPage, startBrowser, violations } from './browser.ts';
 import { FAST_TIMING_FLAGS } from './server-group.ts';
 import { hasTool } from './tools.ts';
@@ -278,24 +279,63 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(80_000);
   });
 
+  test('the initial page loads no other script', async () => {
+    await page.open(`${registry.agentAddress}/ui/dc1/services`);
+    await shows('redis');
+    const scripts = `performance.getEntriesByType('resource').flatMap(({ name }) => name.match(/[^/]+\\.js$/) ?? [])`;
+    expect(await page.evaluate(scripts)).toEqual(['app.js']);
+  });
+
   test('the browser logged no errors or policy violations', () => {
     // The browser logs the expected 404 of a missing key as an error.
     expect(page.consoleErrors.filter((text) => !text.includes('status of 404'))).toEqual([]);
   });
 
-  test('reports an unresponsive agent and the age of the data', async () => {
+  test('a page that is not current says why and shows no green', async () => {
     const other = await startDevAgent();
+    const recovers = () => page.until('green', `!document.querySelector('.outdated') && ${GREEN_COUNT} > 0`);
+    const says = async (reason: string, meanwhile = '0') => {
+      const banner = `document.querySelector('.outdated')?.innerText`;
+      await page.until(reason, `(${meanwhile}, /${reason}.*Showing data from .* ago/s.test(${banner}))`);
+      expect(await page.evaluate(GREEN_COUNT)).toBe(0);
+    };
     try {
-      await page.open(`${other.url}/ui/dc1/services`);
-      await shows('consul');
+      await request(`${other.url}/v1/agent/service/register`, {
+        body: { Name: 'web', Check: { TTL: '1h', Status: 'passing' } },
+      });
+      await page.open(`${other.url}/ui/dc1/`);
+      await recovers();
+      // Changes the responses to one of the page's reads, and moves the wall clock.
+      await page.evaluate(`{
+        const [send, now] = [fetch, Date.now];
+        Object.assign(window, { alter: undefined, skewMs: 0 });
+        Date.now = () => now() + skewMs;
+        fetch = (url, init) => send(url, init).then((url.includes('/internal/ui/services') && alter) || undefined);
+        window.hang = () => new Promise(() => {});
+        window.marked = (name, value) => ({ body, headers }) => new Response(body, { headers: [...headers].filter(([other]) => other !== name).concat([[name, value]]) });
+        window.switchTabs = () => document.dispatchEvent(new Event('visibilitychange'));
+      }`);
+      for (const [fault, reason, meanwhile] of [
+        [`alter = marked('x-proconsul-stale', 'true'); switchTabs()`, 'The leader has not confirmed'],
+        [`alter = marked('x-consul-knownleader', 'false'); switchTabs()`, 'The leader has not confirmed'],
+        [`alter = () => new Response('', { status: 500 }); switchTabs()`, 'could not be updated'],
+        ['alter = hang; switchTabs()', 'waiting for a response', 'skewMs += 200'],
+        [
+          `Object.defineProperty(document, 'hidden', { value: true, configurable: true }); switchTabs()`,
+          'Updating',
+        ],
+        // After a suspension, only the jump of the clock starts the request that hangs.
+        ['alter = hang; skewMs += 30_000', '(Updating|waiting for a response)'],
+      ]) {
+        await page.evaluate(fault);
+        await says(reason, meanwhile);
+        await page.evaluate('alter = undefined; delete document.hidden; switchTabs()');
+        await recovers();
+      }
       process.kill(other.process.pid, 'SIGSTOP');
-      await page.until(
-        'the page to say so',
-        `/No response from the agent.*Showing data from .* ago/s.test(document.querySelector('.trouble')?.innerText)`,
-      );
-      await shows('consul');
+      await says('No response from the agent');
       process.kill(other.process.pid, 'SIGCONT');
-      await page.until('the page to go on', `!document.querySelector('.trouble')`);
+      await recovers();
     } finally {
       await other.process.stop('SIGKILL');
     }
