@@ -348,7 +348,8 @@ function nextOf({ checks, service }: Unit): ItemOperation | undefined {
   const all = [...checks.values()];
   // A check may still be in flight as part of its previous unit.
   if (all.some((check) => check.sending !== 0)) return undefined;
-  if (service?.syncState === 'removed') return { kind: 'deregister-service', service: service.id, ...removalOf(service) };
+  if (service?.syncState === 'removed')
+    return { kind: 'deregister-service', service: service.id, ...removalOf(service) };
   const changed = all.filter((check) => check.syncState === 'changed').map((check) => check.id);
   const mayBeMissing = service?.syncState === 'unverified' || service?.syncState === 'refused';
   if (service?.syncState === 'changed' || (mayBeMissing && changed.length > 0))

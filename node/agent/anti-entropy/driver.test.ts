@@ -361,11 +361,12 @@ describe('changes', () => {
     backend.failure = undefined;
     backend.writes.length = 0;
     await env.clock.advanceAsync(30_000);
-    expect(backend.log().map((write, i) => `${write} as ${backend.writes[i]?.token}`).sort()).toEqual([
-      'deregister check:maintenance as bob',
-      'deregister reaped as agent',
-      'deregister web as ada',
-    ]);
+    expect(
+      backend
+        .log()
+        .map((write, i) => `${write} as ${backend.writes[i]?.token}`)
+        .sort(),
+    ).toEqual(['deregister check:maintenance as bob', 'deregister reaped as agent', 'deregister web as ada']);
   });
 
   it.each([permissionDenied(), refused('ACL not found'), refused("Unknown service ID 'web'")])(
