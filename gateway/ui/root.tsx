@@ -146,7 +146,8 @@ export function Root({ root, apiPrefix, env }: RootProps) {
   const problem =
     failure || (state.kind === 'anonymous' && state.hasExpired ? 'Your sign-in has expired.' : '');
   const isExpired = state.kind === 'expired';
-  useEffect(
+  // Before the paint, so that it cannot close a dialog that the user has just opened.
+  useLayoutEffect(
     () => setTokenDialogOpen(showsPages && (isExpired || failure !== '')),
     [showsPages, isExpired, failure],
   );
