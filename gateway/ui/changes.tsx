@@ -47,7 +47,7 @@ export function Changes({ caption, items }: ChangesProps) {
     { title: 'Subject', width: '28%', class: 'what', cell: (entry) => <Subject {...entry} /> },
     {
       title: 'Change',
-      class: 'change below',
+      class: 'change',
       cell: (entry) => {
         const { change, detail } = describeRow(entry);
         return (
@@ -61,7 +61,6 @@ export function Changes({ caption, items }: ChangesProps) {
     {
       title: 'By',
       width: '190px',
-      class: 'aside',
       cell: (entry) => <span title={entry.Accessor}>{authorOf(entry)}</span>,
     },
   ];
@@ -159,6 +158,9 @@ function linkOf({ bulk, Key = '', Kind, Node = '', Service = '', Time }: ChangeR
   return Service !== '' ? href('services', Service) : Node !== '' && href('nodes', Node);
 }
 
+/** Its first group is usually unique, and is what the list of tokens shows. */
+const UUID = /([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
 function Subject(entry: ChangeRow) {
   const { Kind } = entry;
   const { subject } = describeRow(entry);
@@ -167,7 +169,7 @@ function Subject(entry: ChangeRow) {
     <>
       {Kind === 'health' ? <StatusIcon status={statusOf(entry)} /> : <span class="icon" aria-hidden="true" />}
       {link === false ? (
-        subject
+        <span title={subject}>{subject.replace(UUID, '$1')}</span>
       ) : (
         <a href={link} title={subject}>
           {subject}

@@ -8,7 +8,7 @@ const output = { heading: 60, content: 500, preferred: undefined };
 test.each([
   ['free text takes what is left', 1400, [300, 350, 750]],
   ['free text is truncated first', 900, [300, 300, 300]],
-  ['free text keeps a share', 500, [200, 190, 110]],
+  ['free text keeps a share', 480, [192, 182, 106]],
   ['headings are never truncated', 100, [50, 40, 60]],
 ])('%s', (_, total, expected) => {
   expect(columnWidths([name, address, output], total).map(Math.round)).toEqual(expected);

@@ -14,7 +14,7 @@ export interface ColumnNeeds {
 /** The shares of the first and of each further column of free text, which are set aside before the others grow. */
 const [MAIN_TEXT_SHARE, OTHER_TEXT_SHARE] = [0.22, 0.07];
 /** For margins, and for text that changes between renders, such as an age. */
-const SLACK_PX = 8;
+const SLACK_PX = 4;
 /** One very long name must not displace the free text. */
 const MAX_FIRST_SHARE = 0.4;
 
@@ -22,9 +22,12 @@ const MAX_FIRST_SHARE = 0.4;
 export function columnWidths(columns: readonly ColumnNeeds[], total: number): number[] {
   const main = columns.find(({ preferred }) => preferred === undefined);
   const reserved = (column: ColumnNeeds) => total * (column === main ? MAIN_TEXT_SHARE : OTHER_TEXT_SHARE);
+  const wanted = ({ content }: ColumnNeeds) => Math.min(content, total * MAX_FIRST_SHARE);
   const targets: readonly ((column: ColumnNeeds) => number)[] = [
     (column) => (column.preferred === undefined ? Math.min(column.content, reserved(column)) : 0),
-    ({ content, preferred }) => (preferred === undefined ? 0 : Math.min(content, total * MAX_FIRST_SHARE)),
+    // The first column identifies the row.
+    (column) => (column === columns[0] ? wanted(column) : 0),
+    (column) => (column.preferred === undefined ? 0 : wanted(column)),
     ({ content }) => content,
     ({ preferred = 0 }) => preferred,
     ({ preferred }) => (preferred === undefined ? total : 0),
@@ -57,7 +60,7 @@ function grown(widths: readonly number[], targets: readonly number[], total: num
  */
 export function useColumnWidths(
   place: { readonly current: HTMLElement | null },
-  columns: readonly { readonly title: string; readonly width?: string }[],
+  columns: readonly { readonly width?: string }[],
 ): void {
   const widest = useRef(new Map<string, number>()).current;
   useLayoutEffect(() => {
@@ -68,7 +71,8 @@ export function useColumnWidths(
       // On a phone, the headings are hidden and each row has its own layout.
       if (!table?.tHead?.offsetHeight) return;
       const [headings = [], ...rows] = [...table.rows].map(({ cells }) => [...cells]);
-      const needs = columns.map(({ title, width }, at): ColumnNeeds => {
+      const needs = columns.map(({ width }, at): ColumnNeeds => {
+        const title = `${at} ${headings[at]?.textContent}`;
         const content = Math.max(
           widest.get(title) ?? 0,
           contentWidth(rows.flatMap((cells) => cells[at] ?? [])),

@@ -55,20 +55,20 @@ export function Table<T>({ caption, columns, items, keyOf, sorting }: TableProps
           <thead>
             <tr>
               {columns.map((column) => (
-                <Heading key={column.title} column={column} sorting={sorting} />
+                <Heading key={column.sortName ?? column.title} column={column} sorting={sorting} />
               ))}
             </tr>
           </thead>
           <tbody>
             {items.slice(from, to).map((item, i) => (
               <tr key={keyOf(item)} aria-rowindex={from + i + 2}>
-                {columns.map(({ title, cell, class: kind, width }, column) =>
+                {columns.map(({ title, cell, class: kind, sortName, width }, column) =>
                   column === 0 ? (
                     <th key={title} scope="row" class={kind}>
                       {cell(item)}
                     </th>
                   ) : (
-                    <td key={title} class={kind} data-free-text={width === undefined || undefined}>
+                    <td key={sortName ?? title} class={kind} data-free-text={width === undefined || undefined}>
                       {cell(item)}
                     </td>
                   ),

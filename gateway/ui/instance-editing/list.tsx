@@ -202,7 +202,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
     },
     ...keys.map(
       (key): Column<RegisteredInstance> => ({
-        title: `meta.${key}`,
+        title: key,
         sortName: `meta.${key}`,
         width: '80px',
         class: 'aside',

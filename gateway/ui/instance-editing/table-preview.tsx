@@ -128,8 +128,8 @@ function SectionPreview({
           />
           {number}
         </th>
-        {columns.map(({ field }, at) => (
-          <td key={at} class={isSkipped || field === 'ignore' ? 'quiet' : ''}>
+        {columns.map(({ field, title }, at) => (
+          <td key={at} data-title={title || field} class={isSkipped || field === 'ignore' ? 'quiet' : ''}>
             {cells[at]}
           </td>
         ))}
