@@ -68,7 +68,11 @@ export function Table<T>({ caption, columns, items, keyOf, sorting }: TableProps
                       {cell(item)}
                     </th>
                   ) : (
-                    <td key={sortName ?? title} class={kind} data-free-text={width === undefined || undefined}>
+                    <td
+                      key={sortName ?? title}
+                      class={kind}
+                      data-free-text={width === undefined || undefined}
+                    >
                       {cell(item)}
                     </td>
                   ),

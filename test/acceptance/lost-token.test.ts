@@ -107,6 +107,15 @@ async function signIn({ url }: Member, path: string) {
   await shows(ADA);
 }
 
+test('beside a 0.4.0 server the history names the caller of a deregistration', async () => {
+  const { AccessorID, SecretID } = await register('gone');
+  const init = { method: 'PUT', headers: { 'X-Consul-Token': SecretID } };
+  expect((await cluster.fetch(client, 'agent/service/deregister/gone', init)).status).toBe(200);
+  expect(await cluster.call(server, 'history?service=gone&kind=service&limit=1')).toMatchObject([
+    { Action: 'deleted', Accessor: AccessorID },
+  ]);
+});
+
 test('beside a 0.4.0 server the UI says that the agent cannot sync, until the upgrade', async () => {
   await revoke(await register('old'));
   failing.add('old');
