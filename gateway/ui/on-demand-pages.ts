@@ -1,6 +1,7 @@
 /** The entry point of `on-demand.js`: the views that need a leader or are rarely used, and that `app.js` omits. */
 
 import { Dependents, RemovalWarning, ServiceConsumers } from './consumers/views.tsx';
+import { BulkForm } from './instance-editing/bulk-form.tsx';
 import { InstanceForm } from './instance-editing/form.tsx';
 import { ImportPage } from './instance-editing/import.tsx';
 import { InstancePage } from './instance-editing/instance.tsx';
@@ -8,6 +9,7 @@ import { ScrapeConfigPage } from './instance-editing/scrape-config.tsx';
 import { KvExport } from './kv-transfer/export.tsx';
 import { KvImport } from './kv-transfer/import.tsx';
 import { Access } from './pages/access.tsx';
+import { Sessions } from './pages/sessions.tsx';
 
 declare const PROCONSUL_UI_VERSION: string;
 
@@ -17,10 +19,12 @@ export const views = {
   RemovalWarning,
   ServiceConsumers,
   Access,
+  BulkForm,
   ImportPage,
   InstanceForm,
   InstancePage,
   KvExport,
   KvImport,
   ScrapeConfigPage,
+  Sessions,
 };

@@ -14,7 +14,7 @@ import { useScope } from '../scope.ts';
 import { SyncBadge, useSyncProblems } from '../sync-problems.tsx';
 import { type Column, Table } from '../table.tsx';
 import { InstanceActions } from './actions.tsx';
-import { BulkForm, type BulkMode } from './bulk-form.tsx';
+import type { BulkMode } from './bulk-form.tsx';
 import { addressOf, maintenanceOf, originOf, sortInstances, stateOf, useSorting } from './cells.ts';
 import { weightOf } from './edits.ts';
 import { ExportButtons } from './export-buttons.tsx';
@@ -24,6 +24,7 @@ import { ColumnFilters, matchesColumns, metaKeys, metaValue, shownKeys } from '.
 import { instancePath, useInstances } from './registry.ts';
 import { useWriter, type Writer } from './writer.tsx';
 
+const BulkForm = onDemand('BulkForm', false);
 const RemovalWarning = onDemand('RemovalWarning', false);
 
 export function InstanceList() {
