@@ -57,13 +57,19 @@ function ConsumerTable({ consumers }: { consumers: readonly Consumer[] }) {
         <tbody>
           {consumers.slice(0, MAX_ROWS).map((each, i) => (
             <tr key={i}>
-              <td>{callerText(each) || '–'}</td>
-              <td>{each.Address || '–'}</td>
-              <td title={each.Accessor}>{each.Accessor.slice(0, 8) || '–'}</td>
-              <td>{each.IsQuery ? `${each.Protocol} query` : each.Protocol}</td>
-              <td class="number">{numbers.format(each.PerMinute)}</td>
-              <td class="number">{numbers.format(each.Watchers)}</td>
-              <td>{ageText(each.LastSeen, nowMs)} ago</td>
+              <td data-title="Caller">{callerText(each) || '–'}</td>
+              <td data-title="Address">{each.Address || '–'}</td>
+              <td data-title="Token" title={each.Accessor}>
+                {each.Accessor.slice(0, 8) || '–'}
+              </td>
+              <td data-title="Protocol">{each.IsQuery ? `${each.Protocol} query` : each.Protocol}</td>
+              <td data-title="Lookups/min" class="number">
+                {numbers.format(each.PerMinute)}
+              </td>
+              <td data-title="Watchers" class="number">
+                {numbers.format(each.Watchers)}
+              </td>
+              <td data-title="Last seen">{ageText(each.LastSeen, nowMs)} ago</td>
             </tr>
           ))}
         </tbody>
