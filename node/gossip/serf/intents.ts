@@ -3,7 +3,7 @@
 import { LruCache } from '../../../shared/lru-cache.ts';
 import { encodeSerfMessage, type JoinIntent, type LeaveIntent } from '../codec/serf-messages.ts';
 import { erase, log, queueBroadcast, report, type SerfContext } from './context.ts';
-import { LamportClock } from './lamport-clock.ts';
+import { isPlausible, LamportClock } from './lamport-clock.ts';
 import type { SerfMember } from './member-table.ts';
 
 const BROADCAST_TIMEOUT_MS = 5000;
@@ -21,6 +21,7 @@ export class Intents {
   /** @returns whether the intent is new and should be rebroadcast */
   receiveJoin({ lTime, node }: Omit<JoinIntent, 'type'>): boolean {
     const { members, nowMs } = this.#context;
+    if (!isPlausible(lTime)) return false;
     this.clock.witness(lTime);
     const member = members.get(node);
     if (member === undefined) return this.recent.remember(node, 'join', lTime, nowMs);
@@ -37,6 +38,7 @@ export class Intents {
   /** @returns whether the intent is new and should be rebroadcast */
   receiveLeave({ lTime, node, prune }: Omit<LeaveIntent, 'type'>): boolean {
     const { config, members, nowMs, state } = this.#context;
+    if (!isPlausible(lTime)) return false;
     this.clock.witness(lTime);
     const member = members.get(node);
     if (member === undefined) return this.recent.remember(node, 'leave', lTime, nowMs);

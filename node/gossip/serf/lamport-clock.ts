@@ -1,8 +1,11 @@
 /** A Lamport clock, which orders events without relying on wall time. */
 
-const MAX_TIME = 0xffff_ffff_ffff_ffffn;
+/** No pool counts to 2^63. A corrupt time near 2^64 would leave no later one for refutations and new events. */
+export function isPlausible(time: bigint): boolean {
+  return time < 2n ** 63n;
+}
 
-/** Invariant: `time` never decreases and stays below 2^64. */
+/** Invariant: `time` never decreases. */
 export class LamportClock {
   #time: bigint;
 
@@ -15,11 +18,11 @@ export class LamportClock {
   }
 
   increment(): void {
-    if (this.#time < MAX_TIME) this.#time += 1n;
+    this.#time += 1n;
   }
 
-  /** Advances past an observed time. The maximum value is ignored because the clock would overflow. */
+  /** Advances past an observed time. */
   witness(seen: bigint): void {
-    if (seen >= this.#time && seen < MAX_TIME) this.#time = seen + 1n;
+    if (seen >= this.#time && isPlausible(seen)) this.#time = seen + 1n;
   }
 }

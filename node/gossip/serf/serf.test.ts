@@ -275,6 +275,17 @@ describe('push/pull state', () => {
     expect(bench.broadcastTypes()).toEqual([]);
   });
 
+  it('ignores times that no later message could exceed', () => {
+    const [bench, last] = [new Bench(), 2n ** 64n - 1n];
+    merge(bench, state({ lTime: last, eventLTime: last, queryLTime: last }));
+    bench.receive(leave('n2', last));
+    expect(bench.status('n2')).toBe('alive');
+    bench.receive(join('n2', last));
+    bench.receive(leave('n2', 5n));
+    expect(bench.status('n2')).toBe('leaving');
+    expect([bench.serf.memberClock, bench.serf.eventClock, bench.serf.queryClock]).toEqual([6n, 1n, 1n]);
+  });
+
   it('ignores a departure of a member that is alive here, or that joins later', () => {
     const bench = new Bench();
     const leftMembers = ['n2', 'later'];
