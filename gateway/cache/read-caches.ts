@@ -103,14 +103,14 @@ export function heldReads(
 }
 
 /** Skips a view that predates the last change of the caller's permissions. */
-export function serveFromViews({ views, tokens }: ReadCaches, { keep }: StaleIfError): Layer {
+export function serveFromViews({ views, tokens }: ReadCaches, { keep, markInOutage }: StaleIfError): Layer {
   return (next) => (request) => {
     const viewed = views.lookup(request);
     if (viewed === undefined) return next(request);
     const choose = (sinceMs = Number.POSITIVE_INFINITY) => {
       if (viewed.confirmedMs < sinceMs) return next(request);
       keep(request, viewed);
-      return Promise.resolve(viewed);
+      return Promise.resolve(markInOutage(viewed));
     };
     const since = tokens.since(request);
     return since instanceof Promise ? since.then(choose) : choose(since);

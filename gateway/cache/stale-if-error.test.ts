@@ -386,3 +386,18 @@ describe('a slow read', () => {
     expect(await read()).toBe('old after 700 ms');
   });
 });
+
+test("a view's response is marked as stale during an outage", () => {
+  const { clock } = simulatedEnv(1);
+  const outage = fakeOutage(clock);
+  const state = createMemoryState(1000, () => clock.monotonicMs());
+  const { markInOutage } = staleIfError({ state, ttlMs: 0, outage, clock, onServed: () => undefined });
+  const contact = ['X-Consul-Knownleader', 'true', 'X-Consul-Lastcontact', '3007'];
+  const viewed = { ...response('v', contact), confirmedMs: clock.monotonicMs() };
+  clock.advance(3000);
+  expect(markInOutage(viewed)).toBe(viewed);
+  outage.isOn = true;
+  const { headers } = markInOutage(viewed);
+  const names = ['x-proconsul-stale', 'age', 'x-consul-knownleader', 'x-consul-lastcontact'];
+  expect(names.map((name) => headerOf(headers, name))).toEqual(['true', '3', 'false', '3007']);
+});

@@ -42,6 +42,8 @@ export interface StaleIfError {
   readonly layer: Layer;
   /** Stores a response that a view served in place of `layer`. Cheap enough to call on every read. */
   keep(request: PoolRequest, response: ViewResponse): void;
+  /** Marks a view's response as stale during an outage, which its blocking query may not have noticed yet. */
+  markInOutage(response: ViewResponse): BufferedResponse;
 }
 
 /** A usable response, or what the pool gave instead. */
@@ -192,7 +194,12 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     keepAfterMs.set(response.body, nowMs + (afterMs === undefined ? REWRITE_MS : KEEP_MS));
     void store(request, response, response.confirmedMs);
   };
-  return { layer, keep };
+  const markInOutage = (response: ViewResponse): BufferedResponse => {
+    if (!outage.isOutage()) return response;
+    const ageMs = Math.floor(clock.monotonicMs() - response.confirmedMs);
+    return served(markedStale(response, ageMs, Math.max(0, lastContactMs(response.headers) - ageMs)));
+  };
+  return { layer, keep, markInOutage };
 }
 
 /** @returns undefined if the response is neither stored nor served from the store */
