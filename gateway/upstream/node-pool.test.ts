@@ -104,6 +104,15 @@ describe('health', () => {
     expect(pick({ kind: 'leader' }, [], 800)).toBe('s1');
   });
 
+  test('a blocking query avoids an ejected agent until a trial has succeeded', () => {
+    const pickBlocking = (nowMs) => pool.pick({ kind: 'leader' }, new Set(), nowMs, 100)?.name;
+    pool.note(node('s1'), 'broken', 0);
+    expect(pick({ kind: 'leader' }, [], 700)).toBe('s1');
+    expect(pickBlocking(700)).toMatch(/^s[23]$/);
+    pool.note(node('s1'), 'answered', 800);
+    expect(pickBlocking(800)).toBe('s1');
+  });
+
   test('three consecutive timeouts eject an agent', () => {
     for (const nowMs of [1, 2]) pool.note(node('s1'), 'silent', nowMs);
     pool.note(node('s1'), 'answered', 3);

@@ -201,7 +201,9 @@ export class NodePool {
       const isAvoided = isCutOff(node, nowMs) && isMovable(prefer);
       isAnyCutOff ||= isAvoided;
       if (tried.has(node) || isFull(node, maxBlockingQueries)) continue;
-      if (!isUsable(node, nowMs)) unhealthy.push(node);
+      // A blocking query is no trial: it would wait on an agent that is still unreachable, and miss changes.
+      const awaitsTrial = node.circuit.state !== 'closed' && Number.isFinite(maxBlockingQueries);
+      if (awaitsTrial || !isUsable(node, nowMs)) unhealthy.push(node);
       else if (node.isLeader && prefer.kind === 'leader') return node;
       else (isAvoided ? cutOff : open).push(node);
     }
