@@ -5,7 +5,7 @@ import { jsonOf, textOf } from '../../../gateway/http/message.ts';
 import { type Random, randomInt, randomUuid } from '../../../shared/env.ts';
 import { pick } from '../reachability/faults.ts';
 import type { HttpRequestText } from '../world/gateways.ts';
-import { buffered, type Deployment, GATEWAY } from './deployment.ts';
+import { buffered, type Deployment, GATEWAY, uncachedReads } from './deployment.ts';
 
 export const NODES = ['n1', 'n2'];
 export const SERVICES = ['web', 'db'];
@@ -100,7 +100,7 @@ export class Changes {
 
   /** Changes what the token `READER` may read. */
   async changePermissions(): Promise<void> {
-    const { status } = await this.#request(undefined, 'GET', `acl/token/${READER_ACCESSOR}`);
+    const { status } = await this.#read(`acl/token/${READER_ACCESSOR}`);
     if (status !== 200) return this.#createReader();
     const Policies = this.#pick([[], [{ Name: 'reader' }], [{ Name: 'reader' }]]);
     const write = this.#write;
@@ -157,7 +157,9 @@ export class Changes {
   }
 
   async #createSession(): Promise<void> {
-    const id = await this.#write('PUT', 'session/create', { Node: 'server1', LockDelay: '0s' });
+    // The node of a killed server leaves the catalog.
+    const Node = this.#deployment.exits().includes('server1') ? 'server1' : 'server2';
+    const id = await this.#write('PUT', 'session/create', { Node, LockDelay: '0s' });
     this.ids.set('session', id);
     await this.#write('PUT', `kv/app/a?acquire=${id}`, 'locked');
   }
@@ -179,7 +181,7 @@ export class Changes {
   }
 
   async #queryId(name: string): Promise<string | undefined> {
-    const queries = jsonOf(await this.#request(undefined, 'GET', 'query')) as { ID: string; Name: string }[];
+    const queries = jsonOf(await this.#read('query')) as { ID: string; Name: string }[];
     return queries.find(({ Name }) => Name === name)?.ID;
   }
 
@@ -207,7 +209,12 @@ export class Changes {
   }
 
   async #finds(path: string, name: string): Promise<boolean> {
-    return textOf(await this.#request(undefined, 'GET', path)).includes(`"${name}"`);
+    return textOf(await this.#read(path)).includes(`"${name}"`);
+  }
+
+  /** Past the caches, so that a fault in one is reported as a wrong answer and does not derail the changes. */
+  #read(path: string) {
+    return uncachedReads(this.#deployment, this.#deployment.managementToken)(`/v1/${path}`);
   }
 
   #pick<T>(items: readonly T[]): T {
@@ -216,19 +223,18 @@ export class Changes {
 
   readonly #write: Write = (method, path, body) => this.#send(undefined, method, path, body);
 
-  /** @returns the ID in the response, if any @throws Error unless the status is 200 */
+  /**
+   * @param via undefined is the leader
+   * @returns the ID in the response, if any
+   * @throws Error unless the status is 200
+   */
   async #send(via: string | undefined, ...[method, path, body]: Parameters<Write>): Promise<string> {
-    const response = await this.#request(via, method, path, body);
-    this.#trace(`${method} ${path} ${JSON.stringify(body)?.slice(0, 300) ?? ''}`);
-    if (response.status !== 200) throw new Error(`${method} ${path}: ${response.status} ${textOf(response)}`);
-    return (jsonOf(response) as { ID?: string } | undefined)?.ID ?? '';
-  }
-
-  /** @param via undefined is the leader */
-  async #request(via: string | undefined, ...[method, path, body]: Parameters<Write>) {
     const deployment = this.#deployment;
     const headers = ['X-Consul-Token', deployment.managementToken];
     const request = { method, target: `/v1/${path}`, headers, body: JSON.stringify(body) };
-    return buffered(deployment.send(via ?? (await deployment.leader()), request));
+    const response = await buffered(deployment.send(via ?? (await deployment.leader()), request));
+    this.#trace(`${method} ${path} ${JSON.stringify(body)?.slice(0, 300) ?? ''}`);
+    if (response.status !== 200) throw new Error(`${method} ${path}: ${response.status} ${textOf(response)}`);
+    return (jsonOf(response) as { ID?: string } | undefined)?.ID ?? '';
   }
 }
