@@ -13,8 +13,6 @@ import { createTargets, SERVICES } from '../screenshots/shop.ts';
 import { READ_RULES, startTargetsCluster, type TargetsCluster } from './targets-cluster.ts';
 
 const program = findPrometheus();
-/** A probe that is in flight when its target stops fails with another error, which the next one must replace soon. */
-const SETTINGS = { check_update_interval: '1s' };
 
 describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI during an incident', () => {
   let site: TargetsCluster;
@@ -22,7 +20,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
   let page: BrowserPage;
 
   beforeAll(async () => {
-    site = await startTargetsCluster(SETTINGS);
+    site = await startTargetsCluster();
     browser = await startBrowser();
     page = browser.page;
     await signIn(page, site.gateway.url, site.cluster.token);
@@ -70,7 +68,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
   test('the first screen tells how bad it is, what is down, why, and what changed', async () => {
     const token = async (Description: string) =>
       (await call('acl/token', { Description, Policies: [{ Name: 'global-management' }] })).SecretID;
-    const agent = await site.cluster.agent('client1', SETTINGS, 'client');
+    const agent = await site.cluster.agent('client1', {}, 'client');
     const stage = {
       url: site.gateway.url,
       tokens: {

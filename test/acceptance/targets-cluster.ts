@@ -17,13 +17,12 @@ export interface TargetsCluster {
 }
 
 /** Starts three servers and a gateway. The first server has the service `from-file` in its configuration. */
-export async function startTargetsCluster(settings: object = {}): Promise<TargetsCluster> {
+export async function startTargetsCluster(): Promise<TargetsCluster> {
   const cluster = new LocalCluster();
   await cluster.init(CURRENT, 3);
   const services = [{ name: 'from-file', port: 1, token: cluster.token }];
   const servers: Member[] = [];
-  for (const n of [1, 2, 3])
-    servers.push(await cluster.agent(`server${n}`, { ...settings, ...(n === 1 && { services }) }));
+  for (const n of [1, 2, 3]) servers.push(await cluster.agent(`server${n}`, n === 1 ? { services } : {}));
   const gateway = await cluster.gateway('gateway');
   for (const machine of [...servers, gateway]) await machine.run(CURRENT);
   const instance: TargetsCluster['instance'] = async (id) =>

@@ -5,6 +5,7 @@
 import { type ConsulError, notFound } from '../../../shared/errors.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition, DefinitionSource } from '../../../shared/model/definitions.ts';
+import { isInterrupted } from '../../../shared/output-summary.ts';
 import { isSameService } from '../anti-entropy/same.ts';
 import { NOT_CURRENT } from '../checks/output-buffer.ts';
 import type { CheckResult } from '../checks/types.ts';
@@ -270,7 +271,10 @@ export class LocalState {
     // Checks start out critical, so a first failure changes nothing but the output.
     const isFirstFailure = check.Output === '' && result.status !== 'passing';
     const changesCurrency = check.Output.startsWith(NOT_CURRENT) !== result.output.startsWith(NOT_CURRENT);
-    const outputOnly = check.Status === result.status && !isFirstFailure && !changesCurrency;
+    // The error of a probe that was in flight when its target stopped would hide the lasting one.
+    const isLasting =
+      check.Status === 'critical' && isInterrupted(check.Output) && !isInterrupted(result.output);
+    const outputOnly = check.Status === result.status && !isFirstFailure && !changesCurrency && !isLasting;
     this.#emit({ kind: 'check-reported', id: checkId, serviceId: check.ServiceID, outputOnly });
   }
 
