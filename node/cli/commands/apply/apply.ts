@@ -68,12 +68,11 @@ export const command = clientCommand({
       'Encoding of files without a byte order mark, such as gbk or windows-1252. Default: UTF-8.',
     ),
   },
-  maxArgs: 0,
   isLocal: true,
-  async run({ client, flags, io }) {
+  async run({ args, client, flags, io }) {
     const { owner, prune } = flags;
-    if (flags.f.length + flags.tree.length === 0)
-      throw new Error('Specify a file or directory with -f or -tree.');
+    if (args.length > 0 || flags.f.length + flags.tree.length === 0)
+      throw new Error('Specify each file or directory with -f or -tree.');
     if (!/^\w[\w.-]{0,63}$/.test(owner))
       throw new Error('Specify -owner: a name of up to 64 letters, digits, dots, dashes and underscores.');
     // By default the heap grows to four times its live size, and a syntax tree is live only while it is read.
