@@ -49,7 +49,8 @@ export function httpAnswer(response: BufferedResponse): Answer {
   const body = json === undefined ? textOf(response) : JSON.stringify(json, comparable);
   return {
     text: status === 200 ? body : `status ${status}`,
-    isFailure: status >= 500,
+    // `/v1/status/leader` reports a missing leader as an empty string.
+    isFailure: status >= 500 || json === '',
     isMarkedStale:
       headerOf(headers, 'x-consul-knownleader') === 'false' || Number(headerOf(headers, 'age')) > 0,
   };

@@ -22,6 +22,8 @@ const CHANGES_PER_STEP = 6;
 /** The caches for frequent reads admit the third, and serve it from the next. */
 const FILLING_ROUNDS = 5;
 const FEED_REFRESH_MS = 60_000;
+/** Needs no permission. An agent ignores a deleted token there, but a gateway refuses it for all of `/v1/agent`. */
+const AGENT_ROOTS = '/v1/agent/connect/ca/roots';
 
 /** A sequence of steps, usually around a fault. */
 export type Episode = (workload: Workload) => Promise<void>;
@@ -137,7 +139,10 @@ export class Workload {
     ];
     return [...templates.map((template) => template(random)), LARGE_READ].map((read) => ({
       read,
-      token: random.next() < restrictedShare ? READER : deployment.managementToken,
+      token:
+        random.next() < restrictedShare && !read.target.startsWith(AGENT_ROOTS)
+          ? READER
+          : deployment.managementToken,
       isFrequent: random.next() < 0.7,
       acceptsGzip: random.next() < 0.5,
     }));
