@@ -31,6 +31,7 @@ import {
   HostBoundService,
   LinkFinding,
   PlacedService,
+  PlacementChanges,
 } from '../../shared/model/floating.ts';
 import { HistoryEntry, HistoryQuery } from '../../shared/model/history.ts';
 import { InstanceDefinition } from '../../shared/model/instance-definition.ts';
@@ -383,6 +384,13 @@ export const consumersList = readEndpoint('Consumers.List', { service: text() },
 
 /** The placements assigned to a node, ordered by service ID. */
 export const floatingOnNode = readEndpoint('Floating.OnNode', { node: text() }, listOf(FloatingPlace));
+/** The placements that a node has gained, or that have changed, after the index `since`. */
+export const floatingChanges = readEndpoint(
+  'Floating.Changes',
+  { node: text(), since: int() },
+  PlacementChanges,
+  5,
+);
 /** The full definitions of the requested services that are placed on the node. */
 export const floatingGet = readEndpoint(
   'Floating.Get',

@@ -434,6 +434,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
 
   catalogDefinitions: { filter: { by: ['node', 'service', 'service-write'], keep: visibleDefinitions } },
   floatingOnNode: { needs: ({ node }) => [reading('node', node)] },
+  floatingChanges: { needs: ({ node }) => [reading('node', node)] },
   // The definitions hold tokens.
   floatingGet: { needs: ({ node }) => [writing('node', node)] },
   floatingHostBound: OPERATOR_READ,

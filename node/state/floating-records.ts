@@ -7,7 +7,13 @@ import {
   type RegisterRequest,
   type Service,
 } from '../../shared/model/catalog.ts';
-import type { FloatingPart, FloatingPlace, Holders, PlacedService } from '../../shared/model/floating.ts';
+import type {
+  FloatingPart,
+  FloatingPlace,
+  Holders,
+  PlacedService,
+  PlacementChanges,
+} from '../../shared/model/floating.ts';
 import { NOT_PLACED } from '../../shared/model/floating.ts';
 import { runToCompletion } from '../lib/steps.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
@@ -18,7 +24,7 @@ import { isSameData } from './interning.ts';
 import { type QueryResult, resultFrom } from './query-result.ts';
 import type { FloatingRecord } from './records.ts';
 import { CLUSTER, invalidateSessionsOfCheck } from './sessions.ts';
-import { raiseTable } from './table-indexes.ts';
+import { raiseTable, restoredIndex } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
@@ -186,6 +192,16 @@ function placeOf({ id, node, generation }: FloatingRecord): FloatingPlace {
 export function placedOn(tables: Tables, node: string): QueryResult<FloatingPlace[]> {
   const value = floatingOn(tables, nameKey(node)).map(placeOf);
   return resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * value.length);
+}
+
+/** After a restore, every placement counts as changed, because its generation may belong to another history. */
+export function placementChanges(tables: Tables, node: string, since: number): QueryResult<PlacementChanges> {
+  const records = floatingOn(tables, nameKey(node));
+  const knownIndex = since < restoredIndex(tables) ? 0 : since;
+  const changed = records.filter(({ generation }) => generation > knownIndex).map(placeOf);
+  const generationSum = records.reduce((sum, { generation }) => sum + generation, 0);
+  const value = { changed, count: records.length, generationSum };
+  return resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * changed.length);
 }
 
 /**

@@ -47,6 +47,13 @@ export const FloatingPlace = struct('The placement of a floating service.', {
 });
 export type FloatingPlace = Static<typeof FloatingPlace>;
 
+export const PlacementChanges = struct("The changes to a node's placements, without removals.", {
+  changed: listOf(FloatingPlace),
+  count: int("The number of all the node's placements."),
+  generationSum: int('The sum of their generations.'),
+});
+export type PlacementChanges = Static<typeof PlacementChanges>;
+
 export const HostBoundService = struct('A floating service that depends on the machine it is assigned to.', {
   ID: text('Service ID.'),
   HasAddress: bool("False if the service resolves to its current agent's address."),

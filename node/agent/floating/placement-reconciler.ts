@@ -18,7 +18,6 @@ import {
   floatingChecks,
   floatingDeregister,
   floatingGet,
-  floatingOnNode,
   floatingRegister,
 } from '../../rpc/endpoints.ts';
 import {
@@ -32,6 +31,7 @@ import type { LocalState, ServiceRecord } from '../local/local-state.ts';
 import { maintenanceCheck } from '../local/maintenance.ts';
 import { applyPlacement, type PlacementOptions, removePlacement } from './apply-placement.ts';
 import { PlacementCache } from './placement-cache.ts';
+import { PlacementReader } from './placement-reader.ts';
 
 export interface PlacementReconcilerOptions extends PlacementOptions {
   readonly env: Env;
@@ -47,7 +47,7 @@ type Credentials = Pick<AgentCaller, 'token' | 'requestId'>;
 
 /** Blocking query timeout, kept short so that a hung server does not delay updates for long. */
 const WAIT_MS = 15_000;
-/** Debounces bursts, because every response lists all placements on this agent. */
+/** Debounces bursts, because every response is compared with all placements on this agent. */
 const DEBOUNCE_MS = 100;
 /** After this many of the agent's own writes between two lists, the next one would mostly repeat its writes. */
 const BURST_WRITES = 8;
@@ -65,6 +65,7 @@ export class PlacementReconciler {
   readonly #options: PlacementReconcilerOptions;
   readonly #controller = new AbortController();
   readonly #placements = new PlacementCache();
+  readonly #reader: PlacementReader;
   /** The number of writes that this agent has committed. */
   #writes = 0;
   #isRefreshing = false;
@@ -74,6 +75,7 @@ export class PlacementReconciler {
 
   constructor(options: PlacementReconcilerOptions) {
     this.#options = options;
+    this.#reader = new PlacementReader(options.backend, options.env.clock);
   }
 
   start(): void {
@@ -256,7 +258,7 @@ export class PlacementReconciler {
     const { nodeName } = this.#options.node();
     const { signal } = this.#controller;
     const call = { ...this.#call(this.#options.agentToken()), ...options, signal };
-    return this.#options.backend.read(floatingOnNode, { node: nodeName }, call);
+    return this.#reader.read(nodeName, call);
   }
 
   async #reconcile(places: readonly FloatingPlace[], index: number): Promise<void> {

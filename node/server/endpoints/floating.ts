@@ -12,6 +12,7 @@ import {
   catalogDefinitions,
   catalogHolders,
   floatingAssign,
+  floatingChanges,
   floatingChecks,
   floatingDeregister,
   floatingGet,
@@ -27,7 +28,13 @@ import {
   deregisterFloating,
   registerFloating,
 } from '../../state/floating.ts';
-import { floatingPlaces, holders, placedOn, placedServices } from '../../state/floating-records.ts';
+import {
+  floatingPlaces,
+  holders,
+  placedOn,
+  placedServices,
+  placementChanges,
+} from '../../state/floating-records.ts';
 import { hostBoundServices } from '../../state/host-bound.ts';
 import { instanceDefinitions } from '../../state/instance-definitions.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -64,6 +71,7 @@ const deregistered = logCommand(
 
 export const floatingHandlers = [
   readFromTables(floatingOnNode, (tables, { node }) => placedOn(tables, node)),
+  readFromTables(floatingChanges, (tables, { node, since }) => placementChanges(tables, node, since)),
   readFromTables(floatingGet, (tables, { node, ids }) => placedServices(tables, node, ids)),
   readFromTables(catalogHolders, (tables, { kind, id }) => holders(tables, kind, id)),
   readFromTables(floatingHostBound, hostBoundServices),

@@ -28,6 +28,7 @@ import {
   configEntryList,
   coordinateListNodes,
   floatingAssign,
+  floatingChanges,
   floatingChecks,
   floatingDeregister,
   floatingList,
@@ -146,6 +147,7 @@ const READ_CASES: readonly ReadCase[] = [
   readCase(catalogHolders, { kind: 'service', id: 's1' }),
   readCase(catalogHolders, { kind: 'check', id: 'f-s2' }),
   ...['n1', 'n2'].map((node) => readCase(floatingOnNode, { node })),
+  readCase(floatingChanges, { node: 'n1', since: 20 }),
 ];
 
 /** Applies one random command from a small key space, so that conflicts are frequent. */
