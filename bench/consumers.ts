@@ -1,6 +1,8 @@
 /**
  * `npm run bench -- --consumers`: the cost of counting lookups. Two clusters of one server and one gateway differ only in
- * that setting, and take turns. ACLs are on, so that every lookup has a token. CPU time is that of both processes.
+ * that setting. They get their load at the same time, because the machine's speed varies by more than the cost, and every
+ * round has new processes, because so does that of compiled code. ACLs are on, so that every lookup has a token. CPU time
+ * is that of both processes of a cluster.
  */
 
 import { type LocalCluster, startCluster } from '../launch/local-cluster.ts';
@@ -10,13 +12,15 @@ import { freePorts } from '../shared/testing/ports.ts';
 import { runDnsLoad } from './dns-load.ts';
 import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
 import { threadUs } from './process-usage.ts';
-import { alternate, printRounds } from './rounds.ts';
+import { printRounds, type Sample } from './rounds.ts';
 import { fill } from './workloads.ts';
 
 const TOKEN = '5b1f0c1e-7a54-4c0e-9d53-1d6f3c2b8a47';
-const WARM_UP_MS = 2500;
-const TURN_MS = 250;
-const ROUNDS = 25;
+const ON = '30s';
+const OFF = '0s';
+const WARM_UP_MS = 2000;
+const LOAD_MS = 2500;
+const ROUNDS = 8;
 
 interface Subject {
   readonly cluster: LocalCluster;
@@ -52,25 +56,39 @@ export async function compareCounting(connections: number): Promise<void> {
 }
 
 async function measure(threads: number, workloads: Readonly<Record<string, Run>>): Promise<void> {
-  const on = await start(threads, '30s');
-  await using _on = on.cluster;
-  const off = await start(threads, '0s');
-  await using _off = off.cluster;
-  const subjects = new Map(Object.entries({ on, off }));
-  for (const [name, run] of Object.entries(workloads)) {
-    for (const subject of subjects.values()) await run(subject, WARM_UP_MS);
-    const results = await alternate(subjects, ROUNDS, async (subject) => {
-      const beforeUs = spentUs(subject);
-      const { perSecond, requests } = await run(subject, TURN_MS);
-      return { 'requests/s': perSecond, 'µs of CPU per request': (spentUs(subject) - beforeUs) / requests };
-    });
-    printRounds(name, results);
+  const samples: { workload: string; interval: string; sample: Sample }[] = [];
+  for (let round = 0; round < ROUNDS; round++) {
+    await using cleanup = new AsyncDisposableStack();
+    const subjects = new Map<string, Subject>();
+    for (const interval of round % 2 === 0 ? [ON, OFF] : [OFF, ON])
+      subjects.set(interval, await start(threads, interval, cleanup));
+    for (const [workload, run] of Object.entries(workloads)) {
+      await Promise.all(subjects.values().map((subject) => run(subject, WARM_UP_MS)));
+      const measuring = subjects.entries().map(async ([interval, subject]) => {
+        samples.push({ workload, interval, sample: await sampleOf(subject, run) });
+      });
+      await Promise.all(measuring);
+    }
+    // Waits for a report, so one round has to do.
+    if (round > 0) continue;
+    const on = subjects.get(ON);
+    const counted = () => on?.cluster.call<ConsumerList>(on.agent, 'consumers/bench');
+    await eventually(async () => (await counted())?.Consumers.length, 'the lookups to be counted');
   }
-  const counted = () => on.cluster.call<ConsumerList>(on.agent, 'consumers/bench');
-  await eventually(async () => (await counted()).Consumers.length > 0, 'the lookups to be counted');
+  for (const [workload, found] of Map.groupBy(samples, (each) => each.workload)) {
+    const at = (wanted: string) =>
+      found.filter(({ interval }) => interval === wanted).map(({ sample }) => sample);
+    printRounds(workload, new Map(Object.entries({ on: at(ON), off: at(OFF) })));
+  }
 }
 
-async function start(threads: number, interval: string): Promise<Subject> {
+async function sampleOf(subject: Subject, run: Run): Promise<Sample> {
+  const beforeUs = spentUs(subject);
+  const { perSecond, requests } = await run(subject, LOAD_MS);
+  return { 'requests/s': perSecond, 'µs of CPU per request': (spentUs(subject) - beforeUs) / requests };
+}
+
+async function start(threads: number, interval: string, cleanup: AsyncDisposableStack): Promise<Subject> {
   const [dnsPort = 0] = await freePorts(1);
   const cluster = await startCluster({
     servers: 1,
@@ -86,6 +104,7 @@ async function start(threads: number, interval: string): Promise<Subject> {
       GATEWAY_DNS_TOKEN: TOKEN,
     },
   });
+  cleanup.use(cluster);
   const { url, ports } = await cluster.leader();
   await fill(new URL(url));
   return { cluster, agent: { url, dnsPort: ports.dns }, gateway: { url: cluster.firstGateway.url, dnsPort } };
