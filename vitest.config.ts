@@ -21,7 +21,7 @@ const ACCEPTANCE = [
   'test/e2e/{lifecycle,prometheus-discovery,workers-limits}.test.ts',
 ];
 
-/** Scenarios that allow no failed request while they inject faults, and therefore run one at a time. */
+/** Scenarios that allow no failed request while they inject faults, and therefore run apart from all other tests. */
 const FAULTS = ['test/acceptance/{broken-links,cut-links,outage}.test.ts', 'test/e2e/chaos.test.ts'];
 
 /** Slow tests that only compute, build or install. They measure no time, so CI runs them at a low priority. */
@@ -31,8 +31,11 @@ const COMPUTE = [
   'test/sim/{world,reachability/reachability}.test.ts',
 ];
 
+/** Unit tests that need Vite's module runner, for JSX or to reload modules. Node runs the others faster by itself. */
+const TRANSFORMED = ['gateway/ui/**/*.test.{ts,tsx}', 'test/docs/metrics.test.ts'];
+
 /** These files start first, so that no run ends with one of them on an otherwise idle machine. */
-const LONGEST = ['helm', 'docker', 'packages', 'install', 'programs', 'migration'];
+const LONGEST = ['helm', 'docker', 'packages', 'install', 'programs', 'migration', 'broken-links', 'outage'];
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -101,7 +104,8 @@ export default defineConfig({
         test: {
           name: 'faults',
           include: FAULTS,
-          maxWorkers: 1,
+          // `broken-links` occupies one of them, and mostly waits for timers.
+          maxWorkers: 2,
           sequence: { groupOrder: 1 },
           ...withInstallations,
         },
@@ -110,12 +114,14 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'unit',
-          include: ['{gateway,node,shared,bench,test}/**/*.test.{ts,tsx}'],
-          exclude: [...E2E, ...ACCEPTANCE, ...COMPUTE],
+          include: ['{gateway,node,shared,bench,test}/**/*.test.ts'],
+          exclude: [...E2E, ...ACCEPTANCE, ...COMPUTE, ...TRANSFORMED],
+          experimental: { viteModuleRunner: false, nodeLoader: false },
           // Starting a process takes longer than running most test files.
           isolate: false,
         },
       },
+      { extends: true, test: { name: 'unit-vite', include: TRANSFORMED, isolate: false } },
     ],
   },
 });
