@@ -127,8 +127,3 @@ export function listErrors(texts: readonly string[]): string {
 export const SERVICE_MODIFIED = 'The service was created, modified or removed concurrently';
 
 export const serviceModified = (): ConsulError => new ConsulError('conflict', 409, SERVICE_MODIFIED);
-
-/** Whether a server lacks the RPC, because it runs an earlier release. */
-export function isUnknownMethod(error: unknown): boolean {
-  return messageOf(error).includes("can't find method");
-}

@@ -1,6 +1,6 @@
 /** Puts a list of consumers into words, for the CLI and the web UI. */
 
-import { isUnknownMethod, messageOf } from '../errors.ts';
+import { messageOf } from '../errors.ts';
 import type { ConsumerList, Dependency } from '../model/consumers.ts';
 
 const MAX_NAMED = 5;
@@ -51,7 +51,7 @@ export function coverageOf(
 
 /** An agent before 0.5.0 lacks the route, and a server the RPC. */
 export function failureText(error: unknown): string {
-  const isOld = Object(error).status === 404 || isUnknownMethod(error);
+  const isOld = Object(error).status === 404 || messageOf(error).includes("can't find method");
   return isOld ? 'this needs Proconsul 0.5.0 or later on the agent and on every server' : messageOf(error);
 }
 

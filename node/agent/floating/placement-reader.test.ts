@@ -1,6 +1,6 @@
 import { deflateRawSync } from 'node:zlib';
 import { beforeEach, expect, test } from 'vitest';
-import { badRequest } from '../../../shared/errors.ts';
+import { upgradeRequired } from '../../rpc/call-level.ts';
 import {
   catalogRegister,
   floatingAssign,
@@ -50,7 +50,7 @@ beforeEach(async () => {
     async read(endpoint, args) {
       if (isOld && endpoint.level > 4) {
         transfers.push('refused');
-        throw badRequest(`rpc: can't find method ${endpoint.name}`);
+        throw upgradeRequired(endpoint.name, endpoint.level, []);
       }
       const block = { minIndex: 0, waitMs: 0, needsLeader: false };
       const reply = await (await harness.readCache.block(readHandler(endpoint), args, block)).leaderRead();

@@ -1,9 +1,9 @@
 /** Reads the complete list of an agent's placements. Of a long list, only the changes are transferred. */
 
 import type { Clock } from '../../../shared/env.ts';
-import { isUnknownMethod } from '../../../shared/errors.ts';
 import type { FloatingPlace } from '../../../shared/model/floating.ts';
 import type { Backend, ReadOptions, ReadReply } from '../../rpc/backend.ts';
+import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import { floatingChanges, floatingOnNode } from '../../rpc/endpoints.ts';
 
 type Listing = ReadReply<readonly FloatingPlace[]>;
@@ -47,7 +47,7 @@ export class PlacementReader {
   async #readChanges(node: string, options: ReadOptions, last: Listing): Promise<Listing> {
     const since = last.meta.index;
     const reply = await this.#backend.read(floatingChanges, { node, since }, options).catch((error) => {
-      if (!isUnknownMethod(error)) throw error;
+      if (!isUpgradeRequired(error)) throw error;
       this.#unsupportedMs = this.#clock.monotonicMs();
     });
     if (reply === undefined) return this.#readAll(node, options);
