@@ -400,4 +400,6 @@ test("a view's response is marked as stale during an outage", () => {
   const { headers } = markInOutage(viewed);
   const names = ['x-proconsul-stale', 'age', 'x-consul-knownleader', 'x-consul-lastcontact'];
   expect(names.map((name) => headerOf(headers, name))).toEqual(['true', '3', 'false', '3007']);
+  const fromAgentCache = markInOutage({ ...viewed, headers: [...contact, 'Age', '40'] });
+  expect(headerOf(fromAgentCache.headers, 'age')).toBe('40');
 });

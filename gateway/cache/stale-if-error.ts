@@ -6,6 +6,7 @@ import { ConsulError, noKnownServers } from '../../shared/errors.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
 import {
   type BufferedResponse,
+  headerOf,
   isBuffered,
   isRecord,
   parseJson,
@@ -197,7 +198,10 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
   const markInOutage = (response: ViewResponse): BufferedResponse => {
     if (!outage.isOutage()) return response;
     const ageMs = Math.floor(clock.monotonicMs() - response.confirmedMs);
-    return served(markedStale(response, ageMs, Math.max(0, lastContactMs(response.headers) - ageMs)));
+    // An agent's cache may have been without a server for longer, and still confirm the view.
+    const cachedMs = 1000 * Number(headerOf(response.headers, 'age') ?? 0);
+    const oldestMs = Math.max(ageMs, cachedMs);
+    return served(markedStale(response, oldestMs, Math.max(0, lastContactMs(response.headers) - oldestMs)));
   };
   return { layer, keep, markInOutage };
 }
