@@ -16,7 +16,7 @@ import {
 import { MEMBER_STATUS_NUMBER } from '../types.ts';
 import { log, queueBroadcast, type SerfContext } from './context.ts';
 import { handleKeyQuery } from './key-queries.ts';
-import { LamportClock } from './lamport-clock.ts';
+import { isPlausible, LamportClock } from './lamport-clock.ts';
 import type { SerfMember } from './member-table.ts';
 import { isOlderThanRing } from './user-events.ts';
 
@@ -54,7 +54,7 @@ export class Queries {
     this.#context = context;
     const remembered = context.config.clocks.query;
     this.clock.witness(remembered);
-    this.#minTime = remembered === 0n ? 0n : remembered + 1n;
+    this.#minTime = remembered === 0n || !isPlausible(remembered) ? 0n : remembered + 1n;
   }
 
   /**

@@ -286,6 +286,15 @@ describe('push/pull state', () => {
     expect([bench.serf.memberClock, bench.serf.eventClock, bench.serf.queryClock]).toEqual([6n, 1n, 1n]);
   });
 
+  it('delivers new events after a corrupt time in a join or in its own snapshot', () => {
+    const last = 2n ** 64n - 1n;
+    const event = { type: 'user-event', lTime: 8n, name: 'e', payload: NO_BYTES, coalesce: false } as const;
+    const joined = new Bench();
+    merge(joined, state({ eventLTime: last }), true);
+    for (const bench of [joined, new Bench({ member: 0n, event: last, query: 0n })])
+      expect(eventsOf(bench.receive(event))).toEqual(['user']);
+  });
+
   it('ignores a departure of a member that is alive here, or that joins later', () => {
     const bench = new Bench();
     const leftMembers = ['n2', 'later'];

@@ -3,7 +3,7 @@
 import type { RecentEvents } from '../codec/serf-messages.ts';
 import { encodeSerfMessage, type UserEvent } from '../codec/serf-messages.ts';
 import { log, queueBroadcast, type SerfContext } from './context.ts';
-import { LamportClock } from './lamport-clock.ts';
+import { isPlausible, LamportClock } from './lamport-clock.ts';
 
 /** Invariant: nothing before `#minTime` is delivered, and nothing twice while the ring remembers it. */
 export class UserEvents {
@@ -16,7 +16,7 @@ export class UserEvents {
     const remembered = context.config.clocks.event;
     this.#context = context;
     this.clock.witness(remembered);
-    this.#minTime = remembered === 0n ? 0n : remembered + 1n;
+    this.#minTime = remembered === 0n || !isPlausible(remembered) ? 0n : remembered + 1n;
   }
 
   /** The ring's slots, for a push/pull. */
@@ -51,7 +51,7 @@ export class UserEvents {
    * Merges a peer's recent events. With `ignoreOld`, events older than the peer's clock are never delivered.
    */
   merge(recent: readonly (RecentEvents | undefined)[], peerTime: bigint, ignoreOld: boolean): void {
-    if (ignoreOld && peerTime > this.#minTime) this.#minTime = peerTime;
+    if (ignoreOld && peerTime > this.#minTime && isPlausible(peerTime)) this.#minTime = peerTime;
     for (const slot of recent) {
       if (slot === undefined) continue;
       for (const { name, payload } of slot.events)
