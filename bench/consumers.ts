@@ -73,7 +73,7 @@ async function measure(threads: number, workloads: Readonly<Record<string, Run>>
     if (round > 0) continue;
     const on = subjects.get(ON);
     const counted = () => on?.cluster.call<ConsumerList>(on.agent, 'consumers/bench');
-    await eventually(async () => (await counted())?.Consumers.length, 'the lookups to be counted');
+    await eventually(async () => Boolean((await counted())?.Consumers.length), 'the lookups to be counted');
   }
   for (const [workload, found] of Map.groupBy(samples, (each) => each.workload)) {
     const at = (wanted: string) =>
