@@ -34,6 +34,13 @@ test.each([
   expect([result.code, result.err.includes('reserved')]).toEqual([code, code === 1]);
 });
 
+test('a file without -f is refused, also beside one with it', async () => {
+  for (const others of [[], [file('empty.yaml', '')]]) {
+    const { code, err } = await run(['apply', '-owner=a', ...others, 'services.yaml']);
+    expect([code, err]).toEqual([1, expect.stringContaining('with -f')]);
+  }
+});
+
 function file(name: string, content: string): string {
   writeFileSync(join(folder, name), content);
   return `-f=${join(folder, name)}`;
