@@ -130,6 +130,8 @@ test('of two concurrent rotations, one fails', async () => {
   const results = await Promise.allSettled(
     [384, 521].map((PrivateKeyBits) => configure({ PrivateKeyBits }, { ForceWithoutCrossSigning: true })),
   );
-  expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
-  expect(roots().Roots).toMatchObject([{ PrivateKeyBits: 384, IntermediateCerts: null }, {}]);
+  // Either key may be generated first.
+  expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
+  const PrivateKeyBits = results[0].status === 'fulfilled' ? 384 : 521;
+  expect(roots().Roots).toMatchObject([{ PrivateKeyBits, IntermediateCerts: null }, {}]);
 });
