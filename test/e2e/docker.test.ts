@@ -54,6 +54,7 @@ service() { dig +short @127.0.0.1 -p 8600 front.service.consul SRV | cut -d ' ' 
 
 /** The manual's steps. The test asserts every line of output. */
 const FIRST_STEPS = `
+docker network create pool
 ${cluster}
 say "users: $(docker compose exec -T client1 id -u) $(docker compose exec -T gateway id -u)"
 ${register}
@@ -80,7 +81,7 @@ docker compose kill $(proconsul operator raft list-peers | awk '$4 == "leader" {
 say "written without the leader: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/kept)"
 await '[ "$(service)" = 8500 ]'
 ${down}
-say "left by down: $(docker ps -aq | wc -l) containers, $(docker network ls -q --filter name=proconsul | wc -l) networks"
+say "left by down: $(docker ps -aq | wc -l) containers, $(docker network inspect -f '{{len .Containers}}' pool) endpoints"
 ${profiles}
 await_profiles
 say "kept: $(curl 'http://127.0.0.1:8500/v1/kv/?keys')"
@@ -131,7 +132,10 @@ describe.runIf(canRun)('Docker', () => {
   const { docker, env } = daemon;
   const shell = async (steps: string) => {
     const inside = ['netns', 'exec', network.hub, 'sh', '-ec', FUNCTIONS + steps];
-    return (await run('ip', inside, { env, cwd: folder.path, maxBuffer: 2 ** 26 })).stdout;
+    // Docker 20.10 can miscount the endpoints of containers that start at once, and then refuses to remove their network
+    // (https://github.com/moby/moby/issues/42119). Running containers therefore use a network that `down` leaves alone.
+    const withNetwork = { ...env, COMPOSE_FILE: `${COMPOSE_FILE}:${folder.path}/network.yml` };
+    return (await run('ip', inside, { env: withNetwork, cwd: folder.path, maxBuffer: 2 ** 26 })).stdout;
   };
   let network: Network;
   let proxy: Server;
@@ -153,6 +157,7 @@ describe.runIf(canRun)('Docker', () => {
       redis: { image: 'stand-in', entrypoint: ['redis-server', '--protected-mode', 'no'] },
     };
     writeFileSync(join(folder.path, 'stand-ins.yml'), JSON.stringify({ services }));
+    writeFileSync(join(folder.path, 'network.yml'), 'networks: { pool: { external: true } }');
     await restoreCachedImages();
     await daemon.start(network.hub);
   });
@@ -212,10 +217,21 @@ describe.runIf(canRun)('Docker', () => {
   test('builds the image once, without installing the unchanged dependencies again', async () => {
     const { services } = JSON.parse((await docker('compose', 'config', '--format=json')).stdout);
     expect(Object.keys(services).filter((name) => 'build' in services[name])).toEqual(['init']);
-    const { stdout } = await docker('compose', 'create');
+    const { stdout } = await docker('compose', '--profile=*', 'create');
     expect(stdout.match(/Successfully tagged.*/g)).toEqual(['Successfully tagged proconsul:local']);
     expect(stdout.match(/RUN npm (ci|prune) .*\s+---> Using cache/g)).toHaveLength(2);
     expect((await docker('run', '--rm', 'proconsul:local', 'version')).stdout).toContain(manifest.version);
+  });
+
+  test('down removes the containers of all profiles, and their network', async () => {
+    const list = async (...args: string[]) => (await docker(...args, '--quiet')).stdout.match(/\w+/g) ?? [];
+    const counts = async () => ({
+      containers: (await list('ps', '--all')).length,
+      networks: (await list('network', 'ls', '--filter=name=proconsul')).length,
+    });
+    expect(await counts()).toEqual({ containers: 9, networks: 1 });
+    await run('sh', ['-c', `${down}`], { env });
+    expect(await counts()).toEqual({ containers: 0, networks: 0 });
   });
 
   test('the containers form a cluster', { timeout: 900_000 }, async () => {
@@ -229,7 +245,7 @@ describe.runIf(canRun)('Docker', () => {
       gateway sees: gateway
       restarts after failures: 0 0 0 0 0 0 0 0
       written without the leader: true
-      left by down: 0 containers, 0 networks
+      left by down: 0 containers, 0 endpoints
       kept: ["kept"]
       volumes: 14
       open, without a token: true
