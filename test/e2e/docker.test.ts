@@ -49,6 +49,7 @@ say() { echo "$*" >&3; }
 await() { for _ in $(seq 240); do eval "$1" && return; sleep 0.5; done; echo "timed out: $1"; docker compose ps -a; exit 1; }
 proconsul() { docker compose exec -T server1 proconsul "$@"; }
 curl() { command curl -sS -H "X-Consul-Token: $CONSUL_HTTP_TOKEN" "$@"; }
+endpoints() { docker network inspect -f '{{len .Containers}}' pool; }
 service() { dig +short @127.0.0.1 -p 8600 front.service.consul SRV | cut -d ' ' -f 3; }
 `;
 
@@ -75,13 +76,14 @@ ${restart}
 await_profiles
 await '[ $(docker ps -q --filter health=healthy | wc -l) = 6 ]'
 say "restarts after failures:" $(docker inspect -f '{{.RestartCount}}' $(docker ps -q))
+say "endpoints: $(endpoints)"
 
 docker compose kill client1
 docker compose kill $(proconsul operator raft list-peers | awk '$4 == "leader" { print $1 }')
 say "written without the leader: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/kept)"
 await '[ "$(service)" = 8500 ]'
 ${down}
-say "left by down: $(docker ps -aq | wc -l) containers, $(docker network inspect -f '{{len .Containers}}' pool) endpoints"
+say "left by down: $(docker ps -aq | wc -l) containers, $(endpoints) endpoints"
 ${profiles}
 await_profiles
 say "kept: $(curl 'http://127.0.0.1:8500/v1/kv/?keys')"
@@ -244,6 +246,7 @@ describe.runIf(canRun)('Docker', () => {
       client1 sees: client
       gateway sees: gateway
       restarts after failures: 0 0 0 0 0 0 0 0
+      endpoints: 8
       written without the leader: true
       left by down: 0 containers, 0 endpoints
       kept: ["kept"]
