@@ -3,7 +3,6 @@
  * leading U+FEFF from long strings, so a server would write another key than the one that was authorized.
  */
 
-import { createRequire } from 'node:module';
 import { isNativeAccelerationEnabled, type Options, Packr } from 'msgpackr';
 
 export interface Codec {
@@ -16,30 +15,31 @@ export interface Codec {
 export const AUTO_INT64: object = { int64AsType: 'auto' };
 
 const BYTE_ORDER_MARK = Buffer.from('\uFEFF');
+const preservingDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 export function createPackr(given: Options = {}): Codec {
   const options = { useRecords: false, ...given };
   const packr = new Packr(options);
   if (isNativeAccelerationEnabled) return packr;
-  let preserving: Packr | undefined;
   return {
     pack: (value) => packr.pack(value),
-    unpack(bytes) {
-      if (!Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(BYTE_ORDER_MARK))
-        return packr.unpack(bytes);
-      preserving ??= new (loadPreservingPackr())(options);
-      return preserving.unpack(bytes);
-    },
+    unpack: (bytes) =>
+      Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(BYTE_ORDER_MARK)
+        ? unpackPreserving(packr, bytes)
+        : packr.unpack(bytes),
   };
 }
 
-/** Loads a second copy of msgpackr. It creates its `TextDecoder` while it loads, and has no option for it. */
-function loadPreservingPackr(): typeof Packr {
-  const original = globalThis.TextDecoder;
-  globalThis.TextDecoder = original.bind(undefined, 'utf-8', { ignoreBOM: true });
+/**
+ * Replaces the method of msgpackr's private `TextDecoder` for one synchronous call. Loading a second copy of the library is
+ * not an option, because the single executable has no `node_modules`.
+ */
+function unpackPreserving(packr: Packr, bytes: Uint8Array): unknown {
+  const { decode } = TextDecoder.prototype;
+  TextDecoder.prototype.decode = decode.bind(preservingDecoder);
   try {
-    return createRequire(import.meta.url)('msgpackr/index-no-eval').Packr;
+    return packr.unpack(bytes);
   } finally {
-    globalThis.TextDecoder = original;
+    TextDecoder.prototype.decode = decode;
   }
 }

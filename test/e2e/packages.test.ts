@@ -5,7 +5,7 @@
 
 import { execFile, spawn } from 'node:child_process';
 import { cpSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, test } from 'vitest';
 import { freePorts } from '../../launch/programs.ts';
@@ -133,6 +133,13 @@ Type=oneshot
 TimeoutStartSec=10min
 ExecStart=/bin/sh /share/steps
 StandardOutput=file:/share/said
+ExecStopPost=-/bin/sh /share/collect-errors
+`;
+
+const COLLECT_ERRORS = `
+for n in 1 2 3 ${CLIENT} ${GATEWAY}; do
+  ssh ${localize('root@10.0.0.$n')} journalctl --output=cat --unit='proconsul*' | grep -E 'ERROR|Failed' | tail -4 | sed "s/^/machine $n: /"
+done >>/share/log 2>&1
 `;
 
 /**
@@ -233,6 +240,7 @@ test.skipIf(!canInstall)(
     expect(members).toEqual(['control.tar.xz', 'data.tar.xz']);
     const root = await installedRoot();
     writeFileSync(join(share, 'steps'), STEPS);
+    writeFileSync(join(share, 'collect-errors'), COLLECT_ERRORS);
 
     using network = Network.create(GATEWAY);
     /** Boots a machine. Writes outside /share stay in memory. */
@@ -286,22 +294,38 @@ test.skipIf(consul === undefined)(
   },
 );
 
+/** Writes and reads a key on a development agent whose executable, as after a download, has no `node_modules` near it. */
+async function expectToStoreKeys(executable: string, ...emulator: string[]) {
+  const program = join(folder.path, `alone-${basename(executable)}`);
+  cpSync(executable, program);
+  const { http, server, serfLan } = (await freePorts(1))(0);
+  const ports = [`-http-port=${http}`, `-server-port=${server}`, `-serf-lan-port=${serfLan}`];
+  const flags = ['-dev', '-bind=127.0.0.1', '-dns-port=-1', '-grpc-port=-1', '-serf-wan-port=-1', ...ports];
+  const [command = program, ...args] = [...emulator, program, 'agent', ...flags];
+  const agent = spawn(command, args, { stdio: 'ignore' });
+  try {
+    const api = `http://127.0.0.1:${http}/v1`;
+    await eventually(async () => (await fetch(`${api}/kv/first`, { method: 'PUT' })).ok, 'a write');
+    // MessagePack without its native addon decodes a byte order mark in a long string separately.
+    const text = `\uFEFF${'k'.repeat(80)}`;
+    const entry = { Key: text, Value: Buffer.from(text).toString('base64') };
+    const body = JSON.stringify([{ KV: { Verb: 'set', ...entry } }]);
+    expect(await (await fetch(`${api}/txn`, { method: 'PUT', body })).text()).toContain('"Errors": null');
+    expect(await (await fetch(`${api}/kv/?recurse`)).json()).toMatchObject([{ Key: 'first' }, entry]);
+  } finally {
+    agent.kill('SIGKILL');
+  }
+}
+
+test.skipIf(!canInstall)('the executable needs no other file', async () => {
+  await expectToStoreKeys(join(await current(), `proconsul-linux-${process.arch}`));
+});
+
 test.skipIf(!canEmulate)('the arm64 executable serves requests', async () => {
   const include = '--include=libstdc++6,libatomic1';
   const libraries = await extract(
     await debianRoot('--architectures=arm64', '--variant=extract', include),
     'arm64',
   );
-  const { http, server, serfLan } = (await freePorts(1))(0);
-  const program = join(await next(), 'proconsul-linux-arm64');
-  const ports = [`-http-port=${http}`, `-server-port=${server}`, `-serf-lan-port=${serfLan}`];
-  const flags = ['-dev', '-bind=127.0.0.1', '-dns-port=-1', '-grpc-port=-1', '-serf-wan-port=-1', ...ports];
-  const agent = spawn('qemu-aarch64', ['-L', libraries, program, 'agent', ...flags], { stdio: 'ignore' });
-  try {
-    const key = `http://127.0.0.1:${http}/v1/kv/made-on`;
-    await eventually(async () => (await fetch(key, { method: 'PUT', body: 'Arm' })).ok, 'a write');
-    expect(await (await fetch(`${key}?raw`)).text()).toBe('Arm');
-  } finally {
-    agent.kill('SIGKILL');
-  }
+  await expectToStoreKeys(join(await next(), 'proconsul-linux-arm64'), 'qemu-aarch64', '-L', libraries);
 });
