@@ -52,6 +52,9 @@ const MAX_WATCHED = 1024;
 /** The accessor ID shown in permission errors while the servers are unreachable. */
 const DOWN = 'primary-dc-down';
 
+/** Whether `down_policy` chose the caller's permissions, because no server could resolve its token. */
+export const isUnresolved = ({ accessor }: Caller): boolean => accessor === DOWN;
+
 interface CacheEntry {
   readonly caller: Caller;
   readonly endsMs: number | undefined;

@@ -6,6 +6,7 @@ import type { Env, Timer } from '../../shared/env.ts';
 import { toConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
+import { isUnresolved } from '../acl/remote-tokens.ts';
 import type { Config } from '../config/config.ts';
 import { consumersReport } from '../rpc/endpoints.ts';
 import type { Core } from './core.ts';
@@ -23,7 +24,9 @@ export function reportConsumers(
     log,
     async accessorOf(token) {
       try {
-        return (await callers(token)).accessor;
+        const caller = await callers(token);
+        if (isUnresolved(caller)) throw new Error('no server can resolve tokens');
+        return caller.accessor;
       } catch (error) {
         // `refused` is a secret that no token can have.
         if (['permission-denied', 'refused'].includes(toConsulError(error).code)) return '';
