@@ -9,7 +9,7 @@ import { mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } fro
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../launch/local-cluster.ts';
 import { CURRENT } from '../../launch/member.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
@@ -64,11 +64,14 @@ describe.runIf(canRun)('Docker registration', () => {
     await docker(`import ${base}.tar stand-in`);
   });
 
-  afterAll(async () => {
+  afterEach(async () => {
     // With live restore, containers outlast the daemon.
     await docker('version').catch(() => daemon.start(network.hub, '--live-restore'));
     const containers = await docker('ps --all --quiet');
     if (containers !== '') await docker(`rm --force ${containers.replaceAll('\n', ' ')}`);
+  });
+
+  afterAll(async () => {
     await daemon.stop();
     // A daemon that has left containers running never removes this mount.
     spawnSync('umount', [join(folder.path, 'data')]);

@@ -41,8 +41,11 @@ export interface Write<I, E> {
   readonly present: E | undefined;
 }
 
+/** A refusal that may end without a change in the source. The item is retried with backoff. */
+export type Postponement = Omit<Problem, 'origin'>;
+
 /** The reason for each rejected item. All others were written. */
-export type Refusals<T> = ReadonlyMap<T, string>;
+export type Refusals<T> = ReadonlyMap<T, string | Postponement>;
 
 /** The registry. A method that throws ends the pass, which is retried with backoff. */
 export interface Target<I, E> {
@@ -100,10 +103,12 @@ export class Reconciler<I extends Instance, E extends Entry> {
     while (!signal.aborted) {
       this.#woken = Promise.withResolvers();
       try {
-        await this.#pass();
+        const hasPostponed = await this.#pass();
         failures.succeeded();
-        backoff.reset();
+        if (!hasPostponed) backoff.reset();
+        const retry = hasPostponed ? env.clock.setTimer(backoff.nextDelayMs(), () => this.wake()) : undefined;
         await this.#woken.promise;
+        retry?.cancel();
       } catch (error) {
         if (signal.aborted) break;
         // A failed write may have been applied.
@@ -116,10 +121,11 @@ export class Reconciler<I extends Instance, E extends Entry> {
     resync.cancel();
   }
 
-  async #pass(): Promise<void> {
+  /** @returns whether a write was postponed */
+  async #pass(): Promise<boolean> {
     const { desired, target, onPass } = this.#options;
     const wanted = desired();
-    if (wanted === undefined) return;
+    if (wanted === undefined) return false;
     const mayBeCached = !this.#isResyncDue;
     this.#isResyncDue = false;
     const { writes, removals, conflicts } = planChanges(
@@ -133,8 +139,8 @@ export class Reconciler<I extends Instance, E extends Entry> {
     const problems = [
       ...wanted.problems,
       ...conflicts,
-      ...[...unwritten].map(([{ wanted }, error]) => ({ origin: wanted.origin, error })),
-      ...[...unremoved].map(([{ id }, error]) => ({ origin: `instance ${id}`, error })),
+      ...[...unwritten].map(([{ wanted }, reason]) => problemOf(wanted.origin, reason)),
+      ...[...unremoved].map(([{ id }, reason]) => problemOf(`instance ${id}`, reason)),
     ];
     const reported = this.#report(problems);
     onPass?.({
@@ -143,6 +149,7 @@ export class Reconciler<I extends Instance, E extends Entry> {
       removed: removals.length - unremoved.size,
       problems: reported.filter(({ isNotice }) => !isNotice).length,
     });
+    return unwritten.values().some((reason) => typeof reason !== 'string');
   }
 
   /** @returns the distinct problems */
@@ -157,6 +164,10 @@ export class Reconciler<I extends Instance, E extends Entry> {
     this.#reported = new Set(current.keys());
     return [...current.values()];
   }
+}
+
+function problemOf(origin: string, reason: string | Postponement): Problem {
+  return typeof reason === 'string' ? { origin, error: reason } : { origin, ...reason };
 }
 
 /** Compares IDs without regard to case, as the catalog does. */

@@ -8,9 +8,10 @@ import { checksOf, type ServiceDefinition } from '../../../../shared/model/defin
 import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
 import { authorizationError, TRUSTED, writing } from '../../../acl/caller.ts';
 import type { CallerResolver } from '../../../acl/caller-resolver.ts';
+import { isUnresolved } from '../../../acl/remote-tokens.ts';
 import type { AgentCaller } from '../../../http/agent-api.ts';
 import type { LocalAgent } from '../../local/types.ts';
-import type { Entry, Refusals, Target, Write } from '../reconciler.ts';
+import type { Entry, Postponement, Refusals, Target, Write } from '../reconciler.ts';
 import { type ContainerInstance, type Identity, labelCheckId, mirrorCheckId } from './container-instances.ts';
 import {
   type Handover,
@@ -27,6 +28,8 @@ const HELD = {
   status: 'critical',
   output: 'The container has stopped or no longer offers this port',
 } as const;
+
+const NO_SERVER: Postponement = { error: 'waiting for a server to resolve docker.token', isNotice: true };
 
 export interface LocalEntry extends Entry {
   readonly own: InstanceDefinition | undefined;
@@ -156,10 +159,13 @@ export class AgentServices implements Target<ContainerInstance, LocalEntry> {
         owned,
         local.checks(),
       );
-      return await refusalsOf(writes, (write) => this.#register(write, caller, renamed.get(write.wanted.id)));
+      const register = (write: LocalWrite) => this.#register(write, caller, renamed.get(write.wanted.id));
+      const refusals = await refusalsOf(writes, register);
+      return isUnresolved(caller) ? new Map(refusals.keys().map((write) => [write, NO_SERVER])) : refusals;
     } catch (error) {
       if (!(error instanceof ConsulError) || error.status !== 403) throw error;
-      return new Map(writes.map((write) => [write, `docker.token: ${error.message}`]));
+      // A server knows no token until it has loaded its state.
+      return new Map(writes.map((write) => [write, { error: `docker.token: ${error.message}` }]));
     }
   }
 

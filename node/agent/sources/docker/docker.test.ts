@@ -1,10 +1,13 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { unmanagedReason } from '../../../../shared/apply/registry.ts';
-import { createLogger, formatLogLine } from '../../../../shared/log.ts';
+import { noKnownServers } from '../../../../shared/errors.ts';
+import { createLogger, formatLogLine, silentLogger } from '../../../../shared/log.ts';
 import { turns } from '../../../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
-import { ALLOW_ALL_RESOLVER } from '../../../acl/caller-resolver.ts';
+import { TRUSTED } from '../../../acl/caller.ts';
+import { ALLOW_ALL_RESOLVER, aclNotFound } from '../../../acl/caller-resolver.ts';
+import { createRemoteTokens } from '../../../acl/remote-tokens.ts';
 import { DEFAULT_CONFIG } from '../../../config/testing/default-config.ts';
 import { Metrics } from '../../../lib/metrics.ts';
 import { createLocalAgent } from '../../local/local-agent.ts';
@@ -213,7 +216,12 @@ describe('registration', () => {
   const ID = 'n1:app:80';
 
   /** @param inherited the IDs of instances that an earlier run of the agent has registered */
-  async function start(first: object, second?: object, inherited: string[] = []) {
+  async function start(
+    first: object,
+    second?: object,
+    inherited: string[] = [],
+    callers = ALLOW_ALL_RESOLVER,
+  ) {
     const env = simulatedEnv(1);
     const lines: string[] = [];
     const sink = {
@@ -282,8 +290,7 @@ describe('registration', () => {
       events: async () => (events = new PassThrough({ objectMode: true })),
     });
     const options = { config: HOST, env, log, local, connect, metrics: new Metrics() };
-    const follow = () =>
-      startDockerRegistration({ ...options, callers: ALLOW_ALL_RESOLVER, token: () => '' });
+    const follow = () => startDockerRegistration({ ...options, callers, token: () => '' });
     let stop = follow();
     onTestFinished(() => {
       stop();
@@ -292,6 +299,36 @@ describe('registration', () => {
     await world.wait(2);
     return world;
   }
+
+  const withoutServers = createRemoteTokens({
+    ...DEFAULT_CONFIG.acl,
+    defaultPolicy: 'deny',
+    fetchToken: () => Promise.reject(noKnownServers()),
+    clock: simulatedEnv(1).clock,
+    log: silentLogger,
+  });
+  test.for([
+    ['a client agent has not joined yet', withoutServers, /INFO.*container app: waiting for a server/],
+    [
+      'a server has not loaded its state yet',
+      () => Promise.reject(aclNotFound()),
+      /WARN.*docker.token: ACL not found/,
+    ],
+  ])(
+    'a container is registered within seconds of its token being resolved, after %s',
+    async ([, early, logged]) => {
+      let resolve = early;
+      const world = await start(inspected({ NAME: 'web' }), undefined, [], (secret) => resolve(secret));
+      await world.wait(20);
+      expect(world.status()).toBeUndefined();
+      resolve = () => TRUSTED;
+      await world.wait(8);
+      expect(world.status()).toBe('passing');
+      expect(world.lines.filter((line) => line.includes('container app'))).toEqual([
+        expect.stringMatching(logged),
+      ]);
+    },
+  );
 
   test('a name that DNS cannot carry is logged once', async () => {
     const world = await start(inspected({ NAME: 'web.v2' }));
