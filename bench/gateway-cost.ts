@@ -6,13 +6,12 @@
  */
 
 import { parseArgs } from 'node:util';
-import { startCluster } from '../launch/local-cluster.ts';
 import { baselineBuild, type ReleaseBuild } from '../test/releases.ts';
 import { httpRequestBytes, runHttpLoad } from './http-load.ts';
 import { cpuUs } from './process-usage.ts';
 import { HEALTH_PATHS, KEY_PATHS, populate } from './registry-workload.ts';
 import { alternate, printRounds, type Sample } from './rounds.ts';
-import { createToken } from './targets-cluster.ts';
+import { createToken, startAclCluster } from './targets-cluster.ts';
 import { randomIndex, VALUE, withNewValue } from './workloads.ts';
 
 interface Subject {
@@ -24,7 +23,6 @@ interface Subject {
 const ROWS = ['kv-get', 'health', 'kv-put', 'heartbeat'] as const;
 type Row = (typeof ROWS)[number];
 
-const TOKEN = '5b1f0c1e-7a54-4c0e-9d53-1d6f3c2b8a47';
 const CONNECTIONS = 64;
 const TTL_SERVICES = 500;
 /** V8 needs about this many requests to finish optimizing. */
@@ -40,7 +38,6 @@ const { values: flags } = parseArgs({
 });
 if (!flags.only.every((name) => ROWS.some((row) => row === name)))
   throw new Error(`--only must be one of ${ROWS.join(', ')}`);
-process.env.PROCONSUL_OPERATOR_TOKEN = TOKEN;
 
 {
   await using cleanup = new AsyncDisposableStack();
@@ -55,14 +52,8 @@ process.env.PROCONSUL_OPERATOR_TOKEN = TOKEN;
 }
 
 async function start(release: ReleaseBuild | undefined, cleanup: AsyncDisposableStack): Promise<Subject> {
-  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: TOKEN, agent: TOKEN } };
-  const gatewayEnv = { GATEWAY_TOKEN: TOKEN, GATEWAY_PROCESSES: '1' };
-  const cluster = cleanup.use(
-    await startCluster({ release, servers: 3, clients: 2, token: TOKEN, settings: { acl }, gatewayEnv }),
-  );
-  const url = new URL(cluster.firstGateway.url);
-  const { servers, clients } = cluster;
-  const site = { servers, clients, leader: () => cluster.leader(), urls: [url], pids: [] };
+  const site = await startAclCluster(release, cleanup);
+  const url = site.urls[0] as URL;
   const { token } = await populate(site, url);
   const owner = await createToken(site, 'owner', 'service_prefix "ttl-" { policy = "write" }');
   const put = (path: string, body: Buffer, as: string) => httpRequestBytes('PUT', url, path, body, as);
@@ -78,7 +69,7 @@ async function start(release: ReleaseBuild | undefined, cleanup: AsyncDisposable
       put(`/v1/agent/check/pass/service:ttl-${n}`, Buffer.alloc(0), owner),
     ),
   };
-  return { url, pid: cluster.firstGateway.process.pid, requests };
+  return { url, pid: site.gatewayPid, requests };
 }
 
 async function measure(

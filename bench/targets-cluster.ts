@@ -63,6 +63,29 @@ export async function startTargetsCluster(
   return { ...members, pids: [...pids, ...nginx.pids()], urls: [nginx.url] };
 }
 
+/** Like `startTargetsCluster`, with default-deny ACLs but without TLS, and with a gateway of one process. */
+export async function startAclCluster(
+  release: ReleaseBuild | undefined,
+  cleanup: AsyncDisposableStack,
+): Promise<TargetsCluster & { readonly gatewayPid: number }> {
+  const token = '5b1f0c1e-7a54-4c0e-9d53-1d6f3c2b8a47';
+  process.env.PROCONSUL_OPERATOR_TOKEN = token;
+  const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token, agent: token } };
+  const gatewayEnv = { GATEWAY_TOKEN: token, GATEWAY_PROCESSES: '1' };
+  const cluster = cleanup.use(
+    await startCluster({ release, servers: 3, clients: 2, token, settings: { acl }, gatewayEnv }),
+  );
+  const { servers, clients, firstGateway } = cluster;
+  return {
+    servers,
+    clients,
+    leader: () => cluster.leader(),
+    urls: [new URL(firstGateway.url)],
+    pids: cluster.processes().map(({ pid }) => pid),
+    gatewayPid: firstGateway.process.pid,
+  };
+}
+
 /** Uses a policy, so that requests are authorized by rules as they are in production. @returns the secret */
 export async function createToken(cluster: TargetsCluster, Name: string, Rules: string): Promise<string> {
   // Older Consul servers refuse policies until they have left legacy ACL mode.
