@@ -42,10 +42,12 @@ export const writing = (resource: Resource, name = ''): AclPermission => ({
   name,
 });
 export const ANY_WRITE_PERMISSION: AclPermission = { resource: 'key', access: 'some', name: '' };
+/** Shared, because most requests that carry it are allowed, and a stack trace is expensive. */
+const GENERIC_DENIAL = permissionDenied();
 /** Denies without naming the missing permission, as some Consul endpoints do. */
 export const withGenericDenial = (permission: AclPermission): RequiredPermission => ({
   ...permission,
-  refusal: permissionDenied(),
+  refusal: GENERIC_DENIAL,
 });
 
 /** Write access to a service that the request does not name. A denial names it only if the caller may read it. */

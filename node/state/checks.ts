@@ -79,7 +79,8 @@ function* storeCheck(change: Change, registration: CheckRegistration): Steps<rea
   if (node === undefined) throw new Refusal(MISSING_NODE);
   if (registration.CheckID === '') throw new Refusal('failed inserting check: object missing primary index');
   const instance = instanceOf(tables, nodeKey, registration.ServiceID ?? '');
-  const existing = tables.checks.get(compoundKey(nodeKey, nameKey(registration.CheckID)));
+  const key = compoundKey(nodeKey, nameKey(registration.CheckID));
+  const existing = tables.checks.get(key);
   const check = checkRecord(registration, instance?.service, node.node.Node, {
     CreateIndex: existing?.CreateIndex ?? index,
     ModifyIndex: index,
@@ -94,7 +95,10 @@ function* storeCheck(change: Change, registration: CheckRegistration): Steps<rea
       yield* invalidateSessionsOfCheck(change, CLUSTER, check.CheckID);
   }
   if (isUnchanged) return ended;
-  if (existing !== undefined) {
+  if (existing !== undefined && hasSameOwner(existing, check)) {
+    if (!passes(existing)) tables.checksNotPassing.delete(stateKey(existing, key));
+    change.watches.touch(topic.checksInState(existing.Status));
+  } else if (existing !== undefined) {
     unindexCheck(tables, nodeKey, existing);
     // Notify the watchers of the previous service and status too.
     yield* touchCheck(change, nodeKey, existing);
@@ -104,6 +108,11 @@ function* storeCheck(change: Change, registration: CheckRegistration): Steps<rea
   yield* touchCheck(change, nodeKey, check);
   recordStatusChange(change, existing, check);
   return ended;
+}
+
+/** Whether two versions of a check have the same index keys, apart from the status. */
+function hasSameOwner(a: HealthCheck, b: HealthCheck): boolean {
+  return a.Node === b.Node && a.ServiceID === b.ServiceID && a.ServiceName === b.ServiceName;
 }
 
 /** Removes a check, if it exists, and invalidates its dependent sessions. */
@@ -226,7 +235,7 @@ function attach(
   if (node.node.ID !== '') tables.nodesById.set(node.node.ID.toLowerCase(), changed);
 }
 
-/** Returns a copy with the check inserted in ID order. */
+/** Returns a copy with the check inserted in ID order, or in place of the one with its ID. */
 function withCheck(checks: readonly HealthCheck[], check: HealthCheck, id: string): HealthCheck[] {
   let [at, end] = [0, checks.length];
   while (at < end) {
@@ -234,7 +243,8 @@ function withCheck(checks: readonly HealthCheck[], check: HealthCheck, id: strin
     if (nameKey((checks[middle] as HealthCheck).CheckID) < id) at = middle + 1;
     else end = middle;
   }
-  return checks.toSpliced(at, 0, check);
+  const isKnown = at < checks.length && nameKey((checks[at] as HealthCheck).CheckID) === id;
+  return checks.toSpliced(at, isKnown ? 1 : 0, check);
 }
 
 function instanceOf(tables: Tables, nodeKey: string, serviceId: string): InstanceRecord | undefined {
