@@ -166,6 +166,7 @@ class RemoteBackend implements ClientBackend {
     options: CallOptions,
   ): Promise<Result> {
     const request = requestOf('write', endpoint.name, args, options);
+    this.#route.countWrite();
     const reply = await (options.isInterruptible
       ? this.#writeInterruptibly(request, options.signal)
       : this.#call(request, options.signal));

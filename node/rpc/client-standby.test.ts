@@ -5,9 +5,13 @@ import { eventually, turns } from '../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { createClientBackend } from './client-backend.ts';
 import { kvApply } from './endpoints.ts';
+import { BUSY_WRITES } from './leader-route.ts';
 import { listenForRpc } from './listener.ts';
 import { sendReply, unpackRequest } from './messages.ts';
 import { tcpNetwork } from './network.ts';
+
+/** The address that every server reports as the leader's. */
+let leader = '';
 
 async function startServer(name: string) {
   const listener = await listenForRpc({
@@ -19,7 +23,7 @@ async function startServer(name: string) {
       request(stream, _, body) {
         const { kind } = unpackRequest(body);
         const meta = { index: 1, knownLeader: true, lastContactMs: 0 };
-        sendReply(stream, { kind, result: listener.port, reply: { meta, value: null } });
+        sendReply(stream, { kind, result: listener.port, reply: { meta, value: leader } });
       },
     }),
   });
@@ -60,6 +64,7 @@ async function startClient() {
     client,
     clock: env.clock,
     dials,
+    ports: servers.map(({ listener }) => listener.port),
     /** Resolves to the port of the server that responded. */
     put: () => client.write(kvApply, { key: 'k' }, { datacenter: '', token: '' }),
     async untilDialed(count: number) {
@@ -91,6 +96,18 @@ test('fails over to a standby connection, and opens the next one only after a pa
   await untilDialed(dials.length + 1);
   expect([first, standby]).not.toContain(dials.at(-1).port);
   expect(clock.monotonicMs() - failedMs).toBeGreaterThanOrEqual(15_000);
+});
+
+test('moves to the leader only when it writes often', async () => {
+  const { pass, ports, put } = await startClient();
+  const first = await put();
+  const leaderPort = ports.find((port) => port !== first);
+  leader = `127.0.0.1:${leaderPort}`;
+  for (let period = 0; period < 2; period++) {
+    await pass(5000);
+    for (let n = 1; n < BUSY_WRITES; n++) expect(await put()).toBe(first);
+  }
+  await eventually(async () => (await put()) === leaderPort, 'the move');
 });
 
 test('leaves no timer behind when a request fails after the stop', async () => {

@@ -2,7 +2,7 @@
 
 import { type Env, pause, randomInt } from '../../shared/env.ts';
 import { toConsulError } from '../../shared/errors.ts';
-import type { ReadMeta } from './backend.ts';
+import type { ReadReply } from './backend.ts';
 import { catalogNodeServices, statusLeader } from './endpoints.ts';
 import { type RpcReply, type RpcRequest, requestOf } from './messages.ts';
 import { mayRetry } from './rpc-errors.ts';
@@ -36,6 +36,10 @@ const WATCH_WAIT_MS = 60_000;
 /** Servers before 0.5.0 do not block the watch, which then polls at this interval. */
 const WATCH_INTERVAL_MS = 1000;
 
+/** An agent with this many writes in one period uses the leader. Few agents reach this rate. */
+export const BUSY_WRITES = 100;
+const WRITE_PERIOD_MS = 5000;
+
 const ANONYMOUS = { datacenter: '', token: '' } as const;
 /** A cheap read that only the leader serves, and that needs no permission. */
 const PROBE = requestOf('read', catalogNodeServices.name, { node: '', filter: '' }, ANONYMOUS);
@@ -54,6 +58,8 @@ export class LeaderRoute {
   #confirmation: PromiseWithResolvers<void> | undefined;
   /** The last leader contact of a server that has lost its leader. Undefined while the current one has a leader. */
   #lostSinceMs: number | undefined;
+  #writes = 0;
+  #writePeriodEndMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: LeaderRouteOptions) {
     this.#options = options;
@@ -84,18 +90,39 @@ export class LeaderRoute {
   /** Moves to a random server if that reaches the leader, which spreads the load again after restarts. Never rejects. */
   async rebalance(): Promise<void> {
     const { env, servers } = this.#options;
-    const rank = randomInt(env.random, servers.size);
-    const address = servers.addresses()[rank];
-    if (rank === 0 || address === undefined || !(await this.#reachesLeader(address, this.#stop.signal)))
-      return;
-    servers.prefer(address);
-    this.#watchCurrent();
+    await this.#moveTo(servers.addresses()[randomInt(env.random, servers.size)]);
+  }
+
+  /** Call for each write. Moving to the leader saves a follower from forwarding them. */
+  countWrite(): void {
+    const nowMs = this.#options.env.clock.monotonicMs();
+    if (nowMs >= this.#writePeriodEndMs)
+      [this.#writes, this.#writePeriodEndMs] = [0, nowMs + WRITE_PERIOD_MS];
+    if (++this.#writes === BUSY_WRITES) void this.#moveToLeader();
   }
 
   stop(): void {
     this.#stop.abort();
     this.#watch?.stop.abort();
     this.#endConfirmation();
+  }
+
+  async #moveToLeader(): Promise<void> {
+    const { backlogMs, env } = this.#options;
+    const { signal } = this.#stop;
+    // After a restore, all agents may be busy at once.
+    if (backlogMs() > 0) await pause(env.clock, backlogMs() * env.random.next(), signal, false);
+    if (this.#watch === undefined || this.#search !== undefined) return;
+    const status = await this.#leaderStatus(this.#watch.address, 0, signal);
+    if (typeof status?.value === 'string') await this.#moveTo(status.value);
+  }
+
+  async #moveTo(address: string | undefined): Promise<void> {
+    const { servers } = this.#options;
+    const isOther = address !== undefined && servers.addresses().indexOf(address) > 0;
+    if (!isOther || !(await this.#reachesLeader(address, this.#stop.signal))) return;
+    servers.prefer(address);
+    this.#watchCurrent();
   }
 
   /** @returns whether a new watch has started */
@@ -113,7 +140,7 @@ export class LeaderRoute {
     const { backlogMs, env } = this.#options;
     for (let minIndex = 0; !signal.aborted; ) {
       const startMs = env.clock.monotonicMs();
-      const meta = await this.#leaderStatus(address, minIndex, signal);
+      const meta = (await this.#leaderStatus(address, minIndex, signal))?.meta;
       if (signal.aborted) return;
       if (meta?.knownLeader !== true) {
         if (meta !== undefined) this.#lostSinceMs ??= env.clock.monotonicMs() - meta.lastContactMs;
@@ -133,7 +160,11 @@ export class LeaderRoute {
   }
 
   /** Blocks while the server has a leader, if `minIndex` is set. @returns undefined if the request fails */
-  #leaderStatus(address: string, minIndex: number, signal: AbortSignal): Promise<ReadMeta | undefined> {
+  #leaderStatus(
+    address: string,
+    minIndex: number,
+    signal: AbortSignal,
+  ): Promise<ReadReply<unknown> | undefined> {
     const request = requestOf(
       'read',
       statusLeader.name,
@@ -141,7 +172,7 @@ export class LeaderRoute {
       { ...ANONYMOUS, minIndex, waitMs: WATCH_WAIT_MS },
     );
     return this.#options.call(address, request, signal).then(
-      (reply) => (reply.kind === 'read' ? reply.reply.meta : undefined),
+      (reply) => (reply.kind === 'read' ? reply.reply : undefined),
       () => undefined,
     );
   }
