@@ -29,6 +29,7 @@ const REQUEST_ONLY = [
   'x-proconsul-node',
   // Only the gateway may set these.
   'x-proconsul-floating',
+  'x-proconsul-claim',
   'x-proconsul-relay',
   'x-proconsul-gateway',
   'x-proconsul-digest',

@@ -27,6 +27,7 @@ export interface PoolNode {
   /** See `ListedAgent`. */
   isDraining: boolean;
   canRelay: boolean;
+  supportsClaims: boolean;
   circuit: Circuit;
   /** Monotonic time until which it counts as cut off from the leader. See `leader-contact.ts`. */
   cutOffUntilMs: number;
@@ -248,6 +249,7 @@ export class NodePool {
     node.role = agent.role;
     node.isDraining = agent.isDraining === true;
     node.canRelay = agent.canRelay === true;
+    node.supportsClaims = agent.supportsClaims === true;
     node.isLeader = agent.isLeader && agent.isAlive;
     if (!agent.isAlive) markDead(node);
     node.isAlive = agent.isAlive;
@@ -322,6 +324,7 @@ function newNode(url: string): PoolNode {
     deaths: 0,
     isDraining: false,
     canRelay: false,
+    supportsClaims: false,
     circuit: CLOSED,
     cutOffUntilMs: Number.NEGATIVE_INFINITY,
     outstanding: 0,

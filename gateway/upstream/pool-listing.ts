@@ -16,6 +16,8 @@ export interface ListedAgent {
   readonly isDraining?: boolean;
   /** Its release relays heartbeats, and receives relayed ones. */
   readonly canRelay?: boolean;
+  /** Its release honours `CLAIM_HEADER`. */
+  readonly supportsClaims?: boolean;
 }
 
 export interface PoolListing {
@@ -81,8 +83,12 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
     if (typeof status !== 'string' || typeof httpAddress !== 'string') return [];
     const address = URL.parse(String(isSecure ? httpsAddress : httpAddress));
     const url = address?.protocol === (isSecure ? 'https:' : 'http:') ? address.origin : '';
-    const canRelay = !/^$|^0\.[1-3]\./.test(String(entry.version ?? ''));
-    const traits = { ...(entry.isDraining === true && { isDraining: true }), ...(canRelay && { canRelay }) };
+    const version = String(entry.version ?? '');
+    const traits = {
+      ...(entry.isDraining === true && { isDraining: true }),
+      ...(!/^$|^0\.[1-3]\./.test(version) && { canRelay: true }),
+      ...(!/^$|^0\.[1-4]\./.test(version) && { supportsClaims: true }),
+    };
     return [{ name: node, role, url, isAlive: status === 'alive', isLeader: isLeader === true, ...traits }];
   });
   const hasLeader = agents.some(({ isLeader, isAlive }) => isLeader && isAlive);

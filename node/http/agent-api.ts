@@ -78,6 +78,8 @@ export interface AgentApi {
       readonly isFloating: boolean;
       /** Leaves an existing floating service on its agent. */
       readonly isRelayed?: boolean;
+      /** Rejects with `CLAIM_REFUSED` if another agent may have the ID. */
+      readonly isClaim?: boolean;
       readonly gateway?: string;
       readonly cas?: number | undefined;
       /** An existing service keeps its token. */

@@ -27,6 +27,7 @@ import {
   FloatingMove,
   FloatingPlace,
   FloatingRegistration,
+  FloatingResults,
   Holders,
   HostBoundService,
   LinkFinding,
@@ -415,6 +416,8 @@ export const floatingList = readEndpoint('Floating.List', {}, listOf(FloatingPla
 /** Returns the service with its current placement. */
 export const floatingRegister = writeEndpoint('Floating.Register', FloatingRegistration, PlacedService);
 export const floatingChecks = writeEndpoint('Floating.Checks', FloatingCheckChange, PlacedService);
+/** Whether each result was applied. */
+export const floatingResults = writeEndpoint('Floating.Results', FloatingResults, listOf(bool()), 5);
 /** Used by the leader. Returns the IDs of the moved services. */
 export const floatingAssign = writeEndpoint(
   'Floating.Assign',

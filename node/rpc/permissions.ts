@@ -441,6 +441,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   floatingList: OPERATOR_READ,
   floatingRegister: { needs: floatingRegistrationPermissions },
   floatingChecks: { needs: floatingCheckChangePermissions },
+  floatingResults: { needs: ({ node }, facts) => [writing('node', facts.nodeName(node) ?? node)] },
   floatingAssign: OPERATOR_WRITE,
   floatingExchange: { needs: ({ node }) => [writing('node', node)] },
   floatingHeartbeat: { needs: floatingHeartbeatPermissions },

@@ -196,12 +196,14 @@ export function placedOn(tables: Tables, node: string): QueryResult<FloatingPlac
 
 /** After a restore, every placement counts as changed, because its generation may belong to another history. */
 export function placementChanges(tables: Tables, node: string, since: number): QueryResult<PlacementChanges> {
-  const records = floatingOn(tables, nameKey(node));
   const knownIndex = since < restoredIndex(tables) ? 0 : since;
-  const changed = records.filter(({ generation }) => generation > knownIndex).map(placeOf);
-  const generationSum = records.reduce((sum, { generation }) => sum + generation, 0);
-  const value = { changed, count: records.length, generationSum };
-  return resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * changed.length);
+  const value: PlacementChanges = { changed: [], count: 0, generationSum: 0 };
+  tables.floatingByNode.scan(keysUnder(nameKey(node)), (record) => {
+    value.count++;
+    value.generationSum += record.generation;
+    if (record.generation > knownIndex) value.changed.push(placeOf(record));
+  });
+  return resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * value.changed.length);
 }
 
 /**

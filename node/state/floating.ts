@@ -10,10 +10,11 @@ import {
   type FloatingMove,
   type FloatingPart,
   type FloatingRegistration,
+  type FloatingResults,
   NOT_PLACED,
   type PlacedService,
 } from '../../shared/model/floating.ts';
-import { runToCompletion } from '../lib/steps.ts';
+import { runToCompletion, type Steps } from '../lib/steps.ts';
 import { compoundKey, nameKey } from './byte-text.ts';
 import { ensureService, quoted, registerNode, removeEntry } from './catalog-writes.ts';
 import type { Change } from './change.ts';
@@ -65,7 +66,8 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
     parts: before === undefined ? parts : mergedParts(tables, before, parts, registration),
   };
   place(change, record, before);
-  return placedService(tables, record);
+  if (before !== undefined || !registration.isClaim) return placedService(tables, record);
+  return { id, node, generation: index, since: index, parts: [] };
 }
 
 /**
@@ -87,6 +89,32 @@ export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange
   const record: FloatingRecord = { ...before, generation: index, parts };
   place(change, record, before);
   return placedService(tables, record);
+}
+
+/** Sets the status and output of placed checks, and restores their other fields. @returns whether each was applied */
+export function* storeResults(change: Change, { node, results }: FloatingResults): Steps<boolean[]> {
+  const { tables } = change;
+  const nodeKey = nameKey(node);
+  const applied: boolean[] = [];
+  for (const { serviceId, generation, checkId, status, output } of results) {
+    const record = placedHere(tables, nodeKey, serviceId);
+    const part = record?.parts.find(({ service }) => service.ID === serviceId);
+    const check = part?.checks.find((each) => each.check.CheckID === checkId)?.check;
+    const isApplicable =
+      check !== undefined &&
+      record?.generation === generation &&
+      tables.instances.get(compoundKey(nodeKey, nameKey(serviceId))) !== undefined;
+    applied.push(isApplicable);
+    if (isApplicable)
+      yield* ensureCheck(change, {
+        ...check,
+        Node: node,
+        ServiceID: serviceId,
+        Status: status,
+        Output: output,
+      });
+  }
+  return applied;
 }
 
 /**

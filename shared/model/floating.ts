@@ -53,6 +53,7 @@ export const PlacementChanges = struct("The changes to a node's placements, with
   generationSum: int('The sum of their generations.'),
 });
 export type PlacementChanges = Static<typeof PlacementChanges>;
+export type PlacementTotals = Omit<PlacementChanges, 'changed'>;
 
 export const HostBoundService = struct('A floating service that depends on the machine it is assigned to.', {
   ID: text('Service ID.'),
@@ -90,6 +91,9 @@ export const FloatingRegistration = struct('', {
     ),
   ),
   stays: optional(bool('Leaves an existing service on its node, unless that node has failed.', { level: 4 })),
+  isClaim: optional(
+    bool('Refused if another node has the ID. For a new service, the result omits the parts.', { level: 5 }),
+  ),
 });
 export type FloatingRegistration = Static<typeof FloatingRegistration>;
 
@@ -103,6 +107,21 @@ export const FloatingCheckChange = struct(
   },
 );
 export type FloatingCheckChange = Static<typeof FloatingCheckChange>;
+
+export const FloatingResult = struct("A check's new status and output.", {
+  serviceId: text(),
+  generation: int('The result is skipped unless the placement has this generation.'),
+  checkId: text(),
+  status: text(),
+  output: text(),
+});
+export type FloatingResult = Static<typeof FloatingResult>;
+
+export const FloatingResults = struct('Check results of the services that are assigned to one node.', {
+  node: text(),
+  results: listOf(FloatingResult),
+});
+export type FloatingResults = Static<typeof FloatingResults>;
 
 export const FloatingMove = struct('', {
   id: text(),
@@ -137,6 +156,13 @@ export const CRASH_DETECTION_META = 'proconsul-crash-detection';
 
 /** The error prefix returned to an agent whose placement was deleted, moved or superseded. */
 export const NOT_PLACED = 'floating service is not placed so';
+
+/** Set by a gateway that has not looked up the service's owner. The agent responds with `CLAIM_REFUSED` if another agent may own it. */
+export const CLAIM_HEADER = 'x-proconsul-claim';
+export const CLAIM_REFUSED = { status: 412, text: 'another agent may have this service ID' } as const;
+
+/** Refuses a registration before it is logged. Agents retry on the words `is reserved by node`. */
+export const NODE_RESERVED = "the agent's name or ID is reserved by node entries in the catalog";
 
 /** The error returned to an agent that the leader still considers failed. */
 export const AGENT_NOT_ALIVE = 'the agent is not known to be alive, so it cannot carry floating services';

@@ -26,5 +26,10 @@ test('an agent follows many placements on a secured 0.4.0 server', async () => {
     await cluster.call(cluster.servers[0], 'catalog/deregister', { Node: 'new', ServiceID: `s${n}` });
     await eventually(async () => (await count()) === total - n, 'the agent to drop the service');
   }
+  // These servers take neither a claim nor a batch of results.
+  await cluster.call(cluster.firstGateway, 'agent/service/register', { Name: 'db', Check: { TTL: '1h' } });
+  await cluster.call(agent, 'agent/check/pass/service:db', {});
+  const passing = () => cluster.call<unknown[]>(agent, 'health/service/db?passing');
+  await eventually(async () => (await passing()).length === 1, 'the result to reach the catalog');
   expect(agent.process.output()).not.toMatch(/floating services.*Upgrade required/);
 });

@@ -17,20 +17,20 @@ const BACKOFF: Backoff = { initialMs: 100, maxMs: 800, jitter: [0.5, 1.5] };
  * Retries if the attempt was definitely not applied, or if the request is idempotent or has an idempotency
  * key.
  *
- * @param attempt receives whether an earlier attempt may have been applied
+ * @param attempt receives whether an earlier attempt may have been applied, and whether this is the first
  * @returns at the deadline, the outcome of such an attempt if there was one, because a later "nothing was
  * changed" would be false
  */
 export async function retryOperation(
   { clock, random, retryDeadlineMs }: OperationRetryOptions,
   request: PoolRequest,
-  attempt: (mayBeReplay: boolean) => Promise<UpstreamResponse>,
+  attempt: (mayBeReplay: boolean, isFirst: boolean) => Promise<UpstreamResponse>,
 ): Promise<UpstreamResponse> {
   const deadlineMs = clock.monotonicMs() + retryDeadlineMs;
   const hasKey = request.requestId !== undefined;
   let uncertain: Promise<UpstreamResponse> | undefined;
   for (let retries = 0; ; retries++) {
-    const outcome = attempt(uncertain !== undefined);
+    const outcome = attempt(uncertain !== undefined, retries === 0);
     try {
       const response = await outcome;
       if (request.kind.isRead || !(await isLeadershipLost(response))) return response;

@@ -5,6 +5,7 @@
 
 import type { Random } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { byRendezvous } from '../../../shared/rendezvous.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
@@ -47,6 +48,8 @@ export const NODE_HEADER = 'x-proconsul-node';
 export const FLOATING = ['X-Proconsul-Floating', '1'];
 
 const withFloating = derivedHeaders((headers) => [...headers, ...FLOATING]);
+
+const withClaim = derivedHeaders((headers) => [...headers, CLAIM_HEADER, '1']);
 
 const LEAVE_REFUSED =
   'This gateway represents all agents and cannot determine which one should leave. Call the agent directly, or name it in the header X-Proconsul-Node.';
@@ -111,11 +114,32 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
   };
 
   /**
+   * Registers a service that is probably new, without looking up its owner. The idempotency key makes it safe
+   * to give up on an unresponsive agent.
+   *
+   * @returns undefined if nothing was changed and the owner has to be looked up
+   */
+  const claim = async (id: string, request: PoolRequest): Promise<UpstreamResponse | undefined> => {
+    const mayBeNew = owners.get('service', id) === undefined && request.requestId !== undefined;
+    const node = mayBeNew && !options.poller.isDegraded() ? usable(chooseOwner(id)) : undefined;
+    if (!node?.supportsClaims) return undefined;
+    const response = await unlessSilent(
+      node,
+      sendTo(node, { ...request, headers: withClaim(request.headers) }),
+    );
+    if (response.status === 200) owners.set('service', id, node, true);
+    // The owner may allow what this agent denies.
+    return response.status === CLAIM_REFUSED.status || response.status === 403 ? undefined : response;
+  };
+
+  /**
    * Registers with the current owner or a newly chosen agent, and fails over if the request is not delivered.
    * Entries with the same ID on dead agents are removed, because IDs are unique within the virtual agent.
    */
   const register = (kind: OwnedKind, id: string, request: PoolRequest): Promise<UpstreamResponse> =>
-    retryOperation(options, request, async (mayBeReplay) => {
+    retryOperation(options, request, async (mayBeReplay, isFirst) => {
+      const claimed = kind === 'service' && isFirst ? await claim(id, request) : undefined;
+      if (claimed !== undefined) return claimed;
       const known = usable(owners.get(kind, id)?.node);
       const found = await find({ kind, id, caller: request, known, needsLeader: true });
       const { agents, abandoned } = found;

@@ -4,6 +4,7 @@ import type { Clock, Env } from '../../../shared/env.ts';
 import { permissionDenied } from '../../../shared/errors.ts';
 import type { FloatingFence, Node, RegisterRequest, Service } from '../../../shared/model/catalog.ts';
 import type { CheckReport, CheckReportOutcome } from '../../../shared/model/check-report.ts';
+import type { FloatingResult } from '../../../shared/model/floating.ts';
 import type { Backend, CallOptions } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
@@ -11,6 +12,7 @@ import {
   catalogNodeServices,
   catalogRegister,
   catalogReportChecks,
+  floatingResults,
   healthNodeChecks,
 } from '../../rpc/endpoints.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from '../local/local-state.ts';
@@ -25,6 +27,7 @@ import {
   registerRequest,
   withAnyToken,
 } from './messages.ts';
+import { ResultBatches } from './result-batches.ts';
 import { isSameNode } from './same.ts';
 
 export interface CatalogRequestOptions {
@@ -59,6 +62,7 @@ export class CatalogRequests {
   /** IDs of local services that the last inventory showed under another name, as after a restore. */
   #misnamed = new Set<string>();
   readonly #reports: CheckReports;
+  readonly #results: ResultBatches;
 
   /** @param onUnsupported called when a check's result is held back by servers that are too old to take a report */
   constructor(options: CatalogRequestOptions, onUnsupported: () => void) {
@@ -69,6 +73,11 @@ export class CatalogRequests {
       send: (report) => this.#sendReport(report),
       onUnsupported,
     });
+    this.#results = new ResultBatches(options.env.clock, (results) =>
+      this.#call(this.#ownToken(), (call) =>
+        options.backend.write(floatingResults, { node: options.node().nodeName, results }, call),
+      ),
+    );
   }
 
   /** @throws ConsulError */
@@ -111,6 +120,8 @@ export class CatalogRequests {
    */
   async send(operation: Operation, withNode: boolean): Promise<void> {
     if (operation.kind === 'update-node') return this.#send(operation, withNode);
+    const result = withNode ? undefined : this.#floatingResult(operation);
+    if (result !== undefined && (await this.#results.add(result))) return;
     const reports = this.#reports;
     const { service } = operation;
     if (operation.kind === 'deregister-check') await this.#requireDispensable(service, operation.check);
@@ -128,6 +139,22 @@ export class CatalogRequests {
   /** Sends an empty report. @throws ConsulError `Upgrade required` while the servers take none */
   async probeReports(): Promise<void> {
     await this.#sendReport(checkReport(this.#options.node().nodeName, undefined, []));
+  }
+
+  /** A floating check is defined by its placement, so its update needs nothing but the result. */
+  #floatingResult(operation: Operation): FloatingResult | undefined {
+    if (operation.kind !== 'register-check') return undefined;
+    const { state } = this.#options;
+    const { check: checkId, service: serviceId } = operation;
+    const [check, placement] = [state.checks().get(checkId), state.service(serviceId)?.floating];
+    if (check?.ServiceID !== serviceId || placement === undefined) return undefined;
+    return {
+      serviceId,
+      generation: placement.generation,
+      checkId,
+      status: check.Status,
+      output: check.Output,
+    };
   }
 
   /** @throws ConsulError 403 if removing the check would leave its instance without the results that it stands in for */

@@ -20,7 +20,7 @@ export class PlacementCache {
     return index < this.#newest;
   }
 
-  /** Records the complete list of placements at `index`. */
+  /** Records the placements at `index`. Those that the agent already holds may be omitted. */
   list(places: readonly FloatingPlace[], index: number): void {
     this.#listIndex = index;
     this.#newest = index;

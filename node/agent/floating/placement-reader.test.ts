@@ -15,6 +15,7 @@ import { MAX_AGE_MS, MIN_PLACEMENTS, PlacementReader } from './placement-reader.
 
 let harness: Harness;
 let reader: PlacementReader;
+let held: Map<string, { id: string; generation: number }>;
 let transfers: string[];
 let isOld: boolean;
 let clock: Harness['env']['clock'];
@@ -33,12 +34,18 @@ function register(id: string, node = 'n1', on = harness) {
 
 const deregister = (id: string) => harness.write(floatingDeregister, { id, generation: 0, release: false });
 
-/** Compares the reader's list with the servers'. @returns what it transferred */
+/** Applies listings until one is accepted, and compares the result with the servers' list. @returns what was transferred */
 async function read() {
   transfers = [];
-  const { value } = await reader.read('n1', { datacenter: '', token: '' });
+  const list = async () => {
+    const { value, meta } = await reader.read('n1', { datacenter: '', token: '' });
+    return reader.accept(value, meta.index) ? value : undefined;
+  };
+  const { places, totals } = (await list()) ?? (await list());
+  if (totals === undefined) held.clear();
+  for (const place of places) held.set(place.id, place);
   const sorted = (places) => places.map((place) => JSON.stringify(place)).sort();
-  expect(sorted(value)).toEqual(sorted(harness.value(floatingOnNode, { node: 'n1' })));
+  expect(sorted([...held.values()])).toEqual(sorted(harness.value(floatingOnNode, { node: 'n1' })));
   return transfers.join();
 }
 
@@ -58,7 +65,16 @@ beforeEach(async () => {
       return reply;
     },
   };
-  reader = new PlacementReader(backend, clock);
+  held = new Map();
+  reader = new PlacementReader(backend, clock, {
+    placement: (id) => held.get(id),
+    get placementTotals() {
+      return {
+        count: held.size,
+        generationSum: held.values().reduce((sum, each) => sum + each.generation, 0),
+      };
+    },
+  });
   expect(await read()).toBe('all');
 });
 
@@ -78,6 +94,14 @@ test('notices a removal, also beside an addition', async () => {
   register('s2', 'n2');
   register('new');
   expect(await read()).toBe('1 changes,all');
+});
+
+test('notices a change that the agent has not applied, but needs no list after its own removal', async () => {
+  deregister('s1');
+  held.delete('s1');
+  expect(await read()).toBe('0 changes');
+  held.delete('s2');
+  expect(await read()).toBe('0 changes,all');
 });
 
 test('notices a server that has not applied the last change', async () => {
@@ -100,6 +124,16 @@ test('reads a short or old list in full', async () => {
   expect([await read(), await read()]).toEqual(['all', '0 changes']);
   harness = cluster('s', MIN_PLACEMENTS - 1);
   await read();
+  expect(await read()).toBe('all');
+});
+
+test('repeats a listing that the agent has discarded', async () => {
+  const discard = () => reader.read('n1', { datacenter: '', token: '' });
+  register('new');
+  await discard();
+  expect(await read()).toBe('1 changes');
+  clock.advance(MAX_AGE_MS);
+  await discard();
   expect(await read()).toBe('all');
 });
 

@@ -1,62 +1,86 @@
-/** Reads the complete list of an agent's placements. Of a long list, only the changes are transferred. */
+/** Reads an agent's placements. Of a long list, only the changes are transferred and compared. */
 
 import type { Clock } from '../../../shared/env.ts';
-import type { FloatingPlace } from '../../../shared/model/floating.ts';
+import type { FloatingPlace, PlacementTotals } from '../../../shared/model/floating.ts';
 import type { Backend, ReadOptions, ReadReply } from '../../rpc/backend.ts';
-import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import { floatingChanges, floatingOnNode } from '../../rpc/endpoints.ts';
+import { OptionalCall } from '../../rpc/optional-call.ts';
+import type { LocalState } from '../local/local-state.ts';
 
-type Listing = ReadReply<readonly FloatingPlace[]>;
+export interface Listing {
+  readonly places: readonly FloatingPlace[];
+  /** Set if `places` holds only the changes since the last accepted listing. */
+  readonly totals?: PlacementTotals;
+}
+
+type HeldPlacements = Pick<LocalState, 'placement' | 'placementTotals'>;
 
 /** A shorter list is cheap to read in full. */
 export const MIN_PLACEMENTS = 64;
-/** The time between complete transfers, and between attempts with servers before 0.5.0. */
+/** The time between complete comparisons. */
 export const MAX_AGE_MS = 60_000;
 
-/** Invariant: `#last` is a complete list at its index. Concurrent reads may replace it in any order. */
 export class PlacementReader {
   readonly #backend: Backend;
   readonly #clock: Clock;
-  #last: Listing | undefined;
-  #completeMs = 0;
-  #unsupportedMs = Number.NEGATIVE_INFINITY;
+  readonly #held: HeldPlacements;
+  readonly #changes: OptionalCall;
+  #since = 0;
+  #completeMs = Number.NEGATIVE_INFINITY;
 
-  constructor(backend: Backend, clock: Clock) {
+  constructor(backend: Backend, clock: Clock, held: HeldPlacements) {
     this.#backend = backend;
     this.#clock = clock;
+    this.#held = held;
+    this.#changes = new OptionalCall(clock);
   }
 
   /** @throws ConsulError */
-  async read(node: string, options: ReadOptions): Promise<Listing> {
-    const [last, nowMs] = [this.#last, this.#clock.monotonicMs()];
-    const mayMerge = nowMs - this.#completeMs < MAX_AGE_MS && nowMs - this.#unsupportedMs >= MAX_AGE_MS;
-    const listing =
-      mayMerge && last !== undefined
-        ? await this.#readChanges(node, options, last)
-        : await this.#readAll(node, options);
-    this.#last = listing.value.length < MIN_PLACEMENTS ? undefined : listing;
-    return listing;
+  async read(node: string, options: ReadOptions): Promise<ReadReply<Listing>> {
+    const isRecent = this.#clock.monotonicMs() - this.#completeMs < MAX_AGE_MS;
+    const isLong = this.#held.placementTotals.count >= MIN_PLACEMENTS;
+    const changes = isRecent && isLong ? await this.#readChanges(node, options) : undefined;
+    if (changes !== undefined) return changes;
+    const reply = await this.#backend.read(floatingOnNode, { node }, options);
+    return { ...reply, value: { places: reply.value } };
   }
 
-  async #readAll(node: string, options: ReadOptions): Promise<Listing> {
-    const listing = await this.#backend.read(floatingOnNode, { node }, options);
-    this.#completeMs = this.#clock.monotonicMs();
-    return listing;
+  /**
+   * Call before applying a listing. Later changes are read from its index.
+   *
+   * @returns false if the agent's placements would still differ from the servers'. The next read is then complete.
+   */
+  accept({ places, totals }: Listing, index: number): boolean {
+    if (totals === undefined) this.#completeMs = this.#clock.monotonicMs();
+    else if (!this.#addsUp(places, totals)) {
+      this.invalidate();
+      return false;
+    }
+    this.#since = index;
+    return true;
   }
 
-  async #readChanges(node: string, options: ReadOptions, last: Listing): Promise<Listing> {
-    const since = last.meta.index;
-    const reply = await this.#backend.read(floatingChanges, { node, since }, options).catch((error) => {
-      if (!isUpgradeRequired(error)) throw error;
-      this.#unsupportedMs = this.#clock.monotonicMs();
+  /** Makes the next read complete. */
+  invalidate(): void {
+    this.#completeMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Changes omit removals, which cause a count mismatch. The sum reveals a lagging server or a restored state. */
+  #addsUp(changed: readonly FloatingPlace[], totals: PlacementTotals): boolean {
+    let { count, generationSum } = this.#held.placementTotals;
+    for (const { id, generation } of changed) {
+      const held = this.#held.placement(id);
+      if (held === undefined) count++;
+      generationSum += generation - (held?.generation ?? 0);
+    }
+    return count === totals.count && generationSum === totals.generationSum;
+  }
+
+  #readChanges(node: string, options: ReadOptions): Promise<ReadReply<Listing> | undefined> {
+    return this.#changes.attempt(async () => {
+      const reply = await this.#backend.read(floatingChanges, { node, since: this.#since }, options);
+      const { changed: places, ...totals } = reply.value;
+      return { ...reply, value: { places, totals } };
     });
-    if (reply === undefined) return this.#readAll(node, options);
-    const { changed, count, generationSum } = reply.value;
-    const ids = new Set(changed.map(({ id }) => id));
-    const value = [...last.value.filter(({ id }) => !ids.has(id)), ...changed];
-    // Changes omit removals, which leave a surplus. The sum reveals a server that lags, or has another history.
-    const isComplete =
-      value.length === count && value.reduce((sum, { generation }) => sum + generation, 0) === generationSum;
-    return isComplete ? { ...reply, value } : this.#readAll(node, { ...options, minIndex: 0, waitMs: 0 });
   }
 }

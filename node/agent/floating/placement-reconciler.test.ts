@@ -6,7 +6,8 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { toConsulError } from '../../../shared/errors.ts';
+import { sleep } from '../../../shared/env.ts';
+import { permissionDenied, toConsulError } from '../../../shared/errors.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
 import type { SimulatedEnv } from '../../../shared/testing/simulated-env.ts';
@@ -20,8 +21,10 @@ import {
   floatingList,
   floatingOnNode,
   floatingRegister,
+  floatingResults,
   healthServiceNodes,
 } from '../../rpc/endpoints.ts';
+import { REFUSAL_MAX_AGE_MS } from '../../rpc/optional-call.ts';
 import { Harness, readHandler } from '../../server/testing/harness.ts';
 import { check, healthArgs, registration, service } from '../../server/testing/samples.ts';
 import { createLocalAgent } from '../local/local-agent.ts';
@@ -48,7 +51,7 @@ const backend: Backend = {
   readLocal: () => undefined,
   async write<Args, Result>(endpoint: WriteEndpoint<Args, Result>, args: Args) {
     // The leader's coordination is tested in test/sim/reachability.
-    if (endpoint.level >= 4) throw upgradeRequired(endpoint.name, 4, []);
+    if (endpoint.level >= 4 && endpoint !== floatingResults) throw upgradeRequired(endpoint.name, 4, []);
     return harness.write(endpoint, args);
   },
 };
@@ -149,6 +152,32 @@ describe('registering', () => {
     expect(read.mock.calls.filter(([{ name }]) => name === floatingOnNode.name).length).toBeLessThan(15);
   });
 
+  it('commits results together, and singly while the servers refuse batches', async () => {
+    const ids = ['a', 'b', 'c', 'd'];
+    for (const ID of ids)
+      await n1.registerService(CALLER, web({ ID, Checks: [ttl({ CheckID: ID })] }), FLOATING);
+    await settle();
+    const commit = backend.write;
+    const write = vi.spyOn(backend, 'write');
+    onTestFinished(() => write.mockRestore());
+    write.mockImplementation((...call) => sleep(env.clock, 50).then(() => commit(...call)));
+    const sent = async (status: 'passing' | 'warning') => {
+      write.mockClear();
+      for (const id of ids) {
+        void n1.updateTtl(CALLER, id, status, '');
+        await env.clock.advanceAsync(1);
+      }
+      await settle();
+      expect(catalog()).toEqual(ids.map((id) => `n1 ${id}=${status}`));
+      return write.mock.calls.map(([{ name }, args]) => args.results?.length ?? name);
+    };
+    expect(await sent('passing')).toEqual([1, 3]);
+    write.mockRejectedValueOnce(permissionDenied());
+    expect(await sent('warning')).toEqual([1, ...ids.map(() => 'Catalog.Register')]);
+    await env.clock.advanceAsync(REFUSAL_MAX_AGE_MS - 100);
+    expect(await sent('passing')).toEqual([1, 3]);
+  });
+
   it('writes nothing to the disk, heartbeats included', async () => {
     await n1.registerService(CALLER, web(), FLOATING);
     await n1.updateTtl(CALLER, 'alive', 'passing', 'well');
@@ -168,6 +197,13 @@ describe('registering', () => {
     await n1.registerService(CALLER, web(), { ...FLOATING, replaceExistingChecks: true });
     await settle();
     expect([catalog(), statuses(n1)]).toEqual([['n1 alive=passing'], ['alive=passing']]);
+  });
+
+  it('refuses a claim that only another agent could accept', async () => {
+    const script = web({ Checks: [{ CheckID: 'run', Name: 'run', ScriptArgs: ['true'], Interval: 1e9 }] });
+    expect(await failure(n1.registerService(CALLER, script, FLOATING))).toMatch(/Scripts are disabled/);
+    const claim = n1.registerService(CALLER, script, { ...FLOATING, isClaim: true });
+    expect(await failure(claim)).toMatch(/another agent may have/);
   });
 
   it('keeps an existing local service local', async () => {

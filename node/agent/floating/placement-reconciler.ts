@@ -1,13 +1,22 @@
 /** Reconciles the agent with the floating services placed on it, and commits API changes to them. */
 
 import { type Env, sleep } from '../../../shared/env.ts';
-import { ConsulError, SERVICE_MODIFIED, serviceModified, toConsulError } from '../../../shared/errors.ts';
+import {
+  ConsulError,
+  refused,
+  SERVICE_MODIFIED,
+  serviceModified,
+  toConsulError,
+} from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import {
   AGENT_NOT_ALIVE,
+  CLAIM_REFUSED,
   type FloatingCheckChange,
   type FloatingPart,
   type FloatingPlace,
+  type FloatingRegistration,
+  NODE_RESERVED,
   type PlacedService,
 } from '../../../shared/model/floating.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
@@ -20,6 +29,7 @@ import {
   floatingGet,
   floatingRegister,
 } from '../../rpc/endpoints.ts';
+import { OptionalCall } from '../../rpc/optional-call.ts';
 import {
   isDenied,
   isNameReserved,
@@ -31,7 +41,7 @@ import type { LocalState, ServiceRecord } from '../local/local-state.ts';
 import { maintenanceCheck } from '../local/maintenance.ts';
 import { applyPlacement, type PlacementOptions, removePlacement } from './apply-placement.ts';
 import { PlacementCache } from './placement-cache.ts';
-import { PlacementReader } from './placement-reader.ts';
+import { type Listing, PlacementReader } from './placement-reader.ts';
 
 export interface PlacementReconcilerOptions extends PlacementOptions {
   readonly env: Env;
@@ -45,9 +55,13 @@ export interface PlacementReconcilerOptions extends PlacementOptions {
 
 type Credentials = Pick<AgentCaller, 'token' | 'requestId'>;
 
+interface RegistrationConditions extends Pick<FloatingRegistration, 'stays' | 'isClaim'> {
+  /** The expected generation. */
+  readonly cas?: number | undefined;
+}
+
 /** Blocking query timeout, kept short so that a hung server does not delay updates for long. */
 const WAIT_MS = 15_000;
-/** Debounces bursts, because every response is compared with all placements on this agent. */
 const DEBOUNCE_MS = 100;
 /** After this many of the agent's own writes between two lists, the next one would mostly repeat its writes. */
 const BURST_WRITES = 8;
@@ -66,6 +80,7 @@ export class PlacementReconciler {
   readonly #controller = new AbortController();
   readonly #placements = new PlacementCache();
   readonly #reader: PlacementReader;
+  readonly #claims: OptionalCall;
   /** The number of writes that this agent has committed. */
   #writes = 0;
   #isRefreshing = false;
@@ -75,7 +90,8 @@ export class PlacementReconciler {
 
   constructor(options: PlacementReconcilerOptions) {
     this.#options = options;
-    this.#reader = new PlacementReader(options.backend, options.env.clock);
+    this.#reader = new PlacementReader(options.backend, options.env.clock, options.registry.state);
+    this.#claims = new OptionalCall(options.env.clock);
   }
 
   start(): void {
@@ -119,36 +135,45 @@ export class PlacementReconciler {
     parts: FloatingPart[],
     replaceChecks: boolean,
     caller: Credentials,
-    { cas: generation, stays }: { readonly cas?: number | undefined; readonly stays?: boolean } = {},
+    { cas: generation, stays, isClaim }: RegistrationConditions = {},
   ): Promise<void> {
-    const { backend, env } = this.#options;
+    const { env } = this.#options;
     const node = registerRequest(this.#options.node(), undefined, [], true);
+    const cas = generation !== undefined && { cas: { generation } };
+    const registration = {
+      node,
+      parts,
+      replaceChecks,
+      ...cas,
+      ...(stays && { stays }),
+      ...(isClaim && { isClaim }),
+    };
     let options = this.#callFor(caller);
     const endMs = env.clock.monotonicMs() + REVIVAL_MS;
     for (;;) {
       try {
-        const placed = await backend.write(
-          floatingRegister,
-          {
-            node,
-            parts,
-            replaceChecks,
-            ...(generation !== undefined && { cas: { generation } }),
-            ...(stays && { stays }),
-          },
-          options,
-        );
+        const placed = await this.#commit(registration, options);
         if (!stays || placed.node.toLowerCase() === node.Node.toLowerCase()) this.#placed(placed);
         return;
       } catch (error) {
-        if (toConsulError(error).message.endsWith(SERVICE_MODIFIED)) throw serviceModified();
-        const isReviving = toConsulError(error).message.includes(AGENT_NOT_ALIVE) || isNameReserved(error);
+        const { message } = toConsulError(error);
+        if (message.endsWith(SERVICE_MODIFIED)) throw serviceModified();
+        const isReviving = message.includes(AGENT_NOT_ALIVE) || isNameReserved(error);
         if (!isReviving || env.clock.monotonicMs() >= endMs) throw error;
-        // The servers would only replay the refusal for this key.
-        options = { ...options, requestId: undefined };
+        // The servers would only replay a logged refusal for this key.
+        if (!message.endsWith(NODE_RESERVED)) options = { ...options, requestId: undefined };
         await sleep(env.clock, REVIVAL_PAUSE_MS);
       }
     }
+  }
+
+  async #commit(registration: FloatingRegistration, options: CallOptions): Promise<PlacedService> {
+    const { backend } = this.#options;
+    const write = () => backend.write(floatingRegister, registration, options);
+    if (!registration.isClaim) return write();
+    const placed = await this.#claims.attempt(write);
+    if (placed === undefined) throw refused(CLAIM_REFUSED.text);
+    return placed.parts.length === 0 ? { ...placed, parts: registration.parts } : placed;
   }
 
   /** Changes the checks of a service placed on this agent. Rejects with a ConsulError. */
@@ -261,17 +286,26 @@ export class PlacementReconciler {
     return this.#reader.read(nodeName, call);
   }
 
-  async #reconcile(places: readonly FloatingPlace[], index: number): Promise<void> {
+  async #reconcile(listing: Listing, index: number): Promise<void> {
     if (this.#isStopped()) return;
+    if (!this.#reader.accept(listing, index)) return this.#readFromLeader();
     const { log, registry } = this.#options;
-    this.#placements.list(places, index);
-    const plan = planReconciliation(registry.state, places);
+    this.#placements.list(listing.places, index);
+    const plan = planReconciliation(registry.state, listing);
     for (const id of plan.drop) {
       log.info('floating service is no longer placed on this agent', { service: id });
       removePlacement(registry, id);
     }
-    for (let at = 0; at < plan.fetch.length; at += FETCH_BATCH_SIZE)
-      await this.#fetch(plan.fetch.slice(at, at + FETCH_BATCH_SIZE));
+    try {
+      for (let at = 0; at < plan.fetch.length; at += FETCH_BATCH_SIZE)
+        await this.#fetch(plan.fetch.slice(at, at + FETCH_BATCH_SIZE));
+    } finally {
+      // Later changes omit a missing placement, and the removal of one with its generation would balance the totals.
+      if (
+        plan.fetch.some(({ id, generation }) => (registry.state.placement(id)?.generation ?? 0) < generation)
+      )
+        this.#reader.invalidate();
+    }
   }
 
   async #fetch(places: readonly FloatingPlace[]): Promise<void> {
@@ -347,9 +381,13 @@ interface Plan {
   readonly drop: readonly string[];
 }
 
-/** @param places all placements on this agent, newer than those in `state` */
-function planReconciliation(state: Pick<LocalState, 'placements'>, places: readonly FloatingPlace[]): Plan {
-  const current = new Map([...state.placements()].map(({ id, generation }) => [id, generation]));
+/** The listing must be newer than the placements in `state`. */
+function planReconciliation(
+  state: Pick<LocalState, 'placement' | 'placements'>,
+  { places, totals }: Listing,
+): Plan {
+  const held = totals ? places.flatMap(({ id }) => state.placement(id) ?? []) : [...state.placements()];
+  const current = new Map(held.map(({ id, generation }) => [id, generation]));
   const wanted = new Map(places.map(({ id, generation }) => [id, generation]));
   return {
     fetch: places.filter(({ id, generation }) => current.get(id) !== generation),

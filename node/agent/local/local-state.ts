@@ -5,6 +5,7 @@
 import { type ConsulError, notFound } from '../../../shared/errors.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition, DefinitionSource } from '../../../shared/model/definitions.ts';
+import type { PlacementTotals } from '../../../shared/model/floating.ts';
 import { isInterrupted } from '../../../shared/output-summary.ts';
 import { isSameService } from '../anti-entropy/same.ts';
 import { NOT_CURRENT } from '../checks/output-buffer.ts';
@@ -92,6 +93,7 @@ export class LocalState {
   readonly #checkIds = new Map<string, Set<string>>();
   /** Local service IDs by floating service ID. */
   readonly #placed = new Map<string, Set<string>>();
+  #generationSum = 0;
   readonly #serviceSpellings = new Spellings();
   readonly #checkSpellings = new Spellings();
   readonly #listeners = new Set<(change: LocalChange) => void>();
@@ -115,6 +117,16 @@ export class LocalState {
 
   get hasPlacements(): boolean {
     return this.#placed.size > 0;
+  }
+
+  /** Equal to the servers' totals while this agent has exactly its placements. */
+  get placementTotals(): PlacementTotals {
+    return { count: this.#placed.size, generationSum: this.#generationSum };
+  }
+
+  placement(floatingId: string): LocalPlacement | undefined {
+    const floating = this.#serviceRecords.get(floatingId)?.floating;
+    return floating?.id === floatingId ? floating : undefined;
   }
 
   /** The placements of the floating services on this agent. */
@@ -196,7 +208,7 @@ export class LocalState {
     this.#services.set(id, record.service);
     this.#serviceRecords.set(id, record);
     this.#serviceSpellings.add(id);
-    if (record.floating !== undefined) this.#linkPlaced(id, record.floating.id);
+    if (record.floating !== undefined) this.#linkPlaced(id, record.floating);
     this.#emit({ kind: 'service-set', id, isKnown });
     for (const checkId of this.checkIdsOf(id)) this.#renameService(checkId, record.service, isKnown);
     if (before === undefined || !isSameService(before, record.service)) this.#wakeServiceWatchers(id);
@@ -301,14 +313,16 @@ export class LocalState {
     if (ids?.size === 0) this.#checkIds.delete(serviceId);
   }
 
-  #linkPlaced(serviceId: string, floatingId: string): void {
-    const ids = this.#placed.get(floatingId) ?? new Set();
-    this.#placed.set(floatingId, ids.add(serviceId));
+  #linkPlaced(serviceId: string, { id, generation }: LocalPlacement): void {
+    const ids = this.#placed.get(id) ?? new Set();
+    this.#placed.set(id, ids.add(serviceId));
+    if (serviceId === id) this.#generationSum += generation;
   }
 
   #unlinkPlaced(serviceId: string): void {
     const floatingId = this.#serviceRecords.get(serviceId)?.floating?.id;
     if (floatingId === undefined) return;
+    this.#generationSum -= this.placement(serviceId)?.generation ?? 0;
     const ids = this.#placed.get(floatingId);
     ids?.delete(serviceId);
     if (ids?.size === 0) this.#placed.delete(floatingId);

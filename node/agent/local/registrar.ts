@@ -1,6 +1,6 @@
 /** Registers and removes services and checks: the agent's own in its registry, floating ones through the servers. */
 
-import { ConsulError, messageOf } from '../../../shared/errors.ts';
+import { ConsulError, messageOf, refused } from '../../../shared/errors.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import type {
   CheckDefinition,
@@ -8,6 +8,7 @@ import type {
   ServiceDefinition,
 } from '../../../shared/model/definitions.ts';
 import type { FloatingPart } from '../../../shared/model/floating.ts';
+import { CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { AntiEntropy } from '../anti-entropy/driver.ts';
 import { isDenied } from '../anti-entropy/messages.ts';
@@ -78,7 +79,7 @@ export function createRegistrar({
     definition: ServiceDefinition,
     options: RegisterServiceOptions,
   ): Promise<void> {
-    const prepared = prepareService(definition, options.source, registry.prepareContext());
+    const prepared = prepare(definition, options);
     authorizeReplacement(
       caller,
       nodeName,
@@ -101,9 +102,12 @@ export function createRegistrar({
       await reconciler.register(floatingParts(prepared), options.replaceExistingChecks, caller, {
         cas,
         stays: options.isRelayed === true && health.isSupported,
+        isClaim: options.isClaim === true,
       });
       return health.registered(mainId, options.gateway ?? '');
     }
+    // Another agent may have the ID too, and take precedence.
+    if (options.isClaim === true) throw refused(CLAIM_REFUSED.text);
     if (cas !== undefined) requireVersion(ownDefinition(registry.state, nodeName, mainId), cas);
     // A direct registration converts a floating service to a local one.
     if (placement !== undefined) await reconciler.release(placement.id, caller.token);
@@ -134,6 +138,15 @@ export function createRegistrar({
     const sidecarId = sidecarIdOf(mainId);
     if (cas !== undefined && prepared.length === 1 && registry.state.service(sidecarId)?.isSidecar)
       await removeService(sidecarId, caller.token);
+  }
+
+  function prepare(definition: ServiceDefinition, { source, isClaim }: RegisterServiceOptions) {
+    try {
+      return prepareService(definition, source, registry.prepareContext());
+    } catch (error) {
+      // The service's owner may accept what this agent's settings forbid, such as a script check.
+      throw isClaim === true ? refused(CLAIM_REFUSED.text) : error;
+    }
   }
 
   async function deregisterService(

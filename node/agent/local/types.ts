@@ -67,6 +67,8 @@ export interface RegisterServiceOptions {
   readonly isFloating?: boolean | undefined;
   /** A gateway cannot reach the floating service's agent. The service stays there. */
   readonly isRelayed?: boolean | undefined;
+  /** Refused with `CLAIM_REFUSED` unless the service is new, or floating on this agent alone. */
+  readonly isClaim?: boolean | undefined;
   /** The gateway that delivered the registration, and may deliver the first heartbeat. */
   readonly gateway?: string | undefined;
   /** The expected version, or 0 if the service must not exist. Implies `isFloating` and keeps maintenance mode. */

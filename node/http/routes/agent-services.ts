@@ -2,11 +2,12 @@
 
 import { hash } from 'node:crypto';
 import { until } from '../../../shared/env.ts';
-import { badRequest, notFound } from '../../../shared/errors.ts';
+import { badRequest, messageOf, notFound } from '../../../shared/errors.ts';
 import { requireAddressable } from '../../../shared/id-paths.ts';
 import { renderJson } from '../../../shared/json.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { AclFilter } from '../../acl/caller.ts';
 import { compileFilter } from '../../lib/filter/apply.ts';
@@ -14,7 +15,7 @@ import { visibleDefinition } from '../../rpc/visible.ts';
 import { agentService, sortedByKey } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permit, permitWrite } from '../authorize.ts';
 import { boundedWaitMs, durationOr } from '../read-options.ts';
-import { EMPTY_OK, jsonReply, type Reply } from '../reply.ts';
+import { EMPTY_OK, jsonReply, type Reply, textReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import {
   agentOf,
@@ -126,11 +127,17 @@ async function register(request: HttpRequest): Promise<Reply> {
       replaceExistingChecks,
       isFloating,
       ...(unreachableAgentOf(request) !== undefined && { isRelayed: true }),
+      ...(request.header(CLAIM_HEADER) === '1' && { isClaim: true }),
       ...(gatewayOf(request) !== '' && { gateway: gatewayOf(request) }),
       cas,
       ...(cas !== undefined && definition.Token === undefined && { isEdit: true }),
     }),
-  );
+  ).catch((error: unknown) => {
+    // A response instead of an error, which would be logged.
+    if (messageOf(error).endsWith(CLAIM_REFUSED.text))
+      return textReply(CLAIM_REFUSED.status, CLAIM_REFUSED.text);
+    throw error;
+  });
 }
 
 /** @throws ConsulError 400 */

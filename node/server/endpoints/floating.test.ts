@@ -3,6 +3,7 @@ import type { FloatingRegistration } from '../../../shared/model/floating.ts';
 import {
   catalogDeregister,
   catalogHolders,
+  catalogListNodes,
   catalogRegister,
   catalogServiceNodes,
   floatingAssign,
@@ -12,6 +13,7 @@ import {
   floatingList,
   floatingOnNode,
   floatingRegister,
+  floatingResults,
   healthServiceNodes,
 } from '../../rpc/endpoints.ts';
 import { Store } from '../../state/store.ts';
@@ -61,6 +63,87 @@ const report = (node: string, status: string, generation: number) =>
 
 const failNode = (node: string) =>
   harness.write(catalogRegister, registration(node, { Check: check('serfHealth', 'critical') }));
+
+describe('a batch of check results', () => {
+  const result = (generation: number, rest = {}) => ({
+    serviceId: 'web',
+    generation,
+    checkId: 'alive',
+    status: 'passing',
+    output: 'beat',
+    ...rest,
+  });
+
+  it('has the effect of a fenced registration, also on a check that was edited or removed', () => {
+    const edit = { SkipNodeUpdate: true, Check: check('alive', 'warning', { ServiceID: 'web', Notes: 'x' }) };
+    const { generation, parts } = harness.write(floatingRegister, web('n1'));
+    const Check = { ...parts[0].checks[0].check, Node: 'n1', Status: 'passing', Output: 'beat' };
+    const checks = () =>
+      harness
+        .value(healthServiceNodes, healthArgs('web'))[0]
+        .Checks.map((each) => ({ ...each, CreateIndex: 0, ModifyIndex: 0 }));
+    for (const disturb of [
+      () => harness.write(catalogRegister, registration('n1', edit)),
+      () => harness.write(catalogDeregister, deregistration('n1', { CheckID: 'alive' })),
+    ]) {
+      disturb();
+      const Floating = { ServiceID: 'web', Generation: generation };
+      harness.write(catalogRegister, registration('n1', { SkipNodeUpdate: true, Check, Floating }));
+      const expected = checks();
+      disturb();
+      expect(harness.write(floatingResults, { node: 'N1', results: [result(generation)] })).toEqual([true]);
+      expect(checks()).toEqual(expected);
+    }
+  });
+
+  it('skips the results of another generation, node, service or check, and applies the rest', () => {
+    const { generation } = harness.write(floatingRegister, web('n1'));
+    expect(harness.write(floatingResults, { node: 'n2', results: [result(generation)] })).toEqual([false]);
+    const results = [
+      result(generation, { status: 'warning' }),
+      result(generation - 1),
+      result(generation, { serviceId: 'db' }),
+      result(generation, { checkId: 'serfHealth' }),
+    ];
+    expect(harness.write(floatingResults, { node: 'n1', results })).toEqual([true, false, false, false]);
+    expect(shown()).toEqual(['n1:warning']);
+  });
+});
+
+describe("a floating service's registration", () => {
+  const [ID, OTHER] = ['aaaaaaaa-0000-0000-0000-000000000001', 'aaaaaaaa-0000-0000-0000-000000000002'];
+  const nodes = () => harness.value(catalogListNodes, { nodeMeta: {}, filter: '', near: '' });
+  const on = (name: string, id: string) =>
+    web(name, { node: registration(name, { ID: id, Address: '10.9.9.9' }) });
+
+  it.each([
+    ['change', 'db-host', ID, undefined],
+    ['change', 'db-host', '', undefined],
+    ['replace', 'db-host', OTHER, 'is reserved by node'],
+    ['rename', 'new', ID, 'is reserved by node'],
+  ])('cannot %s a node, as %s with ID "%s"', (_, name, id, refusal) => {
+    harness.write(catalogRegister, registration('db-host', { ID }));
+    const before = nodes();
+    const message = harness.refusal(floatingRegister, on(name, id));
+    expect(nodes()).toEqual(before);
+    expect(message).toEqual(refusal && expect.stringContaining(refusal));
+  });
+
+  it('adds an unknown node', () => {
+    harness.write(floatingRegister, on('new', ID));
+    expect(nodes().at(-1)).toMatchObject({ Node: 'new', ID, Address: '10.9.9.9' });
+  });
+
+  it('as a claim omits new parts from its result, and is refused unlogged if another node has the ID', () => {
+    const claim = web('n1', { isClaim: true });
+    expect(harness.write(floatingRegister, claim).parts).toEqual([]);
+    expect(harness.write(floatingRegister, claim).parts).toHaveLength(1);
+    harness.write(catalogRegister, registration('n2', { Service: service('WEB', 'other') }));
+    const { index } = harness;
+    expect(harness.refusal(floatingRegister, claim)).toMatch(/another agent may have/);
+    expect(harness.index).toBe(index);
+  });
+});
 
 describe('a floating service', () => {
   it('is in the catalog with its checks as soon as it is placed', () => {

@@ -1,12 +1,16 @@
 /** `Floating.*`: cluster-scoped services that are assigned to one agent at a time. */
 
 import { badRequest, refused } from '../../../shared/errors.ts';
-import type {
-  FloatingCheck,
-  FloatingCheckChange,
-  FloatingDeregistration,
-  FloatingMove,
-  FloatingRegistration,
+import type { RegisterRequest } from '../../../shared/model/catalog.ts';
+import {
+  CLAIM_REFUSED,
+  type FloatingCheck,
+  type FloatingCheckChange,
+  type FloatingDeregistration,
+  type FloatingMove,
+  type FloatingRegistration,
+  type FloatingResults,
+  NODE_RESERVED,
 } from '../../../shared/model/floating.ts';
 import {
   catalogDefinitions,
@@ -20,13 +24,18 @@ import {
   floatingList,
   floatingOnNode,
   floatingRegister,
+  floatingResults,
 } from '../../rpc/endpoints.ts';
-import { nameKey } from '../../state/byte-text.ts';
+import { keysUnder, nameKey } from '../../state/byte-text.ts';
+import { isBulkCheckChange } from '../../state/catalog-writes.ts';
+import { BULK_THRESHOLD } from '../../state/change.ts';
+import { CRITICAL } from '../../state/checks.ts';
 import {
   assignFloating,
   changeFloatingChecks,
   deregisterFloating,
   registerFloating,
+  storeResults,
 } from '../../state/floating.ts';
 import {
   floatingPlaces,
@@ -57,6 +66,15 @@ const checksChanged = logCommand(
   (change, { wanted }: { wanted: FloatingCheckChange; nowMs: number }) =>
     changeFloatingChecks(change, wanted),
 );
+const resultsReported = logCommand(
+  'floating-results',
+  5,
+  (change, reported: FloatingResults) => storeResults(change, reported),
+  (tables, { node, results }) =>
+    results.some(({ checkId: CheckID, serviceId: ServiceID, status }) =>
+      isBulkCheckChange(tables, nameKey(node), { CheckID, ServiceID }, status === CRITICAL),
+    ),
+);
 const assigned = logCommand(
   'floating-assign',
   2,
@@ -85,7 +103,8 @@ export const floatingHandlers = [
       if (args.node.ID !== '') checkNodeId(args.node.ID);
       if (args.parts.length === 0) throw refused('Must provide service');
       for (const { service } of args.parts) requireSameCase(tables, namedService(service).ID);
-      const node = { ...args.node, Datacenter: args.node.Datacenter || datacenter };
+      if (args.isClaim && isHeldElsewhere(tables, args)) throw refused(CLAIM_REFUSED.text);
+      const node = hostEntry(tables, { ...args.node, Datacenter: args.node.Datacenter || datacenter });
       return registered({ registration: { ...args, node }, nowMs: env.clock.nowMs() });
     }),
   },
@@ -95,6 +114,11 @@ export const floatingHandlers = [
       checksChanged({ wanted, nowMs: env.clock.nowMs() }),
     ),
   },
+  writeByCommand(floatingResults, [resultsReported], (reported) => {
+    if (reported.results.length > BULK_THRESHOLD)
+      throw refused(`at most ${BULK_THRESHOLD} check results fit in one command`);
+    return resultsReported(reported);
+  }),
   writeByCommand(floatingAssign, [assigned], ({ moves }, { env }) => {
     if (moves.length > MAX_MOVES) throw refused(`at most ${MAX_MOVES} floating services move in one command`);
     return assigned({ moves, nowMs: env.clock.nowMs() });
@@ -106,6 +130,26 @@ export const floatingHandlers = [
     ),
   },
 ];
+
+/** Checked before the command is logged, so that a refusal leaves the idempotency key unused. */
+function isHeldElsewhere(tables: Tables, { node, parts }: FloatingRegistration): boolean {
+  const id = nameKey(parts[0]?.service.ID ?? '');
+  return tables.nodesByServiceId.values(keysUnder(id)).some((key) => key !== nameKey(node.Node));
+}
+
+/**
+ * The part of the agent's node entry to log. A service's token may add the node, but not change, replace or rename one.
+ *
+ * @throws ConsulError while another node has the name or the ID; the agent retries until it or the leader has synced the node
+ */
+function hostEntry(tables: Tables, request: RegisterRequest): RegisterRequest {
+  const id = request.ID.toLowerCase();
+  const namesake = tables.nodes.get(nameKey(request.Node))?.node;
+  if (namesake !== undefined && (id === '' || ['', id].includes(namesake.ID.toLowerCase())))
+    return { ...request, ID: namesake.ID, TaggedAddresses: null, NodeMeta: null, SkipNodeUpdate: true };
+  if (namesake !== undefined || tables.nodesById.get(id) !== undefined) throw refused(NODE_RESERVED);
+  return { ...request, SkipNodeUpdate: true };
+}
 
 /** @throws ConsulError 400 because the catalog ignores case, so that `web` would silently replace `Web` */
 function requireSameCase(tables: Tables, id: string): void {

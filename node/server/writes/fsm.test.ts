@@ -34,6 +34,7 @@ import {
   floatingList,
   floatingOnNode,
   floatingRegister,
+  floatingResults,
   healthChecksInState,
   healthNodeChecks,
   healthServiceChecks,
@@ -208,6 +209,17 @@ function step(harness: Harness): void {
     () => harness.refusal(floatingRegister, randomFloating(random)),
     () => harness.refusal(floatingRegister, randomFloating(random)),
     () => harness.write(floatingAssign, { moves: randomMoves(harness) }),
+    () =>
+      harness.write(floatingResults, {
+        node: pick(NODES),
+        results: randomMoves(harness).map(({ id, generation }) => ({
+          serviceId: id,
+          generation,
+          checkId: `f-${id}`,
+          status: pick(['passing', 'critical']),
+          output: pick(['', 'x']),
+        })),
+      }),
     () =>
       harness.refusal(floatingChecks, {
         id: pick(['s1', 's2', 's3']),

@@ -61,7 +61,10 @@ export const REVERTS: readonly Revert[] = [
     name: 'report-with-stored-token',
     caughtBy: /^catalog/,
     skip: 5,
-    edits: [edit(SYNC, 'return [own, ...tokens]', 'return tokens.slice(0, 1)')],
+    edits: [
+      edit(SYNC, 'return [own, ...tokens]', 'return tokens.slice(0, 1)'),
+      edit(SYNC, 'withNode ? undefined : this.#floatingResult(operation)', 'undefined'),
+    ],
   },
   {
     name: 'reap-with-stored-token',

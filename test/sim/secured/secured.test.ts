@@ -1,8 +1,8 @@
 /** Authorization and node identity on a simulated default-deny cluster: generated histories, then specific cases. */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { registerRequest } from '../../../node/agent/anti-entropy/messages.ts';
-import { catalogRegister, floatingGet } from '../../../node/rpc/endpoints.ts';
+import { catalogHolders, catalogRegister, floatingGet } from '../../../node/rpc/endpoints.ts';
 import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
 import { agentToken, type Call, CLIENTS, NODES, SERVERS, SecuredCluster } from './cluster.ts';
 import { checkHistories } from './history.ts';
@@ -48,6 +48,31 @@ function scenario(
 test('generated histories match the model', { tags: ['long'] }, () =>
   checkHistories({ seed: 1, numRuns: 3, endOnFailure: true }),
 );
+
+describe('a gateway that does not know an ID', () => {
+  scenario('registers it without asking who has it', async ({ a, cluster, register }) => {
+    const spies = SERVERS.flatMap((node) =>
+      ['read', 'readJson'].map((name) => vi.spyOn(cluster.agent(node).server, name)),
+    );
+    const lookups = () =>
+      spies.flatMap(({ mock }) => mock.calls).filter(([{ name }]) => name === catalogHolders.name);
+    expect(await register(PAY, a)).toBe(200);
+    expect(lookups()).toHaveLength(0);
+    expect(await register(PAY, a)).toBe(200);
+    expect(lookups()).toHaveLength(1);
+  });
+
+  // One of the two agents is the one that the gateway would choose.
+  for (const via of CLIENTS)
+    for (const [kind, headers] of Object.entries({ 'agent-local': [], floating: FLOATING }))
+      scenario(`updates the ${kind} service on ${via} where it is`, async ({ a, cluster, register }) => {
+        expect(await register(PAY, { ...a, via, headers })).toBe(200);
+        expect(await register({ ...PAY, Port: 81 }, a)).toBe(200);
+        expect(await cluster.ok('GET', 'catalog/service/a-pay')).toMatchObject([
+          { Node: via, ServicePort: 81 },
+        ]);
+      });
+});
 
 describe("another team's service", () => {
   scenario(
