@@ -9,6 +9,7 @@ import { requestOf } from '../../node/rpc/messages.ts';
 import { wholeText } from '../../node/rpc/testing/read-body.ts';
 import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { ANONYMOUS_ACCESSOR } from '../../shared/model/acl.ts';
 import type { Operation } from '../../shared/model/api/operation.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { Dice } from '../fuzz/dice.ts';
@@ -41,6 +42,8 @@ const PUBLIC: Readonly<Record<string, string>> = {
   'dnsResolve dnsQueryGet dnsQueryPost': 'NXDOMAIN',
 };
 const NAMES = Object.keys(PUBLIC).flatMap((names) => names.split(' '));
+/** `ACL.TokenResolve` returns a token to whoever has its secret, and this one's is public. */
+const ANONYMOUS_TOKEN = JSON.stringify({ accessor: ANONYMOUS_ACCESSOR, isLocal: false, grants: [] });
 
 let target: Target;
 const manage = (path: string, method = 'GET', body?: object, port = target.http[0]) =>
@@ -151,7 +154,7 @@ test('over RPC from a cluster member', async () => {
     );
     for (const text of responses) {
       expect(text, name).not.toContain(SECRET);
-      if (!isEmptyResponse(text)) talkative.add(name);
+      if (!isEmptyResponse(text) && text !== ANONYMOUS_TOKEN) talkative.add(name);
     }
   }
   expect([...talkative].filter((name) => !NAMES.includes(name))).toEqual([]);
