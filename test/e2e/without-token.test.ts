@@ -42,7 +42,7 @@ const PUBLIC: Readonly<Record<string, string>> = {
   'dnsResolve dnsQueryGet dnsQueryPost': 'NXDOMAIN',
 };
 const NAMES = Object.keys(PUBLIC).flatMap((names) => names.split(' '));
-/** `ACL.TokenResolve` returns a token to whoever has its secret, and this one's is public. */
+/** `ACL.TokenResolve` authenticates by the token's secret, and the anonymous token's secret is public. */
 const ANONYMOUS_TOKEN = JSON.stringify({ accessor: ANONYMOUS_ACCESSOR, isLocal: false, grants: [] });
 
 let target: Target;

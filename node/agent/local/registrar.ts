@@ -7,8 +7,7 @@ import type {
   DefinitionSource,
   ServiceDefinition,
 } from '../../../shared/model/definitions.ts';
-import type { FloatingPart } from '../../../shared/model/floating.ts';
-import { CLAIM_REFUSED } from '../../../shared/model/floating.ts';
+import { CLAIM_REFUSED, type FloatingPart } from '../../../shared/model/floating.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
 import type { AntiEntropy } from '../anti-entropy/driver.ts';
 import { isDenied } from '../anti-entropy/messages.ts';
@@ -140,7 +139,10 @@ export function createRegistrar({
       await removeService(sidecarId, caller.token);
   }
 
-  function prepare(definition: ServiceDefinition, { source, isClaim }: RegisterServiceOptions) {
+  function prepare(
+    definition: ServiceDefinition,
+    { source, isClaim }: RegisterServiceOptions,
+  ): readonly PreparedService[] {
     try {
       return prepareService(definition, source, registry.prepareContext());
     } catch (error) {
