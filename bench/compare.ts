@@ -1,9 +1,9 @@
 /**
  * Compares the gateway with Consul, both behind nginx and by its fastest route. Each cluster has three durable
  * servers and two client agents, with default-deny ACLs, mutual TLS, gossip encryption, and default timeouts and log
- * level. registry-workload.ts defines the data and the status changes that run during every round. Linux only.
+ * level. registry-workload.ts defines the data and the status changes that run during every round. Needs Linux and wrk.
  *
- * npm run bench:compare -- --consul PROGRAM [--only ROW] [--rounds 7] [--seconds 1] [--cold-rounds 3] [--idle 15]
+ * npm run bench:compare -- --consul PROGRAM [--only ROW] [--rounds 5] [--seconds 5] [--cold-rounds 3] [--idle 15]
  *
  * Ratios are relative to Consul's fastest route. A cold round is the first two seconds after `--idle` seconds without
  * requests. CPU time is that of the agents and the front end. Any error response fails the run.
@@ -17,12 +17,13 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { startProcess } from '../launch/process.ts';
 import { eventually } from '../shared/testing/eventually.ts';
-import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
+import { httpRequestBytes, type LoadResult } from './http-load.ts';
 import { isNginxInstalled } from './nginx.ts';
 import { cpuUs } from './process-usage.ts';
 import { HEALTH_PATHS, INSTANCES, KEY_PATHS, populate, type Registry } from './registry-workload.ts';
 import { startTargetsCluster } from './targets-cluster.ts';
-import { median, randomIndex, VALUE, withNewValue } from './workloads.ts';
+import { median, VALUE } from './workloads.ts';
+import { runWrk } from './wrk.ts';
 
 interface Subject {
   readonly name: string;
@@ -59,8 +60,8 @@ const { values: flags } = parseArgs({
   options: {
     consul: { type: 'string' },
     only: { type: 'string', multiple: true, default: ROWS },
-    rounds: { type: 'string', default: '7' },
-    seconds: { type: 'string', default: '1' },
+    rounds: { type: 'string', default: '5' },
+    seconds: { type: 'string', default: '5' },
     'cold-rounds': { type: 'string', default: '3' },
     idle: { type: 'string', default: '15' },
   },
@@ -201,11 +202,15 @@ async function measure({ paths, body }: Row, subject: Subject, durationMs: numbe
   const { url, pids, registry, query = '' } = subject;
   const method = body === undefined ? 'GET' : 'PUT';
   const requests = paths.map((path) => httpRequestBytes(method, url, path + query, body, registry.token));
-  const pick = (n: number) => requests[randomIndex(n) % requests.length] as Buffer;
-  const request = body === undefined ? pick : (n: number) => withNewValue(pick(n));
   const startUs = cpuUs(pids);
   const [result] = await Promise.all([
-    runHttpLoad({ url, connections: CONNECTIONS, durationMs, request }),
+    runWrk({
+      url,
+      connections: CONNECTIONS,
+      seconds: durationMs / 1000,
+      requests,
+      hasNewValues: body !== undefined,
+    }),
     registry.changeStatuses(durationMs),
   ]);
   return { ...result, cpuUsPerRequest: (cpuUs(pids) - startUs) / result.requests };

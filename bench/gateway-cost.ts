@@ -2,7 +2,9 @@
  * The gateway's CPU time per request, with default-deny ACLs, without TLS, in one process and over 64 connections. Each
  * build has a cluster of three servers and two client agents. Linux only.
  *
- * npm run bench:gateway -- [--baseline 0.4.0] [--only ROW] [--rounds 5] [--seconds 3]
+ * npm run bench:gateway -- [--baseline 0.4.0] [--only ROW] [--rounds 5] [--seconds 5] [--generator node]
+ *
+ * The load comes from wrk, or with `--generator node` from `http-load.ts`.
  */
 
 import { parseArgs } from 'node:util';
@@ -13,6 +15,7 @@ import { HEALTH_PATHS, KEY_PATHS, populate } from './registry-workload.ts';
 import { alternate, printRounds, type Sample } from './rounds.ts';
 import { createToken, startAclCluster } from './targets-cluster.ts';
 import { randomIndex, VALUE, withNewValue } from './workloads.ts';
+import { runWrk, type WrkResult } from './wrk.ts';
 
 interface Subject {
   readonly url: URL;
@@ -33,11 +36,13 @@ const { values: flags } = parseArgs({
     baseline: { type: 'string' },
     only: { type: 'string', multiple: true, default: [...ROWS] },
     rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '3' },
+    seconds: { type: 'string', default: '5' },
+    generator: { type: 'string', default: 'wrk' },
   },
 });
 if (!flags.only.every((name) => ROWS.some((row) => row === name)))
   throw new Error(`--only must be one of ${ROWS.join(', ')}`);
+if (!['wrk', 'node'].includes(flags.generator)) throw new Error('--generator must be wrk or node');
 
 {
   await using cleanup = new AsyncDisposableStack();
@@ -45,9 +50,9 @@ if (!flags.only.every((name) => ROWS.some((row) => row === name)))
   if (flags.baseline !== undefined)
     subjects.set(flags.baseline, await start(baselineBuild(flags.baseline), cleanup));
   for (const row of ROWS.filter((each) => flags.only.includes(each))) {
-    for (const subject of subjects.values()) await measure(subject, row, { requests: WARM_UP_REQUESTS });
-    const limit = { durationMs: Number(flags.seconds) * 1000 };
-    printRounds(row, await alternate(subjects, Number(flags.rounds), (each) => measure(each, row, limit)));
+    for (const subject of subjects.values())
+      for (let sent = 0; sent < WARM_UP_REQUESTS; ) sent += (await send(subject, row, 2)).requests;
+    printRounds(row, await alternate(subjects, Number(flags.rounds), (each) => measure(each, row)));
   }
 }
 
@@ -72,20 +77,25 @@ async function start(release: ReleaseBuild | undefined, cleanup: AsyncDisposable
   return { url, pid: site.gatewayPid, requests };
 }
 
-async function measure(
-  { url, pid, requests }: Subject,
-  row: Row,
-  limit: { readonly requests: number } | { readonly durationMs: number },
-): Promise<Sample> {
-  const pick = (n: number) => requests[row][randomIndex(n) % requests[row].length] as Buffer;
-  const request = row === 'kv-put' ? (n: number) => withNewValue(pick(n)) : pick;
-  const startUs = cpuUs([pid]);
-  const generator = process.cpuUsage();
-  const result = await runHttpLoad({ url, connections: CONNECTIONS, request, ...limit });
-  const { user, system } = process.cpuUsage(generator);
+async function measure(subject: Subject, row: Row): Promise<Sample> {
+  const startUs = cpuUs([subject.pid]);
+  const { perSecond, requests, generatorUs } = await send(subject, row, Number(flags.seconds));
   return {
-    'requests per second': result.perSecond,
-    "the gateway's CPU time per request, µs": (cpuUs([pid]) - startUs) / result.requests,
-    "the load generator's CPU time per request, µs": (user + system) / result.requests,
+    'requests per second': perSecond,
+    "the gateway's CPU time per request, µs": (cpuUs([subject.pid]) - startUs) / requests,
+    "the load generator's CPU time per request, µs": generatorUs / requests,
   };
+}
+
+async function send({ url, requests: all }: Subject, row: Row, seconds: number): Promise<WrkResult> {
+  const requests = all[row];
+  const hasNewValues = row === 'kv-put';
+  if (flags.generator === 'wrk')
+    return runWrk({ url, connections: CONNECTIONS, seconds, requests, hasNewValues });
+  const pick = (n: number) => requests[randomIndex(n) % requests.length] as Buffer;
+  const request = hasNewValues ? (n: number) => withNewValue(pick(n)) : pick;
+  const before = process.cpuUsage();
+  const result = await runHttpLoad({ url, connections: CONNECTIONS, durationMs: seconds * 1000, request });
+  const { user, system } = process.cpuUsage(before);
+  return { ...result, generatorUs: user + system };
 }
