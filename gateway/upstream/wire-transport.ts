@@ -10,8 +10,9 @@ import { Connection, MAX_STREAMS } from '../../shared/wire/connection.ts';
 import type { WireError } from '../../shared/wire/frames.ts';
 import {
   DIGEST_HEADER,
+  headerParser,
   headText,
-  parseHeaders,
+  requestLine,
   UPGRADE_PATH,
   UPGRADE_PROTOCOL,
 } from '../../shared/wire/http.ts';
@@ -66,6 +67,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   const links = new Map<string, AgentLink>();
   const connections = new Set<Connection>();
   const sentHeads = new WeakMap<HeaderList, string>();
+  const parseHeaders = headerParser();
   const deadlines = new Slots<Deadline>();
   let timer: Timer | undefined;
   let timerDueMs = Number.POSITIVE_INFINITY;
@@ -110,7 +112,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
       const condition = digest === undefined ? '' : `\n${DIGEST_HEADER}\n${digest}`;
       let head: string;
       try {
-        head = headText([method, target]) + headersText(headers) + idHeader + condition + framing(body);
+        head = requestLine(method, target) + headersText(headers) + idHeader + condition + framing(body);
       } catch (error) {
         reject(upstreamError(error as WireError));
         return;

@@ -9,7 +9,7 @@ import {
   type FastPath,
   type Http1Parts,
 } from '../../shared/node/http1/fast-path.ts';
-import { fieldsOf, headOf, LAST_CHUNK, lengthField, writePart } from '../../shared/node/http1/framing.ts';
+import { LAST_CHUNK, ResponseBuffer, writePart } from '../../shared/node/http1/framing.ts';
 import { validateHeaderName, validateHeaderValue } from '../lib/builtin-http.ts';
 import type { Incoming, Outgoing } from './message.ts';
 
@@ -20,6 +20,7 @@ export interface Http1Options {
 }
 
 const NO_BYTES = new Uint8Array(0);
+const head = new ResponseBuffer();
 
 /**
  * Serves the simple requests of a connection, and passes it to node:http at the first other one. Must be called before
@@ -91,14 +92,14 @@ class Http1Exchange implements FastExchange, Outgoing {
       validateHeaderName(name);
       validateHeaderValue(name, headers[i + 1] ?? '');
     }
-    const fields = fieldsOf(headers);
+    const fields = head.begin(status, headers, this.#options.clock.nowMs());
     const hasBody = status !== 204 && status !== 304;
     this.#framing = !hasBody ? 'none' : fields.length === undefined ? 'chunked' : 'length';
     this.closesAfter ||= fields.closes;
-    const head = headOf(status, fields, Math.floor(this.#options.clock.nowMs() / 1000));
-    const framing =
-      this.#framing === 'chunked' ? 'Transfer-Encoding: chunked\r\n' : lengthField(fields.length);
-    this.#head = `${head}Connection: ${this.closesAfter ? 'close' : 'keep-alive'}\r\n${framing}\r\n`;
+    head.add('Connection', this.closesAfter ? 'close' : 'keep-alive');
+    if (this.#framing === 'chunked') head.add('Transfer-Encoding', 'chunked');
+    if (fields.length !== undefined) head.add('Content-Length', fields.length);
+    this.#head = head.end().text();
     this.headersSent = true;
   }
 

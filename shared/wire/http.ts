@@ -20,6 +20,7 @@ export const DIGEST_HEADER = 'X-Proconsul-Digest';
 const TAB = 0x09;
 const LINE_FEED = 0x0a;
 const DELETE = 0x7f;
+const FORBIDDEN = /[^\t\x20-\x7e\x80-\xff]/;
 
 /** Holds a head of the usual size while it is assembled. Workers import this file but have no `Buffer`. */
 let scratch: Buffer | undefined;
@@ -36,12 +37,21 @@ export function headText(parts: readonly string[]): string {
   const bytes = size <= scratch.length ? scratch : Buffer.allocUnsafe(size);
   let at = 0;
   for (const part of parts) {
-    if (!writeFieldText(part, bytes, at))
-      throw new WireError('not-sent', 'a header or target holds a character that HTTP does not allow');
+    if (!writeFieldText(part, bytes, at)) throw forbiddenCharacter();
     at += part.length;
     bytes[at++] = LINE_FEED;
   }
   return bytes.toString('latin1', 0, Math.max(0, size - 1));
+}
+
+/** The same as `headText([method, target])`, without a copy. */
+export function requestLine(method: string, target: string): string {
+  if (FORBIDDEN.test(method) || FORBIDDEN.test(target)) throw forbiddenCharacter();
+  return `${method}\n${target}`;
+}
+
+function forbiddenCharacter(): WireError {
+  return new WireError('not-sent', 'a header or target holds a character that HTTP does not allow');
 }
 
 /**
@@ -67,4 +77,38 @@ export function parseHeaders(text: string): string[] {
   const list = text === '' ? [] : text.split('\n');
   if (list.length % 2 !== 0) throw violation('a header without a value');
   return list;
+}
+
+/**
+ * Like `parseHeaders`, for a series of heads that mostly differ in one value, such as an index. It reuses the strings of
+ * the previous head, which later steps can then recognize by identity.
+ */
+export function headerParser(): (text: string) => readonly string[] {
+  let lastText = '';
+  let last: readonly string[] = [];
+  return (text) => {
+    if (text === '') return [];
+    if (text !== lastText) last = withOneChange(last, lastText, text) ?? parseHeaders(text);
+    lastText = text;
+    return last;
+  };
+}
+
+/** @returns the items of `text`, or undefined if it differs from `lastText` in more than one item */
+function withOneChange(last: readonly string[], lastText: string, text: string): string[] | undefined {
+  const shortest = Math.min(text.length, lastText.length);
+  let same = 0;
+  while (same < shortest && text.charCodeAt(same) === lastText.charCodeAt(same)) same++;
+  for (let i = 0, start = 0; i < last.length; i++) {
+    const lastEnd = start + (last[i]?.length ?? 0);
+    if (lastEnd < same) {
+      start = lastEnd + 1;
+      continue;
+    }
+    const end = lastEnd + text.length - lastText.length;
+    const item = text.slice(start, end);
+    const isOnly = end >= start && !item.includes('\n') && text.slice(end) === lastText.slice(lastEnd);
+    return isOnly ? last.with(i, item) : undefined;
+  }
+  return undefined;
 }

@@ -4,17 +4,12 @@ import type { Socket } from 'node:net';
 import { Cancellation } from '../../../shared/cancellation.ts';
 import type { Clock } from '../../../shared/env.ts';
 import type { FastExchange, Http1Parts } from '../../../shared/node/http1/fast-path.ts';
-import {
-  type Fields,
-  fieldsOf,
-  headOf,
-  LAST_CHUNK,
-  lengthField,
-  writePart,
-} from '../../../shared/node/http1/framing.ts';
+import { LAST_CHUNK, ResponseBuffer, writePart } from '../../../shared/node/http1/framing.ts';
+import { writeNow } from '../../../shared/node/http1/write-now.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   type BufferedResponse,
+  EMPTY,
   type HeaderList,
   hasNoBody,
   isBuffered,
@@ -25,9 +20,7 @@ import {
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
 import { copyBody, endsOnHalfClose, MAX_WRITE_BYTES } from './node-exchange.ts';
 
-/** The same headers as node:http sends. The timeout matches the connection's idle timeout. */
-const KEEP_ALIVE = 'Connection: keep-alive\r\nKeep-Alive: timeout=120\r\n';
-const CLOSE = 'Connection: close\r\n';
+const output = new ResponseBuffer();
 
 /** Bodies of at least this size are written without copying. Smaller ones share a buffer with the headers. */
 const ZERO_COPY_MIN_BYTES = 16 * 1024;
@@ -92,64 +85,60 @@ export class Http1Exchange implements Exchange, FastExchange {
   send(response: UpstreamResponse): Promise<void> | undefined {
     const { destroyed } = this.#socket;
     if (!isBuffered(response))
-      return destroyed
-        ? response.body.cancel()
-        : this.#stream(response.status, fieldsOf(response.headers), response.body);
+      return destroyed ? response.body.cancel() : this.#stream(response, response.body);
     if (destroyed) return undefined;
-    const { status, headers, body } = response;
+    const { status, body } = response;
     if (body.length > MAX_WRITE_BYTES && !hasNoBody(status))
-      return this.#stream(status, { ...fieldsOf(headers), length: String(body.length) }, streamOf(body));
+      return this.#stream(response, streamOf(body), String(body.length));
     this.#write(response);
     return undefined;
   }
 
-  #write({ status, headers, body }: BufferedResponse): void {
-    const second = Math.floor(this.#clock.nowMs() / 1000);
-    const { last } = this.closesAfter ? NO_RENDERED : RENDERED;
-    if (last?.body === body && last.headers === headers && last.status === status && last.second === second) {
-      this.#socket.write(last.bytes);
+  #write(response: BufferedResponse): void {
+    const { status } = response;
+    const declared = this.#begin(response);
+    const body = status === 204 || status === 304 ? EMPTY : response.body;
+    const length = status === 304 ? declared : String(body.length);
+    if (length !== undefined && status !== 204) output.add('Content-Length', length);
+    if (body.length < ZERO_COPY_MIN_BYTES) {
+      output.end(body);
+      writeNow(this.#socket, output.bytes, output.length);
       return;
     }
-    const isBodiless = status === 204 || status === 304;
-    const fields = fieldsOf(headers);
-    if (fields.closes) this.closesAfter = true;
-    const length = isBodiless ? undefined : String(body.length);
-    const head = this.#head(status, fields, second) + lengthField(status === 304 ? fields.length : length);
-    const end = '\r\n';
-    const sent = isBodiless ? 0 : body.length;
-    if (sent >= ZERO_COPY_MIN_BYTES) {
-      this.#socket.cork();
-      this.#socket.write(head + end, 'latin1');
-      this.#socket.write(body);
-      this.#socket.uncork();
-      return;
-    }
-    const bytes = Buffer.allocUnsafe(head.length + end.length + sent);
-    bytes.write(head + end, 0, 'latin1');
-    if (sent > 0) bytes.set(body, head.length + end.length);
-    if (!this.closesAfter) RENDERED.last = { status, headers, body, second, bytes };
-    this.#socket.write(bytes);
+    this.#socket.cork();
+    this.#socket.write(output.end().text(), 'latin1');
+    this.#socket.write(body);
+    this.#socket.uncork();
   }
 
-  #head(status: number, fields: Fields, second: number): string {
-    return headOf(status, fields, second) + (this.closesAfter ? CLOSE : KEEP_ALIVE);
+  /** @returns the response's own Content-Length */
+  #begin({ status, headers }: UpstreamResponse): string | undefined {
+    const { closes, length } = output.begin(status, headers, this.#clock.nowMs());
+    this.closesAfter ||= closes;
+    // The same headers as node:http sends. The timeout matches the connection's idle timeout.
+    output.add('Connection', this.closesAfter ? 'close' : 'keep-alive');
+    if (!this.closesAfter) output.add('Keep-Alive', 'timeout=120');
+    return length;
   }
 
   /**
    * Streams with backpressure, chunked unless the length is known. An upstream failure destroys the
    * connection so that the client detects truncation.
    */
-  async #stream(status: number, fields: Fields, body: ReadableStream<Uint8Array>): Promise<void> {
+  async #stream(
+    response: UpstreamResponse,
+    body: ReadableStream<Uint8Array>,
+    knownLength?: string,
+  ): Promise<void> {
     const socket = this.#socket;
-    if (fields.closes) this.closesAfter = true;
-    const isChunked = fields.length === undefined;
-    let leftBytes = Number(fields.length ?? 0);
+    const declared = this.#begin(response);
+    const length = knownLength ?? declared;
+    const isChunked = length === undefined;
+    let leftBytes = Number(length ?? 0);
+    if (isChunked) output.add('Transfer-Encoding', 'chunked');
+    else output.add('Content-Length', length);
     try {
-      const head = this.#head(status, fields, Math.floor(this.#clock.nowMs() / 1000));
-      socket.write(
-        `${head}${isChunked ? 'Transfer-Encoding: chunked\r\n' : lengthField(fields.length)}\r\n`,
-        'latin1',
-      );
+      socket.write(output.end().text(), 'latin1');
       await copyBody(body, socket, (part) => {
         leftBytes -= part.length;
         if (!isChunked && leftBytes < 0) throw new Error('body exceeds Content-Length');
@@ -162,19 +151,6 @@ export class Http1Exchange implements Exchange, FastExchange {
     }
   }
 }
-
-interface Rendered {
-  readonly status: number;
-  readonly headers: HeaderList;
-  readonly body: Uint8Array;
-  /** Unix time of the Date header. */
-  readonly second: number;
-  readonly bytes: Buffer;
-}
-
-/** Caches the last serialized response, because coalesced requests are completed consecutively. */
-const RENDERED: { last: Rendered | undefined } = { last: undefined };
-const NO_RENDERED = { last: undefined } as const;
 
 function streamOf(bytes: Uint8Array): ReadableStream<Uint8Array> {
   return new ReadableStream({

@@ -6,7 +6,7 @@
 
 import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../env.ts';
-import { Http1Parser, type Http1Request } from './parser.ts';
+import { type HeaderBlock, Http1Parser, type Http1Request } from './parser.ts';
 
 export interface Http1Parts {
   readonly method: string;
@@ -121,7 +121,8 @@ class Http1Connection {
   readonly #clientAddress: string;
   #exchange: FastExchange | undefined;
   #unread: Buffer | undefined;
-  #hasServed = false;
+  /** The headers of the last request, if there was one. */
+  #block: HeaderBlock | undefined;
   /** When the connection became idle, or the incomplete request began. */
   #sinceMs: number;
   /** Response bytes flushed so far, and the time of the last progress. */
@@ -177,7 +178,7 @@ class Http1Connection {
     }
     if (this.#exchange !== undefined) return;
     const { idleMs, receiveTimeoutMs } = this.#shared;
-    const limitMs = this.#unread === undefined && this.#hasServed ? idleMs : receiveTimeoutMs;
+    const limitMs = this.#unread === undefined && this.#block !== undefined ? idleMs : receiveTimeoutMs;
     if (nowMs - this.#sinceMs < limitMs) return;
     if (this.#unread !== undefined)
       this.#socket.write('HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
@@ -196,7 +197,7 @@ class Http1Connection {
   }
 
   #next(bytes: Buffer): void {
-    const request = this.#shared.reader.read(bytes);
+    const request = this.#shared.reader.read(bytes, this.#block);
     const waitsForRest = this.#shared.requestTimeoutMs !== undefined;
     if (request === 'unsupported' || (request === 'incomplete' && !waitsForRest)) {
       // An ended socket cannot take its bytes back. The client sees that the request got no response.
@@ -224,7 +225,7 @@ class Http1Connection {
     });
     exchange.closesAfter = this.#shared.isClosing;
     this.#exchange = exchange;
-    this.#hasServed = true;
+    this.#block = request.block;
     void exchange.serve().then(() => this.#onResponseSent(exchange));
   }
 

@@ -16,9 +16,24 @@ describe('supported requests', () => {
       method: 'GET',
       target: '/v1/kv/a%2F..?raw&x=1',
       headers: ['host', 'x', 'X-Consul-Token', 's e \tt', 'Empty', '', 'Umlaut', '\u00fc'],
+      block: expect.objectContaining({ contentLength: 0 }),
       bodyStart: text.length,
       end: text.length,
     });
+  });
+
+  test("the connection's previous headers never change the outcome", () => {
+    const text = `${PUT}${HOST}X-Consul-Token: a\r\nContent-Length: 1\r\n\r\nb`;
+    const { block } = read(text);
+    const variants = [...text].flatMap((_, at) => [
+      text.slice(0, at),
+      ...['', '1', '\n', '\r\n', '\r\nContent-Length: 2'].flatMap((other) => [
+        text.slice(0, at) + other + text.slice(at),
+        text.slice(0, at) + other + text.slice(at + 1),
+      ]),
+    ]);
+    for (const variant of variants)
+      expect(reader.read(Buffer.from(variant, 'latin1'), block), variant).toEqual(read(variant));
   });
 
   test('parses a PUT with its body and the offset of the next request', () => {

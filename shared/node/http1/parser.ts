@@ -8,6 +8,7 @@ export interface Http1Request {
   readonly target: string;
   /** Alternating names and values. Shared between requests with identical header blocks. */
   readonly headers: readonly string[];
+  readonly block: HeaderBlock;
   /** Offsets of the body and of the next request. */
   readonly bodyStart: number;
   readonly end: number;
@@ -27,10 +28,8 @@ const MAX_BODY_BYTES = 64 * 1024;
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 const HEAD_END = '\r\n\r\n';
-const SHORT_REQUEST_BYTES = 512;
-
-/** Matches only `/v1/` targets whose characters no URL parser rewrites or rejects. */
-const REQUEST_LINE = /^(GET|PUT|POST|DELETE) (\/v1\/[\x21\x22\x24-\x5b\x5d-\x7e]*) HTTP\/1\.1$/;
+const LINE_END = ' HTTP/1.1\r\n';
+const STARTS = ['GET', 'PUT', 'POST', 'DELETE'].map((method) => ({ method, prefix: `${method} /v1/` }));
 
 /** The lookahead keeps the two runs of white space apart, which would otherwise backtrack in quadratic time. */
 const FIELD =
@@ -49,7 +48,9 @@ const UNSUPPORTED_FIELDS: ReadonlySet<string> = new Set([
 ]);
 
 /** A validated header block. */
-interface HeaderBlock {
+export interface HeaderBlock {
+  /** The header lines, without the final CRLF. */
+  readonly text: string;
   readonly headers: readonly string[];
   readonly contentLength: number;
 }
@@ -69,26 +70,36 @@ export class Http1Parser {
     this.#maxHeadBytes = Math.min(MAX_HEAD_BYTES, maxHeaderBytes);
   }
 
-  /** Parses one request at the start of `bytes`. */
-  read(bytes: Buffer): ReadOutcome {
-    // Searching a string is faster, but a long body is not worth decoding.
-    const text = bytes.length <= SHORT_REQUEST_BYTES ? bytes.toString('latin1') : undefined;
-    const headEnd = (text ?? bytes).indexOf(HEAD_END);
+  /**
+   * Parses one request at the start of `bytes`.
+   *
+   * @param previous the block of the connection's last request, which this one probably repeats
+   */
+  read(bytes: Buffer, previous?: HeaderBlock): ReadOutcome {
+    const { method, prefix } = STARTS.find((start) => hasAt(bytes, 0, start.prefix)) ?? {};
+    let targetEnd = prefix?.length ?? 0;
+    while (targetEnd < bytes.length && isTargetByte(bytes[targetEnd] ?? 0)) targetEnd++;
+    const hasLine = method !== undefined && hasAt(bytes, targetEnd, LINE_END);
+    const blockStart = targetEnd + LINE_END.length;
+    const isRepeated =
+      hasLine &&
+      previous !== undefined &&
+      hasAt(bytes, blockStart, previous.text) &&
+      hasAt(bytes, blockStart + previous.text.length, HEAD_END);
+    const headEnd = isRepeated ? blockStart + previous.text.length : bytes.indexOf(HEAD_END);
     if (headEnd === -1)
       return bytes.length > this.#maxHeadBytes || hasBareLineFeed(bytes) ? 'unsupported' : 'incomplete';
-    if (headEnd > this.#maxHeadBytes) return 'unsupported';
-    const head = text?.slice(0, headEnd) ?? bytes.toString('latin1', 0, headEnd);
-    const lineEnd = head.indexOf('\r\n');
-    if (lineEnd === -1) return 'unsupported';
-    const [, method, target] = REQUEST_LINE.exec(head.slice(0, lineEnd)) ?? [];
-    if (method === undefined || target === undefined) return 'unsupported';
-    const block = this.#block(head.slice(lineEnd + 2));
+    if (!hasLine || headEnd > this.#maxHeadBytes) return 'unsupported';
+    const block = isRepeated ? previous : this.#block(bytes.toString('latin1', blockStart, headEnd));
     if (block === 'unsupported') return 'unsupported';
     const { headers, contentLength } = block;
     if (contentLength > MAX_BODY_BYTES || (contentLength > 0 && method === 'GET')) return 'unsupported';
     const bodyStart = headEnd + HEAD_END.length;
     const end = bodyStart + contentLength;
-    return end > bytes.length ? 'incomplete' : { method, target, headers, bodyStart, end };
+    if (end > bytes.length) return 'incomplete';
+    // A substring of the decoded head would be several times slower as the key of a map.
+    const target = bytes.toString('latin1', method.length + 1, targetEnd);
+    return { method, target, headers, block, bodyStart, end };
   }
 
   #block(text: string): HeaderBlock | 'unsupported' {
@@ -103,6 +114,17 @@ export class Http1Parser {
     this.#young.set(text, block);
     return block;
   }
+}
+
+function hasAt(bytes: Buffer, at: number, text: string): boolean {
+  if (at + text.length > bytes.length) return false;
+  for (let i = 0; i < text.length; i++) if (bytes[at + i] !== text.charCodeAt(i)) return false;
+  return true;
+}
+
+/** Whether no URL parser rewrites or rejects the character: visible ASCII other than `#` and `\`. */
+function isTargetByte(byte: number): boolean {
+  return byte > 0x20 && byte < 0x7f && byte !== 0x23 && byte !== 0x5c;
 }
 
 /** A request with bare LF line endings would never appear complete. */
@@ -133,5 +155,5 @@ function parseBlock(text: string): HeaderBlock | 'unsupported' {
     }
     headers.push(name, value);
   }
-  return hosts === 1 && lengths <= 1 ? { headers, contentLength } : 'unsupported';
+  return hosts === 1 && lengths <= 1 ? { text, headers, contentLength } : 'unsupported';
 }

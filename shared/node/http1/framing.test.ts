@@ -1,0 +1,36 @@
+import { STATUS_CODES, validateHeaderValue } from 'node:http';
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { ResponseBuffer } from './framing.ts';
+
+function isValid([name, value]) {
+  try {
+    validateHeaderValue(name, value);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+test('a response holds nothing of the responses that used the buffer before', () => {
+  const header = fc.tuple(
+    fc.constantFrom('A', 'B', 'AB'),
+    fc.constantFrom('', '1', '2', '\u00fc2', 'x\r\nB: 1', 'long value\u0100'),
+  );
+  const response = fc.record({
+    status: fc.constantFrom(200, 200, 200, 403, 404),
+    headers: fc.array(header, { maxLength: 3 }),
+    body: fc.constantFrom('', 'body', 'x'.repeat(30_000)),
+    nowMs: fc.constantFrom(0, 1000),
+  });
+  const buffer = new ResponseBuffer();
+  for (const { status, headers, body, nowMs } of fc.sample(response, { seed: 1, numRuns: 10_000 })) {
+    buffer.begin(status, headers.flat(), nowMs);
+    const lines = [...headers.filter(isValid), ['Date', new Date(nowMs).toUTCString()]].map((line) =>
+      line.join(': '),
+    );
+    expect(buffer.end(Buffer.from(body)).text()).toBe(
+      [`HTTP/1.1 ${status} ${STATUS_CODES[status]}`, ...lines, '', body].join('\r\n'),
+    );
+  }
+});

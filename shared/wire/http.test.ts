@@ -1,0 +1,25 @@
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { headerParser, headText, parseHeaders, requestLine } from './http.ts';
+
+function outcome(run) {
+  try {
+    return run();
+  } catch (error) {
+    return error.message;
+  }
+}
+
+test('a head is parsed the same whatever preceded it', () => {
+  const parse = headerParser();
+  const texts = fc.string({ unit: fc.constantFrom('a', 'b', '\n'), maxLength: 7 });
+  for (const text of fc.sample(texts, { seed: 1, numRuns: 10_000 }))
+    expect(outcome(() => parse(text))).toEqual(outcome(() => parseHeaders(text)));
+});
+
+test('a request line allows the same characters as a head', () => {
+  for (let code = 0; code < 300; code++) {
+    const target = `/${String.fromCharCode(code)}`;
+    expect(outcome(() => requestLine('GET', target))).toBe(outcome(() => headText(['GET', target])));
+  }
+});
