@@ -12,7 +12,7 @@ import {
   serveFromViews,
 } from './cache/read-caches.ts';
 import { tracingAttempts } from './telemetry/tracing.ts';
-import { overTransport, recordUpstreamHealth, type Upstream } from './upstream/attempt.ts';
+import { overTransport, type Upstream } from './upstream/attempt.ts';
 import { withinProcessLimit } from './upstream/connection-limits.ts';
 import { hedging } from './upstream/hedge.ts';
 import { idempotencyKeys } from './upstream/idempotency.ts';
@@ -41,7 +41,7 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
   const coalescer = coalescerOf(upstream);
 
   // One attempt on one agent.
-  const attempt = compose(overTransport(upstream), recordUpstreamHealth(upstream));
+  const attempt = overTransport(upstream);
   const traced = settings.telemetryEndpoint === '' ? attempt : tracingAttempts(attempt);
   const hedged = compose(traced, rereadAtLeader(upstream), hedging(upstream));
 

@@ -24,6 +24,11 @@ const varyingParts = new WeakMap<HeaderList, string>();
 
 /** Equal for requests that get the same response. Contains tokens, so it must not leave the process. */
 export function coalescingKey(target: string, headers: HeaderList): string {
+  return target + varyingPart(headers);
+}
+
+/** The part of `coalescingKey` that the headers contribute. */
+export function varyingPart(headers: HeaderList): string {
   let part = varyingParts.get(headers);
   if (part === undefined) {
     part = '';
@@ -33,7 +38,7 @@ export function coalescingKey(target: string, headers: HeaderList): string {
     }
     varyingParts.set(headers, part);
   }
-  return target + part;
+  return part;
 }
 
 export interface ViewQuery {

@@ -68,6 +68,16 @@ describe('reads', () => {
     expect(shared()).toBe(2);
   });
 
+  test('concurrent reads of one URL are shared only within each token', async () => {
+    const { read, shared } = sharing(async ({ headers }) => buffered(headers[1] ?? ''));
+    const tokens = ['a', 'b', '', 'b', 'a', '', '', 'a', 'b'];
+    const reads = tokens.map((token) =>
+      read(internalRead('/v1/kv/k', token ? ['X-Consul-Token', token] : [])),
+    );
+    expect(await Promise.all(reads.map(textOf))).toEqual(tokens);
+    expect(shared()).toBe(3);
+  });
+
   test('keys are independent, and an idle key starts at once', async () => {
     const { read, open } = setUp();
     void read();

@@ -21,7 +21,7 @@ import {
   withoutWait,
   withWait,
 } from '../upstream/request.ts';
-import { coalescingKey } from './cache-key.ts';
+import { coalescingKey, varyingPart } from './cache-key.ts';
 
 export interface CoalescerOptions {
   /** When false, each caller sends its own request. */
@@ -119,30 +119,32 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
   };
 
   /** The first caller of a non-blocking read dispatches its own request. */
-  const lead = async (
-    dispatch: Dispatch,
-    key: string | symbol,
-    flight: Flight,
-  ): Promise<UpstreamResponse> => {
-    try {
-      return await dispatch(flight.request);
-    } finally {
+  const lead = (dispatch: Dispatch, key: string | symbol, flight: Flight): Promise<UpstreamResponse> => {
+    const end = () => {
       if (flight.late === NO_CALLERS) flights.delete(key);
       else void run(dispatch, key, flight);
-    }
+    };
+    const pending = dispatch(flight.request);
+    flights.set(key, flight);
+    pending.then(end, end);
+    return pending;
   };
 
   const layer: Layer = (dispatch) => (request) => {
     const { blocking, isShareable } = request.kind;
     const isShared = isOn && isShareable;
     if (!isShared && blocking === undefined) return dispatch(request);
-    const target = blocking === undefined ? request.target : withoutQuery(request.target, 'wait');
-    const key = isShared ? coalescingKey(target, request.headers) : Symbol();
-    const known = flights.get(key);
+    // A long key costs more than the rest of this layer, so a read is keyed by its target unless another variant has that.
+    let key = !isShared ? Symbol() : blocking === undefined ? request.target : variantKey(request);
+    let known = flights.get(key);
+    if (known !== undefined && varyingPart(known.request.headers) !== varyingPart(request.headers)) {
+      key = variantKey(request);
+      known = flights.get(key);
+    }
     if (known !== undefined) return join(known, request, clock);
     const flight: Flight = { request, early: NO_CALLERS, late: NO_CALLERS, deadlineMs: 0, giveUp: NOOP };
-    flights.set(key, flight);
     if (blocking === undefined) return lead(dispatch, key, flight);
+    flights.set(key, flight);
     const response = join(flight, request, clock);
     void run(dispatch, key, flight);
     return response;
@@ -154,6 +156,11 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
       for (const { request, giveUp } of flights.all()) if (request.kind.blocking) giveUp();
     },
   };
+}
+
+/** Never equal to a target, which cannot contain a line feed. */
+function variantKey({ kind, target, headers }: PoolRequest): string {
+  return `${coalescingKey(kind.blocking === undefined ? target : withoutQuery(target, 'wait'), headers)}\n`;
 }
 
 /** A separate function, so that a waiting caller's closures do not retain its request. */

@@ -9,6 +9,7 @@ import { LruCache } from '../../shared/lru-cache.ts';
 import { DIGEST_HEADER } from '../../shared/wire/http.ts';
 import {
   type BufferedResponse,
+  type HeaderList,
   headerOf,
   isBuffered,
   type UpstreamResponse,
@@ -42,6 +43,7 @@ const WANTED: RetainedResponse = { digest: 'none', response: undefined };
 const DIGEST: ReadonlySet<string> = new Set([DIGEST_HEADER.toLowerCase()]);
 
 export function conditionalReads(cache: () => RetainedResponses): Layer {
+  let lastHeaders: HeaderList = [];
   const retain = (target: string, received: UpstreamResponse): UpstreamResponse => {
     if (received.status !== 200 || !isBuffered(received)) return received;
     const digest = headerOf(received.headers, 'x-proconsul-digest');
@@ -49,7 +51,11 @@ export function conditionalReads(cache: () => RetainedResponses): Layer {
       if (received.body.length >= MIN_BODY_BYTES) cache().set(target, WANTED);
       return received;
     }
-    const headers = withoutHeaders(received.headers, DIGEST);
+    // Sharing equal strings among the retained responses saves memory, and CPU cache misses when one is sent.
+    const headers = withoutHeaders(received.headers, DIGEST).map((text, i) =>
+      lastHeaders[i] === text ? lastHeaders[i] : text,
+    );
+    lastHeaders = headers;
     const response = { status: 200, headers, body: compactBytes(received.body) };
     cache().set(target, { digest, response });
     return response;

@@ -67,9 +67,15 @@ export function toHeaders(list: HeaderList): Headers {
 export function headerOf(headers: HeaderList, lowerName: string): string | undefined {
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i] as string;
-    if (name.length === lowerName.length && name.toLowerCase() === lowerName) return headers[i + 1];
+    if (name.length === lowerName.length && endsAlike(name, lowerName) && name.toLowerCase() === lowerName)
+      return headers[i + 1];
   }
   return undefined;
+}
+
+/** Rules out most other names of the same length, without the copy that `toLowerCase` makes. */
+function endsAlike(name: string, lowerName: string): boolean {
+  return (name.charCodeAt(name.length - 1) | 0x20) === (lowerName.charCodeAt(name.length - 1) | 0x20);
 }
 
 /** Releases a response that nobody will read. */

@@ -4,16 +4,16 @@ import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import type { TokenBucket } from '../../shared/token-bucket.ts';
 import type { Counters } from '../counters.ts';
-import { isBuffered } from '../http/message.ts';
+import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { onStreamEnd } from '../http/streams.ts';
 import type { GatewaySettings } from '../settings.ts';
 import { type RecentLatencies, SlowAgents } from './latencies.ts';
-import { isMovable, type NodePool, type PoolNode } from './node-pool.ts';
+import { type AbandonReason, isMovable, type NodePool, type PoolNode } from './node-pool.ts';
 import { awaitsServers } from './outage.ts';
 import type { PoolPoller } from './pool-poller.ts';
-import { type Dispatch, type Layer, longestWaitMs, type PoolRequest } from './request.ts';
+import { type Dispatch, longestWaitMs, type PoolRequest } from './request.ts';
 import { isFailure, isLeadershipLost } from './retry-rules.ts';
-import { type Transport, UpstreamError } from './transport.ts';
+import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
 /** State shared by all upstream requests. */
 export interface Upstream extends Env {
@@ -58,18 +58,25 @@ function limitMs({ kind, body, limitMs: givenMs }: PoolRequest, settings: Gatewa
   return kind.blocking === undefined ? baseMs : longestWaitMs(kind.blocking.waitMs) + baseMs;
 }
 
-/** The innermost dispatcher. Aborts when the client disconnects or the agent is reported dead. */
-export function overTransport({ transport, poller, settings, isLongRunning }: Upstream): Dispatch<Attempt> {
-  return async (request) => {
+/**
+ * The innermost dispatcher. Aborts when the client disconnects or the agent is reported dead, and reports each outcome
+ * to the agent's circuit breaker.
+ */
+export function overTransport(upstream: Upstream): Dispatch<Attempt> {
+  const { transport, pool, poller, settings, isLongRunning, clock } = upstream;
+  const health = healthRecorder(upstream);
+  // Workers cancel a request without running its callbacks, so there it leaves no count or callback in the pool.
+  const addLoad = (node: PoolNode, isBlocking: boolean, load: number): void => {
+    if (!isLongRunning) return;
+    node.outstanding += load;
+    if (isBlocking) node.blockingQueries += load;
+  };
+  return (request) => {
     const { node, kind, cancel, method, target, headers, requestId, digest, body } = request;
     const isBlocking = isBlockingQuery(request);
-    // Workers cancel a request without running `finally`, so there it leaves no count or callback in the pool.
-    const load = isLongRunning ? 1 : 0;
-    const waits = isBlocking ? load : 0;
-    const end = () => {
-      node.outstanding -= load;
-      node.blockingQueries -= waits;
-    };
+    const startedMs = isQuickRead(request) ? clock.monotonicMs() : undefined;
+    // A blocking query can take minutes, so it cannot serve as a trial request.
+    if (!isBlocking && node.circuit.state !== 'closed') pool.note(node, 'trial', clock.monotonicMs());
     let clientLeft = NOOP;
     let slot: number | undefined;
     const onStart = (abort: (reason: UpstreamError) => void) => {
@@ -79,47 +86,77 @@ export function overTransport({ transport, poller, settings, isLongRunning }: Up
       }
       if (!isLongRunning || (kind.replay !== 'always' && kind.replay !== 'once')) return;
       slot = node.abandon.add((reason) => {
-        if (reason === 'unresponsive')
-          abort(new UpstreamError('broken', 'the agent was reported dead or replaced as leader'));
-        else if (reason === 'new leader' && kind.prefer.kind === 'leader')
-          abort(new UpstreamError('abandoned', 'another server became the leader'));
-        else if (reason === 'missed poll' && kind.prefer.kind === 'leader' && !isBlocking)
-          abort(new UpstreamError('abandoned', 'the agent did not respond to a poll'));
-        else if (reason === 'cut off' && kind.isRead && isMovable(kind.prefer))
-          abort(new UpstreamError('abandoned', 'the agent has lost the leader'));
+        const error = abandonment(request, reason);
+        if (error !== undefined) abort(error);
       });
     };
     node.multiplexedCapacity = transport.maxBlockingQueries?.(node.url) ?? 0;
-    node.outstanding += load;
-    node.blockingQueries += waits;
-    let isStreaming = false;
+    addLoad(node, isBlocking, 1);
     const isPrompt = node.isLeader && kind.prefer.kind === 'leader' && !isBlocking && body.kind !== 'stream';
     const endWatch = isPrompt ? poller.watchLeader() : undefined;
-    try {
-      const response = await transport.send(node.url, {
-        method,
-        target,
-        headers,
-        requestId,
-        digest,
-        body,
-        delivery: kind.delivery,
-        isBlockingQuery: isBlocking,
-        timeoutMs: limitMs(request, settings),
-        onStart,
-      });
-      isStreaming = !isBuffered(response);
-      return isBuffered(response) ? response : { ...response, body: onStreamEnd(response.body, end) };
-    } finally {
-      if (!isStreaming) end();
+    const settle = (isStreaming: boolean) => {
+      if (!isStreaming) addLoad(node, isBlocking, -1);
       endWatch?.();
       cancel.remove(clientLeft);
       if (slot !== undefined) node.abandon.remove(slot);
-    }
+    };
+    const pending = send(transport, node.url, {
+      method,
+      target,
+      headers,
+      requestId,
+      digest,
+      body,
+      delivery: kind.delivery,
+      isBlockingQuery: isBlocking,
+      timeoutMs: limitMs(request, settings),
+      onStart,
+    });
+    return pending.then(
+      (response) => {
+        settle(!isBuffered(response));
+        health.responded(node, startedMs);
+        if (isBuffered(response)) return isFailure(response) ? noteLostLeadership(node, response) : response;
+        return { ...response, body: onStreamEnd(response.body, () => addLoad(node, isBlocking, -1)) };
+      },
+      (error: unknown) => {
+        settle(false);
+        if (error instanceof UpstreamError) health.failed(node, error);
+        throw error;
+      },
+    );
   };
 }
 
 const NOOP = (): void => undefined;
+
+/** Turns a throw into a rejection, so that the attempt's load is released. */
+function send(transport: Transport, url: string, request: UpstreamRequest): Promise<UpstreamResponse> {
+  try {
+    return transport.send(url, request);
+  } catch (error) {
+    return Promise.reject(error);
+  }
+}
+
+/** @returns undefined if the reason does not concern the request */
+function abandonment(request: PoolRequest, reason: AbandonReason): UpstreamError | undefined {
+  const { isRead, prefer } = request.kind;
+  if (reason === 'unresponsive')
+    return new UpstreamError('broken', 'the agent was reported dead or replaced as leader');
+  if (reason === 'new leader' && prefer.kind === 'leader')
+    return new UpstreamError('abandoned', 'another server became the leader');
+  if (reason === 'missed poll' && prefer.kind === 'leader' && !isBlockingQuery(request))
+    return new UpstreamError('abandoned', 'the agent did not respond to a poll');
+  if (reason === 'cut off' && isRead && isMovable(prefer))
+    return new UpstreamError('abandoned', 'the agent has lost the leader');
+  return undefined;
+}
+
+async function noteLostLeadership(node: PoolNode, response: UpstreamResponse): Promise<UpstreamResponse> {
+  if (await isLeadershipLost(response)) node.isLeader = false;
+  return response;
+}
 
 /** Whether the request is a non-blocking, buffered read that any agent can serve. */
 export function isQuickRead({ kind }: PoolRequest): boolean {
@@ -128,34 +165,32 @@ export function isQuickRead({ kind }: PoolRequest): boolean {
   );
 }
 
-/** Reports each attempt's outcome to the agent's circuit breaker. */
-export function recordUpstreamHealth({ pool, poller, latencies, counters, clock }: Upstream): Layer<Attempt> {
+interface HealthRecorder {
+  /** @param startedMs given for a read whose latency is sampled */
+  responded(node: PoolNode, startedMs: number | undefined): void;
+  failed(node: PoolNode, error: UpstreamError): void;
+}
+
+function healthRecorder({ pool, poller, latencies, counters, clock }: Upstream): HealthRecorder {
   const slowAgents = new SlowAgents<PoolNode>();
   const note = (node: PoolNode, event: 'broken' | 'silent' | 'slow') => {
     if (pool.note(node, event, clock.monotonicMs())) counters.ejections.add(event);
   };
-  return (next) => async (request) => {
-    const { node } = request;
-    const startedMs = clock.monotonicMs();
-    // A blocking query can take minutes, so it cannot serve as a trial request.
-    if (!isBlockingQuery(request)) pool.note(node, 'trial', startedMs);
-    try {
-      const response = await next(request);
-      const nowMs = clock.monotonicMs();
-      pool.note(node, 'answered', nowMs);
-      if (isQuickRead(request)) {
-        latencies.record(nowMs - startedMs);
-        const slow = slowAgents.record(node, nowMs - startedMs);
-        if (slow !== undefined) note(slow, 'slow');
-      }
-      if (isFailure(response) && (await isLeadershipLost(response))) node.isLeader = false;
-      return response;
-    } catch (error) {
-      if (!(error instanceof UpstreamError)) throw error;
+  return {
+    responded(node, startedMs) {
+      const { circuit } = node;
+      if (circuit.state !== 'closed' || circuit.timeouts > 0)
+        pool.note(node, 'answered', clock.monotonicMs());
+      if (startedMs === undefined) return;
+      const tookMs = clock.monotonicMs() - startedMs;
+      latencies.record(tookMs);
+      const slow = slowAgents.record(node, tookMs);
+      if (slow !== undefined) note(slow, 'slow');
+    },
+    failed(node, error) {
       counters.upstreamErrors.add(error.kind);
       if (error.kind !== 'abandoned' && error.kind !== 'over-limit' && !awaitsServers(node, error, poller))
         note(node, error.kind === 'timeout' ? 'silent' : 'broken');
-      throw error;
-    }
+    },
   };
 }

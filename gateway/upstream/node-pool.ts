@@ -194,6 +194,9 @@ export class NodePool {
       const node = this.#nodes.get(prefer.url);
       return node === undefined || tried.has(node) ? undefined : node;
     }
+    const leader = prefer.kind === 'leader' ? this.leader(nowMs) : undefined;
+    if (leader?.circuit.state === 'closed' && !tried.has(leader) && !isFull(leader, maxBlockingQueries))
+      return leader;
     const open: PoolNode[] = [];
     const cutOff: PoolNode[] = [];
     const unhealthy: PoolNode[] = [];

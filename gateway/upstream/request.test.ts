@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { internalRead, kindOf as kind, withWait } from './request.ts';
 
 test.each([
@@ -104,4 +105,12 @@ describe('a blocking query', () => {
     expect(targetFor('/v1/kv/a?index=5', 0)).toBe('/v1/kv/a?index=5&wait=1ms');
     expect(targetFor('/v1/kv/a?index=5&wait=5m', 300_000.2)).toBe('/v1/kv/a?index=5&wait=5m');
   });
+});
+
+test('a request without a query is classified like one with an unknown parameter', () => {
+  for (const { method, route } of Object.values(OPERATIONS))
+    for (const name of ['', 'a', 'a/b', 'a/execute', 'execute', '..']) {
+      const path = route.replaceAll('*', name);
+      expect(kind(method, path), `${method} ${path}`).toEqual(kind(method, `${path}?unknown`));
+    }
 });

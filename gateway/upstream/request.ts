@@ -5,6 +5,7 @@ import { nameIn, type Subject } from '../../shared/consumers/lookup.ts';
 import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
 import type { Idempotency, Operation } from '../../shared/model/api/operation.ts';
+import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { findOperation } from '../http/find-operation.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { queryValue, splitTarget, withoutQuery, withQuery } from '../http/target.ts';
@@ -88,7 +89,14 @@ export interface BlockingQuery {
 
 /** Builds a gateway-originated GET. */
 export function internalRead(target: string, headers: HeaderList, cancel = new Cancellation()): PoolRequest {
-  return { method: 'GET', target, headers, body: NO_BODY, kind: kindOf('GET', target), cancel };
+  return poolRequest({ method: 'GET', target, headers, body: NO_BODY, kind: kindOf('GET', target), cancel });
+}
+
+/** Fills in the optional fields. Layers read and copy requests several times faster if all have the same shape. */
+export function poolRequest(given: PoolRequest): Required<PoolRequest> {
+  const { method, target, headers, body, kind, cancel, requestId, digest, retryForMs, limitMs, isUrgent } =
+    given;
+  return { method, target, headers, body, kind, cancel, requestId, digest, retryForMs, limitMs, isUrgent };
 }
 
 /** Copies a request with a new target. */
@@ -139,8 +147,17 @@ export function kindOf(method: string, target: string): RequestKind {
 
 function newKindOf(method: string, target: string): RequestKind {
   const { path, query } = splitTarget(target);
-  const isRead = READ_METHODS.has(method);
   const operation = path === undefined ? undefined : findOperation(method, path);
+  return (query === '' && PLAIN_KINDS.get(operation)) || classify(method, path, query, operation);
+}
+
+function classify(
+  method: string,
+  path: string | undefined,
+  query: string,
+  operation: Operation | undefined,
+): RequestKind {
+  const isRead = READ_METHODS.has(method);
   const idempotency = isRead ? 'idempotent' : (operation?.idempotency ?? 'no-key');
   const replay = REPLAYS[idempotency];
   // Any agent rejects or redirects such a path without writing.
@@ -247,3 +264,10 @@ const REPLAYS: Readonly<Record<Idempotency, Replay>> = {
   'floating-key': 'if-not-applied',
   'no-key': 'if-not-applied',
 };
+
+/** Without a query string, the operation alone decides, unless the request names a service to look up. */
+const PLAIN_KINDS: ReadonlyMap<Operation | undefined, RequestKind> = new Map(
+  Object.values<Operation>(OPERATIONS)
+    .filter(({ looksUp }) => looksUp === undefined)
+    .map((operation) => [operation, classify(operation.method, operation.route, '', operation)]),
+);

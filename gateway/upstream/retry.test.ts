@@ -7,7 +7,7 @@ import { TokenBucket } from '../../shared/token-bucket.ts';
 import { type Counters, createCounters } from '../counters.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { parseSettings } from '../settings.ts';
-import { overTransport, recordUpstreamHealth, type Upstream } from './attempt.ts';
+import { overTransport, type Upstream } from './attempt.ts';
 import { hedging } from './hedge.ts';
 import { RecentLatencies } from './latencies.ts';
 import { NodePool } from './node-pool.ts';
@@ -100,10 +100,7 @@ async function setUp(): Promise<Dispatch> {
     settings: parseSettings({ GATEWAY_NODES: SERVERS.join(','), GATEWAY_MAX_WAITS: '2' }),
     isLongRunning,
   };
-  return retrying(
-    compose(overTransport(upstream), recordUpstreamHealth(upstream), hedging(upstream)),
-    upstream,
-  );
+  return retrying(compose(overTransport(upstream), hedging(upstream)), upstream);
 }
 
 const request = (

@@ -18,6 +18,12 @@ interface Outcome {
   readonly failure: Failure | undefined;
 }
 
+interface Sent {
+  readonly node: PoolNode;
+  readonly atMs: number;
+  readonly pending: Promise<UpstreamResponse>;
+}
+
 /** Workers allow 50 subrequests, and each attempt may also poll the pool. */
 const MAX_WORKERS_ATTEMPTS = 20;
 /** Retry budget added by each request. */
@@ -26,6 +32,7 @@ const BACKOFF: Backoff = { initialMs: 20, maxMs: 500, jitter: [0.5, 1.5] };
 /** A blocking query that ran this long before failing resets the retry deadline. */
 const SETTLED_MS = 1000;
 const LEADER = { kind: 'leader' } as const;
+const NONE_TRIED: ReadonlySet<PoolNode> = new Set();
 
 export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispatch {
   const { pool, poller, budget, clock, random, counters, settings } = upstream;
@@ -37,42 +44,50 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     await Promise.all([poller.refresh(), sleep(clock, Math.min(fullMs, leftMs))]);
   };
 
-  return async (request) => {
-    const { kind, cancel } = request;
-    const { blocking } = kind;
+  const pick = (request: PoolRequest, tried: ReadonlySet<PoolNode>, nowMs: number): PoolNode | undefined => {
+    const { prefer } = request.kind;
+    const maxBlockingQueries = isBlockingQuery(request)
+      ? settings.maxBlockingQueries
+      : Number.POSITIVE_INFINITY;
     // Workers cannot probe a follower while it holds a query, so they would not notice its losing the leader.
-    const prefer = !upstream.isLongRunning && kind.prefer.kind === 'server' ? LEADER : kind.prefer;
+    const needsLeader = !upstream.isLongRunning && prefer.kind === 'server';
+    return pool.pick(needsLeader ? LEADER : prefer, tried, nowMs, maxBlockingQueries);
+  };
+
+  /** @param first the attempt that began at `startedMs`, unless no agent was eligible */
+  const retry = async (request: PoolRequest, startedMs: number, first?: Sent): Promise<UpstreamResponse> => {
+    const { kind, cancel } = request;
+    const { blocking, prefer } = kind;
     const isLongLived = isBlockingQuery(request);
     const retryForMs = request.retryForMs ?? settings.retryDeadlineMs;
-    const startedMs = clock.monotonicMs();
     const tried = new Set<PoolNode>();
     let deadlineMs = startedMs + retryForMs;
     let last: Outcome | undefined;
     let isTainted = false;
     let attempts = 0;
-    budget.add(RETRY_RATIO);
-    for (let pauses = 0; ; ) {
-      const nowMs = clock.monotonicMs();
-      const maxBlockingQueries = isLongLived ? settings.maxBlockingQueries : Number.POSITIVE_INFINITY;
-      const node = pool.pick(prefer, tried, nowMs, maxBlockingQueries);
+    const send = (): Sent | undefined => {
+      const atMs = clock.monotonicMs();
+      const node = pick(request, tried, atMs);
+      if (node === undefined && tried.size === 0 && prefer.kind !== 'only') throw tooMany(isLongLived);
       // A leader change moves each request once, which cannot cause a retry storm.
       const isFree = last === undefined || last.failure?.kind === 'abandoned';
-      if (node !== undefined && (isFree || budget.take(nowMs) > 0)) {
-        if (last !== undefined) counters.retries.add(last.failure?.kind ?? 'none');
-        // A retried blocking query uses the remaining wait.
-        const left =
-          last === undefined || blocking === undefined
-            ? request
-            : withWait(request, blocking.waitMs - (nowMs - startedMs));
+      if (node === undefined || !(isFree || budget.take(atMs) > 0)) return undefined;
+      if (last !== undefined) counters.retries.add(last.failure?.kind ?? 'none');
+      // A retried blocking query uses the remaining wait.
+      const left = last && blocking ? withWait(request, blocking.waitMs - (atMs - startedMs)) : request;
+      return { node, atMs, pending: attempt(attemptOn(node, left)) };
+    };
+    for (let pauses = 0, sent = first ?? send(); ; sent = send()) {
+      if (sent !== undefined) {
         try {
-          const response = await attempt(attemptOn(node, left));
+          const response = await sent.pending;
           if (!mayBeFailure(request, response)) return response;
           last = await outcomeOf(response);
         } catch (error) {
           if (!(error instanceof UpstreamError)) throw error;
           last = { error, failure: { kind: error.kind } };
         }
-        tried.add(node);
+        tried.add(sent.node);
         attempts++;
         if (last.response !== undefined && last.failure === undefined) return last.response;
         isTainted ||= last.failure !== undefined && mayHaveApplied(last.failure);
@@ -81,11 +96,9 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
         if (isGivenUp || verdict === 'answer' || attempts >= maxAttempts) break;
         poller.nudge();
         const endedMs = clock.monotonicMs();
-        if (endedMs - nowMs >= SETTLED_MS && isLongLived) deadlineMs = endedMs + retryForMs;
+        if (endedMs - sent.atMs >= SETTLED_MS && isLongLived) deadlineMs = endedMs + retryForMs;
         const hasAlternative = verdict === 'elsewhere' && hasUntried(pool, tried, endedMs);
         if (hasAlternative && prefer.kind !== 'only' && endedMs <= deadlineMs) continue;
-      } else if (node === undefined && tried.size === 0 && prefer.kind !== 'only') {
-        throw tooMany(isLongLived);
       }
       if (clock.monotonicMs() >= deadlineMs) break;
       await pause(pauses++, deadlineMs);
@@ -93,6 +106,17 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
       tried.clear();
     }
     return conclude(request, last, tried, isTainted);
+  };
+
+  // Nearly every first attempt succeeds, and needs none of the loop's state.
+  return (request) => {
+    const atMs = clock.monotonicMs();
+    budget.add(RETRY_RATIO);
+    const node = pick(request, NONE_TRIED, atMs);
+    if (node === undefined) return retry(request, atMs);
+    const pending = attempt(attemptOn(node, request));
+    const failed = () => retry(request, atMs, { node, atMs, pending });
+    return pending.then((response) => (mayBeFailure(request, response) ? failed() : response), failed);
   };
 }
 

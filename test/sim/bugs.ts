@@ -303,9 +303,8 @@ export const BUGS: readonly Bug[] = [
       SLOW_GATEWAY_RESPONSES,
       {
         file: 'gateway/cache/coalesce.ts',
-        find: 'return await dispatch(flight.request);',
-        replace:
-          'const answer = dispatch(flight.request); (flight as { first?: Promise<Answer> }).first = answer; return await answer;',
+        find: 'pending.then(end, end);',
+        replace: 'pending.then(end, end); (flight as { first?: Promise<Answer> }).first = pending;',
       },
       {
         file: 'gateway/cache/coalesce.ts',

@@ -16,8 +16,10 @@ export interface CachedOwner {
   readonly expiresMs: number;
 }
 
+const newCache = () => new LruCache<string, CachedOwner & { readonly deaths: number }>(MAX_CACHED_OWNERS);
+
 export class OwnerCache {
-  readonly #owners = new LruCache<string, CachedOwner & { readonly deaths: number }>(MAX_CACHED_OWNERS);
+  readonly #owners = { service: newCache(), check: newCache() };
   readonly #clock: Clock;
 
   constructor(clock: Clock) {
@@ -26,16 +28,16 @@ export class OwnerCache {
 
   /** An agent that has been reported dead may still accept updates for services that have moved away. */
   get(kind: OwnedKind, id: string): CachedOwner | undefined {
-    const owner = this.#owners.get(`${kind} ${id}`);
+    const owner = this.#owners[kind].get(id);
     return owner?.node.isAlive && owner.deaths === owner.node.deaths ? owner : undefined;
   }
 
   set(kind: OwnedKind, id: string, node: PoolNode, isFloating: boolean): void {
     const expiresMs = this.#clock.monotonicMs() + MAX_AGE_MS;
-    this.#owners.set(`${kind} ${id}`, { node, isFloating, expiresMs, deaths: node.deaths });
+    this.#owners[kind].set(id, { node, isFloating, expiresMs, deaths: node.deaths });
   }
 
   delete(kind: OwnedKind, id: string): void {
-    this.#owners.delete(`${kind} ${id}`);
+    this.#owners[kind].delete(id);
   }
 }

@@ -5,7 +5,7 @@ import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { UpstreamResponse } from '../../http/message.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
-import { isLeadershipLost, mayHaveApplied, unwrappedError } from '../../upstream/retry-rules.ts';
+import { isFailure, isLeadershipLost, mayHaveApplied, unwrappedError } from '../../upstream/retry-rules.ts';
 
 export interface OperationRetryOptions extends Env {
   readonly retryDeadlineMs: number;
@@ -33,7 +33,7 @@ export async function retryOperation(
     const outcome = attempt(uncertain !== undefined, retries === 0);
     try {
       const response = await outcome;
-      if (request.kind.isRead || !(await isLeadershipLost(response))) return response;
+      if (request.kind.isRead || !isFailure(response) || !(await isLeadershipLost(response))) return response;
       if (mayHaveApplied({ kind: 'answer', text: await unwrappedError(response) })) {
         if (!hasKey) return response;
         uncertain = outcome;

@@ -80,6 +80,9 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
   const width = fanOutWidth(options.transport);
   const fanOut = createFanOut(pool, options.sendTo, options.tokens, () => clock.monotonicMs(), width);
   const owners = new OwnerCache(clock);
+  /** Drawn on first use, because Workers have no randomness in their global scope. */
+  let heartbeatPrefix: string | undefined;
+  let heartbeats = 0;
 
   /** Only a leader moves a service, and Consul never does. */
   const isOutdated = ({ expiresMs }: CachedOwner) =>
@@ -183,6 +186,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       const early = isTrusted
         ? await (tried ? deliver?.(tried) : known && sendTo(known, request))
         : undefined;
+      if (early?.status === 200) return early;
       if (early !== undefined && (await isUnknownId(early))) owners.delete(kind, id);
       else if (early !== undefined && early.status !== 403) return early;
       const placedBy = serviceOfCheck(kind, id) || id;
@@ -268,8 +272,9 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
       recheck: (id, request) =>
         sendToOwner('service', id, request, (owner) => deliverHeartbeat(options, owner, request)),
       heartbeat: (id, given) => {
+        heartbeatPrefix ??= options.random.next().toString(36).slice(2);
         // Lets the agent ignore an abandoned attempt that arrives after the relayed one.
-        const requestId = options.random.next().toString(36).slice(2);
+        const requestId = `${heartbeatPrefix}-${++heartbeats}`;
         const request = { ...given, requestId, headers: options.poller.named(given.headers) };
         return sendToOwner('check', id, request, (owner) => deliverHeartbeat(options, owner, request));
       },
@@ -311,7 +316,10 @@ const CALLS = {
   'PUT leave': 'refuse',
 } as const;
 
-const CALL_ENTRIES = Object.entries(CALLS);
+const CALL_ENTRIES = Object.entries(CALLS).map(([endpoint, call]) => {
+  const [method, rest = ''] = endpoint.split(' ');
+  return { method, start: `/v1/agent/${rest}`, hasId: rest.endsWith('/'), call };
+});
 
 type AgentCall = (typeof CALLS)[keyof typeof CALLS] | 'one';
 
@@ -320,10 +328,12 @@ type AgentCall = (typeof CALLS)[keyof typeof CALLS] | 'one';
  * @returns 'one' for unlisted endpoints, wrong methods and empty IDs, which any agent can handle
  */
 export function agentCall(method: string, path: string): readonly [call: AgentCall, id: string] {
-  const endpoint = `${method} ${path.slice('/v1/agent/'.length)}`;
-  for (const [known, call] of CALL_ENTRIES)
-    if (known.endsWith('/') ? endpoint.startsWith(known) && endpoint !== known : endpoint === known)
-      return [call, endpoint.slice(known.length)];
+  for (const entry of CALL_ENTRIES) {
+    const { length } = entry.start;
+    const fits = entry.hasId ? path.length > length && path[length - 1] === '/' : path.length === length;
+    if (fits && entry.method === method && path.startsWith(entry.start))
+      return [entry.call, path.slice(length)];
+  }
   return ['one', ''];
 }
 
