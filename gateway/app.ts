@@ -2,6 +2,8 @@
 
 import { Hono } from 'hono';
 import { routingPath } from './http/context.ts';
+import { PrefixRouter } from './http/prefix-router.ts';
+import { inOrder } from './http/route.ts';
 import { accessLog } from './middleware/access-log.ts';
 import { admission } from './middleware/admission.ts';
 import { bodyLimit } from './middleware/body-limit.ts';
@@ -21,7 +23,7 @@ import type { Services } from './services.ts';
 
 export function createApp(services: Services, { mayBeMounted = false } = {}): Hono {
   const { settings, ui } = services;
-  const app = new Hono({ getPath: routingPath });
+  const app = new Hono({ getPath: routingPath, router: new PrefixRouter() });
   app.onError(errorHandler(services.logger));
 
   if (mayBeMounted) app.use(canonicalPath());
@@ -37,22 +39,16 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
 
   if (settings.accessLog !== 'off') app.use(accessLog(settings.accessLog, services));
   if (settings.telemetryEndpoint !== '') app.use(tracing());
-  app.use(admission(services));
-  if (services.checkLimits !== undefined) app.use(rateLimit(services.checkLimits));
-  app.on(['PUT', 'POST', 'PATCH', 'DELETE'], '*', bodyLimit(services));
+  const limited = inOrder(admission(services), rateLimit(services.checkLimits), bodyLimit(services));
+  const ownApi = inOrder(limited, agentCors(services));
+  const agentApi = inOrder(limited, validateAgentToken(services.tokens));
 
-  app.all('/dns-query', dnsOverHttps(services.resolvers, services));
-  app.all('/resolve', dnsOverHttps(services.resolvers, services));
-  app.all(
-    '/v1/watch',
-    agentCors(services),
-    requireToken(services.tokens),
-    watchRoute(services.watch, services),
-  );
-  app.all('/v1/prometheus/sd', agentCors(services), prometheusRoute(services.prometheusTargets, services));
-  app.all('/v1/prometheus/health', agentCors(services), prometheusRoute(services.prometheusHealth, services));
-  app.use('/v1/agent/*', validateAgentToken(services.tokens));
-  app.get('/v1/agent/service/hold/*', services.holds.route);
-  app.all('*', proxy(services));
+  app.all('/dns-query', limited(dnsOverHttps(services.resolvers, services)));
+  app.all('/resolve', limited(dnsOverHttps(services.resolvers, services)));
+  app.all('/v1/watch', ownApi(requireToken(services.tokens)(watchRoute(services.watch, services))));
+  app.all('/v1/prometheus/sd', ownApi(prometheusRoute(services.prometheusTargets, services)));
+  app.all('/v1/prometheus/health', ownApi(prometheusRoute(services.prometheusHealth, services)));
+  app.get('/v1/agent/service/hold/*', agentApi(services.holds.route(proxy(services))));
+  app.all('*', agentApi(proxy(services)));
   return app;
 }

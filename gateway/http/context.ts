@@ -32,7 +32,10 @@ export function executionContextOf(c: Context): ExecutionContext | undefined {
 /** Routes match the path as agents do: fully decoded, but with its dot segments, which are the agent's to redirect. */
 export function routingPath(request: Request, options?: { env?: unknown }): string {
   const bindings = options?.env as ExchangeBindings | undefined;
-  const target = bindings?.[EXCHANGE]?.target ?? targetOfUrl(request.url);
+  return routedPathOf(bindings?.[EXCHANGE]?.target ?? targetOfUrl(request.url));
+}
+
+export function routedPathOf(target: string): string {
   const end = target.indexOf('?');
   const raw = end === -1 ? target : target.slice(0, end);
   return raw.includes('%') ? (splitTarget(raw).path ?? raw) : raw;

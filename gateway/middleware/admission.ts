@@ -1,10 +1,12 @@
 /** Admits a request once the pool is known and there is capacity, and accounts for it until its response has ended. */
 
-import type { MiddlewareHandler } from 'hono';
+import type { Logger } from '../../shared/log.ts';
 import type { Gauge } from '../gauge.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import { textResponse, toHeaders } from '../http/message.ts';
+import { callRoute, type Route, type Wrapper } from '../http/route.ts';
 import type { Upstream } from '../upstream/attempt.ts';
+import { errorHandler } from './error-handler.ts';
 
 const OVERLOADED = textResponse(
   503,
@@ -16,6 +18,7 @@ const STATUS_CLASSES = ['other', '1xx', '2xx', '3xx', '4xx', '5xx'] as const;
 
 interface Dependencies extends Upstream {
   readonly inFlight: Gauge;
+  readonly logger: Logger;
   isDraining(): boolean;
 }
 
@@ -25,23 +28,29 @@ export function admission({
   poller,
   counters,
   isDraining,
-}: Dependencies): MiddlewareHandler {
-  return async (c, next) => {
-    const exchange = exchangeOf(c);
-    const isFull = inFlight.total() >= settings.maxInFlight;
-    const share = inFlight.open();
-    share.add(1);
-    try {
-      if (isFull) c.res = respond(exchange, OVERLOADED);
-      else await (poller.refreshIfStale()?.then(next) ?? next());
-    } finally {
-      if (exchange.streamEnd === undefined) share.add(-1);
-      else exchange.streamEnd.add(() => share.add(-1));
-    }
-    counters.requests.add(STATUS_CLASSES[Math.floor(c.res.status / 100)] ?? 'other');
-    if (REFUSALS.has(c.res.status))
-      for (const [name, value] of toHeaders(poller.commonHeaders()))
-        if (!c.res.headers.has(name)) c.res.headers.set(name, value);
-    if (isDraining()) c.res.headers.set('Connection', 'close');
+  logger,
+}: Dependencies): Wrapper {
+  const errorResponse = errorHandler(logger);
+  return (next) => {
+    const whenPoolIsKnown: Route = (c) => poller.refreshIfStale()?.then(() => next(c)) ?? next(c);
+    return (c) => {
+      const exchange = exchangeOf(c);
+      const isFull = inFlight.total() >= settings.maxInFlight;
+      const share = inFlight.open();
+      share.add(1);
+      const complete = (response: Response): Response => {
+        if (exchange.streamEnd === undefined) share.add(-1);
+        else exchange.streamEnd.add(() => share.add(-1));
+        const { status } = response;
+        counters.requests.add(STATUS_CLASSES[Math.floor(status / 100)] ?? 'other');
+        if (REFUSALS.has(status))
+          for (const [name, value] of toHeaders(poller.commonHeaders()))
+            if (!response.headers.has(name)) response.headers.set(name, value);
+        if (isDraining()) response.headers.set('Connection', 'close');
+        return response;
+      };
+      const pending = isFull ? Promise.resolve(respond(exchange, OVERLOADED)) : callRoute(whenPoolIsKnown, c);
+      return pending.then(complete, (error: unknown) => complete(errorResponse(error, c)));
+    };
   };
 }

@@ -12,11 +12,16 @@ function open() {
   const settings = parseSettings({ GATEWAY_NODES: 'a:1', GATEWAY_UPLOAD_BUDGET: '4000000' });
   const bodies: RequestBody[] = [];
   const app = new Hono().onError(errorHandler(silentLogger));
-  app.put('/', bodyLimit({ settings, isLongRunning: true, clock: simulatedEnv(1).clock }), (c) => {
-    const { body } = exchangeOf(c);
-    bodies.push(body);
-    return c.body(null, body.kind === 'stream' ? 413 : 200);
-  });
+  app.put(
+    '/',
+    bodyLimit({ settings, isLongRunning: true, clock: simulatedEnv(1).clock, logger: silentLogger })(
+      async (c) => {
+        const { body } = exchangeOf(c);
+        bodies.push(body);
+        return c.body(null, body.kind === 'stream' ? 413 : 200);
+      },
+    ),
+  );
   const put = async (body: BodyInit) =>
     app.request('/', { method: 'PUT', body, duplex: 'half' } as RequestInit);
   const begin = async (bytes: number) => {

@@ -3,14 +3,17 @@
  * Hono's `bodyLimit` it streams a longer body: only the agents know each endpoint's maximum.
  */
 
-import type { MiddlewareHandler } from 'hono';
+import type { Context } from 'hono';
 import { concatChunks } from '../../shared/body.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { badRequest } from '../../shared/errors.ts';
+import type { Logger } from '../../shared/log.ts';
 import { createGauge } from '../gauge.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import { type HeaderList, headerOf, type RequestBody, textResponse } from '../http/message.ts';
+import { callRoute, type Route, type Wrapper } from '../http/route.ts';
 import type { Upstream } from '../upstream/attempt.ts';
+import { errorHandler } from './error-handler.ts';
 
 /** Longer bodies may fill only this share of the budget, so that uploads cannot starve registrations and heartbeats. */
 const SMALL_BODY_BYTES = 64 * 1024;
@@ -18,6 +21,7 @@ const LARGE_BODY_SHARE = 0.75;
 const MAX_DISCARD_BYTES = 64 * 1024 * 1024;
 const MAX_DISCARD_MS = 10_000;
 const DISCARD_IDLE_MS = 1000;
+const METHODS: ReadonlySet<string> = new Set(['PUT', 'POST', 'PATCH', 'DELETE']);
 
 const OVER_BUDGET = textResponse(
   503,
@@ -26,45 +30,59 @@ const OVER_BUDGET = textResponse(
 );
 
 export function bodyLimit(
-  services: Pick<Upstream, 'settings' | 'isLongRunning' | 'clock'>,
-): MiddlewareHandler {
+  services: Pick<Upstream, 'settings' | 'isLongRunning' | 'clock'> & { readonly logger: Logger },
+): Wrapper {
   const { bodyLimitBytes, uploadBudgetBytes } = services.settings;
   const buffered = createGauge(services);
-  return async (c, next) => {
+  const errorResponse = errorHandler(services.logger);
+  /** A lone upload always fits, even if the budget is below the body limit. */
+  const fits = (bytes: number, heldBytes: number): boolean => {
+    const totalBytes = buffered.total();
+    const budget = uploadBudgetBytes * (heldBytes + bytes > SMALL_BODY_BYTES ? LARGE_BODY_SHARE : 1);
+    return totalBytes + bytes <= budget || totalBytes <= heldBytes;
+  };
+
+  const withUpload = async (next: Route, c: Context, upload: Upload): Promise<Response> => {
     const exchange = exchangeOf(c);
-    const source = exchange.openBody();
-    if (source === undefined) return next();
     const share = buffered.open();
     let heldBytes = 0;
-    const reserve = (bytes: number): boolean => {
-      const totalBytes = buffered.total();
-      const budget = uploadBudgetBytes * (heldBytes + bytes > SMALL_BODY_BYTES ? LARGE_BODY_SHARE : 1);
-      // A lone upload always fits, even if the budget is below the body limit.
-      if (totalBytes + bytes > budget && totalBytes > heldBytes) return false;
-      heldBytes += bytes;
-      share.add(bytes);
-      return true;
-    };
-    let upload: Upload | undefined;
+    let response: Response;
     try {
-      let body: RequestBody | undefined;
-      if (source instanceof Uint8Array && source.length <= bodyLimitBytes) {
-        if (reserve(source.length)) body = { kind: 'bytes', bytes: source, isChunked: false };
-      } else {
-        upload = new Upload(source);
-        body = await upload.read(bodyLimitBytes, exchange.headers, reserve);
-      }
-      if (body === undefined) c.res = respond(exchange, OVER_BUDGET);
+      const body = await upload.read(bodyLimitBytes, exchange.headers, (bytes) => {
+        if (!fits(bytes, heldBytes)) return false;
+        heldBytes += bytes;
+        share.add(bytes);
+        return true;
+      });
+      if (body === undefined) response = respond(exchange, OVER_BUDGET);
       else {
         exchange.body = body;
-        await next();
+        response = await callRoute(next, c).catch((error: unknown) => errorResponse(error, c));
       }
     } finally {
       share.add(-heldBytes);
     }
-    if (upload === undefined || (upload.isComplete && c.res.status !== 413)) return;
-    c.res.headers.set('Connection', 'close');
+    if (upload.isComplete && response.status !== 413) return response;
+    response.headers.set('Connection', 'close');
     await upload.discard(services.clock);
+    return response;
+  };
+
+  return (next) => (c) => {
+    const exchange = exchangeOf(c);
+    const source = METHODS.has(exchange.method) ? exchange.openBody() : undefined;
+    if (source === undefined) return next(c);
+    if (!(source instanceof Uint8Array) || source.length > bodyLimitBytes)
+      return withUpload(next, c, new Upload(source));
+    const { length } = source;
+    if (!fits(length, 0)) return Promise.resolve(respond(exchange, OVER_BUDGET));
+    const share = buffered.open();
+    share.add(length);
+    exchange.body = { kind: 'bytes', bytes: source, isChunked: false };
+    const release = () => share.add(-length);
+    const pending = callRoute(next, c);
+    pending.then(release, release);
+    return pending;
   };
 }
 

@@ -3,9 +3,12 @@
 import type { MiddlewareHandler } from 'hono';
 import { cors as honoCors } from 'hono/cors';
 import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/cross-origin.ts';
+import type { Logger } from '../../shared/log.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import { EMPTY, headerOf, textResponse, toHeaders } from '../http/message.ts';
+import { callRoute, type Wrapper } from '../http/route.ts';
 import type { Upstream } from '../upstream/attempt.ts';
+import { errorHandler } from './error-handler.ts';
 
 const ALLOW_ORIGIN = 'access-control-allow-origin';
 const PREFLIGHT_MAX_AGE_SECONDS = 600;
@@ -35,13 +38,15 @@ export function cors(origins: readonly string[]): MiddlewareHandler {
 }
 
 /** Gives the gateway's own `/v1` routes the CORS headers of the agents' `http_config.response_headers`. */
-export function agentCors({ poller }: Upstream): MiddlewareHandler {
-  return async (c, next) => {
+export function agentCors({ poller, logger }: Upstream & { readonly logger: Logger }): Wrapper {
+  const errorResponse = errorHandler(logger);
+  return (next) => async (c) => {
     const headers = poller.commonHeaders();
-    if (headerOf(headers, ALLOW_ORIGIN) === undefined) return next();
+    if (headerOf(headers, ALLOW_ORIGIN) === undefined) return next(c);
     if (c.req.method === 'OPTIONS') return respond(exchangeOf(c), { status: 204, headers, body: EMPTY });
-    await next();
-    for (const [name, value] of toHeaders(headers)) c.res.headers.set(name, value);
+    const response = await callRoute(next, c).catch((error: unknown) => errorResponse(error, c));
+    for (const [name, value] of toHeaders(headers)) response.headers.set(name, value);
+    return response;
   };
 }
 

@@ -1,7 +1,7 @@
 /** The routes that look up several services in one request, and count each of them. */
 
-import type { Handler } from 'hono';
 import { exchangeOf, respond } from '../http/context.ts';
+import type { Route } from '../http/route.ts';
 import { splitTarget } from '../http/target.ts';
 import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
@@ -11,7 +11,7 @@ import type { Changes } from './watch/changes.ts';
 import { parseTopics } from './watch/topics.ts';
 
 /** A stream is a watcher of each of its services until it ends. */
-export function watchRoute(open: Changes['open'], { lookups, settings }: Upstream): Handler {
+export function watchRoute(open: Changes['open'], { lookups, settings }: Upstream): Route {
   return async (c) => {
     const exchange = exchangeOf(c);
     const response = respond(exchange, await open(exchange));
@@ -25,7 +25,7 @@ export function watchRoute(open: Changes['open'], { lookups, settings }: Upstrea
   };
 }
 
-export function prometheusRoute(serve: PrometheusRoute, { lookups, settings }: Upstream): Handler {
+export function prometheusRoute(serve: PrometheusRoute, { lookups, settings }: Upstream): Route {
   return async (c) => {
     const exchange = exchangeOf(c);
     const { method, target, headers, gone } = exchange;

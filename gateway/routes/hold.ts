@@ -1,18 +1,20 @@
 /** `GET /v1/agent/service/hold/:id`: stays open, and has the instance rechecked when its caller disconnects. */
 
-import type { Context, MiddlewareHandler } from 'hono';
+import type { Context } from 'hono';
 import { Cancellation } from '../../shared/cancellation.ts';
 import { EVENT_STREAM_HEADERS, HeldRequests, HOLD_PREFIX } from '../../shared/held-requests.ts';
 import type { Logger } from '../../shared/log.ts';
 import { exchangeOf, executionContextOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { discard, NO_BODY, textResponse, type UpstreamResponse } from '../http/message.ts';
+import type { Wrapper } from '../http/route.ts';
 import { splitTarget, withQuery } from '../http/target.ts';
 import { type AgentCallDependencies, agentCalls } from './proxy.ts';
 import { openStream, type Stream } from './watch/stream.ts';
 
 export interface Holds {
-  readonly route: MiddlewareHandler;
+  /** Passes on a request that only resembles a held one. */
+  readonly route: Wrapper;
   size(): number;
   /** Ends all held requests without a recheck, and refuses new ones. */
   stop(): void;
@@ -109,9 +111,9 @@ export function createHolds(dependencies: AgentCallDependencies & { readonly log
   };
 
   return {
-    route: async (c, next) => {
+    route: (next) => async (c) => {
       const caller = exchangeOf(c);
-      if (!isHold(caller)) return next();
+      if (!isHold(caller)) return next(c);
       const refused = refusal() ?? (await authorize(caller)) ?? refusal();
       if (refused !== undefined) return respond(caller, refused);
       const { body } = isLongRunning ? hold(caller) : holdAlone(caller, c);

@@ -1,14 +1,14 @@
 /** The catch-all route: `/v1/agent/*` goes to the virtual agent, and everything else through the caches to the pool. */
 
-import type { Handler } from 'hono';
 import { type AddressBlocks, addressOf } from '../http/caller.ts';
 import { exchangeOf, executionContextOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { CLIENT_ADDRESS_HEADER, requestHeaders } from '../http/headers.ts';
 import { type HeaderList, headerOf, textResponse, type UpstreamResponse } from '../http/message.ts';
+import type { Route } from '../http/route.ts';
 import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
-import { type Dispatch, kindOf, type PoolRequest } from '../upstream/request.ts';
+import { type Dispatch, kindOf, type PoolRequest, poolRequest } from '../upstream/request.ts';
 import type { SendToAgent } from './virtual-agent/agents.ts';
 import { FLOATING, NODE_HEADER } from './virtual-agent/virtual-agent.ts';
 
@@ -23,7 +23,7 @@ interface Dependencies extends AgentCallDependencies {
 
 type ClientRequest = Pick<Exchange, 'method' | 'target' | 'headers' | 'clientAddress' | 'body' | 'gone'>;
 
-export function proxy(services: Dependencies): Handler {
+export function proxy(services: Dependencies): Route {
   const { cached, isLongRunning, lookups, settings } = services;
   const toPoolRequest = poolRequests(settings.trustedProxies);
   return (c) => {
@@ -70,17 +70,14 @@ function poolRequests(trustedProxies: AddressBlocks): (exchange: ClientRequest) 
     if (!kind.isRead) headers = writeHeaders.get(headers) ?? withClientAddress(headers, exchange);
     // The client did not choose the agent, so its session must not depend on that agent.
     if (kind.prefer.kind === 'client') headers = [...headers, ...FLOATING];
-    return {
+    return poolRequest({
       method,
       target,
       headers,
       body,
       kind: body.kind === 'stream' ? { ...kind, replay: 'never' } : kind,
       cancel: gone,
-      // Copies that add a property are much slower than those that replace one.
-      requestId: undefined,
-      digest: undefined,
-    };
+    });
   };
 }
 

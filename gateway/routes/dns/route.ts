@@ -1,14 +1,14 @@
 /** DNS over HTTPS on `/dns-query` and `/resolve`, resolved with the caller's token. */
 
-import type { Handler } from 'hono';
 import type { DnsResolvers } from '../../cache/dns-resolvers.ts';
 import { addressOf } from '../../http/caller.ts';
 import { exchangeOf } from '../../http/context.ts';
 import { headerOf } from '../../http/message.ts';
+import type { Route } from '../../http/route.ts';
 import type { Upstream } from '../../upstream/attempt.ts';
 import { answerDohRequest, type DohRequest } from './doh.ts';
 
-export function dnsOverHttps(resolvers: DnsResolvers, { settings, poller }: Upstream): Handler {
+export function dnsOverHttps(resolvers: DnsResolvers, { settings, poller }: Upstream): Route {
   const hasOriginPolicy = settings.localOnly || settings.corsOrigins.length > 0;
   return async (c) => {
     const { method, target, headers, body, clientAddress } = exchangeOf(c);
