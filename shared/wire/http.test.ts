@@ -10,10 +10,10 @@ function outcome(run) {
   }
 }
 
-test('a head is parsed the same whatever preceded it', () => {
+test('a head is parsed the same whatever preceded it', async () => {
   const parse = headerParser();
   const texts = fc.string({ unit: fc.constantFrom('a', 'b', '\n'), maxLength: 7 });
-  for (const text of fc.sample(texts, { seed: 1, numRuns: 10_000 }))
+  for (const text of await fc.sample(texts, { seed: 1, numRuns: 10_000 }))
     expect(outcome(() => parse(text))).toEqual(outcome(() => parseHeaders(text)));
 });
 

@@ -12,7 +12,7 @@ function isValid([name, value]) {
   }
 }
 
-test('a response holds nothing of the responses that used the buffer before', () => {
+test('a response holds nothing of the responses that used the buffer before', async () => {
   const header = fc.tuple(
     fc.constantFrom('A', 'B', 'AB'),
     fc.constantFrom('', '1', '2', '\u00fc2', 'x\r\nB: 1', 'long value\u0100'),
@@ -24,7 +24,7 @@ test('a response holds nothing of the responses that used the buffer before', ()
     nowMs: fc.constantFrom(0, 1000),
   });
   const buffer = new ResponseBuffer();
-  for (const { status, headers, body, nowMs } of fc.sample(response, { seed: 1, numRuns: 10_000 })) {
+  for (const { status, headers, body, nowMs } of await fc.sample(response, { seed: 1, numRuns: 10_000 })) {
     buffer.begin(status, headers.flat(), nowMs);
     const lines = [...headers.filter(isValid), ['Date', new Date(nowMs).toUTCString()]].map((line) =>
       line.join(': '),

@@ -123,7 +123,7 @@ function mayBeFramingField(name: string): boolean {
   return (name.length === 10 || name.length === 14) && (name[0] === 'C' || name[0] === 'c');
 }
 
-const date = { second: 0, text: '' };
+const date = { second: -1, text: '' };
 
 function dateOf(second: number): string {
   if (date.second !== second) {
