@@ -26,6 +26,8 @@ export interface AclPermission {
   readonly access: Access | 'some' | 'tree';
   /** '' for resources without names. */
   readonly name: string;
+  /** Only a rule for this very name grants it: neither a prefix rule nor the default policy. */
+  readonly isExact?: true;
 }
 
 export interface RequiredPermission extends AclPermission {
@@ -56,7 +58,8 @@ export function replacingService(caller: Caller, name: string): RequiredPermissi
   return has(caller, reading('service', name)) ? permission : withGenericDenial(permission);
 }
 
-export function has({ authorizer }: Caller, { access, name, resource }: AclPermission): boolean {
+export function has({ authorizer }: Caller, { access, isExact, name, resource }: AclPermission): boolean {
+  if (isExact && authorizer.ruleFor(resource, name)?.isPrefix !== false) return false;
   if (access === 'some') return authorizer.allowsAnyWrite;
   return access === 'tree' ? authorizer.allowsTree(name) : authorizer.allows(resource, access, name);
 }

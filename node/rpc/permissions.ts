@@ -104,6 +104,11 @@ const ACL_READ = { needs: () => [reading('acl')] };
 const ACL_WRITE = { needs: () => [writing('acl')] };
 const OPERATOR_READ = { needs: () => [reading('operator')] };
 const OPERATOR_WRITE = { needs: () => [writing('operator')] };
+/** The only write rule in the gateways' policy. A prefix rule does not count, because applications have one for locks. */
+const AS_GATEWAY: RequiredPermission = {
+  ...writing('operator'),
+  or: { ...writing('session', 'gateway'), isExact: true },
+};
 
 /** An archive holds all secrets, and restoring one replaces them. */
 export const SNAPSHOT_PERMISSIONS = [writing('acl')];
@@ -404,11 +409,8 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     },
   },
 
-  // The only write permission in the gateways' policy is that on this session name.
   consumersReport: {
-    needs: ({ source, report }) => [
-      source === 'agent' ? writing('node', report.Name) : writing('session', 'gateway'),
-    ],
+    needs: ({ source, report }) => [source === 'agent' ? writing('node', report.Name) : AS_GATEWAY],
   },
   // The leader filters while it merges its records; see `listConsumers`.
   consumersList: { needs: ({ service }) => (service === '' ? [] : [reading('service', service)]) },

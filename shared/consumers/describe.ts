@@ -11,9 +11,10 @@ export const LOOKUPS_NOT_CALLS = 'These are lookups, not calls. A DNS forwarder 
 export const consumersPath = (service: string): string =>
   service === '' ? CONSUMERS_PATH : `${CONSUMERS_PATH}/${encodeURIComponent(service)}`;
 
-/** `orders`, `one of orders, billing`, or ''. */
+/** `orders`, `possibly orders`, `one of orders, billing`, or ''. */
 export function callerText({ Caller, Candidates }: Pick<Dependency, 'Caller' | 'Candidates'>): string {
-  return Caller || (Candidates.length === 0 ? '' : `one of ${Candidates.join(', ')}`);
+  if (Candidates.length === 0) return Caller;
+  return `${Candidates.length === 1 ? 'possibly' : 'one of'} ${Candidates.join(', ')}`;
 }
 
 /** `orders; one of billing, mail; unidentified clients` */

@@ -1,6 +1,8 @@
 /** Names the services that a lookup may have come from, by its token and its address. */
 
+import { isLoopbackHost } from '../../../../shared/cross-origin.ts';
 import type { Clock } from '../../../../shared/env.ts';
+import type { Dependency } from '../../../../shared/model/consumers.ts';
 import type { Steps } from '../../../lib/steps.ts';
 import { linked, ROLES, tokenByAccessor } from '../../../state/acl.ts';
 import { nameKey } from '../../../state/byte-text.ts';
@@ -11,7 +13,6 @@ import type { Tables } from '../../../state/tables.ts';
 const MAX_CANDIDATES = 10;
 /** Limits rebuilding the index to about a hundredth of the leader's time: 100,000 instances are read every 10 s. */
 const INDEX_AGE_MS_PER_INSTANCE = 0.1;
-const OWN_HOST: ReadonlySet<string> = new Set(['', '127.0.0.1', '::1', 'localhost']);
 
 export type AddressIndex = ReadonlyMap<string, ReadonlySet<string>>;
 
@@ -39,15 +40,21 @@ export function addressIndexer(clock: Clock): (tables: Tables) => Steps<AddressI
 
 /** Replaces an address that means the node itself with the one that other machines see. */
 export function addressOnNode(tables: Tables, node: string, address: string): string {
-  return OWN_HOST.has(address) ? (tables.nodes.get(nameKey(node))?.node.Address ?? address) : address;
+  return address === '' || isLoopbackHost(address)
+    ? (tables.nodes.get(nameKey(node))?.node.Address ?? address)
+    : address;
 }
 
-/** A service identity outranks the address, which only narrows a token that has several. */
+/**
+ * A service identity outranks the address, which only narrows a token that has several.
+ * @param isLoopback any program on the machine may be the client, so the address alone names no caller
+ */
 export function callersOf(
   tables: Tables,
   accessor: string,
+  isLoopback: boolean,
   atAddress: ReadonlySet<string> = new Set(),
-): string[] {
+): Pick<Dependency, 'Caller' | 'Candidates'> {
   const token = tokenByAccessor(tables, accessor);
   const holders = token === undefined ? [] : [token, ...linked(tables, ROLES, token.Roles)];
   const identities = new Set(
@@ -59,5 +66,8 @@ export function callersOf(
     ]),
   );
   const names = [identities.intersection(atAddress), identities].find(({ size }) => size > 0) ?? atAddress;
-  return [...names.values().take(MAX_CANDIDATES)].sort();
+  const [first = ''] = names;
+  if (names.size === 1 && (identities.size > 0 || !isLoopback)) return { Caller: first, Candidates: [] };
+  // A shortened list could lack the real caller.
+  return { Caller: '', Candidates: names.size > MAX_CANDIDATES ? [] : [...names].sort() };
 }

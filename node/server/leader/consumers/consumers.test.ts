@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { callerText } from '../../../../shared/consumers/describe.ts';
 import { randomUuid } from '../../../../shared/env.ts';
 import { ConsumerList } from '../../../../shared/model/consumers.ts';
 import { validationError } from '../../../../shared/model/schema.ts';
@@ -39,7 +40,7 @@ const REPORT = {
   Gateways: [],
 };
 
-/** @param rules such as `service:web` for read access, or `node:n1:write` */
+/** @param rules such as `service:web` for read access, `node:n1:write`, or `node:*` for all */
 const callerWith = (...rules: string[]) => ({
   accessor: 'a',
   authorizer: createAuthorizer(
@@ -48,7 +49,7 @@ const callerWith = (...rules: string[]) => ({
         name: 'test',
         rules: rules.map((rule) => {
           const [resource, name = '', level = 'read'] = rule.split(':');
-          return { resource, name, isPrefix: false, level };
+          return { resource, name: name.replace('*', ''), isPrefix: name.endsWith('*'), level };
         }),
       },
     ],
@@ -125,11 +126,49 @@ test('a caller is named by its token or its address, and a shared address names 
     '10.9.0.2': ['mail', 'shop'],
     '10.9.0.3': [],
     '127.0.0.1': [],
-    '10.0.0.2': 'orders',
+    '10.0.0.2': ['orders'],
     '': [],
   });
   await report([{ Name: 'orders', Address: '10.0.0.3', Accessor: 'two' }]);
   expect(callers(await list('orders'))).toEqual({ '10.0.0.3': 'mail' });
+});
+
+test('a loopback address only suggests a caller, unless the token confirms it', async () => {
+  const { list, register, report, token } = leader();
+  register('n2', 'orders');
+  token('own', { ServiceIdentities: [{ ServiceName: 'orders' }] });
+  const lookups = [{ Address: '127.0.0.53' }, { Address: '::1' }, { Address: '::1', Accessor: 'own' }];
+  await report(lookups, { Name: 'n2' }, 'agent');
+  expect((await list()).Dependencies.map(callerText).sort()).toEqual(['orders', 'possibly orders']);
+});
+
+test('an address with more services than a response lists has no candidates', async () => {
+  const { list, register, report } = leader();
+  for (let i = 0; i < 11; i++) register('n2', `s${i}`);
+  await report([{ Address: '10.0.0.2' }]);
+  expect(callers(await list())).toEqual({ '10.0.0.2': [] });
+});
+
+test.each([1000, INTERVAL_MS])('one lookup is one per minute, and fades (%i ms)', async (ms) => {
+  const { env, list, report } = leader();
+  await report([{}], { IntervalMs: ms, PeriodMs: ms });
+  expect((await list()).Consumers[0].PerMinute).toBeCloseTo(1, 0);
+  await env.clock.advanceAsync(70_000);
+  expect((await list()).Consumers[0].PerMinute).toBeLessThan(1);
+});
+
+test('the backlog of an outage does not inflate the rate', async () => {
+  const { env, list, report } = leader();
+  await report([{ Count: 30 }]);
+  await env.clock.advanceAsync(3_600_000);
+  await report([{ Count: 3600 }], { PeriodMs: 3_600_000 });
+  expect((await list()).Consumers[0].PerMinute).toBe(60);
+});
+
+test('an agent that is cut off is a gap, because it still serves from its caches', async () => {
+  const { lan, list } = leader();
+  for (const status of ['failed', 'left']) lan.set({ ...fakeMember(status, clientTags(status)), status });
+  expect((await list()).Unreported).toMatchObject([{ Names: ['failed'] }]);
 });
 
 test('totals, rates and watchers add up across reporters, and end when the reports do', async () => {
@@ -211,7 +250,11 @@ test('an agent reports only for itself, and a gateway with the permission that i
   expect(send('agent', 'node:n1:write')).not.toThrow();
   expect(send('agent', 'node:n2:write', 'session:gateway:write')).toThrow("'node:write'");
   expect(send('gateway', 'session:gateway:write')).not.toThrow();
-  expect(send('gateway', 'node:n1', 'service:web:write')).toThrow("'session:write'");
+  expect(send('gateway', 'session:gateway:write', 'session:*:write')).not.toThrow();
+  expect(send('gateway', 'operator::write')).not.toThrow();
+  // Every application that takes locks has a prefix rule.
+  for (const rule of ['session:*:write', 'session:gateway*:write', 'session:gateway', 'service:web:write'])
+    expect(send('gateway', 'node:*', rule)).toThrow('Permission denied');
 });
 
 test('the list names whoever does not report', async () => {

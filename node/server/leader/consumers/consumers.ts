@@ -1,6 +1,7 @@
 /** The leader's memory of who looks services up. It is never logged, so it starts over with each term. */
 
 import { SteadyTable } from '../../../../shared/consumers/steady-table.ts';
+import { isLoopbackHost } from '../../../../shared/cross-origin.ts';
 import { badRequest, permissionDenied, refused } from '../../../../shared/errors.ts';
 import { plainAddress } from '../../../../shared/ip.ts';
 import {
@@ -104,9 +105,18 @@ export class Consumers {
       if (record === undefined) continue;
       // The token of a DNS lookup is the listener's, not the client's.
       const accessor = lookup.Protocol === 'dns' ? '' : lookup.Accessor;
-      record.callers = callersOf(tables, accessor, servicesAt.get(record.Address));
+      record.callers = callersOf(
+        tables,
+        accessor,
+        isLoopbackHost(plainAddress(lookup.Address)),
+        servicesAt.get(record.Address),
+      );
       record.lookups += lookup.Count;
-      record.weight = record.weight * decay(nowMs - record.reportedMs) + lookup.Count;
+      const periodMs = Math.max(report.PeriodMs, report.IntervalMs);
+      record.weight =
+        record.weight * decay(nowMs - record.reportedMs) +
+        ((60_000 * lookup.Count) / periodMs) * (1 - decay(periodMs));
+      record.intervalMs = report.IntervalMs;
       record.watchers = lookup.Watchers;
       record.seenMs = nowMs - Math.min(lookup.IdleMs, RETENTION_MS);
       record.reportedMs = nowMs;
@@ -135,13 +145,14 @@ export class Consumers {
     const isSteady = record !== undefined || lookup.IsSteady || lookup.Watchers > 0;
     const firstMs = nowMs - Math.max(report.PeriodMs, report.IntervalMs);
     const counts = {
-      callers: [],
+      callers: { Caller: '', Candidates: [] },
       lookups: 0,
       weight: 0,
       watchers: 0,
       seenMs: 0,
       reportedMs: nowMs,
       untilMs: 0,
+      intervalMs: 0,
     };
     record ??= { key, Service: name, Address, Accessor, Protocol, IsQuery, firstMs, ...counts };
     record.Service = registered ?? record.Service;

@@ -24,15 +24,16 @@ export interface ConsumerRecord
   readonly key: string;
   readonly firstMs: number;
   /** As of the last report, because the address may since have passed to another service. */
-  callers: readonly string[];
+  callers: Pick<Dependency, 'Caller' | 'Candidates'>;
   lookups: number;
-  /** The lookups, decayed exponentially until `reportedMs`. */
+  /** The lookups per minute, decayed exponentially until `reportedMs`. */
   weight: number;
   watchers: number;
   seenMs: number;
   reportedMs: number;
   /** Without another report by then, the client has stopped. */
   untilMs: number;
+  intervalMs: number;
 }
 
 export interface ListingRequest {
@@ -59,12 +60,13 @@ export function* listConsumers(
   for (const record of records) {
     yield;
     // Naming only the readable candidates would choose among them, and marking the gap would reveal the others.
-    const callers = record.callers.every(isReadable) ? record.callers : [];
+    const named = [record.callers.Caller, ...record.callers.Candidates].filter(Boolean);
+    const { Caller, Candidates } = named.every(isReadable) ? record.callers : { Caller: '', Candidates: [] };
     const { Service, seenMs } = record;
-    if (!isReadable(Service) || (service !== '' && ![Service, ...callers].some(isRequested))) continue;
-    const [Caller = '', Candidates] = callers.length > 1 ? ['', [...callers]] : [callers[0], []];
+    if (!isReadable(Service) || (service !== '' && ![Service, Caller, ...Candidates].some(isRequested)))
+      continue;
     const edge = { Service, Caller, Candidates, LastSeen: timeOf(seenMs) };
-    const key = JSON.stringify([Service.toLowerCase(), callers]);
+    const key = JSON.stringify([Service.toLowerCase(), Caller, Candidates]);
     if (edge.LastSeen > (dependencies.get(key)?.LastSeen ?? ''))
       dependencies.set(key, { ...edge, IsActive: nowMs - seenMs < ACTIVE_MS });
     if (isRequested(Service)) addConsumer(consumers, edge, record, request);
@@ -101,8 +103,8 @@ function addConsumer(
   const key = JSON.stringify([edge.Caller, edge.Candidates, Address, Accessor, Protocol, IsQuery]);
   const before = consumers.get(key);
   // The lookups since the last report are unknown until the next one is overdue.
-  const knownMs = nowMs > untilMs ? nowMs : reportedMs;
-  const windowMs = RATE_WINDOW_MS * (1 - decay(knownMs - firstMs));
+  const knownMs = Math.max(reportedMs, nowMs - record.intervalMs);
+  const share = 1 - decay(Math.max(60_000, knownMs - firstMs));
   consumers.set(key, {
     ...edge,
     LastSeen: before !== undefined && before.LastSeen > edge.LastSeen ? before.LastSeen : edge.LastSeen,
@@ -111,7 +113,7 @@ function addConsumer(
     Protocol,
     IsQuery,
     Lookups: (before?.Lookups ?? 0) + record.lookups,
-    PerMinute: (before?.PerMinute ?? 0) + (60_000 * record.weight * decay(knownMs - reportedMs)) / windowMs,
+    PerMinute: (before?.PerMinute ?? 0) + (record.weight * decay(knownMs - reportedMs)) / share,
     Watchers: (before?.Watchers ?? 0) + (nowMs > untilMs ? 0 : record.watchers),
   });
 }

@@ -54,7 +54,7 @@ export class Reporters {
       gaps.set(gap, (gaps.get(gap) ?? new Set()).add(name));
     const isSilent = (key: string, atMs: number) => (this.#untilMs.peek(key) ?? -Infinity) < atMs;
     for (const member of lan.members())
-      if (member.status === 'alive' && isSilent(`agent ${member.name}`, nowMs))
+      if (['alive', 'failed'].includes(member.status) && isSilent(`agent ${member.name}`, nowMs))
         add(memberLevel(member) < CONSUMERS_LEVEL ? 'oldAgent' : 'silentAgent', member.name);
     // A gateway that has stopped was still reporting when it was last seen. Its processes share the name before `#`.
     for (const { Kind, Name, seenMs, untilMs } of this.#gateways.values())
