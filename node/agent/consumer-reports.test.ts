@@ -18,7 +18,7 @@ test("a lookup during an outage is reported with its token's accessor, not with 
     log: silentLogger,
   });
   const accessors = [];
-  const write = async (_, { report }) => accessors.push(...report.Lookups.map(({ Accessor }) => Accessor));
+  const write = async (_, { report }) => accessors.push(...report.lookups.map(({ accessor }) => accessor));
   const core = { backend: { write }, callers: (secret) => resolve(secret) };
   const counter = new LookupCounter(env.clock);
   counter.count(

@@ -8,7 +8,7 @@ import { traced } from '../lib/telemetry.ts';
 import { type AccessRules, accessRules } from './access.ts';
 import { beginAudit } from './audit.ts';
 import { require } from './authorize.ts';
-import { countCachedLookups, countLookup } from './lookups.ts';
+import { countLookup } from './lookups.ts';
 import type { Incoming, Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
 import { QuerySyntaxError } from './query-string.ts';
@@ -172,7 +172,7 @@ export function createDispatcher(
     for (const { rawHeaders, times: byAddress } of match.lookup === undefined ? [] : hits.clients) {
       const incoming = { method: 'GET', url, rawHeaders, socket: {}, body: NO_BYTES };
       const request = new HttpRequest(incoming, SENT, target, match.path, context);
-      if (lookups !== undefined) countCachedLookups(lookups, request, match, byAddress);
+      if (lookups !== undefined) countLookup(lookups, request, match, byAddress);
     }
     const timer = requestTimer('GET', match);
     const counters = countersOf(match, 'GET');

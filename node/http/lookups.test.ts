@@ -68,24 +68,21 @@ test('gateways are noted when they list the pool, and other clients are not', as
   const { get, lookups } = await start();
   for (const headers of [{}, { 'X-Proconsul-Gateway': 'g1 0 0' }, { 'X-Proconsul-Lookup': 'relayed' }])
     await get('internal/proconsul/pool', headers);
-  expect([...lookups.gateways.values()]).toEqual([
-    { Name: 'g1', Kind: 'current' },
-    { Name: '127.0.0.1', Kind: 'workers' },
-  ]);
+  expect([...lookups.gateways.values()]).toEqual(['g1', '127.0.0.1']);
 });
 
 test('a malformed report is refused before it reaches a server', async () => {
   const { server } = await start();
-  const report = { Name: 'g1', IntervalMs: 1000, Gateways: [], Lookups: [] };
-  const lookup = { Kind: 'service', Name: 'web', Protocol: 'http' };
+  const report = { name: 'g1', intervalMs: 1000, gateways: [], lookups: [] };
+  const lookup = { kind: 'service', name: 'web', protocol: 'http' };
   const statusOf = async (changes: object) => {
     const body = JSON.stringify({ ...report, ...changes });
     return (await send(server, 'PUT', '/v1/internal/proconsul/consumers', { body })).status;
   };
   server.backend.stub('Consumers.Report', () => true);
-  expect(await statusOf({ Lookups: [lookup] })).toBe(200);
+  expect(await statusOf({ lookups: [lookup] })).toBe(200);
   expect(server.backend.lastCall().args).toMatchObject({ source: 'gateway' });
-  for (const changes of [{ Count: -1 }, { Protocol: 'ftp' }, { Name: 'x'.repeat(257) }])
-    expect(await statusOf({ Lookups: [{ ...lookup, ...changes }] })).toBe(400);
-  expect(await statusOf({ IntervalMs: 1e9 })).toBe(400);
+  for (const changes of [{ count: -1 }, { protocol: 'ftp' }, { name: 'x'.repeat(257) }])
+    expect(await statusOf({ lookups: [{ ...lookup, ...changes }] })).toBe(400);
+  expect(await statusOf({ intervalMs: 1e9 })).toBe(400);
 });

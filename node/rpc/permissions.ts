@@ -410,7 +410,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   },
 
   consumersReport: {
-    needs: ({ source, report }) => [source === 'agent' ? writing('node', report.Name) : AS_GATEWAY],
+    needs: ({ source, report }) => [source === 'agent' ? writing('node', report.name) : AS_GATEWAY],
   },
   // The leader filters while it merges its records; see `listConsumers`.
   consumersList: { needs: ({ service }) => (service === '' ? [] : [reading('service', service)]) },

@@ -20,11 +20,14 @@ export function callerText({ Caller, Candidates }: Pick<Dependency, 'Caller' | '
 /** `orders; one of billing, mail; unidentified clients` */
 export function callersText(dependencies: readonly Dependency[]): string {
   const callers = dependencies.map(callerText).filter(Boolean).sort();
-  const hasUnknown = callers.length < dependencies.length;
-  const more = callers.length > MAX_NAMED ? [`${callers.length - MAX_NAMED} more`] : [];
-  return [...callers.slice(0, MAX_NAMED), ...more, ...(hasUnknown ? ['unidentified clients'] : [])].join(
-    '; ',
-  );
+  const unknown = callers.length < dependencies.length ? 'unidentified clients' : '';
+  return [someOf(callers, '; '), unknown].filter(Boolean).join('; ');
+}
+
+/** `a, b, c, d, e and 2 more` */
+export function someOf(names: readonly string[], separator = ', '): string {
+  const more = names.length - MAX_NAMED;
+  return names.slice(0, MAX_NAMED).join(separator) + (more > 0 ? ` and ${more} more` : '');
 }
 
 /** `40 s`, `18 min`, `3 h` */
@@ -35,19 +38,8 @@ export function ageText(time: string, nowMs: number): string {
 }
 
 /** Since when the list counts, then the reasons why consumers may be missing from it. */
-export function coverageOf(
-  { HasDropped, Omitted, Since, Unreported }: ConsumerList,
-  nowMs: number,
-): string[] {
-  return [
-    `Lookups are counted since ${Since} (${ageText(Since, nowMs)} ago).`,
-    ...Unreported.map(({ Count, Kind, Names, Reason }) => {
-      const names = Names.length === 0 ? '' : ` (${Names.join(', ')}${Count > Names.length ? ', …' : ''})`;
-      return `Lookups at ${Count} ${Kind}${Count === 1 ? '' : 's'}${names} may be missing: ${Reason}.`;
-    }),
-    ...(HasDropped ? ['A table was full, so occasional consumers may be missing.'] : []),
-    ...(Omitted > 0 ? [`${Omitted} entries are omitted.`] : []),
-  ];
+export function coverageOf({ Since, Gaps }: ConsumerList, nowMs: number): string[] {
+  return [`Lookups are counted since ${Since} (${ageText(Since, nowMs)} ago).`, ...Gaps];
 }
 
 /** An agent before 0.5.0 lacks the route, and a server the RPC. */
@@ -69,12 +61,8 @@ export async function removalWarnings(
 ): Promise<string[]> {
   const [first] = services;
   if (first === undefined) return [];
-  const named = (names: readonly string[]) =>
-    names
-      .slice(0, MAX_NAMED)
-      .map((name) => JSON.stringify(name))
-      .join(', ') + (names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : '');
-  const lastOf = (names: readonly string[]) => `This removes the last instance of ${named(names)}`;
+  const lastOf = (names: readonly string[]) =>
+    `This removes the last instance of ${someOf(names.map((name) => JSON.stringify(name)))}`;
   let list: ConsumerList;
   try {
     list = await read(consumersPath(services.length === 1 ? first : ''));
@@ -85,10 +73,7 @@ export async function removalWarnings(
   const unseen = services.filter((name) => !byService.has(name.toLowerCase()));
   const used = services.flatMap((name) => {
     const found = byService.get(name.toLowerCase()) ?? [];
-    const last = found
-      .map(({ LastSeen }) => LastSeen)
-      .sort()
-      .at(-1);
+    const last = found[0]?.LastSeen;
     if (last === undefined) return [];
     return `${lastOf([name])}, which has consumers: ${callersText(found)} (last seen ${ageText(last, nowMs)} ago).`;
   });

@@ -33,7 +33,7 @@ function reporting(seed = 1, capacity?: number) {
     await new Promise(setImmediate);
     return state.reports.splice(0);
   };
-  const lookups = async () => (await next()).flatMap(({ Lookups }) => Lookups);
+  const lookups = async () => (await next()).flatMap(({ lookups }) => lookups);
   return { counter, env, state, next, lookups };
 }
 
@@ -41,7 +41,7 @@ test('each lookup is reported once, with an accessor in place of the secret', as
   const { counter, lookups, state } = reporting();
   for (const address of ['10.0.0.1', '10.0.0.1', '10.0.0.2']) counter.count(service('web'), from(address));
   const sent = await lookups();
-  expect(sent.map(({ Address, Count, Accessor }) => [Address, Count, Accessor]).sort()).toEqual([
+  expect(sent.map(({ address, count, accessor }) => [address, count, accessor]).sort()).toEqual([
     ['10.0.0.1', 2, 'accessor 6 1'],
     ['10.0.0.2', 1, 'accessor 6 1'],
   ]);
@@ -53,31 +53,31 @@ test('each lookup is reported once, with an accessor in place of the secret', as
   await lookups();
   state.isDown = false;
   counter.count(service('web'), from('10.0.0.1'));
-  expect(await lookups()).toMatchObject([{ Count: 2, IsSteady: true, Accessor: 'accessor 6 1' }]);
+  expect(await lookups()).toMatchObject([{ count: 2, isSteady: true, accessor: 'accessor 6 1' }]);
 });
 
 test('a watcher is in every report until the one after its end', async () => {
   const { counter, lookups } = reporting();
   const end = counter.watch(service('web'), from('10.0.0.1'));
-  expect(await lookups()).toMatchObject([{ Count: 1, Watchers: 1 }]);
-  expect(await lookups()).toMatchObject([{ Count: 0, Watchers: 1, IdleMs: 0 }]);
+  expect(await lookups()).toMatchObject([{ count: 1, watchers: 1 }]);
+  expect(await lookups()).toMatchObject([{ count: 0, watchers: 1, idleMs: 0 }]);
   end();
-  expect(await lookups()).toMatchObject([{ Count: 0, Watchers: 0 }]);
+  expect(await lookups()).toMatchObject([{ count: 0, watchers: 0 }]);
   expect(await lookups()).toEqual([]);
 });
 
 test('fields that a report could not hold are dropped, and the report says so', async () => {
   const { counter, next } = reporting();
   counter.count(service('x'.repeat(257)), from('10.0.0.1'));
-  counter.count(service('web'), from('10.0.0.1', 'a\nsecret'));
-  expect(await next()).toMatchObject([{ HasDropped: true, Lookups: [] }]);
-  expect(await next()).toMatchObject([{ HasDropped: false }]);
+  counter.count(service('web'), from('10.0.0.1', 'x'.repeat(257)));
+  expect(await next()).toMatchObject([{ hasDropped: true, lookups: [] }]);
+  expect(await next()).toMatchObject([{ hasDropped: false }]);
 });
 
 test('many lookups are split into reports, and only a bounded number of new tokens is resolved', async () => {
   const { counter, next, state } = reporting();
   for (let i = 0; i < 2500; i++) counter.count(service('web'), from('10.0.0.1', `token ${i}`));
-  expect((await next()).map(({ Lookups }) => Lookups.length)).toEqual([1000, 1000, 500]);
+  expect((await next()).map(({ lookups }) => lookups.length)).toEqual([1000, 1000, 500]);
   expect(state.resolved).toBe(1000);
 });
 
@@ -98,10 +98,10 @@ test.each([1, 2, 3])(
       for (const address of active) counter.count(service('web'), from(address));
       if (round === 4) counter.watch(service('web'), from('10.1.1.1'));
       if (round >= 2) flood();
-      const [{ Lookups, HasDropped }] = await next();
-      const reported = Lookups.map(({ Address }) => Address);
+      const [{ lookups, hasDropped }] = await next();
+      const reported = lookups.map(({ address }) => address);
       expect(reported).toEqual(expect.arrayContaining([...active, ...(round >= 4 ? ['10.1.1.1'] : [])]));
-      expect([Lookups.length <= 100, HasDropped]).toEqual([true, round >= 2]);
+      expect([lookups.length <= 100, hasDropped]).toEqual([true, round >= 2]);
     }
   },
 );

@@ -1,17 +1,16 @@
 /** Counts the lookups that enter an agent, a gateway or one of their threads. */
 
 import type { Clock } from '../env.ts';
-import { MAX_FIELD_LENGTH, MAX_REPORTED_GATEWAYS, type SeenGateway } from '../model/consumers.ts';
+import { MAX_FIELD_LENGTH } from '../model/consumers.ts';
 import type { Client, Subject } from './lookup.ts';
-import { SteadyTable } from './steady-table.ts';
+import { makeRoom } from './steady-table.ts';
 
 /** About 500 bytes each. */
 const MAX_TALLIES = 20_000;
 /** A client that returns within this time is steady. */
-const MAX_IDLE_MS = 3_600_000;
+export const STEADY_MS = 3_600_000;
 
 export interface Tally extends Subject, Client {
-  readonly key: string;
   /** The lookups that have not been reported. */
   count: number;
   watchers: number;
@@ -25,22 +24,22 @@ export interface Tally extends Subject, Client {
 export class LookupCounter {
   /** Set when a lookup is lost, and cleared when that has been reported. */
   hasDropped = false;
-  /** By name, since the last report. */
-  readonly gateways = new Map<string, SeenGateway>();
-  readonly #tallies: SteadyTable<Tally>;
+  /** Those that have used this agent since the last report. */
+  readonly gateways = new Set<string>();
+  readonly #tallies = new Map<string, Tally>();
   /** The latest tally by name and address, which saves building a key. Cleared whenever the table loses a tally. */
   readonly #last = new Map<string, Map<string, Tally>>();
   readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #capacity: number;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, capacity = MAX_TALLIES) {
     this.#clock = clock;
-    this.#tallies = new SteadyTable(capacity);
+    this.#capacity = capacity;
   }
 
-  count(subject: Subject, client: Client, times = 1): Tally | undefined {
+  count(subject: Subject, client: Client, times = 1): Tally {
     const last = this.#last.get(subject.name)?.get(client.address);
     const tally = last !== undefined && isSame(last, subject, client) ? last : this.#find(subject, client);
-    if (tally === undefined) return undefined;
     tally.count += times;
     tally.seenMs = this.#clock.monotonicMs();
     return tally;
@@ -49,59 +48,58 @@ export class LookupCounter {
   /** Counts a blocking query or stream. @returns the function to call once when it ends */
   watch(subject: Subject, client: Client): () => void {
     const tally = this.count(subject, client);
-    if (tally !== undefined) tally.watchers++;
+    tally.watchers++;
     return () => {
-      if (tally === undefined) return;
       tally.watchers--;
       tally.seenMs = this.#clock.monotonicMs();
     };
   }
 
-  noteGateway(name: string, Kind: SeenGateway['Kind']): void {
-    if (this.gateways.size < MAX_REPORTED_GATEWAYS) this.gateways.set(name, { Name: name, Kind });
-  }
-
-  /** Forgets the idle tallies. @returns those with something to report, the steady ones first */
+  /** Forgets the idle tallies. @returns those with something to report, the oldest first */
   due(): Tally[] {
     this.#last.clear();
-    const oldestMs = this.#clock.monotonicMs() - MAX_IDLE_MS;
-    return this.#tallies.values().filter((tally) => {
-      if (!isDue(tally) && tally.seenMs < oldestMs) this.#tallies.delete(tally.key);
-      return isDue(tally);
-    });
+    const oldestMs = this.#clock.monotonicMs() - STEADY_MS;
+    for (const [key, tally] of this.#tallies)
+      if (!isDue(tally) && tally.seenMs < oldestMs) this.#tallies.delete(key);
+    return [...this.#tallies.values().filter(isDue)];
   }
 
   /** Takes the figures that were sent, because the tally may have changed since. */
   reported(tally: Tally, count: number, watchers: number): void {
     tally.count -= count;
     tally.reportedWatchers = watchers;
-    if (++tally.reports > 1 || watchers > 0) this.#tallies.protect(tally.key);
+    tally.reports++;
   }
 
-  #find({ kind, name, datacenter }: Subject, { protocol, address, token }: Client): Tally | undefined {
-    const key = `${protocol}\n${kind}\n${datacenter}\n${address}\n${token}\n${name}`;
-    const tally = this.#tallies.get(key) ?? this.#add(key, kind, protocol);
-    if (tally === undefined) return undefined;
-    this.#last.set(tally.name, (this.#last.get(name) ?? new Map<string, Tally>()).set(tally.address, tally));
-    return tally;
-  }
-
-  #add(key: string, kind: Subject['kind'], protocol: Client['protocol']): Tally | undefined {
-    // Slices of the key, because a slice of the request would keep all of the request in memory.
-    const fields = key.split('\n');
-    const [, , datacenter = '', address = '', token = '', name = ''] = fields;
-    if (fields.length !== 6 || fields.some(({ length }) => length > MAX_FIELD_LENGTH)) {
+  /** A lookup that no report could hold gets a tally outside the table. */
+  #find(subject: Subject, client: Client): Tally {
+    const fields = [subject.name, subject.datacenter, client.address, client.token];
+    const key = JSON.stringify([subject.kind, client.protocol, ...fields]);
+    if (fields.some(({ length }) => length > MAX_FIELD_LENGTH)) {
       this.hasDropped = true;
-      return undefined;
+      return newTally(key);
     }
-    const counts = { count: 0, watchers: 0, seenMs: 0, reports: 0, reportedWatchers: 0, accessor: undefined };
-    const tally: Tally = { key, kind, name, datacenter, protocol, address, token, ...counts };
-    // An open watcher makes no further lookup that would bring it back.
-    const evicted = this.#tallies.add(key, tally, ({ watchers }) => watchers > 0);
-    if (evicted !== undefined) this.#last.clear();
-    this.hasDropped ||= evicted !== undefined && isDue(evicted);
+    const tally = this.#tallies.get(key) ?? this.#add(key);
+    this.#last.set(tally.name, (this.#last.get(tally.name) ?? new Map()).set(tally.address, tally));
     return tally;
   }
+
+  #add(key: string): Tally {
+    // An open watcher makes no further lookup that would bring it back.
+    const evicted = makeRoom(this.#tallies, this.#capacity, (each) => each.reports > 1 || each.watchers > 0);
+    if (evicted.length > 0) this.#last.clear();
+    this.hasDropped ||= evicted.some(isDue);
+    const tally = newTally(key);
+    this.#tallies.set(key, tally);
+    return tally;
+  }
+}
+
+/** Copies the fields out of the key, because a slice of the request would keep all of the request in memory. */
+function newTally(key: string): Tally {
+  const [kind, protocol, name, datacenter, address, token] = JSON.parse(key);
+  const counts = { count: 0, watchers: 0, seenMs: 0, reports: 0, reportedWatchers: 0 };
+  return { kind, protocol, name, datacenter, address, token, accessor: undefined, ...counts };
 }
 
 function isSame(tally: Tally, { kind, datacenter }: Subject, { protocol, token }: Client): boolean {

@@ -3,17 +3,9 @@
 import type { Operation } from '../model/api/operation.ts';
 import type { ReportedLookup } from '../model/consumers.ts';
 
-export interface Subject {
-  readonly kind: ReportedLookup['Kind'];
-  readonly name: string;
-  /** '' means the local one. */
-  readonly datacenter: string;
-}
+export type Subject = Readonly<Pick<ReportedLookup, 'kind' | 'name' | 'datacenter'>>;
 
-export interface Client {
-  readonly protocol: ReportedLookup['Protocol'];
-  /** '' if unknown. */
-  readonly address: string;
+export interface Client extends Readonly<Pick<ReportedLookup, 'protocol' | 'address'>> {
   /** The secret, which never leaves the process. */
   readonly token: string;
 }

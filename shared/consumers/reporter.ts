@@ -6,7 +6,7 @@ import type { Logger } from '../log.ts';
 import {
   type ConsumerReport,
   MAX_FIELD_LENGTH,
-  MAX_REPORTED_LOOKUPS,
+  MAX_REPORTED,
   type ReportedLookup,
 } from '../model/consumers.ts';
 import type { LookupCounter, Tally } from './lookup-counter.ts';
@@ -46,26 +46,27 @@ export function startReporting(counter: LookupCounter, options: ReporterOptions)
   return { cancel: () => timer.cancel() };
 }
 
-async function sendDue(counter: LookupCounter, PeriodMs: number, options: ReporterOptions): Promise<void> {
+async function sendDue(counter: LookupCounter, periodMs: number, options: ReporterOptions): Promise<void> {
+  const name = options.name.slice(0, MAX_FIELD_LENGTH);
+  const intervalMs = Math.round(options.intervalMs);
   const due = counter.due();
   await resolveTokens(due, options);
   do {
     const nowMs = options.env.clock.monotonicMs();
-    const sent = due.splice(0, MAX_REPORTED_LOOKUPS).map((tally) => ({ tally, as: lookupOf(tally, nowMs) }));
-    const { hasDropped: HasDropped, gateways } = counter;
-    const Gateways = [...gateways.values()];
-    const [Name, IntervalMs] = [options.name.slice(0, MAX_FIELD_LENGTH), Math.round(options.intervalMs)];
-    gateways.clear();
+    const sent = due.splice(0, MAX_REPORTED).map((tally) => ({ tally, as: lookupOf(tally, nowMs) }));
+    const { hasDropped } = counter;
+    const gateways = [...counter.gateways];
+    counter.gateways.clear();
     await options.send({
-      Name,
-      IntervalMs,
-      PeriodMs,
-      HasDropped,
-      Gateways,
-      Lookups: sent.map(({ as }) => as),
+      name,
+      intervalMs,
+      periodMs,
+      hasDropped,
+      gateways,
+      lookups: sent.map(({ as }) => as),
     });
-    if (HasDropped) counter.hasDropped = false;
-    for (const { tally, as } of sent) counter.reported(tally, as.Count, as.Watchers);
+    if (hasDropped) counter.hasDropped = false;
+    for (const { tally, as } of sent) counter.reported(tally, as.count, as.watchers);
   } while (due.length > 0);
 }
 
@@ -82,16 +83,8 @@ async function resolveTokens(tallies: readonly Tally[], { accessorOf, env }: Rep
 }
 
 function lookupOf(tally: Tally, nowMs: number): ReportedLookup {
-  return {
-    Kind: tally.kind,
-    Name: tally.name,
-    Datacenter: tally.datacenter,
-    Protocol: tally.protocol,
-    Address: tally.address,
-    Accessor: tally.accessor ?? '',
-    Count: tally.count,
-    Watchers: tally.watchers,
-    IdleMs: tally.watchers > 0 ? 0 : Math.round(nowMs - tally.seenMs),
-    IsSteady: tally.reports > 0,
-  };
+  const { kind, name, datacenter, protocol, address, accessor = '', count, watchers } = tally;
+  const idleMs = watchers > 0 ? 0 : Math.round(nowMs - tally.seenMs);
+  const isSteady = tally.reports > 0 || watchers > 0;
+  return { kind, name, datacenter, protocol, address, accessor, count, watchers, idleMs, isSteady };
 }

@@ -3,8 +3,8 @@
 import { bool, choice, float, int, listOf, type Static, struct, text } from './schema.ts';
 
 export const CONSUMER_REPORT_PATH = '/v1/internal/proconsul/consumers';
-export const MAX_REPORTED_LOOKUPS = 1000;
-export const MAX_REPORTED_GATEWAYS = 256;
+/** Per list in a report. */
+export const MAX_REPORTED = 1000;
 export const MAX_FIELD_LENGTH = 256;
 export const REPORT_INTERVAL_MS = { min: 1000, max: 300_000 };
 
@@ -22,39 +22,33 @@ const Protocol = choice(
 );
 
 const ReportedLookup = struct('The lookups of one name by one client.', {
-  Kind: choice('Whether the name is that of a service or of a prepared query.', 'service', 'query'),
-  Name: short('The name as the client sent it.'),
-  Datacenter: short('The datacenter that the client named, if any.'),
-  Protocol,
-  Address: short("The client's address. Empty if unknown."),
-  Accessor: short("The accessor ID of the client's token. Empty if unknown."),
-  Count: count('The lookups since the previous report.'),
-  Watchers: count('The blocking queries and streams that are open.'),
-  IdleMs: count('The time since the last lookup.'),
-  IsSteady: bool('The client was also in an earlier report.'),
+  kind: choice('Whether the name is that of a service or of a prepared query.', 'service', 'query'),
+  name: short('The name as the client sent it.'),
+  datacenter: short('The datacenter that the client named, if any.'),
+  protocol: Protocol,
+  address: short("The client's address. Empty if unknown."),
+  accessor: short("The accessor ID of the client's token. Empty if unknown."),
+  count: count('The lookups since the previous report.'),
+  watchers: count('The blocking queries and streams that are open.'),
+  idleMs: count('The time since the last lookup.'),
+  isSteady: bool('The client is watching, or was also in an earlier report.'),
 });
 export type ReportedLookup = Static<typeof ReportedLookup>;
 
-const SeenGateway = struct('A gateway that has listed the pool at the reporting agent.', {
-  Name: short('Its name, or its address if it sends none.'),
-  Kind: choice('Only a `current` gateway sends reports.', 'current', 'old', 'workers'),
-});
-export type SeenGateway = Static<typeof SeenGateway>;
-
 export const ConsumerReport = struct('The lookups that an agent or gateway has counted.', {
-  Name: short('The name of the agent or gateway.'),
-  IntervalMs: int('The time between its reports.', REPORT_INTERVAL_MS),
-  PeriodMs: count('The time that the counts cover.'),
-  HasDropped: bool('Some lookups did not fit in its table.'),
-  Gateways: listOf(SeenGateway, `At most ${MAX_REPORTED_GATEWAYS}.`),
-  Lookups: listOf(ReportedLookup, `At most ${MAX_REPORTED_LOOKUPS}.`),
+  name: short('The name of the agent or gateway.'),
+  intervalMs: int('The time between its reports.', REPORT_INTERVAL_MS),
+  periodMs: count('The time that the counts cover.'),
+  hasDropped: bool('Some lookups did not fit in its table.'),
+  gateways: listOf(short(''), 'The names, or else the addresses, of those that have used the agent.'),
+  lookups: listOf(ReportedLookup, `At most ${MAX_REPORTED}.`),
 });
 export type ConsumerReport = Static<typeof ConsumerReport>;
 
 const edge = {
   Service: text('The name that was looked up.'),
   Caller: text('The calling service. Empty if it is unknown or ambiguous, or the token cannot read it.'),
-  Candidates: listOf(text(), 'If several services share the address or token, up to ten of them.'),
+  Candidates: listOf(text(), 'If the caller is uncertain, the services that it may be. Empty above ten.'),
   LastSeen: time('The last lookup, or the last report of an open watcher.'),
 };
 
@@ -85,24 +79,14 @@ const ServiceHealth = choice(
 );
 export type ServiceHealth = Static<typeof ServiceHealth>;
 
-const Unreported = struct('Agents, gateways or datacenters whose lookups are missing for the same reason.', {
-  Kind: choice('', 'agent', 'gateway', 'datacenter'),
-  Reason: text(),
-  Count: int(),
-  Names: listOf(text(), 'Up to ten. Agents need `node:read`, and gateways `operator:read`.'),
-});
-export type Unreported = Static<typeof Unreported>;
-
 export const ConsumerList = struct(
   'Who looks services up, according to the leader.',
   {
     Consumers: listOf(Consumer, 'Of the requested service, busiest first. Empty if none was requested.'),
-    Dependencies: listOf(Dependency, 'Those in which the requested service takes part, or all.'),
+    Dependencies: listOf(Dependency, 'Those of the requested service, or all. Latest first.'),
     Services: listOf(struct('', { Name: text(), Health: ServiceHealth }), 'The requested one first.'),
     Since: time('The start of the count: the last election, or 24 hours ago.'),
-    HasDropped: bool('A table was full, so occasional consumers may be missing.'),
-    Omitted: int('The consumers beyond 1,000 and the dependencies beyond 10,000.'),
-    Unreported: listOf(Unreported),
+    Gaps: listOf(text(), 'One sentence for each known reason why consumers may be missing.'),
   },
   { name: 'ConsumerList' },
 );

@@ -19,8 +19,6 @@ export function consumerList(
     Dependencies,
     Services,
     Since: SEEN,
-    HasDropped: false,
-    Omitted: 0,
-    Unreported: [],
+    Gaps: [],
   };
 }

@@ -24,8 +24,8 @@ test('an empty list names its gaps, and a failure is not shown as an empty list'
   const page = await showPage(<ServiceConsumers service="web" />);
   await page.respond('/v1/consumers/web', undefined);
   expect(page.text()).toMatch(/^Consumers Consumers could not be determined: .*0\.5\.0/);
-  const Unreported = [{ Kind: 'gateway', Reason: 'it is old', Count: 1, Names: [] }];
-  await page.respond('/v1/consumers/web', { ...consumerList(), Unreported });
+  const Gaps = ['Lookups at 1 gateway may be missing.'];
+  await page.respond('/v1/consumers/web', { ...consumerList(), Gaps });
   expect(page.text()).toMatch(/No consumer is known. Lookups are counted since .*1 gateway may be missing/);
   await page.fail('/v1/consumers/web', new ApiError(500, 'No cluster leader'));
   expect(page.text()).toContain('could not be determined: No cluster leader');

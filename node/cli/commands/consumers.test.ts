@@ -34,11 +34,9 @@ These are lookups, not calls. A DNS forwarder hides its clients.
 });
 
 test('an empty list says what it may lack, and an older cluster is an error', async () => {
-  const Unreported = [{ Kind: 'agent', Reason: 'it is old', Count: 3, Names: ['n1'] }];
-  const { out } = await run(['web'], { body: { ...consumerList(), HasDropped: true, Unreported } });
-  expect(out).toMatch(
-    /^No consumer is known.*since.*3 agents \(n1, …\) may be missing: it is old.*table was full/s,
-  );
+  const Gaps = ['Lookups at 3 agents may be missing.', 'A table was full.'];
+  const { out } = await run(['web'], { body: { ...consumerList(), Gaps } });
+  expect(out).toMatch(/^No consumer is known.*since.*3 agents may be missing.*table was full/s);
   for (const response of [{ status: 404 }, { status: 400, body: "rpc: can't find method Consumers.List" }])
     expect(await run(['web'], response)).toMatchObject({
       code: 1,

@@ -14,6 +14,8 @@ import { clientCommand } from '../client-command.ts';
 import { text } from '../command.ts';
 import { printable, table } from '../table.ts';
 
+const COLUMNS = ['Caller', 'Address', 'Accessor', 'Protocol', 'Lookups/min', 'Watchers', 'Last seen'];
+
 export const command = clientCommand({
   synopsis: 'Shows who looks a service up',
   usage: `Usage: proconsul consumers [options] SERVICE
@@ -35,29 +37,17 @@ export const command = clientCommand({
     });
     if (format === 'json') return renderJson(list, true);
     const nowMs = io.clock.nowMs();
-    const rows = consumerRows(list, nowMs);
-    const isMissing = list.Services[0]?.Health === 'missing';
-    const notes = [
-      ...(isMissing ? [`No instance of ${JSON.stringify(service)} is registered.`] : []),
-      ...coverageOf(list, nowMs),
-      LOOKUPS_NOT_CALLS,
-    ];
-    const body = rows.length === 1 ? 'No consumer is known.\n' : table(...rows);
-    return `${body}\n${notes.map((note) => `${printable(note)}\n`).join('')}`;
-  },
-});
-
-function consumerRows({ Consumers }: ConsumerList, nowMs: number): string[][] {
-  return [
-    ['Caller', 'Address', 'Accessor', 'Protocol', 'Lookups/min', 'Watchers', 'Last seen'],
-    ...Consumers.map((each) => [
-      callerText(each) || '-',
-      each.Address || '-',
-      each.Accessor || '-',
+    const rows = list.Consumers.map((each) => [
+      ...[callerText(each), each.Address, each.Accessor].map((cell) => cell || '-'),
       each.IsQuery ? `${each.Protocol} query` : each.Protocol,
       String(each.PerMinute),
       String(each.Watchers),
       `${ageText(each.LastSeen, nowMs)} ago`,
-    ]),
-  ];
-}
+    ]);
+    const notes = [...coverageOf(list, nowMs), LOOKUPS_NOT_CALLS];
+    if (list.Services[0]?.Health === 'missing')
+      notes.unshift(`No instance of ${JSON.stringify(service)} is registered.`);
+    const body = rows.length === 0 ? 'No consumer is known.\n' : table(COLUMNS, ...rows);
+    return `${body}\n${notes.map((note) => `${printable(note)}\n`).join('')}`;
+  },
+});

@@ -81,16 +81,17 @@ export async function startConsumers(scenario: Scenario, askSpring: () => Promis
   const expectAll = () =>
     until(async () => {
       await askSpring();
-      const { Consumers, Since, Unreported, HasDropped } = await read();
+      const { Consumers, Since, Gaps } = await read();
       assert.deepEqual(
         Consumers.map(({ Caller, Protocol, Watchers }) => `${Caller} ${Protocol} ${Watchers}`).sort(),
         ['checkout stream 1', 'nginx dns 0', 'orders http 0', 'prometheus http 1', 'prometheus prometheus 0'],
       );
+      const down = cluster.servers.filter((server) => !server.isRunning()).map(({ name }) => name);
+      const agents = down.length === 0 ? '1 agent (old)' : `2 agents (old, ${down})`;
       assert.deepEqual(
-        Unreported.map(({ Kind, Names, Reason }) => `${Kind} ${Names}: ${Reason}`),
-        ['agent old', 'gateway 127.0.0.1'].map((who) => `${who}: releases before 0.5.0 do not report`),
+        Gaps,
+        [agents, '1 gateway (127.0.0.1)'].map((who) => `Lookups at ${who} may be missing: no recent report.`),
       );
-      assert.equal(HasDropped, false);
       return Since;
     });
 
@@ -119,7 +120,7 @@ export async function startConsumers(scenario: Scenario, askSpring: () => Promis
     const team = await api<{ SecretID: string }>('acl/token', { Policies: [{ Name: 'team' }] });
     const asTeam = await cluster.cli(gateway, ['consumers', `-token=${team.SecretID}`, 'stock']);
     assert.match(asTeam.output, /^orders +- +- +http /m);
-    assert.doesNotMatch(asTeam.output, /nginx|checkout|shell|127\.0|\(old\)/);
+    assert.doesNotMatch(asTeam.output, /nginx|checkout|shell|127\.0|\(old/);
     assert.equal((await request(`${gateway.url}/v1/consumers/nginx`, { token: team.SecretID })).status, 403);
     assert.match((await cluster.cli(oldAgent, ['consumers', 'stock'])).output, /needs Proconsul 0\.5\.0/);
 

@@ -2,7 +2,8 @@
 
 import { isLoopbackHost } from '../../../../shared/cross-origin.ts';
 import type { Clock } from '../../../../shared/env.ts';
-import type { Dependency } from '../../../../shared/model/consumers.ts';
+import { plainAddress } from '../../../../shared/ip.ts';
+import type { Dependency, ReportedLookup } from '../../../../shared/model/consumers.ts';
 import type { Steps } from '../../../lib/steps.ts';
 import { linked, ROLES, tokenByAccessor } from '../../../state/acl.ts';
 import { nameKey } from '../../../state/byte-text.ts';
@@ -45,17 +46,14 @@ export function addressOnNode(tables: Tables, node: string, address: string): st
     : address;
 }
 
-/**
- * A service identity outranks the address, which only narrows a token that has several.
- * @param isLoopback any program on the machine may be the client, so the address alone names no caller
- */
+/** A service identity outranks the address, which only narrows a token that has several. */
 export function callersOf(
   tables: Tables,
-  accessor: string,
-  isLoopback: boolean,
+  { accessor, address, protocol }: ReportedLookup,
   atAddress: ReadonlySet<string> = new Set(),
 ): Pick<Dependency, 'Caller' | 'Candidates'> {
-  const token = tokenByAccessor(tables, accessor);
+  // The token of a DNS lookup is the listener's, not the client's.
+  const token = protocol === 'dns' ? undefined : tokenByAccessor(tables, accessor);
   const holders = token === undefined ? [] : [token, ...linked(tables, ROLES, token.Roles)];
   const identities = new Set(
     holders.flatMap(({ ServiceIdentities = [], TemplatedPolicies = [] }) => [
@@ -67,7 +65,9 @@ export function callersOf(
   );
   const names = [identities.intersection(atAddress), identities].find(({ size }) => size > 0) ?? atAddress;
   const [first = ''] = names;
-  if (names.size === 1 && (identities.size > 0 || !isLoopback)) return { Caller: first, Candidates: [] };
+  // A loopback client may be any program on its machine.
+  const isCertain = identities.size > 0 || !isLoopbackHost(plainAddress(address));
+  if (names.size === 1 && isCertain) return { Caller: first, Candidates: [] };
   // A shortened list could lack the real caller.
   return { Caller: '', Candidates: names.size > MAX_CANDIDATES ? [] : [...names].sort() };
 }

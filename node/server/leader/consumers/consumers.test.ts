@@ -12,7 +12,6 @@ import {
   consumersList,
   consumersReport,
 } from '../../../rpc/endpoints.ts';
-import { LEVEL_TAG } from '../../../rpc/server-members.ts';
 import { storeToken } from '../../../state/acl.ts';
 import { clientTags, FakeLan, fakeMember, serverTags } from '../../testing/fake-gossip.ts';
 import { Harness } from '../../testing/harness.ts';
@@ -21,23 +20,23 @@ import { Consumers } from './consumers.ts';
 
 const INTERVAL_MS = 30_000;
 const LOOKUP = {
-  Kind: 'service',
-  Name: 'web',
-  Datacenter: '',
-  Protocol: 'http',
-  Address: '10.9.0.1',
-  Accessor: '',
-  Count: 1,
-  Watchers: 0,
-  IdleMs: 0,
-  IsSteady: false,
+  kind: 'service',
+  name: 'web',
+  datacenter: '',
+  protocol: 'http',
+  address: '10.9.0.1',
+  accessor: '',
+  count: 1,
+  watchers: 0,
+  idleMs: 0,
+  isSteady: false,
 };
 const REPORT = {
-  Name: 'g1',
-  IntervalMs: INTERVAL_MS,
-  PeriodMs: INTERVAL_MS,
-  HasDropped: false,
-  Gateways: [],
+  name: 'g1',
+  intervalMs: INTERVAL_MS,
+  periodMs: INTERVAL_MS,
+  hasDropped: false,
+  gateways: [],
 };
 
 /** @param rules such as `service:web` for read access, `node:n1:write`, or `node:*` for all */
@@ -83,7 +82,7 @@ function leader({ seed = 1, capacity = undefined, ...parts } = {}) {
       await env.clock.advanceAsync(1);
       await consumers.report(source, {
         ...REPORT,
-        Lookups: lookups.map((each) => ({ ...LOOKUP, ...each })),
+        lookups: lookups.map((each) => ({ ...LOOKUP, ...each })),
         ...rest,
       });
     },
@@ -95,6 +94,7 @@ function leader({ seed = 1, capacity = undefined, ...parts } = {}) {
   };
 }
 
+const silent = (who: string) => `Lookups at ${who} may be missing: no recent report.`;
 const callers = ({ Consumers }) =>
   Object.fromEntries(Consumers.map(({ Address, Caller, Candidates }) => [Address, Caller || Candidates]));
 
@@ -110,15 +110,15 @@ test('a caller is named by its token or its address, and a shared address names 
     TemplatedPolicies: [{ TemplateName: 'builtin/service', TemplateVariables: { name: 'shop' } }],
   });
   await report([
-    { Address: '::ffff:10.1.0.1' },
-    { Address: '10.0.0.3' },
-    { Address: '10.9.0.1', Accessor: 'one' },
-    { Address: '10.9.0.2', Accessor: 'two' },
-    { Address: '10.9.0.3', Accessor: 'one', Protocol: 'dns' },
-    { Address: '127.0.0.1' },
-    { Address: '10.9.0.4', Datacenter: 'dc2' },
+    { address: '::ffff:10.1.0.1' },
+    { address: '10.0.0.3' },
+    { address: '10.9.0.1', accessor: 'one' },
+    { address: '10.9.0.2', accessor: 'two' },
+    { address: '10.9.0.3', accessor: 'one', protocol: 'dns' },
+    { address: '127.0.0.1' },
+    { address: '10.9.0.4', datacenter: 'dc2' },
   ]);
-  await report([{ Address: '127.0.0.1' }, { Address: '' }], { Name: 'n2' }, 'agent');
+  await report([{ address: '127.0.0.1' }, { address: '' }], { name: 'n2' }, 'agent');
   expect(callers(await list('WEB'))).toEqual({
     '10.1.0.1': 'pod',
     '10.0.0.3': ['audit', 'mail'],
@@ -129,7 +129,7 @@ test('a caller is named by its token or its address, and a shared address names 
     '10.0.0.2': ['orders'],
     '': [],
   });
-  await report([{ Name: 'orders', Address: '10.0.0.3', Accessor: 'two' }]);
+  await report([{ name: 'orders', address: '10.0.0.3', accessor: 'two' }]);
   expect(callers(await list('orders'))).toEqual({ '10.0.0.3': 'mail' });
 });
 
@@ -137,21 +137,21 @@ test('a loopback address only suggests a caller, unless the token confirms it', 
   const { list, register, report, token } = leader();
   register('n2', 'orders');
   token('own', { ServiceIdentities: [{ ServiceName: 'orders' }] });
-  const lookups = [{ Address: '127.0.0.53' }, { Address: '::1' }, { Address: '::1', Accessor: 'own' }];
-  await report(lookups, { Name: 'n2' }, 'agent');
+  const lookups = [{ address: '127.0.0.53' }, { address: '::1' }, { address: '::1', accessor: 'own' }];
+  await report(lookups, { name: 'n2' }, 'agent');
   expect((await list()).Dependencies.map(callerText).sort()).toEqual(['orders', 'possibly orders']);
 });
 
 test('an address with more services than a response lists has no candidates', async () => {
   const { list, register, report } = leader();
   for (let i = 0; i < 11; i++) register('n2', `s${i}`);
-  await report([{ Address: '10.0.0.2' }]);
+  await report([{ address: '10.0.0.2' }]);
   expect(callers(await list())).toEqual({ '10.0.0.2': [] });
 });
 
 test.each([1000, INTERVAL_MS])('one lookup is one per minute, and fades (%i ms)', async (ms) => {
   const { env, list, report } = leader();
-  await report([{}], { IntervalMs: ms, PeriodMs: ms });
+  await report([{}], { intervalMs: ms, periodMs: ms });
   expect((await list()).Consumers[0].PerMinute).toBeCloseTo(1, 0);
   await env.clock.advanceAsync(70_000);
   expect((await list()).Consumers[0].PerMinute).toBeLessThan(1);
@@ -159,23 +159,23 @@ test.each([1000, INTERVAL_MS])('one lookup is one per minute, and fades (%i ms)'
 
 test('the backlog of an outage does not inflate the rate', async () => {
   const { env, list, report } = leader();
-  await report([{ Count: 30 }]);
+  await report([{ count: 30 }]);
   await env.clock.advanceAsync(3_600_000);
-  await report([{ Count: 3600 }], { PeriodMs: 3_600_000 });
+  await report([{ count: 3600 }], { periodMs: 3_600_000 });
   expect((await list()).Consumers[0].PerMinute).toBe(60);
 });
 
 test('an agent that is cut off is a gap, because it still serves from its caches', async () => {
   const { lan, list } = leader();
   for (const status of ['failed', 'left']) lan.set({ ...fakeMember(status, clientTags(status)), status });
-  expect((await list()).Unreported).toMatchObject([{ Names: ['failed'] }]);
+  expect((await list()).Gaps).toEqual([silent('1 agent (failed)')]);
 });
 
 test('totals, rates and watchers add up across reporters, and end when the reports do', async () => {
   const { env, list, report } = leader();
   for (let round = 0; round < 4; round++) {
     await env.clock.advanceAsync(INTERVAL_MS);
-    for (const Name of ['g1', 'g2']) await report([{ Count: 30, Watchers: 2 }], { Name });
+    for (const name of ['g1', 'g2']) await report([{ count: 30, watchers: 2 }], { name });
   }
   const [consumer] = (await list()).Consumers;
   expect(consumer).toMatchObject({ Lookups: 240, Watchers: 4 });
@@ -197,8 +197,8 @@ test('a service lists what it looks up, with the health of each, and keeps its c
   register('n3', 'cache');
   register('n4', 'cache', '', 'critical');
   await report([
-    ...['db', 'cache', 'typo'].map((Name) => ({ Name, Address: '10.0.0.1' })),
-    { Name: 'db' },
+    ...['db', 'cache', 'typo'].map((name) => ({ name, address: '10.0.0.1' })),
+    { name: 'db' },
     {},
   ]);
   const health = async () =>
@@ -220,19 +220,19 @@ test('a team learns nothing about the services, addresses and tokens that it may
   token('hidden-accessor', { ServiceIdentities: [{ ServiceName: 'hidden-identity' }] });
   await report(
     [
-      { Address: '10.0.0.2' },
-      { Address: '10.0.0.3' },
-      { Accessor: 'hidden-accessor' },
-      ...['hidden-db', 'hidden-typo'].map((Name) => ({ Name, Address: '10.0.0.1' })),
+      { address: '10.0.0.2' },
+      { address: '10.0.0.3' },
+      { accessor: 'hidden-accessor' },
+      ...['hidden-db', 'hidden-typo'].map((name) => ({ name, address: '10.0.0.1' })),
     ],
-    { Gateways: [{ Name: 'hidden-gateway', Kind: 'old' }] },
+    { gateways: ['hidden-gateway'] },
   );
   const team = callerWith('service:web', 'service:mail', 'service:hidden-db');
   for (const service of ['web', 'mail', ''])
     expect(JSON.stringify(await list(service, team))).not.toMatch(/hidden|10\./i);
   expect(await list('web', team)).toMatchObject({
     Consumers: [{ Caller: '', Candidates: [], Lookups: 3 }],
-    Unreported: [{ Count: 1 }, { Count: 1 }],
+    Gaps: [silent('1 agent'), silent('1 gateway')],
   });
   expect(await list('hidden-db', team)).toMatchObject({ Consumers: [], Services: [{ Health: 'missing' }] });
   await expect(list('', callerWith('operator'))).rejects.toThrow("'service:read'");
@@ -246,7 +246,7 @@ test('an agent reports only for itself, and a gateway with the permission that i
   const send =
     (source: string, ...rules: string[]) =>
     () =>
-      admit(consumersReport.name, { source, report: { Name: 'n1' } }, callerWith(...rules), {});
+      admit(consumersReport.name, { source, report: { name: 'n1' } }, callerWith(...rules), {});
   expect(send('agent', 'node:n1:write')).not.toThrow();
   expect(send('agent', 'node:n2:write', 'session:gateway:write')).toThrow("'node:write'");
   expect(send('gateway', 'session:gateway:write')).not.toThrow();
@@ -261,27 +261,27 @@ test('the list names whoever does not report', async () => {
   const wan = new FakeLan();
   wan.set(fakeMember('s.dc2', { ...serverTags('id', 1), dc: 'dc2' }));
   const { env, lan, list, report } = leader({ wan: wan.pool('n1') });
-  for (const [name, level] of Object.entries({ n1: '5', off: '5', old: '4' }))
-    lan.set(fakeMember(name, { ...clientTags(name), [LEVEL_TAG]: level }));
-  const gaps = async () => (await list()).Unreported.map(({ Kind, Names }) => `${Kind} ${Names}`).sort();
-  expect(await gaps()).toEqual(['agent n1,off', 'agent old', 'datacenter dc2']);
-  const seen = {
-    g1: 'current',
-    'g2#1/2': 'current',
-    'g2#2/2': 'current',
-    '10.0.0.8': 'old',
-    '10.0.0.9': 'workers',
-  };
-  const Gateways = Object.entries(seen).map(([Name, Kind]) => ({ Name, Kind }));
+  for (const name of ['n1', 'off']) lan.set(fakeMember(name, clientTags(name)));
+  const gaps = async () => (await list()).Gaps;
+  const remote = 'Lookups from other datacenters are not counted.';
+  expect(await gaps()).toEqual([silent('2 agents (n1, off)'), remote]);
+  const gateways = ['g1', 'g2#1/2', 'g2#2/2', '10.0.0.8'];
   await report([]);
   await env.clock.advanceAsync(2 * INTERVAL_MS);
-  await report([], { Name: 'n1', Gateways }, 'agent');
+  await report([], { name: 'n1', gateways }, 'agent');
   // g1 has stopped, which is no gap.
   await env.clock.advanceAsync(2 * INTERVAL_MS);
-  const lasting = ['agent off', 'agent old', 'datacenter dc2'];
-  expect(await gaps()).toEqual([...lasting, 'gateway 10.0.0.8', 'gateway 10.0.0.9', 'gateway g2']);
+  expect(await gaps()).toEqual([silent('1 agent (off)'), silent('2 gateways (10.0.0.8, g2)'), remote]);
   await env.clock.advanceAsync(INTERVAL_MS);
-  expect(await gaps()).toEqual(lasting.with(0, 'agent n1,off'));
+  expect(await gaps()).toEqual([silent('2 agents (n1, off)'), remote]);
+});
+
+test('a shortened list says so', async () => {
+  const { list, report } = leader();
+  await report(Array.from({ length: 1000 }, (_, i) => ({ accessor: `a${i}` })));
+  await report([{}, { count: 9, accessor: 'busy' }]);
+  const { Consumers, Gaps } = await list();
+  expect([Consumers[0].Accessor, Gaps]).toEqual(['busy', ['2 entries are omitted.']]);
 });
 
 test('an oversized report is refused, and so is the list while the setting is off', async () => {
@@ -296,18 +296,19 @@ test.each([1, 2, 3])(
     const { env, list, report } = leader({ seed, capacity: { registered: 100, missing: 20 } });
     const flood = (field: string) =>
       report(Array.from({ length: 1000 }, () => ({ [field]: randomUuid(env.random) })));
-    const steady = Array.from({ length: 50 }, (_, i) => ({ Address: `10.2.0.${i}`, IsSteady: i % 2 === 0 }));
-    await report([...steady, { Address: '10.3.0.1' }, { Name: 'typo', IsSteady: true }]);
-    await report(steady.filter(({ IsSteady }) => !IsSteady));
-    expect((await list()).HasDropped).toBe(false);
-    await flood('Name');
+    const steady = Array.from({ length: 50 }, (_, i) => ({ address: `10.2.0.${i}`, isSteady: i % 2 === 0 }));
+    await report([...steady, { address: '10.3.0.1' }, { name: 'typo', isSteady: true }]);
+    await report(steady.filter(({ isSteady }) => !isSteady));
+    expect((await list()).Gaps).toEqual([]);
+    await flood('name');
     expect((await list()).Consumers).toHaveLength(51);
     expect((await list('typo')).Consumers).toHaveLength(1);
-    for (const field of ['Address', 'Accessor', 'Address']) await flood(field);
-    const { Consumers, HasDropped } = await list();
+    for (const field of ['address', 'accessor', 'address']) await flood(field);
+    const { Consumers, Gaps } = await list();
     expect(Consumers).toEqual(
-      expect.arrayContaining(steady.map(({ Address }) => expect.objectContaining({ Address }))),
+      expect.arrayContaining(steady.map(({ address }) => expect.objectContaining({ Address: address }))),
     );
-    expect([Consumers.length, HasDropped]).toEqual([100, true]);
+    expect(Consumers.length).toBeLessThanOrEqual(100);
+    expect(Gaps).toEqual([expect.stringContaining('table was full')]);
   },
 );

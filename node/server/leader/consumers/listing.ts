@@ -5,13 +5,16 @@ import type {
   Consumer,
   ConsumerList,
   Dependency,
+  ReportedLookup,
   ServiceHealth,
 } from '../../../../shared/model/consumers.ts';
 import type { AclFilter } from '../../../acl/caller.ts';
 import { type Steps, sorted } from '../../../lib/steps.ts';
 import { isPassing, serviceHealth } from '../../../state/health-queries.ts';
 import type { Tables } from '../../../state/tables.ts';
+import { CURRENT_INTERVALS } from './reporters.ts';
 
+const MINUTE_MS = 60_000;
 const MAX_CONSUMERS = 1000;
 const MAX_DEPENDENCIES = 10_000;
 const ACTIVE_MS = 600_000;
@@ -19,21 +22,19 @@ const ACTIVE_MS = 600_000;
 const RATE_WINDOW_MS = 300_000;
 
 /** One client's lookups of one service at one agent or gateway. Times are monotonic. */
-export interface ConsumerRecord
-  extends Pick<Consumer, 'Service' | 'Address' | 'Accessor' | 'Protocol' | 'IsQuery'> {
-  readonly key: string;
-  readonly firstMs: number;
+export interface ConsumerRecord {
+  /** From the last report. */
+  readonly lookup: ReportedLookup;
+  readonly service: string;
   /** As of the last report, because the address may since have passed to another service. */
-  callers: Pick<Dependency, 'Caller' | 'Candidates'>;
-  lookups: number;
-  /** The lookups per minute, decayed exponentially until `reportedMs`. */
-  weight: number;
-  watchers: number;
-  seenMs: number;
-  reportedMs: number;
-  /** Without another report by then, the client has stopped. */
-  untilMs: number;
-  intervalMs: number;
+  readonly callers: Pick<Dependency, 'Caller' | 'Candidates'>;
+  readonly total: number;
+  /** Lookups per millisecond: the moving average at `reportedMs`, which started from 0 at `firstMs`. */
+  readonly rate: number;
+  readonly firstMs: number;
+  readonly seenMs: number;
+  readonly reportedMs: number;
+  readonly intervalMs: number;
 }
 
 export interface ListingRequest {
@@ -41,6 +42,7 @@ export interface ListingRequest {
   readonly service: string;
   readonly filter: AclFilter;
   readonly nowMs: number;
+  readonly oldestMs: number;
   /** Formats a monotonic time. */
   timeOf(atMs: number): string;
 }
@@ -48,86 +50,89 @@ export interface ListingRequest {
 export const decay = (elapsedMs: number): number => Math.exp(-elapsedMs / RATE_WINDOW_MS);
 
 export function* listConsumers(
-  records: readonly ConsumerRecord[],
+  records: ConsumerRecord[],
   tables: Tables,
-  request: ListingRequest,
-): Steps<Pick<ConsumerList, 'Consumers' | 'Dependencies' | 'Services' | 'Omitted'>> {
-  const { service, filter, nowMs, timeOf } = request;
+  { service, filter, nowMs, oldestMs, timeOf }: ListingRequest,
+): Steps<Omit<ConsumerList, 'Since' | 'Gaps'> & { omitted: number }> {
   const isRequested = (name: string) => name.toLowerCase() === service.toLowerCase();
-  const isReadable = (name: string) => filter.canRead('service', name);
+  const isReadable = (name: string) => name === '' || filter.canRead('service', name);
+  // Records that look the same to the caller are merged into the latest one.
   const consumers = new Map<string, Consumer>();
   const dependencies = new Map<string, Dependency>();
-  for (const record of records) {
+  for (const record of yield* sorted(records, (a, b) => b.seenMs - a.seenMs)) {
     yield;
+    const { service: Service, lookup, seenMs } = record;
     // Naming only the readable candidates would choose among them, and marking the gap would reveal the others.
-    const named = [record.callers.Caller, ...record.callers.Candidates].filter(Boolean);
-    const { Caller, Candidates } = named.every(isReadable) ? record.callers : { Caller: '', Candidates: [] };
-    const { Service, seenMs } = record;
-    if (!isReadable(Service) || (service !== '' && ![Service, Caller, ...Candidates].some(isRequested)))
-      continue;
-    const edge = { Service, Caller, Candidates, LastSeen: timeOf(seenMs) };
-    const key = JSON.stringify([Service.toLowerCase(), Caller, Candidates]);
-    if (edge.LastSeen > (dependencies.get(key)?.LastSeen ?? ''))
-      dependencies.set(key, { ...edge, IsActive: nowMs - seenMs < ACTIVE_MS });
-    if (isRequested(Service)) addConsumer(consumers, edge, record, request);
+    const callers = namesOf(record.callers).every(isReadable)
+      ? record.callers
+      : { Caller: '', Candidates: [] };
+    const isWanted = service === '' || [Service, ...namesOf(callers)].some(isRequested);
+    if (!isWanted || !isReadable(Service) || seenMs < oldestMs) continue;
+    const edge = { Service, ...callers, LastSeen: timeOf(seenMs) };
+    firstOf(dependencies, [Service.toLowerCase(), callers], {
+      ...edge,
+      IsActive: nowMs - seenMs < ACTIVE_MS,
+    });
+    if (!isRequested(Service)) continue;
+    const Address = filter.canRead('operator', '') ? lookup.address : '';
+    const Accessor = filter.canRead('acl', '') ? lookup.accessor : '';
+    const client = {
+      ...callers,
+      Address,
+      Accessor,
+      Protocol: lookup.protocol,
+      IsQuery: lookup.kind === 'query',
+    };
+    const consumer = firstOf(consumers, client, {
+      ...edge,
+      ...client,
+      Lookups: 0,
+      PerMinute: 0,
+      Watchers: 0,
+    });
+    consumer.Lookups += record.total;
+    consumer.PerMinute += perMinute(record, nowMs);
+    if (nowMs - record.reportedMs <= CURRENT_INTERVALS * record.intervalMs)
+      consumer.Watchers += lookup.watchers;
   }
-  const byLoad = yield* sorted(
-    [...consumers.values()],
-    (a, b) => b.Watchers - a.Watchers || b.PerMinute - a.PerMinute,
-  );
-  const Consumers = byLoad
-    .slice(0, MAX_CONSUMERS)
-    .map((each) => ({ ...each, PerMinute: rounded(each.PerMinute) }));
-  // The steady records come first, so they are the last to be omitted.
+  const Consumers = (yield* sorted([...consumers.values()], byLoad)).slice(0, MAX_CONSUMERS);
+  for (const each of Consumers) each.PerMinute = Math.round(each.PerMinute * 10) / 10;
   const Dependencies = [...dependencies.values().take(MAX_DEPENDENCIES)];
-  const names = Dependencies.flatMap(({ Service, Caller, Candidates }) => [Service, Caller, ...Candidates]);
   const Services: ConsumerList['Services'] = [];
-  for (const Name of new Set([service, ...names])) {
-    if (Name !== '') Services.push({ Name, Health: yield* healthOf(tables, Name, isReadable) });
+  for (const Name of new Set([
+    service,
+    ...Dependencies.flatMap((each) => [each.Service, ...namesOf(each)]),
+  ])) {
+    if (Name !== '') Services.push({ Name, Health: yield* healthOf(tables, Name, filter) });
     yield;
   }
-  const Omitted = consumers.size - Consumers.length + dependencies.size - Dependencies.length;
-  return { Consumers, Dependencies, Services, Omitted };
+  const omitted = consumers.size - Consumers.length + dependencies.size - Dependencies.length;
+  return { Consumers, Dependencies, Services, omitted };
 }
 
-/** Merges the records that look the same to the caller. */
-function addConsumer(
-  consumers: Map<string, Consumer>,
-  edge: Omit<Dependency, 'IsActive'>,
-  record: ConsumerRecord,
-  { filter, nowMs }: ListingRequest,
-): void {
-  const { Protocol, IsQuery, firstMs, reportedMs, untilMs } = record;
-  const Address = filter.canRead('operator', '') ? record.Address : '';
-  const Accessor = filter.canRead('acl', '') ? record.Accessor : '';
-  const key = JSON.stringify([edge.Caller, edge.Candidates, Address, Accessor, Protocol, IsQuery]);
-  const before = consumers.get(key);
-  // The lookups since the last report are unknown until the next one is overdue.
-  const knownMs = Math.max(reportedMs, nowMs - record.intervalMs);
-  const share = 1 - decay(Math.max(60_000, knownMs - firstMs));
-  consumers.set(key, {
-    ...edge,
-    LastSeen: before !== undefined && before.LastSeen > edge.LastSeen ? before.LastSeen : edge.LastSeen,
-    Address,
-    Accessor,
-    Protocol,
-    IsQuery,
-    Lookups: (before?.Lookups ?? 0) + record.lookups,
-    PerMinute: (before?.PerMinute ?? 0) + (record.weight * decay(knownMs - reportedMs)) / share,
-    Watchers: (before?.Watchers ?? 0) + (nowMs > untilMs ? 0 : record.watchers),
-  });
+const namesOf = ({ Caller, Candidates }: ConsumerRecord['callers']) => [Caller, ...Candidates];
+const byLoad = (a: Consumer, b: Consumer) => b.Watchers - a.Watchers || b.PerMinute - a.PerMinute;
+
+/** Stores the row unless one with the same identity exists. @returns the stored one */
+function firstOf<Row>(rows: Map<string, Row>, identity: object, row: Row): Row {
+  const key = JSON.stringify(identity);
+  if (!rows.has(key)) rows.set(key, row);
+  return rows.get(key) ?? row;
 }
 
-const rounded = (rate: number): number => Math.round(rate * 10) / 10;
+/** A young average is scaled up to its age, but to no less than a minute, so that a single lookup is not extrapolated. */
+function perMinute({ rate, firstMs, reportedMs, intervalMs }: ConsumerRecord, nowMs: number): number {
+  // The lookups of the last interval may not have been reported yet.
+  const knownMs = Math.max(reportedMs, nowMs - intervalMs);
+  return (
+    (MINUTE_MS * rate * decay(knownMs - reportedMs)) / (1 - decay(Math.max(MINUTE_MS, knownMs - firstMs)))
+  );
+}
 
-function* healthOf(
-  tables: Tables,
-  name: string,
-  isReadable: (name: string) => boolean,
-): Steps<ServiceHealth> {
+function* healthOf(tables: Tables, name: string, filter: AclFilter): Steps<ServiceHealth> {
   const { value } = yield* serviceHealth(tables, name, 'service', [], {});
   // ACLs distinguish names by case, and the catalog does not.
-  const entries = value.filter(({ Service }) => isReadable(Service.Service));
+  const entries = value.filter(({ Service }) => filter.canRead('service', Service.Service));
   if (entries.length === 0) return 'missing';
   if (entries.every(isPassing)) return 'passing';
   return entries.some((entry) => isHealthy(entry, false)) ? 'warning' : 'critical';
