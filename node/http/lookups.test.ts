@@ -71,6 +71,12 @@ test('gateways are noted when they list the pool, and other clients are not', as
   expect([...lookups.gateways.values()]).toEqual(['g1', '127.0.0.1']);
 });
 
+test("a gateway's long name is cut as in its own reports, so that the agent's report stays valid", async () => {
+  const { get, lookups } = await start();
+  await get('internal/proconsul/pool', { 'X-Proconsul-Gateway': `${'g'.repeat(300)} 0 0` });
+  expect([...lookups.gateways]).toEqual(['g'.repeat(256)]);
+});
+
 test('a malformed report is refused before it reaches a server', async () => {
   const { server } = await start();
   const report = { name: 'g1', intervalMs: 1000, gateways: [], lookups: [] };

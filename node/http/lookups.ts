@@ -4,7 +4,7 @@ import { LOOKUP_HEADER, RELAYED } from '../../shared/consumers/header.ts';
 import { type Client, nameIn } from '../../shared/consumers/lookup.ts';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import { plainAddress } from '../../shared/ip.ts';
-import { MAX_REPORTED } from '../../shared/model/consumers.ts';
+import { MAX_FIELD_LENGTH, MAX_REPORTED } from '../../shared/model/consumers.ts';
 import type { HttpRequest } from './request.ts';
 import type { Route } from './router.ts';
 
@@ -39,7 +39,7 @@ export function noteGateway(counter: LookupCounter, request: HttpRequest, name: 
   const isOld =
     request.isFromGateway && mark === undefined && request.header('x-forwarded-for') === undefined;
   if ((name !== undefined || mark === RELAYED || isOld) && counter.gateways.size < MAX_REPORTED)
-    counter.gateways.add(name ?? request.remoteAddress);
+    counter.gateways.add(name?.slice(0, MAX_FIELD_LENGTH) ?? request.remoteAddress);
 }
 
 /** @param peer '' for a Unix socket */

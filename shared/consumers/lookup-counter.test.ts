@@ -53,7 +53,10 @@ test('each lookup is reported once, with an accessor in place of the secret', as
   await lookups();
   state.isDown = false;
   counter.count(service('web'), from('10.0.0.1'));
-  expect(await lookups()).toMatchObject([{ count: 2, isSteady: true, accessor: 'accessor 6 1' }]);
+  const retried = await lookups();
+  expect(retried).toMatchObject([{ count: 2, isSteady: true, accessor: 'accessor 6 1' }]);
+  expect(retried[0].sinceMs).toBeGreaterThan(sent[0].sinceMs);
+  expect(retried[0].sinceMs).toBeLessThanOrEqual(sent[0].sinceMs + INTERVAL_MS);
 });
 
 test('a watcher is in every report until the one after its end', async () => {

@@ -14,7 +14,8 @@ export interface Tally extends Subject, Client {
   /** The lookups that have not been reported. */
   count: number;
   watchers: number;
-  /** Monotonic time. */
+  /** Monotonic times. */
+  sinceMs: number;
   seenMs: number;
   reports: number;
   reportedWatchers: number;
@@ -67,6 +68,7 @@ export class LookupCounter {
   /** Takes the figures that were sent, because the tally may have changed since. */
   reported(tally: Tally, count: number, watchers: number): void {
     tally.count -= count;
+    tally.sinceMs = this.#clock.monotonicMs();
     tally.reportedWatchers = watchers;
     tally.reports++;
   }
@@ -77,7 +79,7 @@ export class LookupCounter {
     const key = JSON.stringify([subject.kind, client.protocol, ...fields]);
     if (fields.some(({ length }) => length > MAX_FIELD_LENGTH)) {
       this.hasDropped = true;
-      return newTally(key);
+      return newTally(key, 0);
     }
     const tally = this.#tallies.get(key) ?? this.#add(key);
     this.#last.set(tally.name, (this.#last.get(tally.name) ?? new Map()).set(tally.address, tally));
@@ -89,16 +91,16 @@ export class LookupCounter {
     const evicted = makeRoom(this.#tallies, this.#capacity, (each) => each.reports > 1 || each.watchers > 0);
     if (evicted.length > 0) this.#last.clear();
     this.hasDropped ||= evicted.some(isDue);
-    const tally = newTally(key);
+    const tally = newTally(key, this.#clock.monotonicMs());
     this.#tallies.set(key, tally);
     return tally;
   }
 }
 
 /** Copies the fields out of the key, because a slice of the request would keep all of the request in memory. */
-function newTally(key: string): Tally {
+function newTally(key: string, sinceMs: number): Tally {
   const [kind, protocol, name, datacenter, address, token] = JSON.parse(key);
-  const counts = { count: 0, watchers: 0, seenMs: 0, reports: 0, reportedWatchers: 0 };
+  const counts = { count: 0, watchers: 0, sinceMs, seenMs: sinceMs, reports: 0, reportedWatchers: 0 };
   return { kind, protocol, name, datacenter, address, token, accessor: undefined, ...counts };
 }
 

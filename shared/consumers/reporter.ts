@@ -83,8 +83,8 @@ async function resolveTokens(tallies: readonly Tally[], { accessorOf, env }: Rep
 }
 
 function lookupOf(tally: Tally, nowMs: number): ReportedLookup {
-  const { kind, name, datacenter, protocol, address, accessor = '', count, watchers } = tally;
+  const { kind, name, datacenter, protocol, address, accessor = '', count, sinceMs, watchers } = tally;
   const idleMs = watchers > 0 ? 0 : Math.round(nowMs - tally.seenMs);
   const isSteady = tally.reports > 0 || watchers > 0;
-  return { kind, name, datacenter, protocol, address, accessor, count, watchers, idleMs, isSteady };
+  return { kind, name, datacenter, protocol, address, accessor, count, sinceMs, watchers, idleMs, isSteady };
 }

@@ -82,7 +82,7 @@ function leader({ seed = 1, capacity = undefined, ...parts } = {}) {
       await env.clock.advanceAsync(1);
       await consumers.report(source, {
         ...REPORT,
-        lookups: lookups.map((each) => ({ ...LOOKUP, ...each })),
+        lookups: lookups.map((each) => ({ ...LOOKUP, sinceMs: env.clock.monotonicMs(), ...each })),
         ...rest,
       });
     },
@@ -274,6 +274,19 @@ test('the list names whoever does not report', async () => {
   expect(await gaps()).toEqual([silent('1 agent (off)'), silent('2 gateways (10.0.0.8, g2)'), remote]);
   await env.clock.advanceAsync(INTERVAL_MS);
   expect(await gaps()).toEqual([silent('2 agents (n1, off)'), remote]);
+});
+
+test('a count that is sent again, because the response was lost, is added once', async () => {
+  const { list, report } = leader();
+  for (const count of [3, 3, 5]) await report([{ count, sinceMs: 1 }]);
+  await report([{ count: 5, sinceMs: 2 }]);
+  expect((await list()).Consumers).toMatchObject([{ Lookups: 10 }]);
+});
+
+test("a client's watcher is not hidden by its lookups in another spelling", async () => {
+  const { list, report } = leader();
+  await report([{ watchers: 1 }, { datacenter: 'dc1' }, { name: 'WEB' }]);
+  expect((await list()).Consumers).toMatchObject([{ Lookups: 3, Watchers: 1 }]);
 });
 
 test('a shortened list says so', async () => {

@@ -85,13 +85,16 @@ export class Consumers {
     const periodMs = Math.max(report.periodMs, report.intervalMs);
     for (const lookup of report.lookups) {
       yield;
-      const { kind, protocol, accessor, count } = lookup;
+      const { kind, protocol, accessor, datacenter } = lookup;
       const name = kind === 'query' ? executedQuery(tables, lookup.name)?.Service.Service : lookup.name;
-      if (!name || !['', this.#context.datacenter].includes(lookup.datacenter.toLowerCase())) continue;
+      if (!name || !['', this.#context.datacenter].includes(datacenter.toLowerCase())) continue;
       const peer = plainAddress(lookup.address);
       const address = source === 'agent' && peer !== '' ? addressOnNode(tables, report.name, peer) : peer;
-      const key = JSON.stringify([source, report.name, name.toLowerCase(), protocol, kind, peer, accessor]);
+      const client = [source, report.name, protocol, peer, accessor];
+      const key = JSON.stringify([client, kind, lookup.name, datacenter, name]);
       const before = this.#registered.get(key) ?? this.#missing.get(key);
+      const known = before?.lookup.sinceMs === lookup.sinceMs ? before.lookup.count : 0;
+      const count = Math.max(0, lookup.count - known);
       const registered = registeredName(tables, name);
       const earlierRate = before === undefined ? 0 : before.rate * decay(nowMs - before.reportedMs);
       this.#tableFor(key, registered !== undefined, nowMs).set(key, {
