@@ -21,11 +21,9 @@ export function clientOf(
   trustedProxies: AddressBlocks,
 ): Client | undefined {
   if (headerOf(headers, LOOKUP_HEADER) !== undefined) return undefined;
-  return {
-    protocol,
-    address: addressOf(clientAddress, headers, trustedProxies),
-    token: tokenOf(target, headers),
-  };
+  // Parsing the target would cost more than the counting.
+  const token = tokenOf(target.includes('token') || target.includes('%') ? target : '', headers);
+  return { protocol, address: addressOf(clientAddress, headers, trustedProxies), token };
 }
 
 export function reportConsumers(
