@@ -15,6 +15,6 @@ test.runIf(canUseNamespaces() && hasTool('nft') && hasTool('ss'))(
     const { code } = await run.exited;
     process.stdout.write(run.output());
     expect(code, run.output()).toBe(0);
-    expect(run.output().match(/^ok /gm)).toHaveLength(16);
+    expect(run.output().match(/^ok /gm)).toHaveLength(18);
   },
 );

@@ -30,8 +30,14 @@ test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each re
   const servers = [];
   for (const n of [1, 2, 3]) servers.push(await cluster.agent(`server${n}`, SERVER));
   const [first, , last] = servers;
-  const [client, newClient] = [await cluster.agent('client'), await cluster.agent('client2', {}, 'client')];
-  const [gateway, newGateway] = [await cluster.gateway('gateway'), await cluster.gateway('gateway2')];
+  const [client, newClient] = [
+    await cluster.agent('client'),
+    await cluster.agent('client2', { consumer_report_interval: '1s' }, 'client'),
+  ];
+  const [gateway, newGateway] = [
+    await cluster.gateway('gateway'),
+    await cluster.gateway('gateway2', { GATEWAY_CONSUMER_REPORT_INTERVAL: '1s' }),
+  ];
   for (const machine of [...servers, client, gateway]) await machine.run(PREVIOUS);
   for (const machine of [newClient, newGateway]) await machine.run(CURRENT);
   await eventually(async () => (await cluster.call(gateway, 'catalog/nodes')).length === 5);
@@ -42,6 +48,17 @@ test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each re
   };
   const writer = keepWriting(cluster, fronts);
   await exercise('before');
+  const reporters = [newClient, newGateway];
+  const lookUpBesideOldServers = async () => {
+    for (const front of reporters) {
+      await cluster.call(front, 'health/service/used');
+      expect(await cluster.cli(front, ['consumers', 'used'])).toEqual({
+        code: 1,
+        output: expect.stringContaining('needs Proconsul 0.5.0'),
+      });
+    }
+  };
+  await lookUpBesideOldServers();
   for (const front of fronts) await expectTtlFallback(cluster, front);
 
   await followRunbook(cluster, client, async (n) => {
@@ -54,6 +71,7 @@ test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each re
     if (n === 3) return;
     await cluster.transferLeader(n === 1 ? first : last);
     await exercise(`upgraded${n}`);
+    await lookUpBesideOldServers();
     await writer.paused(async () => expect(await commonLevel(cluster, servers)).toBe(4));
     if (n === 1) return;
     // A rollback is possible until the last server is upgraded.
@@ -65,6 +83,13 @@ test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each re
 
   await eventually(async () => levelOfSnapshot(await stateOf(cluster, last)) === 5);
   await exercise('servers');
+  // The counts have waited for the upgrade, and the policies of 0.4.0 allow reporting them.
+  await eventuallyHolds(async () =>
+    expect(await cluster.call(newGateway, 'consumers/used')).toMatchObject({
+      Consumers: [{ Lookups: 3 * reporters.length }],
+      Gaps: expect.arrayContaining([expect.stringMatching(/\(client[,)]/)]),
+    }),
+  );
   for (const machine of [client, gateway]) await machine.run(CURRENT);
   await eventually(async () => (await cluster.call(gateway, 'health/state/critical')).length === 0);
   await exercise('after');

@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { messageOf } from '../../shared/errors.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
+import type { ConsumerList } from '../../shared/model/consumers.ts';
 import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import { atRate, pace } from '../timing.ts';
 import { HUB_ADDRESS, type Network, serverAddress } from './network.ts';
@@ -48,7 +49,9 @@ export async function* runCutLinks({ logs, network }: CutLinksOptions): AsyncGen
   await using cleanup = new AsyncDisposableStack();
   const cluster = cleanup.adopt(await Installation.create(network, logs), (started) => started.stop());
   const dns = `addresses { dns = "0.0.0.0" } acl { tokens { dns = "${cluster.token('discovery')}" } }`;
-  for (const agent of AGENTS) cluster.startAgent(agent, `-hcl=${dns}`);
+  // Frequent reports would help a client agent to notice a cut.
+  const reports = (agent: number) => `consumer_report_interval = "${agent < SERVERS.length ? 2 : 30}s"`;
+  for (const agent of AGENTS) cluster.startAgent(agent, `-hcl=${dns} ${reports(agent)}`);
   await untilLeader(cluster, SERVERS);
   cluster.startGateway();
   for (const [at, config] of DNS_CONFIGS.entries()) await cluster.startOtherGateway(1 + at, config);
@@ -171,6 +174,8 @@ async function* followerCutFromLeader(scene: Scene, checked: readonly string[]):
     network.drop(leader, 'input', `ip saddr ${serverAddress(follower)}`),
     network.drop(follower, 'input', `ip saddr ${serverAddress(leader)}`),
   ];
+  for (const server of SERVERS)
+    await addressesOverUdp('used.service.consul', `${serverAddress(server)}:${DNS_PORT}`);
   const hasLostLeader = async () => (await cluster.leaderSeenBy(follower)) === undefined;
   await eventually(hasLostLeader, 'the follower to notice the cut');
   const reported = reportFailures(scene, checked, "the client agent's server is cut from the leader");
@@ -198,8 +203,27 @@ async function* followerCutFromLeader(scene: Scene, checked: readonly string[]):
     }),
   );
   yield* await reported;
+  yield await timed(
+    'the list of consumers names the cut follower as a gap',
+    FAILOVER_LIMIT_MS,
+    countsAllBut(scene, [follower]),
+  );
   for (const repair of repairs) repair();
   await untilHealthy(cluster);
+  yield await timed(
+    "the follower's lookups arrive once after the repair",
+    RECONNECT_LIMIT_MS,
+    countsAllBut(scene, []),
+  );
+}
+
+/** Waits until the one lookup of `used` at each server is counted, or that server is named as a gap. */
+function countsAllBut({ call }: Scene, cut: readonly number[]) {
+  return holds(async () => {
+    const { Consumers, Gaps }: ConsumerList = JSON.parse(await call('GET', 'consumers/used'));
+    const named = SERVERS.filter((server) => Gaps.some((gap) => gap.includes(nameOf(server))));
+    return named.join() === cut.join() && Consumers[0]?.Lookups === SERVERS.length - cut.length;
+  });
 }
 
 async function* clientCutFromServer(scene: Scene, checked: readonly string[]): AsyncGenerator<CheckResult> {

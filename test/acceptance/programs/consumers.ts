@@ -8,13 +8,14 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createClient } from 'proconsul/client';
 import { CURRENT } from '../../../launch/member.ts';
-import type { ConsumerList } from '../../../shared/model/consumers.ts';
+import { CONSUMER_REPORT_PATH, type ConsumerList } from '../../../shared/model/consumers.ts';
 import { request, requestText } from '../../../shared/testing/request.ts';
 import { releaseBuild } from '../../releases.ts';
 import { CACHE, type Scenario, UNPRIVILEGED } from './scenario.ts';
 
 /** A socket that sends to a local address also has it as its source. */
 const EDGE = '10.0.0.10';
+const FAILED = 4;
 
 export const FREQUENT_REPORTS = {
   settings: { consumer_report_interval: '1s' },
@@ -86,7 +87,9 @@ export async function startConsumers(scenario: Scenario, askSpring: () => Promis
         Consumers.map(({ Caller, Protocol, Watchers }) => `${Caller} ${Protocol} ${Watchers}`).sort(),
         ['checkout stream 1', 'nginx dns 0', 'orders http 0', 'prometheus http 1', 'prometheus prometheus 0'],
       );
-      const down = cluster.servers.filter((server) => !server.isRunning()).map(({ name }) => name);
+      // The killed leader is a gap until autopilot removes it.
+      const members = await cluster.call<{ Name: string; Status: number }[]>(agent, 'agent/members');
+      const down = members.filter(({ Status }) => Status === FAILED).map(({ Name }) => Name);
       const agents = down.length === 0 ? '1 agent (old)' : `2 agents (old, ${down})`;
       assert.deepEqual(
         Gaps,
@@ -94,6 +97,20 @@ export async function startConsumers(scenario: Scenario, askSpring: () => Promis
       );
       return Since;
     });
+
+  /** Lookups are not in a snapshot, so a restore takes back a service but not its consumers. */
+  const expectRestore = async () => {
+    await sh('proconsul snapshot save before.snap');
+    await api('catalog/register', { Node: 'late', Address: EDGE, Service: { Service: 'late' } });
+    await api('health/service/late');
+    await until(async () => (await read()).Consumers.some(({ Candidates }) => Candidates.includes('late')));
+    await sh('proconsul snapshot restore before.snap');
+    await expectAll();
+    await until(async () => {
+      const { Consumers, Services } = await api<ConsumerList>('consumers/late');
+      return Consumers[0]?.Lookups === 1 && Services[0]?.Health === 'missing';
+    });
+  };
 
   /** Counts through every cache exactly, and shows the result in `consumers`, `doctor` and `apply`. */
   const expectCommands = async () => {
@@ -115,13 +132,20 @@ export async function startConsumers(scenario: Scenario, askSpring: () => Promis
       return true;
     });
 
-    const rules = 'service "stock" { policy = "read" } service "orders" { policy = "read" }';
+    const rules =
+      'service "stock" { policy = "read" } service "orders" { policy = "read" } session_prefix "" { policy = "write" }';
     await api('acl/policy', { Name: 'team', Rules: rules });
     const team = await api<{ SecretID: string }>('acl/token', { Policies: [{ Name: 'team' }] });
     const asTeam = await cluster.cli(gateway, ['consumers', `-token=${team.SecretID}`, 'stock']);
     assert.match(asTeam.output, /^orders +- +- +http /m);
     assert.doesNotMatch(asTeam.output, /nginx|checkout|shell|127\.0|\(old/);
     assert.equal((await request(`${gateway.url}/v1/consumers/nginx`, { token: team.SecretID })).status, 403);
+    const report = {
+      method: 'PUT',
+      body: JSON.stringify({ name: 'g', intervalMs: 1000, gateways: [], lookups: [] }),
+    };
+    for (const token of ['', team.SecretID])
+      assert.equal((await request(gateway.url + CONSUMER_REPORT_PATH, { ...report, token })).status, 403);
     assert.match((await cluster.cli(oldAgent, ['consumers', 'stock'])).output, /needs Proconsul 0\.5\.0/);
 
     await api('agent/service/register', {
@@ -146,5 +170,5 @@ export async function startConsumers(scenario: Scenario, askSpring: () => Promis
     stopping.abort();
     await streaming;
   };
-  return { expectAll, expectCommands };
+  return { expectAll, expectRestore, expectCommands };
 }

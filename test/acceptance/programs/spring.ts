@@ -47,6 +47,7 @@ async function steps(scenario: Scenario): Promise<void> {
   await until(async () => (await read('greeting')) === 'welcome');
   assert.equal(await read('instances/orders'), '[8080]');
   assert.ok((await consumers.expectAll()) > since);
+  await consumers.expectRestore();
   await consumers.expectCommands();
 
   await app.stop('SIGTERM', 120_000);
