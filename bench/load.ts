@@ -5,7 +5,7 @@
  *
  * npm run bench -- [--seconds 3] [--connections 64] [--peer consul=http://127.0.0.1:9500,9600] [--only
  * kv-get]
- * npm run bench -- --consumers    (see consumers.ts)
+ * npm run bench -- --consumers [--minutes 5] [--only agent-dns]    (see consumers.ts)
  */
 
 import { parseArgs } from 'node:util';
@@ -18,6 +18,7 @@ const { values: flags } = parseArgs({
     seconds: { type: 'string', default: '3' },
     connections: { type: 'string', default: '64' },
     peer: { type: 'string', multiple: true, default: [] },
+    minutes: { type: 'string', default: '5' },
     consumers: { type: 'boolean', default: false },
     only: { type: 'string', multiple: true, default: [] },
   },
@@ -25,7 +26,7 @@ const { values: flags } = parseArgs({
 const options = { connections: Number(flags.connections), durationMs: Number(flags.seconds) * 1000 };
 
 if (flags.consumers) {
-  await compareCounting(options.connections);
+  await compareCounting(flags.only, Number(flags.minutes));
   process.exit();
 }
 
