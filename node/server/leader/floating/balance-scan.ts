@@ -43,6 +43,8 @@ export class BalanceScan {
       if (id === undefined) break;
       const record = tables.floating.get(nameKey(id));
       if (record === undefined) continue;
+      // A pin can only prevent a move, and finding the pins reads every placement.
+      if (betterHosts(record, false, hosts).length === 0) continue;
       const better = betterHosts(record, isPinned(record), hosts);
       const settledMs = this.#hosts.get(better[0]?.key ?? '')?.settledMs;
       if (settledMs === undefined) continue;
