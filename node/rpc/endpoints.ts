@@ -31,6 +31,7 @@ import {
   Holders,
   HostBoundService,
   LinkFinding,
+  NodeInventory,
   PlacedService,
   PlacementChanges,
 } from '../../shared/model/floating.ts';
@@ -390,6 +391,13 @@ export const floatingChanges = readEndpoint(
   'Floating.Changes',
   { node: text(), since: int() },
   PlacementChanges,
+  5,
+);
+/** Null if the node is not in the catalog. */
+export const floatingInventory = readEndpoint(
+  'Floating.Inventory',
+  { node: text() },
+  orNull(NodeInventory),
   5,
 );
 /** The full definitions of the requested services that are placed on the node. */

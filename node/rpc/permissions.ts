@@ -41,6 +41,7 @@ import {
   visibleEntries,
   visibleHistory,
   visibleInstances,
+  visibleInventory,
   visibleMatches,
   visibleMethod,
   visibleNodes,
@@ -437,6 +438,10 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   catalogDefinitions: { filter: { by: ['node', 'service', 'service-write'], keep: visibleDefinitions } },
   floatingOnNode: { needs: ({ node }) => [reading('node', node)] },
   floatingChanges: { needs: ({ node }) => [reading('node', node)] },
+  floatingInventory: {
+    needs: ({ node }) => [writing('node', node)],
+    filter: { by: ['node', 'service'], keep: visibleInventory },
+  },
   // The definitions hold tokens.
   floatingGet: { needs: ({ node }) => [writing('node', node)] },
   floatingHostBound: OPERATOR_READ,

@@ -4,6 +4,7 @@ import { permissionDenied } from '../../shared/errors.ts';
 import { redacted } from '../../shared/instances/redaction.ts';
 import type { AclToken, AuthMethod } from '../../shared/model/acl.ts';
 import type { HealthCheck, HealthEntry, InstanceChanges, InstanceName } from '../../shared/model/catalog.ts';
+import type { NodeInventory } from '../../shared/model/floating.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import type { KvVersions } from '../../shared/model/kv-versions.ts';
@@ -44,6 +45,12 @@ export function visibleInstances<T extends InstanceName>(instances: T[], filter:
 
 export function visibleChecks(checks: HealthCheck[], filter: AclFilter): HealthCheck[] {
   return filter.list(checks, ({ Node, ServiceName }) => canReadInstance(filter, Node, ServiceName));
+}
+
+export function visibleInventory(found: NodeInventory | null, filter: AclFilter): NodeInventory | null {
+  if (found === null) return null;
+  const services = filter.list(found.services, ({ Service }) => filter.canRead('service', Service));
+  return { ...found, services, checks: visibleChecks(found.checks, filter) };
 }
 
 export function visibleSessions(sessions: Session[], filter: AclFilter): Session[] {

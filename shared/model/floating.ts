@@ -1,6 +1,6 @@
 /** Floating services: registrations that the cluster owns and assigns to one agent at a time. */
 
-import { HealthCheck, RegisterRequest, Service } from './catalog.ts';
+import { HealthCheck, Node, RegisterRequest, Service } from './catalog.ts';
 import type { CheckDefinition } from './definitions.ts';
 import {
   anything,
@@ -54,6 +54,17 @@ export const PlacementChanges = struct("The changes to a node's placements, with
 });
 export type PlacementChanges = Static<typeof PlacementChanges>;
 export type PlacementTotals = Omit<PlacementChanges, 'changed'>;
+
+export const NodeInventory = struct(
+  "A node's catalog entries, without the floating services that match their placement and pass all checks.",
+  {
+    node: Node,
+    services: listOf(Service),
+    checks: listOf(HealthCheck),
+    unverified: listOf(text(), 'IDs of the other floating services, including those without an entry.'),
+  },
+);
+export type NodeInventory = Static<typeof NodeInventory>;
 
 export const HostBoundService = struct('A floating service that depends on the machine it is assigned to.', {
   ID: text('Service ID.'),

@@ -2,22 +2,20 @@
 
 import type { Clock, Env } from '../../../shared/env.ts';
 import { permissionDenied } from '../../../shared/errors.ts';
-import type { FloatingFence, Node, RegisterRequest, Service } from '../../../shared/model/catalog.ts';
+import type { FloatingFence, Node, RegisterRequest } from '../../../shared/model/catalog.ts';
 import type { CheckReport, CheckReportOutcome } from '../../../shared/model/check-report.ts';
 import type { FloatingResult } from '../../../shared/model/floating.ts';
 import type { Backend, CallOptions } from '../../rpc/backend.ts';
-import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
   catalogDeregister,
-  catalogNodeServices,
   catalogRegister,
   catalogReportChecks,
   floatingResults,
-  healthNodeChecks,
 } from '../../rpc/endpoints.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from '../local/local-state.ts';
 import { CheckReports } from './check-reports.ts';
-import { type Inventory, isRegistration, type Operation } from './core.ts';
+import { isRegistration, type Operation } from './core.ts';
+import { InventoryReader, type RemoteInventory } from './inventory-reader.ts';
 import {
   checkReport,
   deregisterRequest,
@@ -48,12 +46,6 @@ export interface CatalogRequestOptions {
   ) => Promise<void>;
 }
 
-export interface RemoteInventory extends Inventory {
-  /** Null if the node is not in the catalog. */
-  readonly node: Node | null;
-}
-
-const STALE_READ = { consistency: 'stale', maxStaleMs: 2_000 } as const;
 /** Bounds how long a registration waits for unresponsive servers. */
 const REQUEST_TIMEOUT_MS = 30_000;
 
@@ -61,12 +53,14 @@ export class CatalogRequests {
   readonly #options: CatalogRequestOptions;
   /** IDs of local services that the last inventory showed under another name, as after a restore. */
   #misnamed = new Set<string>();
+  readonly #inventory: InventoryReader;
   readonly #reports: CheckReports;
   readonly #results: ResultBatches;
 
   /** @param onUnsupported called when a check's result is held back by servers that are too old to take a report */
   constructor(options: CatalogRequestOptions, onUnsupported: () => void) {
     this.#options = options;
+    this.#inventory = new InventoryReader(options.backend, options.env.clock, options.state);
     this.#reports = new CheckReports({
       state: options.state,
       nodeName: () => options.node().nodeName,
@@ -80,34 +74,17 @@ export class CatalogRequests {
     );
   }
 
-  /** @throws ConsulError */
-  async inventory(): Promise<RemoteInventory> {
-    const { backend } = this.#options;
-    const node = this.#options.node();
-    const call = withTimeout(this.#options.env.clock, node.datacenter, this.#ownToken());
-    const args = { node: node.nodeName, filter: '' };
-    const read = async <Result>(endpoint: ReadEndpoint<typeof args, Result>) => {
-      const stale = await backend.read(endpoint, args, { ...call.options, ...STALE_READ });
-      // A server without a leader may be arbitrarily stale. It holds a default read until the election has ended.
-      return stale.meta.knownLeader
-        ? stale
-        : backend.read(endpoint, args, { ...call.options, consistency: 'default' });
-    };
-    try {
-      const [services, checks] = await Promise.all([read(catalogNodeServices), read(healthNodeChecks)]);
-      const local = this.#options.state.services();
-      const misnamed = Object.values(services.value?.Services ?? {}).filter(
-        ({ ID, Service: name }) => (local.get(ID)?.Service ?? name) !== name,
-      );
-      this.#misnamed = new Set(misnamed.map(({ ID }) => ID));
-      return {
-        node: services.value?.Node ?? null,
-        services: new Map<string, Service>(Object.entries(services.value?.Services ?? {})),
-        checks: new Map(checks.value.map((check) => [check.CheckID, check])),
-      };
-    } finally {
-      call.release();
-    }
+  /** See `InventoryReader.read`. */
+  async inventory(needsOutput: boolean): Promise<RemoteInventory> {
+    const { node, state } = this.#options;
+    const remote = await this.#call(this.#ownToken(), (call) =>
+      this.#inventory.read(node().nodeName, needsOutput, call),
+    );
+    const misnamed = [...remote.services.values()].filter(
+      ({ ID, Service: name }) => (state.services().get(ID)?.Service ?? name) !== name,
+    );
+    this.#misnamed = new Set(misnamed.map(({ ID }) => ID));
+    return remote;
   }
 
   isSameNode(held: Node | null): boolean {

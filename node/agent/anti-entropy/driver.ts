@@ -389,12 +389,13 @@ class SyncDriver implements AntiEntropy {
 
   async #compare(): Promise<void> {
     const { state, checkUpdateIntervalMs } = this.#options;
-    const { services, checks, node } = await this.#requests.inventory();
+    const compareOutput = checkUpdateIntervalMs === 0;
+    const { services, checks, node } = await this.#requests.inventory(compareOutput);
     if (!this.#mayRun()) return;
     const tagsToAdopt = this.#core.compare(
       { services: state.services(), checks: state.checks() },
       { services, checks },
-      { compareOutput: checkUpdateIntervalMs === 0, nodeIsSame: this.#requests.isSameNode(node) },
+      { compareOutput, nodeIsSame: this.#requests.isSameNode(node) },
     );
     for (const id of tagsToAdopt) state.adoptTags(id, services.get(id)?.Tags ?? []);
   }

@@ -7,7 +7,7 @@ const CHECK_FIELDS = compared(HealthCheck.fields, 'Node', 'Output', 'ServiceTags
 
 /** Compares all fields except indexes. Null, absent and empty are equal, and tag order matters. */
 export function isSameService(a: Service, b: Service): boolean {
-  return SERVICE_FIELDS.every((name) => isSameValue(a[name], b[name]));
+  return a === b || SERVICE_FIELDS.every((name) => isSameValue(a[name], b[name]));
 }
 
 export interface CheckComparison {
@@ -18,6 +18,7 @@ export interface CheckComparison {
 }
 
 export function isSameCheck(a: HealthCheck, b: HealthCheck, comparison: CheckComparison): boolean {
+  if (a === b) return true;
   return (
     CHECK_FIELDS.every((name) => isSameValue(a[name], b[name])) &&
     (!comparison.compareOutput || a.Output === b.Output) &&

@@ -16,8 +16,10 @@ import type { Backend, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import { upgradeRequired } from '../../rpc/call-level.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import {
+  catalogDeregister,
   catalogRegister,
   floatingAssign,
+  floatingInventory,
   floatingList,
   floatingOnNode,
   floatingRegister,
@@ -30,6 +32,7 @@ import { check, healthArgs, registration, service } from '../../server/testing/s
 import { createLocalAgent } from '../local/local-agent.ts';
 import type { LocalAgent, LocalAgentOptions } from '../local/types.ts';
 import { CALLER } from '../testing/fake-backend.ts';
+import { MIN_PLACEMENTS } from './placement-reader.ts';
 
 const FLOATING = { source: 'api', replaceExistingChecks: false, isFloating: true } as const;
 const DIRECT = { source: 'api', replaceExistingChecks: false } as const;
@@ -355,5 +358,69 @@ describe('deregistering', () => {
     expect(catalog()).toEqual(['n1 alive=critical']);
     await env.clock.advanceAsync(110_000);
     expect(catalog()).toEqual([]);
+  });
+});
+
+describe('a full sync with many placements', () => {
+  const fullSync = () => env.clock.advanceAsync(121_000);
+  const entries = () => harness.value(healthServiceNodes, healthArgs('web'));
+  const contents = () =>
+    JSON.stringify(entries(), (key, value) => (key.endsWith('Index') ? undefined : value));
+  const overwrite = (fields: object) =>
+    harness.write(catalogRegister, registration('n2', { SkipNodeUpdate: true, ...fields }));
+
+  beforeEach(async () => {
+    for (let n = 0; n < MIN_PLACEMENTS; n++) {
+      const Checks = [ttl({ CheckID: `c${n}`, TTL: 3600e9, Status: n === 0 ? 'critical' : 'passing' })];
+      await n2.registerService(
+        CALLER,
+        web({ ID: `s${n}`, Address: '192.0.2.1', Port: 80, Checks }),
+        FLOATING,
+      );
+    }
+    await n2.registerService(CALLER, web({ ID: 'own', Checks: [] }), DIRECT);
+    await settle();
+  });
+
+  it('transfers no healthy floating service, and writes nothing', async () => {
+    const [read, write] = [vi.spyOn(backend, 'read'), vi.spyOn(backend, 'write')];
+    onTestFinished(() => void vi.restoreAllMocks());
+    await fullSync();
+    const names = [...read.mock.calls, ...write.mock.calls].flatMap(([{ name }, args]) =>
+      (args.node ?? args.Node) === 'n2' && /^(Catalog|Health)|Inventory|Results/.test(name) ? name : [],
+    );
+    expect(new Set(names)).toEqual(new Set([floatingInventory.name]));
+    const { services, unverified } = harness.value(floatingInventory, { node: 'n2' });
+    expect([services.map(({ ID }) => ID), unverified]).toEqual([['own', 's0'], ['s0']]);
+  });
+
+  it.each([
+    ['current servers', undefined],
+    ['older servers', upgradeRequired(floatingInventory.name, 5, [])],
+    ['a token without node:write', permissionDenied()],
+  ])('repairs changes to the catalog with %s', async (_, refusal) => {
+    const { read } = backend;
+    vi.spyOn(backend, 'read').mockImplementation((endpoint, ...rest) =>
+      refusal && endpoint === floatingInventory ? Promise.reject(refusal) : read(endpoint, ...rest),
+    );
+    onTestFinished(() => void vi.restoreAllMocks());
+    const before = contents();
+    overwrite({ Check: { ...n2.checks().get('c0'), Status: 'passing' } });
+    overwrite({ Check: { ...n2.checks().get('c1'), Status: 'warning' } });
+    overwrite({ Check: { ...n2.checks().get('c2'), Notes: 'changed' } });
+    overwrite({ Check: { ...n2.checks().get('c3'), CheckID: 'added' } });
+    overwrite({ Service: { ...n2.services().get('s4'), Port: 81 } });
+    overwrite({ Service: service('stray', 'web') });
+    harness.write(catalogDeregister, { Datacenter: '', Node: 'n2', ServiceID: '', CheckID: 'c5' });
+    harness.write(catalogDeregister, { Datacenter: '', Node: 'n2', ServiceID: 'own', CheckID: '' });
+    await fullSync();
+    expect(contents()).toBe(before);
+  });
+
+  it('restores the entries of a node that was removed and added again', async () => {
+    harness.write(catalogDeregister, { Datacenter: '', Node: 'n2', ServiceID: '', CheckID: '' });
+    overwrite({});
+    await fullSync();
+    expect(entries()).toHaveLength(MIN_PLACEMENTS + 1);
   });
 });

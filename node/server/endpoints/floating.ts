@@ -21,6 +21,7 @@ import {
   floatingDeregister,
   floatingGet,
   floatingHostBound,
+  floatingInventory,
   floatingList,
   floatingOnNode,
   floatingRegister,
@@ -46,6 +47,7 @@ import {
 } from '../../state/floating-records.ts';
 import { hostBoundServices } from '../../state/host-bound.ts';
 import { instanceDefinitions } from '../../state/instance-definitions.ts';
+import { nodeInventory } from '../../state/node-inventory.ts';
 import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../writes/commands.ts';
 import { checkNodeId, namedService } from './catalog.ts';
@@ -90,6 +92,7 @@ const deregistered = logCommand(
 export const floatingHandlers = [
   readFromTables(floatingOnNode, (tables, { node }) => placedOn(tables, node)),
   readFromTables(floatingChanges, (tables, { node, since }) => placementChanges(tables, node, since)),
+  readFromTables(floatingInventory, (tables, { node }) => nodeInventory(tables, node)),
   readFromTables(floatingGet, (tables, { node, ids }) => placedServices(tables, node, ids)),
   readFromTables(catalogHolders, (tables, { kind, id }) => holders(tables, kind, id)),
   readFromTables(floatingHostBound, hostBoundServices),

@@ -31,6 +31,7 @@ import {
   floatingChanges,
   floatingChecks,
   floatingDeregister,
+  floatingInventory,
   floatingList,
   floatingOnNode,
   floatingRegister,
@@ -148,6 +149,7 @@ const READ_CASES: readonly ReadCase[] = [
   readCase(catalogHolders, { kind: 'service', id: 's1' }),
   readCase(catalogHolders, { kind: 'check', id: 'f-s2' }),
   ...['n1', 'n2'].map((node) => readCase(floatingOnNode, { node })),
+  readCase(floatingInventory, { node: 'n1' }),
   readCase(floatingChanges, { node: 'n1', since: 20 }),
 ];
 
