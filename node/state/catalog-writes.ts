@@ -349,7 +349,8 @@ export function* deleteNode(change: Change, nodeKey: string): Steps<void> {
   if (existing === undefined) return;
   const name = existing.node.Node;
   // Floating services outlive the node and keep their last statuses until they are reassigned.
-  for (const placed of floatingOn(tables, nodeKey))
+  // Every release stores them in ID order, which decides who is indexed under a shared check ID.
+  for (const placed of floatingOn(tables, nodeKey).sort((a, b) => (nameKey(a.id) < nameKey(b.id) ? -1 : 1)))
     storeFloating(change, { ...placed, parts: currentParts(tables, placed) });
   for (const { service } of yield* tables.instances.valuesInSteps(keysUnder(nodeKey))) {
     yield* removeEntry(change, nodeKey, service.ID);

@@ -13,6 +13,7 @@ import type {
   Holders,
   PlacedService,
   PlacementChanges,
+  PlacementTotals,
 } from '../../shared/model/floating.ts';
 import { NOT_PLACED } from '../../shared/model/floating.ts';
 import { runToCompletion } from '../lib/steps.ts';
@@ -27,6 +28,8 @@ import { CLUSTER, invalidateSessionsOfCheck } from './sessions.ts';
 import { raiseTable, restoredIndex } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
+
+const NO_PLACEMENTS: PlacementTotals = { count: 0, generationSum: 0 };
 
 /** Replaces the record with the same ID and notifies its old and new owner. */
 export function storeFloating(change: Change, record: FloatingRecord): void {
@@ -58,7 +61,8 @@ function endSessionsOfGone(change: Change, { parts }: FloatingRecord): void {
 function unindexFloating(tables: Tables, record: FloatingRecord): void {
   const key = nameKey(record.id);
   tables.floating.delete(key);
-  tables.floatingByNode.delete(compoundKey(nameKey(record.node), key));
+  tables.floatingByNode.delete(generationKey(record.node, record.generation, key));
+  countPlacement(tables, record, -1);
   for (const { service, checks } of record.parts) {
     tables.floatingByService.delete(nameKey(service.ID));
     for (const { check } of checks) {
@@ -87,11 +91,25 @@ export function withoutService(change: Change, record: FloatingRecord, serviceId
 export function indexFloating(tables: Tables, record: FloatingRecord): void {
   const key = nameKey(record.id);
   tables.floating.set(key, record);
-  tables.floatingByNode.set(compoundKey(nameKey(record.node), key), record);
+  tables.floatingByNode.set(generationKey(record.node, record.generation, key), record);
+  countPlacement(tables, record, 1);
   for (const { service, checks } of record.parts) {
     tables.floatingByService.set(nameKey(service.ID), record);
     for (const { check } of checks) tables.floatingByCheck.set(nameKey(check.CheckID), record);
   }
+}
+
+/** A letter for the number of digits makes generations sort numerically. */
+function generationKey(node: string, generation: number, idKey: string): string {
+  const digits = `${generation}`;
+  return compoundKey(nameKey(node), String.fromCharCode(0x40 + digits.length) + digits, idKey);
+}
+
+function countPlacement({ floatingTotals }: Tables, { node, generation }: FloatingPlace, by: 1 | -1): void {
+  const key = nameKey(node);
+  const { count, generationSum } = floatingTotals.get(key) ?? NO_PLACEMENTS;
+  if (count + by === 0) floatingTotals.delete(key);
+  else floatingTotals.set(key, { count: count + by, generationSum: generationSum + by * generation });
 }
 
 /** The placement of this catalog entry, or undefined if it is not a floating service. */
@@ -150,7 +168,7 @@ export function requirePlaced(tables: Tables, node: string, { ServiceID, Generat
   throw new Refusal(`${NOT_PLACED}: ${JSON.stringify(ServiceID)} on ${node} since ${Generation}`);
 }
 
-/** The floating services placed on a node, ordered by service ID. */
+/** The floating services placed on a node, ordered by generation. */
 export function floatingOn(tables: Tables, nodeKey: string): FloatingRecord[] {
   return tables.floating.size === 0 ? [] : tables.floatingByNode.values(keysUnder(nodeKey));
 }
@@ -188,7 +206,7 @@ function placeOf({ id, node, generation }: FloatingRecord): FloatingPlace {
   return { id, node, generation };
 }
 
-/** The placements assigned to a node, ordered by service ID. */
+/** The placements assigned to a node, ordered by generation. */
 export function placedOn(tables: Tables, node: string): QueryResult<FloatingPlace[]> {
   const value = floatingOn(tables, nameKey(node)).map(placeOf);
   return resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * value.length);
@@ -197,12 +215,9 @@ export function placedOn(tables: Tables, node: string): QueryResult<FloatingPlac
 /** After a restore, every placement counts as changed, because its generation may belong to another history. */
 export function placementChanges(tables: Tables, node: string, since: number): QueryResult<PlacementChanges> {
   const knownIndex = since < restoredIndex(tables) ? 0 : since;
-  const value: PlacementChanges = { changed: [], count: 0, generationSum: 0 };
-  tables.floatingByNode.scan(keysUnder(nameKey(node)), (record) => {
-    value.count++;
-    value.generationSum += record.generation;
-    if (record.generation > knownIndex) value.changed.push(placeOf(record));
-  });
+  const newer = { ...keysUnder(nameKey(node)), from: generationKey(node, knownIndex + 1, '') };
+  const totals = tables.floatingTotals.get(nameKey(node)) ?? NO_PLACEMENTS;
+  const value = { changed: tables.floatingByNode.values(newer).map(placeOf), ...totals };
   return resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * value.changed.length);
 }
 

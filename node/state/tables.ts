@@ -5,6 +5,7 @@ import type { AutopilotConfig } from '../../shared/model/autopilot.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { ConfigEntry } from '../../shared/model/config-entry.ts';
 import type { CertificateAuthority } from '../../shared/model/connect.ts';
+import type { PlacementTotals } from '../../shared/model/floating.ts';
 import type { KvVersioning } from '../../shared/model/kv-versions.ts';
 import type { Migration } from '../../shared/model/migration.ts';
 import { OrderedMap } from './ordered-map.ts';
@@ -127,8 +128,10 @@ export class Tables {
   readonly floatingByService = new OrderedMap<FloatingRecord>();
   /** (check ID) of each of its checks. */
   readonly floatingByCheck = new OrderedMap<FloatingRecord>();
-  /** (owner node, service ID of the main service) */
+  /** (owner node, generation, service ID of the main service) */
   readonly floatingByNode = new OrderedMap<FloatingRecord>();
+  /** (owner node), nodes that have placements. */
+  readonly floatingTotals = new OrderedMap<PlacementTotals>();
 
   /** (node) */
   readonly coordinates = new OrderedMap<CoordinateRecord>();
