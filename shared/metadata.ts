@@ -31,7 +31,8 @@ function pairProblem(key: string, value: string, allowsReserved: boolean): strin
   if (key.length > MAX_KEY_LENGTH) return `Key is too long (limit: ${MAX_KEY_LENGTH} characters)`;
   if (!allowsReserved && key.startsWith('consul-'))
     return "Key prefix 'consul-' is reserved for internal use";
-  if (encoder.encode(value).length > MAX_VALUE_BYTES)
+  // A UTF-16 code unit takes at most three bytes.
+  if (value.length * 3 > MAX_VALUE_BYTES && encoder.encode(value).length > MAX_VALUE_BYTES)
     return `Value is too long (limit: ${MAX_VALUE_BYTES} characters)`;
   return undefined;
 }

@@ -34,7 +34,28 @@ function isAscii(text: string): boolean {
 
 /** A case-insensitive key, safe to use as part of a `compoundKey`. */
 export function nameKey(name: string): string {
-  return escapeSeparator(byteText(name.toLowerCase()));
+  // Most names are their own key, and a short one needs no copy.
+  if (name.length < MIN_SLICE_LENGTH) return isOwnKey(name) ? name : exactKey(name.toLowerCase());
+  let key = recentKeys.get(name);
+  if (key !== undefined) return key;
+  key = exactKey(name.toLowerCase());
+  if (recentKeys.size >= MAX_RECENT_KEYS) recentKeys = new Map();
+  if (key === name && key.length <= MAX_RECENT_KEY_LENGTH) recentKeys.set(key, key);
+  return key;
+}
+
+/** One command needs the keys of the same few names dozens of times, and each copy takes two native calls. */
+let recentKeys = new Map<string, string>();
+const MAX_RECENT_KEYS = 256;
+const MAX_RECENT_KEY_LENGTH = 256;
+
+/** Whether the name is ASCII without capitals or a separator. */
+function isOwnKey(name: string): boolean {
+  for (let i = 0; i < name.length; i++) {
+    const code = name.charCodeAt(i);
+    if (code === 0 || code > 0x7f || (code >= 0x41 && code <= 0x5a)) return false;
+  }
+  return true;
 }
 
 /** Like `nameKey`, but case-sensitive. */

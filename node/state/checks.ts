@@ -86,9 +86,9 @@ function* storeCheck(change: Change, registration: CheckRegistration): Steps<rea
     ModifyIndex: index,
   });
   const isUnchanged =
-    existing !== undefined && isSameData({ ...existing, ModifyIndex: 0 }, { ...check, ModifyIndex: 0 });
+    existing?.Status === check.Status && isSameData({ ...existing, ModifyIndex: index }, check);
   const ended = check.Status === CRITICAL ? sessionsOfCheck(tables, nodeKey, check.CheckID) : NO_SESSIONS;
-  if (check.Status === CRITICAL) {
+  if (check.Status === CRITICAL && tables.sessionsByCheck.size > 0) {
     yield* invalidateSessionsOfCheck(change, nodeKey, check.CheckID);
     const placed = tables.floatingByCheck.get(nameKey(check.CheckID));
     if (placed !== undefined && nameKey(placed.node) === nodeKey)
@@ -237,6 +237,7 @@ function attach(
 
 /** Returns a copy with the check inserted in ID order, or in place of the one with its ID. */
 function withCheck(checks: readonly HealthCheck[], check: HealthCheck, id: string): HealthCheck[] {
+  if (checks.length === 0) return [check];
   let [at, end] = [0, checks.length];
   while (at < end) {
     const middle = (at + end) >> 1;

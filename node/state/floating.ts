@@ -29,7 +29,7 @@ import {
   withoutService,
 } from './floating-records.ts';
 import { changedFields, record as recordHistory } from './history.ts';
-import { internDeep } from './interning.ts';
+import { intern, internDeep, internLike } from './interning.ts';
 import type { FloatingRecord, InstanceRecord } from './records.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
@@ -42,9 +42,9 @@ import { topic } from './topics.ts';
  */
 export function registerFloating(change: Change, registration: FloatingRegistration): PlacedService {
   const { tables, index } = change;
-  const parts = internDeep(registration.parts);
-  const id = parts[0]?.service.ID;
-  if (id === undefined || id === '') throw new Refusal('a floating service needs an ID');
+  const { parts } = registration;
+  const id = intern(parts[0]?.service.ID ?? '');
+  if (id === '') throw new Refusal('a floating service needs an ID');
   const before = tables.floating.get(nameKey(id));
   if (registration.cas && registration.cas.generation !== (before?.generation ?? 0))
     throw new Refusal(SERVICE_MODIFIED);
@@ -79,7 +79,7 @@ export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange
   const { tables, index } = change;
   const before = placedHere(tables, nameKey(wanted.node), wanted.id);
   if (before === undefined) throw new Refusal(`${NOT_PLACED}: ${quoted(wanted.id)} on ${wanted.node}`);
-  const set = internDeep(wanted.set);
+  const { set } = wanted;
   const gone = new Set([...wanted.remove, ...set.map(({ check }) => check.CheckID)].map(nameKey));
   const parts = currentParts(tables, before).map((part) => {
     const retained = part.checks.filter(({ check }) => !gone.has(nameKey(check.CheckID)));
@@ -198,8 +198,10 @@ function recordMove(
 }
 
 function store(change: Change, record: FloatingRecord): void {
-  for (const part of record.parts) storePart(change, record.node, part);
-  storeFloating(change, record);
+  storeFloating(change, {
+    ...record,
+    parts: record.parts.map((part) => storePart(change, record.node, part)),
+  });
 }
 
 /** Removes the services and checks that the new record no longer contains. */
@@ -217,10 +219,22 @@ function removeDropped(change: Change, record: FloatingRecord, before: FloatingR
   }
 }
 
-function storePart(change: Change, node: string, { service, checks }: FloatingPart): void {
+/** @returns the part to store, which shares memory with its catalog entry and none with the decoded command */
+function storePart(change: Change, node: string, part: FloatingPart): FloatingPart {
+  const { service, checks } = part;
   ensureService(change, node, service);
   for (const { check } of checks)
     runToCompletion(ensureCheck(change, { ...check, Node: node, ServiceID: service.ID }));
+  const entry = change.tables.instances.get(compoundKey(nameKey(node), nameKey(service.ID)));
+  return {
+    ...part,
+    service: internLike(service, entry?.service),
+    token: intern(part.token),
+    checks: checks.map(({ check, definition }, at) => ({
+      check: internLike(check, entry?.checks[at]),
+      definition: internDeep(definition),
+    })),
+  };
 }
 
 /**

@@ -126,6 +126,7 @@ export function userOf(tables: Tables, token: Pick<AclToken, 'User'> | undefined
 
 /** Returns a copy of the first line, truncated if it is long. */
 export function firstLineOf(text: string): string {
+  if (text === '') return '';
   const line = text.trimStart().split('\n', 1)[0]?.trimEnd() ?? '';
   return intern(
     line.length > MAX_DETAIL_LENGTH ? `${line.slice(0, MAX_DETAIL_LENGTH - 1).toWellFormed()}…` : line,

@@ -58,6 +58,18 @@ export function internDeep(value: unknown): unknown {
   return copy;
 }
 
+/** Like `internDeep`, but shares the fields that are equal in a stored record. */
+export function internLike<T extends object>(value: T, stored: T | undefined): T {
+  const copy = { ...value };
+  for (const key in copy) {
+    const field = copy[key];
+    if (!field) continue;
+    const known = stored?.[key];
+    copy[key] = known !== undefined && isSameData(field, known) ? known : internDeep(field);
+  }
+  return copy;
+}
+
 /** Like `internDeep`, but with all schema fields in schema order, except empty optional ones. */
 export function internBySchema<T>(shape: Schema<T>, value: T): T;
 export function internBySchema(shape: Schema, value: unknown): unknown {
@@ -78,9 +90,9 @@ export function internBySchema(shape: Schema, value: unknown): unknown {
 /** Like `internDeep`, but with sorted keys, as Go renders a map. Preserves null. */
 export function internMap<V>(map: Readonly<Record<string, V>> | null | undefined): Record<string, V> | null {
   if (map === null || map === undefined) return null;
-  const entries = Object.entries(map).map(([key, item]): [string, V] => [intern(key), internDeep(item)]);
-  entries.sort(([a], [b]) => (a < b ? -1 : 1));
-  return Object.fromEntries(entries);
+  const keys = Object.keys(map);
+  if (keys.every((key, at) => at === 0 || (keys[at - 1] as string) < key)) return internDeep(map);
+  return internDeep(Object.fromEntries(Object.entries(map).sort(([a], [b]) => (a < b ? -1 : 1))));
 }
 
 /** Whether two pieces of JSON-like data are equal; the order of object keys doesn't count. */
@@ -90,5 +102,7 @@ export function isSameData(a: unknown, b: unknown): boolean {
   if (Array.isArray(a) !== Array.isArray(b)) return false;
   const keys = Object.keys(a);
   if (keys.length !== Object.keys(b).length) return false;
-  return keys.every((key) => Object.hasOwn(b, key) && isSameData(Reflect.get(a, key), Reflect.get(b, key)));
+  for (const key of keys)
+    if (!Object.hasOwn(b, key) || !isSameData(a[key as keyof object], b[key as keyof object])) return false;
+  return true;
 }

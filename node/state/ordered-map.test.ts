@@ -70,6 +70,37 @@ describe('OrderedMap against a sorted array', () => {
     }
   });
 
+  it('matches when one key is used repeatedly between deletions, snapshots and rollbacks', () => {
+    const random = new SeededRandom(6);
+    const map = new OrderedMap<number>();
+    const oracle = new Map<string, number>();
+    const matches = (actual, expected) => [...actual.entries()].join() === [...expected].sort().join();
+    let [key, view, viewed] = ['100', map.snapshot(), [...oracle]];
+    const actions = [
+      (step) => [map.set(key, step), oracle.set(key, step)],
+      () => [map.delete(key), oracle.delete(key)],
+      () => [map.deleteRange({ from: key, to: `${key}0` }), oracle.delete(key)],
+      () => ([view, viewed] = [map.snapshot(), [...oracle]]),
+      () => (key = `${100 + randomInt(random, 300)}`),
+      () => {
+        const failing = () => {
+          map.deleteRange({ from: '', to: key });
+          map.set(key, -1);
+          throw new Error('rolled back');
+        };
+        expect(() => transact(failing)).toThrow('rolled back');
+      },
+    ];
+    for (let step = 0; step < 1500; step++) {
+      actions[random.next() < 0.3 ? 0 : randomInt(random, actions.length)](step);
+      expect([map.get(key), matches(map, oracle), matches(view, viewed)]).toEqual([
+        oracle.get(key),
+        true,
+        true,
+      ]);
+    }
+  });
+
   it('deletes ranges repeatedly from a multi-level tree', () => {
     const random = new SeededRandom(5);
     const map = new OrderedMap<number>();

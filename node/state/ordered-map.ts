@@ -85,6 +85,9 @@ export class OrderedMap<V> {
   /** The last key added to the undo log, and its transaction. */
   #notedKey = '';
   #notedIn = 0;
+  /** The position of the last access, which most commands repeat. Only a deletion or a copy takes a leaf out of the tree. */
+  #lastLeaf: Leaf<V> | undefined;
+  #lastAt = 0;
 
   /** @param sizeOf estimates an entry's memory for `bytes`; without it the map counts nothing */
   constructor(sizeOf?: (value: V, key: string) => number) {
@@ -103,17 +106,20 @@ export class OrderedMap<V> {
   }
 
   get(key: string): V | undefined {
+    const last = this.#lastLeaf;
+    if (last !== undefined && last.keys[this.#lastAt] === key) return last.values[this.#lastAt];
     let node = this.#root;
     while (node instanceof Inner) node = node.children[childIndex(node.keys, key)] as TreeNode<V>;
     const at = lowerBound(node.keys, key);
-    return node.keys[at] === key ? node.values[at] : undefined;
+    if (at === node.keys.length || node.keys[at] !== key) return undefined;
+    this.#lastLeaf = node;
+    this.#lastAt = at;
+    return node.values[at];
   }
 
   /** @returns the previous value */
   set(key: string, value: V): V | undefined {
-    this.#root = this.#editable(this.#root);
-    const { split, previous } = this.#insert(this.#root, key, value);
-    if (split !== undefined) this.#root = new Inner<V>(this.#version, [split.key], [this.#root, split.right]);
+    const previous = this.#put(key, value);
     this.#bytes += this.#entryBytes(value, key) - this.#entryBytes(previous, key);
     this.#logUndo(key, previous);
     return previous;
@@ -125,6 +131,7 @@ export class OrderedMap<V> {
     if (value === undefined) return undefined;
     this.#root = this.#editable(this.#root);
     this.#remove(this.#root, key);
+    this.#lastLeaf = undefined;
     this.#collapseRoot();
     this.#size--;
     this.#bytes -= this.#entryBytes(value, key);
@@ -152,7 +159,9 @@ export class OrderedMap<V> {
     this.#root = left.node ?? new Leaf<V>(this.#version, [], []);
     this.#collapseRoot();
     this.#size -= left.removed;
+    this.#lastLeaf = undefined;
     undoLog?.push(() => {
+      this.#lastLeaf = undefined;
       this.#root = root;
       this.#size = size;
       this.#bytes = bytes;
@@ -269,6 +278,19 @@ export class OrderedMap<V> {
       : new Leaf<V>(this.#version, node.keys.slice(), node.values.slice());
   }
 
+  #put(key: string, value: V): V | undefined {
+    const last = this.#lastLeaf;
+    if (last?.version === this.#version && last.keys[this.#lastAt] === key) {
+      const previous = last.values[this.#lastAt];
+      last.values[this.#lastAt] = value;
+      return previous;
+    }
+    this.#root = this.#editable(this.#root);
+    const { split, previous } = this.#insert(this.#root, key, value);
+    if (split !== undefined) this.#root = new Inner<V>(this.#version, [split.key], [this.#root, split.right]);
+    return previous;
+  }
+
   /** `node` is editable. */
   #insert(
     node: TreeNode<V>,
@@ -277,7 +299,9 @@ export class OrderedMap<V> {
   ): { split: Split<V> | undefined; previous: V | undefined } {
     if (node instanceof Leaf) {
       const at = lowerBound(node.keys, key);
-      if (node.keys[at] === key) {
+      this.#lastLeaf = node;
+      this.#lastAt = at;
+      if (at < node.keys.length && node.keys[at] === key) {
         const previous = node.values[at];
         node.values[at] = value;
         return { split: undefined, previous };

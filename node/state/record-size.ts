@@ -1,6 +1,6 @@
 /** Estimates the memory that a record takes, for the storage quota. Equal records give equal estimates. */
 
-import type { KvRecord, KvVersionRecord } from './records.ts';
+import type { InstanceRecord, KvRecord, KvVersionRecord } from './records.ts';
 
 /** A record's key header and its slots in the table and in secondary indexes. */
 const ENTRY_BYTES = 128;
@@ -16,6 +16,14 @@ export function recordSize(record: unknown, key: string): number {
 /** Instances and checks have a compound key in each of several indexes. */
 export function catalogSize(record: object, key: string): number {
   return recordSize(record, key) + key.length;
+}
+
+let lastService = { service: {}, bytes: 0 };
+
+/** Every check result replaces the instance's record, but not its service, which is therefore measured once. */
+export function instanceSize({ service }: InstanceRecord, key: string): number {
+  if (lastService.service !== service) lastService = { service, bytes: catalogSize(service, '') };
+  return lastService.bytes + 2 * key.length;
 }
 
 /** An entry whose value is shared with another table. */

@@ -84,6 +84,7 @@ export function isBulkInvalidation(tables: Tables, sessions: readonly Pick<Sessi
  * @param nodeKey `CLUSTER` for cluster-scoped sessions
  */
 export function sessionsOfCheck(tables: Tables, nodeKey: string, checkId: string): SessionRecord[] {
+  if (tables.sessionsByCheck.size === 0) return [];
   return tables.sessionsByCheck.values(keysUnder(nodeKey, nameKey(checkId)));
 }
 

@@ -127,10 +127,11 @@ export function highestIndex(tables: Tables): number {
   return highest;
 }
 
+/** Joined for the same reason as a `compoundKey`. */
 function nodeEntry(nodeKey: string): string {
-  return `node.${nodeKey}`;
+  return ['node', nodeKey].join('.');
 }
 
 function serviceEntry(service: string): string {
-  return `service.${nameKey(service)}`;
+  return ['service', nameKey(service)].join('.');
 }

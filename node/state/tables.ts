@@ -9,7 +9,14 @@ import type { PlacementTotals } from '../../shared/model/floating.ts';
 import type { KvVersioning } from '../../shared/model/kv-versions.ts';
 import type { Migration } from '../../shared/model/migration.ts';
 import { OrderedMap } from './ordered-map.ts';
-import { catalogSize, indexEntrySize, kvSize, kvVersionsSize, recordSize } from './record-size.ts';
+import {
+  catalogSize,
+  indexEntrySize,
+  instanceSize,
+  kvSize,
+  kvVersionsSize,
+  recordSize,
+} from './record-size.ts';
 import type {
   CoordinateRecord,
   FloatingRecord,
@@ -44,7 +51,7 @@ export class Tables {
   readonly nodesById = new OrderedMap<NodeRecord>();
 
   /** (node, service ID) */
-  readonly instances = new OrderedMap<InstanceRecord>(({ service }, key) => catalogSize(service, key));
+  readonly instances = new OrderedMap<InstanceRecord>(instanceSize);
   /** (service name, node, service ID) */
   readonly instancesByName = new OrderedMap<InstanceRecord>();
   /** (destination service name, node, service ID), for proxies and Connect-native instances. */

@@ -42,26 +42,26 @@ export const topic = {
   history: 'history',
 
   /** The node's record and services, including its creation and removal. */
-  node: (name: string): Topic => `node:${nameKey(name)}`,
+  node: byName('node'),
   /** Instances of a service and the records of their nodes. */
-  service: (name: string): Topic => `service:${nameKey(name)}`,
+  service: byName('service'),
   /** As `service`, and the checks of its instances and of their nodes. */
-  serviceHealth: (name: string): Topic => `service-health:${nameKey(name)}`,
+  serviceHealth: byName('service-health'),
   /** Proxies and native instances for a service, with their nodes and checks. */
-  connect: (name: string): Topic => `connect:${nameKey(name)}`,
+  connect: byName('connect'),
   /** Checks attached to instances of a service. */
-  serviceChecks: (name: string): Topic => `service-checks:${nameKey(name)}`,
+  serviceChecks: byName('service-checks'),
   /** All checks on a node. */
-  nodeChecks: (node: string): Topic => `node-checks:${nameKey(node)}`,
+  nodeChecks: byName('node-checks'),
   /** Checks in a state; `any`: all checks. */
-  checksInState: (state: string): Topic => `state-checks:${nameKey(state)}`,
+  checksInState: byName('state-checks'),
 
   kvKey: (key: string): Topic => KV_KEY_PREFIX + byteText(key),
   /** All keys that start with the prefix. */
   kvTree: (prefix: string): Topic => KV_TREE_PREFIX + byteText(prefix),
 
   /** Floating services placed on a node. */
-  floatingOn: (node: string): Topic => `floating-on:${nameKey(node)}`,
+  floatingOn: byName('floating-on'),
 
   /** Anything in the table. */
   acl: (table: AclTable): Topic => table,
@@ -70,5 +70,21 @@ export const topic = {
 
   session: (id: string): Topic => `session:${id.toLowerCase()}`,
   query: (id: string): Topic => `query:${id.toLowerCase()}`,
-  nodeSessions: (node: string): Topic => `node-sessions:${nameKey(node)}`,
+  nodeSessions: byName('node-sessions'),
 } as const;
+
+/**
+ * Reuses the last two topics. V8 looks a new string up in its global table before using it as a map key, which is most of
+ * the cost of a touch.
+ */
+function byName(kind: string): (name: string) => Topic {
+  let last = { name: '', topic: `${kind}:` };
+  let earlier = last;
+  return (name) => {
+    if (name === last.name) return last.topic;
+    const current = name === earlier.name ? earlier : { name, topic: `${kind}:${nameKey(name)}` };
+    earlier = last;
+    last = current;
+    return current.topic;
+  };
+}
