@@ -31,6 +31,7 @@ test('the declared lookups are counted, before the agent cache', async () => {
     'query/near/execute',
     'query/near/explain',
     'health/node/web',
+    'agent/health/service/name/local',
   ])
     await get(path);
   await get('health/service/web', { 'X-Proconsul-Lookup': 'ignored' });
@@ -38,6 +39,7 @@ test('the declared lookups are counted, before the agent cache', async () => {
   expect(counted()).toEqual([
     'query near 127.0.0.1 1 0',
     'service a/b dc2 127.0.0.1 1 0',
+    'service local 127.0.0.1 1 0',
     'service web 127.0.0.1 t 3 0',
     'service web u 1 0',
   ]);

@@ -19,7 +19,11 @@ export function callerText({ Caller, Candidates }: Pick<Dependency, 'Caller' | '
 
 /** `orders; one of billing, mail; unidentified clients` */
 export function callersText(dependencies: readonly Dependency[]): string {
-  const callers = dependencies.map(callerText).filter(Boolean).sort();
+  // Certain callers come first, or they would read as further candidates.
+  const { certain = [], other = [] } = Object.groupBy(dependencies, ({ Caller }) =>
+    Caller ? 'certain' : 'other',
+  );
+  const callers = [certain, other].flatMap((group) => group.map(callerText).filter(Boolean).sort());
   const unknown = callers.length < dependencies.length ? 'unidentified clients' : '';
   return [someOf(callers, '; '), unknown].filter(Boolean).join('; ');
 }

@@ -83,7 +83,10 @@ export type ServiceHealth = Static<typeof ServiceHealth>;
 export const ConsumerList = struct(
   'Who looks services up, according to the leader.',
   {
-    Consumers: listOf(Consumer, 'Of the requested service, busiest first. Empty if none was requested.'),
+    Consumers: listOf(
+      Consumer,
+      'Of the requested service, by watchers and then by rate. Empty if none was requested.',
+    ),
     Dependencies: listOf(Dependency, 'Those of the requested service, or all. Latest first.'),
     Services: listOf(struct('', { Name: text(), Health: ServiceHealth }), 'The requested one first.'),
     Since: time('The start of the count: the last election, or 24 hours ago.'),

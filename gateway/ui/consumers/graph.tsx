@@ -52,6 +52,8 @@ export function ConsumerGraph({ service, list }: { service: string; list: Consum
   const rows = Math.max(callers.length, used.length);
   return (
     <div class="consumer-graph">
+      <p aria-hidden="true">{callers.length > 0 && 'Looked up by'}</p>
+      <p aria-hidden="true">{used.length > 0 && 'Looks up'}</p>
       <Column label="Looked up by" nodes={callers} />
       <Edges nodes={callers} rows={rows} />
       <NodeBox name={service} health={health.get(service)} isCentre />

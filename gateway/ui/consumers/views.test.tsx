@@ -14,7 +14,7 @@ test("a service's graph shows its callers and what it looks up, the worst first"
   const page = await showPage(<ServiceConsumers service="web" />);
   await page.respond('/v1/consumers/web', LIST);
   expect(page.text()).toContain(
-    'shop degraded cron possibly healthy mail possibly healthy unidentified clients web healthy db down cache possibly healthy',
+    'Looked up by Looks up shop degraded cron possibly healthy mail possibly healthy unidentified clients web healthy db down cache possibly healthy',
   );
   expect(page.attributes('path', 'class').filter(Boolean)).toHaveLength(3);
   expect(page.links()).toContain('/ui/dc1/services/db');
@@ -44,7 +44,7 @@ test.each([
   [
     1,
     LIST,
-    /^This removes the last instance of "web", which has consumers: one of mail, cron; shop; unidentified/,
+    /^This removes the last instance of "web", which has consumers: shop; one of mail, cron; unidentified/,
   ],
   [1, consumerList(), /No consumer is known. Lookups are counted since/],
   [1, undefined, /whose consumers could not be determined: .*0\.5\.0/],

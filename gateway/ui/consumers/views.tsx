@@ -62,7 +62,7 @@ function ConsumerTable({ consumers }: { consumers: readonly Consumer[] }) {
               <td data-title="Token" title={each.Accessor}>
                 {each.Accessor.slice(0, 8) || '–'}
               </td>
-              <td data-title="Protocol">{each.IsQuery ? `${each.Protocol} query` : each.Protocol}</td>
+              <td data-title="Protocol">{each.IsQuery ? `${each.Protocol} (prepared)` : each.Protocol}</td>
               <td data-title="Lookups/min" class="number">
                 {numbers.format(each.PerMinute)}
               </td>

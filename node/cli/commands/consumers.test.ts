@@ -23,8 +23,8 @@ test('lists the consumers of a service', async () => {
   };
   const body = { ...list, Consumers: [{ ...list.Dependencies[0], ...consumer }] };
   expect((await run(['web'], { body })).out).toBe(
-    `Caller       Address   Accessor  Protocol   Lookups/min  Watchers  Last seen
-one of a, b  10.0.0.1  -         dns query  1.5          0         5 s ago
+    `Caller       Address   Accessor  Protocol        Lookups/min  Watchers  Last seen
+one of a, b  10.0.0.1  -         dns (prepared)  1.5          0         5 s ago
 
 Lookups are counted since ${SEEN} (5 s ago).
 These are lookups, not calls. A DNS forwarder hides its clients.

@@ -39,7 +39,7 @@ export const command = clientCommand({
     const nowMs = io.clock.nowMs();
     const rows = list.Consumers.map((each) => [
       ...[callerText(each), each.Address, each.Accessor].map((cell) => cell || '-'),
-      each.IsQuery ? `${each.Protocol} query` : each.Protocol,
+      each.IsQuery ? `${each.Protocol} (prepared)` : each.Protocol,
       String(each.PerMinute),
       String(each.Watchers),
       `${ageText(each.LastSeen, nowMs)} ago`,

@@ -185,6 +185,6 @@ export const AGENT_OPERATIONS = {
     'The health of all local instances of a service. The HTTP status reflects the worst one.',
     listOf(AgentServiceHealth),
     ['format'],
-    HEALTH,
+    { ...HEALTH, looksUp: 'service' },
   ),
 };
