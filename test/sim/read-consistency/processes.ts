@@ -15,7 +15,7 @@ import type { Scenario } from './simulator.ts';
 import { PLAIN_EPISODES } from './workload.ts';
 
 /** The programs run from source, which can be instrumented. */
-const SOURCE = {
+export const SOURCE = {
   agent: fileURLToPath(new URL('../../../node/main.ts', import.meta.url)),
   gateway: fileURLToPath(new URL('../../../gateway/adapters/node/server.ts', import.meta.url)),
 };
