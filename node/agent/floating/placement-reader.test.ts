@@ -144,3 +144,15 @@ test('asks servers of an earlier release again after a minute', async () => {
   clock.advance(MAX_AGE_MS);
   expect([await read(), await read()]).toEqual(['all', '0 changes']);
 });
+
+test('brings a complete list up to date, unless a placement was removed', async () => {
+  reader.invalidate();
+  const complete = await reader.read('n1', {});
+  register('new');
+  register('s3');
+  const { meta, value } = await reader.catchUp('n1', complete, {});
+  const current = harness.read(floatingOnNode, { node: 'n1' });
+  expect([meta.index, new Set(value.places)]).toEqual([current.index, new Set(current.value)]);
+  deregister('s1');
+  expect(await reader.catchUp('n1', complete, {})).toBe(complete);
+});

@@ -39,10 +39,29 @@ export class PlacementReader {
   async read(node: string, options: ReadOptions): Promise<ReadReply<Listing>> {
     const isRecent = this.#clock.monotonicMs() - this.#completeMs < MAX_AGE_MS;
     const isLong = this.#held.placementTotals.count >= MIN_PLACEMENTS;
-    const changes = isRecent && isLong ? await this.#readChanges(node, options) : undefined;
+    const changes = isRecent && isLong ? await this.#readChanges(node, this.#since, options) : undefined;
     if (changes !== undefined) return changes;
     const reply = await this.#backend.read(floatingOnNode, { node }, options);
     return { ...reply, value: { places: reply.value } };
+  }
+
+  /**
+   * Adds the latest changes to a long, complete listing. A busy agent's writes overtake every such response, so reading
+   * it again would not help.
+   *
+   * @returns `listed` if it cannot be updated, as after a removal
+   * @throws ConsulError
+   */
+  async catchUp(node: string, listed: ReadReply<Listing>, options: ReadOptions): Promise<ReadReply<Listing>> {
+    if (listed.value.totals !== undefined || listed.value.places.length < MIN_PLACEMENTS) return listed;
+    const changes = await this.#readChanges(node, listed.meta.index, options);
+    if (changes === undefined || changes.meta.index < listed.meta.index) return listed;
+    const { places: changed, totals } = changes.value;
+    const changedIds = new Set(changed.map(({ id }) => id));
+    const places = [...listed.value.places.filter(({ id }) => !changedIds.has(id)), ...changed];
+    const generationSum = places.reduce((sum, { generation }) => sum + generation, 0);
+    const isComplete = places.length === totals?.count && generationSum === totals.generationSum;
+    return isComplete ? { ...changes, value: { places } } : listed;
   }
 
   /**
@@ -76,9 +95,9 @@ export class PlacementReader {
     return count === totals.count && generationSum === totals.generationSum;
   }
 
-  #readChanges(node: string, options: ReadOptions): Promise<ReadReply<Listing> | undefined> {
+  #readChanges(node: string, since: number, options: ReadOptions): Promise<ReadReply<Listing> | undefined> {
     return this.#changes.attempt(async () => {
-      const reply = await this.#backend.read(floatingChanges, { node, since: this.#since }, options);
+      const reply = await this.#backend.read(floatingChanges, { node, since }, options);
       const { changed: places, ...totals } = reply.value;
       return { ...reply, value: { places, totals } };
     });

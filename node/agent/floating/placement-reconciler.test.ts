@@ -424,3 +424,20 @@ describe('a full sync with many placements', () => {
     expect(entries()).toHaveLength(MIN_PLACEMENTS + 1);
   });
 });
+
+it("accepts a long list that the agent's own writes overtake", async () => {
+  const register = (ID: string) => n2.registerService(CALLER, web({ ID, Checks: [] }), FLOATING);
+  for (let n = 0; n <= MIN_PLACEMENTS; n++) await register(`s${n}`);
+  await env.clock.advanceAsync(2000);
+  const { read } = backend;
+  let lists = 0;
+  vi.spyOn(backend, 'read').mockImplementation(async (endpoint, args, options) => {
+    const reply = await read(endpoint, args, options);
+    if (endpoint === floatingOnNode && args.node === 'n2') await register(`new${lists++}`);
+    return reply;
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  harness.write(catalogDeregister, { Datacenter: '', Node: 'n2', ServiceID: 's0', CheckID: '' });
+  for (let round = 0; round < 15; round++) await settle();
+  expect([lists, n2.services().has('s0'), n2.services().has('new0')]).toEqual([1, false, true]);
+});

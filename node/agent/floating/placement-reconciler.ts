@@ -279,11 +279,13 @@ export class PlacementReconciler {
     await this.#reconcile(value, meta.index);
   }
 
-  #read(options: Pick<ReadOptions, 'consistency' | 'minIndex' | 'waitMs'>) {
+  async #read(options: Pick<ReadOptions, 'consistency' | 'minIndex' | 'waitMs'>) {
     const { nodeName } = this.#options.node();
     const { signal } = this.#controller;
-    const call = { ...this.#call(this.#options.agentToken()), ...options, signal };
-    return this.#reader.read(nodeName, call);
+    const call = { ...this.#call(this.#options.agentToken()), signal };
+    const reply = await this.#reader.read(nodeName, { ...call, ...options });
+    if (!reply.meta.knownLeader || !this.#placements.isOutdated(reply.meta.index)) return reply;
+    return this.#reader.catchUp(nodeName, reply, { ...call, consistency: 'default' });
   }
 
   async #reconcile(listing: Listing, index: number): Promise<void> {
