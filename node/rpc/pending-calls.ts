@@ -5,8 +5,11 @@ import { SLOW_MS } from './leader-route.ts';
 import type { RpcRequest } from './messages.ts';
 import { connectionLost } from './rpc-errors.ts';
 
-/** Ends an attempt at a server that was given up. The request may have been applied. */
-export const REROUTED = connectionLost('the leader is reached through another server');
+/**
+ * Ends an attempt at a server that was given up. The request may have been applied. The text is Consul's, by which
+ * gateways know that they may retry.
+ */
+export const REROUTED = connectionLost('stream closed');
 
 interface PendingCall {
   readonly address: string;
