@@ -22,10 +22,11 @@ const TOKEN = '5b1f0c1e-7a54-4c0e-9d53-1d6f3c2b8a47';
 /** Short enough for every pair to verify that it counts. */
 const INTERVALS = { on: '2s', off: '0s' };
 const CONNECTIONS = 16;
-const WARM_UP_MS = 1000;
+/** V8 optimizes a function fully after 20,000 calls. */
+const WARM_UP_REQUESTS = 25_000;
 const SLICE_MS = 45;
 /** Odd, because `median` takes the upper of two middle values. */
-const SLICES = 13;
+const SLICES = 21;
 const MIN_PAIRS = 4;
 const FIGURES = ['CPU time per request', 'requests/s'] as const;
 
@@ -103,7 +104,11 @@ async function measurePair(
     subjects.set(side, await start(threads, INTERVALS[side], cleanup));
   // All before the first measurement, because each workload deoptimizes code that it shares with the others.
   for (const { run } of workloads)
-    await Promise.all(subjects.values().map((subject) => run(subject, WARM_UP_MS)));
+    await Promise.all(
+      subjects.values().map(async (subject) => {
+        for (let sent = 0; sent < WARM_UP_REQUESTS; ) sent += (await run(subject, 250)).requests;
+      }),
+    );
   pin(process.pid, '0');
   for (const { cluster } of subjects.values()) for (const { pid } of cluster.processes()) pin(pid, '1');
   const results: Result[] = [];

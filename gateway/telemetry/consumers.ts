@@ -10,9 +10,12 @@ import { CONSUMER_REPORT_PATH } from '../../shared/model/consumers.ts';
 import { readToken } from '../cache/token-validator.ts';
 import { type AddressBlocks, addressOf, tokenOf } from '../http/caller.ts';
 import type { Exchange } from '../http/exchange.ts';
-import { credentials, headerOf, isRecord, jsonOf, textOf } from '../http/message.ts';
+import { credentials, type HeaderList, headerOf, isRecord, jsonOf, textOf } from '../http/message.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, internalRead, kindOf } from '../upstream/request.ts';
+
+/** Memoized by list identity, because the listener reuses the list for identical header blocks. */
+const clients = new WeakMap<HeaderList, Client & { readonly peer: string }>();
 
 /** @returns undefined if the request asks not to be counted */
 export function clientOf(
@@ -20,10 +23,14 @@ export function clientOf(
   protocol: Client['protocol'],
   trustedProxies: AddressBlocks,
 ): Client | undefined {
+  const mayHaveToken = target.includes('token') || target.includes('%');
+  const known = mayHaveToken ? undefined : clients.get(headers);
+  if (known?.peer === clientAddress && known.protocol === protocol) return known;
   if (headerOf(headers, LOOKUP_HEADER) !== undefined) return undefined;
-  // Parsing the target would cost more than the counting.
-  const token = tokenOf(target.includes('token') || target.includes('%') ? target : '', headers);
-  return { protocol, address: addressOf(clientAddress, headers, trustedProxies), token };
+  const address = addressOf(clientAddress, headers, trustedProxies);
+  const client = { protocol, address, token: tokenOf(target, headers), peer: clientAddress };
+  if (!mayHaveToken) clients.set(headers, client);
+  return client;
 }
 
 export function reportConsumers(

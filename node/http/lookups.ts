@@ -25,7 +25,8 @@ export function countLookup(
   if (name === '' || (mark !== undefined && mark !== RELAYED)) return undefined;
   const subject = { kind: lookup.looksUp, name, datacenter: request.datacenter() };
   if (cacheHits !== undefined)
-    for (const [peer, times] of cacheHits) counter.count(subject, clientOf(request, mark, peer), times);
+    for (const [peer, times] of cacheHits)
+      counter.count(subject, clientOf(request, mark, plainAddress(peer)), times);
   else if (request.query.has('index') && Number(request.query.text('index')) > 0)
     return counter.watch(subject, clientOf(request, mark));
   else counter.count(subject, clientOf(request, mark));
@@ -44,6 +45,6 @@ export function noteGateway(counter: LookupCounter, request: HttpRequest, name: 
 
 /** @param peer '' for a Unix socket */
 function clientOf(request: HttpRequest, mark: string | undefined, peer = request.remoteAddress): Client {
-  const address = mark === RELAYED ? '' : plainAddress(peer) || '127.0.0.1';
+  const address = mark === RELAYED ? '' : peer || '127.0.0.1';
   return { protocol: 'http', address, token: request.token() };
 }
