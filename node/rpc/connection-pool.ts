@@ -2,7 +2,7 @@
 
 import { type Body, collect } from '../../shared/body.ts';
 import type { Env } from '../../shared/env.ts';
-import { ConsulError, messageOf } from '../../shared/errors.ts';
+import { ConsulError } from '../../shared/errors.ts';
 import { dialError, splitHostPort, systemText } from '../../shared/go-errors.ts';
 import { Connection } from '../../shared/wire/connection.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
@@ -72,7 +72,7 @@ export class ConnectionPool {
     const isText = request.kind === 'json';
     const limit = isText ? LONG_TEXT_BYTES : MAX_REPLY_BYTES;
     const whole = await collect(body, limit).catch((error: unknown) => {
-      throw signal?.aborted ? signal.reason : connectionLost(messageOf(error), error);
+      throw signal?.aborted ? signal.reason : connectionLost(systemText(Object(error).cause ?? error), error);
     });
     if (whole instanceof Uint8Array) return readReply(request.kind, head, whole);
     if (isText) return jsonReply(head, await bodyFrom(whole, true));
