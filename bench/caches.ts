@@ -1,5 +1,5 @@
 /**
- * What each response cache saves on the workload that it exists for. Two secured clusters run from source, one of them
+ * Measures the saving of each response cache on its intended workload. Two secured clusters run from source, one of them
  * without the cache, and take the load in turns. Linux only.
  *
  * npm run bench:caches -- [--only NAME] [--rounds 3] [--seconds 1]

@@ -8,7 +8,7 @@ const { STATUS_CODES } = process.getBuiltinModule('node:http');
 
 export const LAST_CHUNK = '0\r\n\r\n';
 
-/** What a response's headers say about its framing. */
+/** The framing that a response's headers declare. */
 export interface Framing {
   /** The Content-Length, which is left to the caller. */
   readonly length: string | undefined;
