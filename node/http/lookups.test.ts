@@ -1,10 +1,11 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
+import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { CacheValidity } from '../cache/cache-validity.ts';
 import { send, startTestServer } from './testing/test-server.ts';
 
 async function start(listener = {}) {
-  const lookups = new LookupCounter({ monotonicMs: () => 0 });
+  const lookups = new LookupCounter(simulatedEnv(1).clock);
   const server = await startTestServer({}, { lookups }, listener);
   onTestFinished(() => server.server.close());
   server.backend.stub('Health.ServiceNodes', (_, { minIndex, signal }) =>

@@ -39,6 +39,8 @@ export class HttpRequest {
   readonly #incoming: Incoming;
   readonly #response: ClosingResponse;
   #query: QueryString | undefined;
+  #sentToken: string | undefined;
+  #datacenter: string | undefined;
   #wait: AbortSignal | undefined;
 
   constructor(
@@ -88,19 +90,15 @@ export class HttpRequest {
 
   /** The ACL token's secret; '' is anonymous. */
   token(): string {
-    if (this.rawQuery !== '') {
-      const fromQuery = this.query.text('token');
-      if (fromQuery !== '') return fromQuery;
-    }
-    const fromHeader = this.header('x-consul-token');
-    if (fromHeader !== undefined && fromHeader !== '') return fromHeader;
-    const bearer = bearerToken(this.header('authorization'));
-    return bearer !== '' ? bearer : this.context.dependencies.tokens.default;
+    this.#sentToken ??=
+      this.query.text('token') || this.header('x-consul-token') || bearerToken(this.header('authorization'));
+    return this.#sentToken || this.context.dependencies.tokens.default;
   }
 
   /** `?datacenter` or `?dc`, '' meaning the agent's own. */
   datacenter(): string {
-    return this.rawQuery === '' ? '' : this.query.text('datacenter') || this.query.text('dc');
+    this.#datacenter ??= this.rawQuery === '' ? '' : this.query.text('datacenter') || this.query.text('dc');
+    return this.#datacenter;
   }
 
   /** @throws ConsulError 400 when the request names a namespace, which open source Consul refuses */

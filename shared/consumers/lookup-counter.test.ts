@@ -108,3 +108,23 @@ test.each([1, 2, 3])(
     }
   },
 );
+
+test('lookups with the same hash are counted apart', () => {
+  const { counter } = reporting();
+  const alike = [
+    [service('web1'), from('0.0.0.1')],
+    [service('web'), from('10.0.0.1')],
+    [service('web'), from('10.0.0.1', 'second')],
+  ];
+  for (const at of [0, 1, 2, 1, 2, 2]) counter.count(...alike[at]);
+  expect(counter.due().map(({ count }) => count)).toEqual([1, 2, 3]);
+});
+
+test('the time last seen lags by at most 100 ms', async () => {
+  const { counter, env } = reporting();
+  for (const pauseMs of [30, 60, 30, 99, 5000, 1]) {
+    await env.clock.advanceAsync(pauseMs);
+    const { seenMs } = counter.count(service('web'), from('10.0.0.1'));
+    expect(env.clock.monotonicMs() - seenMs).toBeLessThanOrEqual(100);
+  }
+});

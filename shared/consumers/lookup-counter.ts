@@ -10,6 +10,9 @@ const MAX_TALLIES = 20_000;
 /** A client that returns within this time is steady. */
 export const STEADY_MS = 3_600_000;
 
+/** Reading the clock costs more than counting, so a reading is reused for this long. */
+const CLOCK_STEP_MS = 100;
+
 export interface Tally extends Subject, Client {
   /** The lookups that have not been reported. */
   count: number;
@@ -28,21 +31,22 @@ export class LookupCounter {
   /** Those that have used this agent since the last report. */
   readonly gateways = new Set<string>();
   readonly #tallies = new Map<string, Tally>();
-  /** The latest tally by name and address, which saves building a key. Cleared whenever the table loses a tally. */
-  readonly #last = new Map<string, Map<string, Tally>>();
-  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  /** The latest tally by `hashOf`, which saves building a key. Cleared whenever the table loses a tally. */
+  readonly #last = new Map<number, Tally>();
+  readonly #clock: Clock;
   readonly #capacity: number;
+  #recentMs: number | undefined;
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>, capacity = MAX_TALLIES) {
+  constructor(clock: Clock, capacity = MAX_TALLIES) {
     this.#clock = clock;
     this.#capacity = capacity;
   }
 
   count(subject: Subject, client: Client, times = 1): Tally {
-    const last = this.#last.get(subject.name)?.get(client.address);
+    const last = this.#last.get(hashOf(subject, client));
     const tally = last !== undefined && isSame(last, subject, client) ? last : this.#find(subject, client);
     tally.count += times;
-    tally.seenMs = this.#clock.monotonicMs();
+    tally.seenMs = this.#recentMs ?? this.#readClock();
     return tally;
   }
 
@@ -73,6 +77,14 @@ export class LookupCounter {
     tally.reports++;
   }
 
+  #readClock(): number {
+    this.#recentMs = this.#clock.monotonicMs();
+    this.#clock.setTimer(CLOCK_STEP_MS, () => {
+      this.#recentMs = undefined;
+    });
+    return this.#recentMs;
+  }
+
   /** A lookup that no report could hold gets a tally outside the table. */
   #find(subject: Subject, client: Client): Tally {
     const fields = [subject.name, subject.datacenter, client.address, client.token];
@@ -82,7 +94,7 @@ export class LookupCounter {
       return newTally(key, 0);
     }
     const tally = this.#tallies.get(key) ?? this.#add(key);
-    this.#last.set(tally.name, (this.#last.get(tally.name) ?? new Map()).set(tally.address, tally));
+    this.#last.set(hashOf(subject, client), tally);
     return tally;
   }
 
@@ -104,8 +116,22 @@ function newTally(key: string, sinceMs: number): Tally {
   return { kind, protocol, name, datacenter, address, token, accessor: undefined, ...counts };
 }
 
-function isSame(tally: Tally, { kind, datacenter }: Subject, { protocol, token }: Client): boolean {
+/** A small integer, because V8 looks a new string up in its global table before using it as a map key. */
+function hashOf({ name }: Subject, { address, token }: Client): number {
+  let hash = token.length < 2 ? 0 : (token.charCodeAt(0) << 8) + token.charCodeAt(1);
+  for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193);
+  for (let i = 0; i < address.length; i++) hash = Math.imul(hash ^ address.charCodeAt(i), 0x01000193);
+  return hash >>> 2;
+}
+
+function isSame(
+  tally: Tally,
+  { kind, name, datacenter }: Subject,
+  { protocol, address, token }: Client,
+): boolean {
   return (
+    tally.name === name &&
+    tally.address === address &&
     tally.token === token &&
     tally.protocol === protocol &&
     tally.kind === kind &&
