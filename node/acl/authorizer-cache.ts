@@ -63,7 +63,8 @@ export class AuthorizerCache {
   readonly #datacenter: string;
   readonly #defaultPolicy: DefaultPolicy;
   readonly #rules = new LruCache<string, readonly Rule[]>(MAX_CACHED);
-  readonly #authorizers = new LruCache<string, Authorizer>(MAX_CACHED);
+  /** Weak, because each token with a service identity would leave an authorizer of 4 kB behind. */
+  readonly #authorizers = new LruCache<string, WeakRef<Authorizer>>(MAX_CACHED);
 
   constructor(datacenter: string, defaultPolicy: DefaultPolicy) {
     this.#datacenter = datacenter;
@@ -81,18 +82,15 @@ export class AuthorizerCache {
   }
 
   #authorizerOf(key: string, grants: readonly Grant[]): Authorizer {
-    return getOrCreate(this.#authorizers, key, () => {
-      const policies = grants.map(({ Name: name, Rules: text }) => ({ name, rules: this.#rulesOf(text) }));
-      return createAuthorizer(policies, this.#defaultPolicy);
-    });
+    const shared = this.#authorizers.get(key)?.deref();
+    if (shared !== undefined) return shared;
+    const policies = grants.map(({ Name: name, Rules: text }) => ({ name, rules: this.#rulesOf(text) }));
+    const authorizer = createAuthorizer(policies, this.#defaultPolicy);
+    this.#authorizers.set(key, new WeakRef(authorizer));
+    return authorizer;
   }
 
   #rulesOf(text: string): readonly Rule[] {
-    return getOrCreate(this.#rules, text, () => parseRules(text));
+    return this.#rules.get(text) ?? this.#rules.put(text, parseRules(text));
   }
-}
-
-/** Returns the cached value or creates it, evicting the least recently used entry. */
-function getOrCreate<T extends object>(cache: LruCache<string, T>, key: string, make: () => T): T {
-  return cache.get(key) ?? cache.put(key, make());
 }
