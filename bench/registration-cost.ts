@@ -1,8 +1,12 @@
 /**
  * The cluster's CPU time per registration with a TTL check, until the catalog has its first heartbeat. The cluster is that
- * of `gateway-cost.ts`. A cold batch is its first, and a warm batch follows `--services` registrations. Linux only.
+ * of `gateway-cost.ts`. A cold batch is its first, and a warm batch its second. `--services` adds a cluster that is filled
+ * to that size before its warm batch. Linux only.
  *
- * npm run bench:registration-cost -- [--baseline 0.4.0] [--services 7000] [--rounds 3]
+ * The clusters take turns, which cancels changes in the machine's speed. A cluster's CPU time also counts while it waits,
+ * so deferred work is included.
+ *
+ * npm run bench:registration-cost -- [--baseline 0.4.0] [--services 70000] [--rounds 3]
  */
 
 import { parseArgs } from 'node:util';
@@ -28,16 +32,62 @@ const { values: flags } = parseArgs({
 const services = Number(flags.services);
 if (!(services >= BATCH && services % GROUP === 0))
   throw new Error(`--services must be a multiple of ${GROUP}, and at least ${BATCH}`);
-const builds = new Map<string, ReleaseBuild | undefined>([['Proconsul', undefined]]);
-if (flags.baseline !== undefined) builds.set(flags.baseline, baselineBuild(flags.baseline));
+const programs: Program[] = [{ name: 'Proconsul', size: BATCH }];
+if (flags.baseline !== undefined)
+  programs.push({ name: flags.baseline, size: BATCH, release: baselineBuild(flags.baseline) });
+if (services > BATCH) programs.push({ name: `at ${services} services`, size: services });
 
-printRounds(
-  `CPU time per registration in µs, warm after ${services} services`,
-  await alternate(builds, Number(flags.rounds), measure),
-);
+interface Program {
+  readonly name: string;
+  /** The number of services before the warm batch. */
+  readonly size: number;
+  readonly release?: ReleaseBuild;
+}
 
-async function measure(release: ReleaseBuild | undefined): Promise<Sample> {
+interface Subject {
+  /** Process IDs by role. */
+  readonly roles: Readonly<Record<string, readonly number[]>>;
+  registerGroup(): Promise<Sample>;
+  fill(): Promise<void>;
+  untilPassing(): Promise<unknown>;
+  verify(): Promise<void>;
+}
+
+const results = new Map(programs.map(({ name }): [string, Sample[]] => [name, []]));
+for (let round = 0; round < Number(flags.rounds); round++) {
   await using cleanup = new AsyncDisposableStack();
+  const subjects = new Map<string, Subject>();
+  for (const program of round % 2 === 0 ? programs : programs.toReversed())
+    subjects.set(program.name, await start(program, cleanup));
+  const cold = await measureBatch('cold', subjects);
+  for (const subject of subjects.values()) await subject.fill();
+  const warm = await measureBatch('warm', subjects);
+  for (const [name, subject] of subjects) {
+    await subject.verify();
+    results.get(name)?.push({ ...cold.get(name), ...warm.get(name) });
+  }
+}
+printRounds('CPU time per registration in µs', results);
+
+async function measureBatch(
+  label: string,
+  subjects: ReadonlyMap<string, Subject>,
+): Promise<Map<string, Sample>> {
+  const meters = [...subjects].map(([name, { roles }]) => ({ name, read: startMeter(label, roles) }));
+  await alternate(subjects, BATCH / GROUP, (subject) => subject.registerGroup());
+  for (const subject of subjects.values()) await subject.untilPassing();
+  return new Map(meters.map(({ name, read }) => [name, read()]));
+}
+
+function startMeter(label: string, roles: Subject['roles']): () => Sample {
+  const meters = Object.entries(roles).map(([role, pids]) => ({ role, pids, startUs: cpuUs(pids) }));
+  return () =>
+    Object.fromEntries(
+      meters.map(({ role, pids, startUs }) => [`${label}, ${role}`, (cpuUs(pids) - startUs) / BATCH]),
+    );
+}
+
+async function start({ release, size }: Program, cleanup: AsyncDisposableStack): Promise<Subject> {
   const cluster = await startAclCluster(release, cleanup);
   const url = cluster.urls[0] as URL;
   const token = await createToken(cluster, 'owner', 'service_prefix "host-" { policy = "write" }');
@@ -54,31 +104,26 @@ async function measure(release: ReleaseBuild | undefined): Promise<Sample> {
     runHttpLoad({ url, connections: CONNECTIONS, requests: GROUP, request });
 
   let count = 0;
-  const registerUpTo = async (total: number): Promise<void> => {
-    for (; count < total; count += GROUP) {
+  const checksIn = (state: string) => call<{ Type: string }[]>(cluster, `health/state/${state}`);
+  return {
+    roles,
+    async registerGroup() {
       await send((n) => put('/v1/agent/service/register', JSON.stringify(service(count + n))));
       await send((n) => put(`/v1/agent/check/pass/service:host-${count + n}`));
-    }
-    await eventually(
-      async () => (await call<unknown[]>(cluster, 'health/state/critical')).length === 0,
-      'all checks to pass',
-    );
+      count += GROUP;
+      return {};
+    },
+    async fill(this: Subject) {
+      while (count < size) await this.registerGroup();
+      await this.untilPassing();
+    },
+    untilPassing: () =>
+      eventually(async () => (await checksIn('critical')).length === 0, 'all checks to pass'),
+    async verify() {
+      const listed = (await checksIn('passing')).filter(({ Type }) => Type === 'ttl').length;
+      if (listed !== count) throw new Error(`the catalog lists ${listed} of ${count} passing checks`);
+    },
   };
-  const batch = async (label: string): Promise<Sample> => {
-    const meters = Object.entries(roles).map(([role, pids]) => ({ role, pids, startUs: cpuUs(pids) }));
-    await registerUpTo(count + BATCH);
-    return Object.fromEntries(
-      meters.map(({ role, pids, startUs }) => [`${label}, ${role}`, (cpuUs(pids) - startUs) / BATCH]),
-    );
-  };
-
-  const cold = await batch('cold');
-  await registerUpTo(services);
-  const warm = await batch('warm');
-  const checks = await call<{ Type: string }[]>(cluster, 'health/state/passing');
-  const listed = checks.filter(({ Type }) => Type === 'ttl').length;
-  if (listed !== count) throw new Error(`the catalog lists ${listed} of ${count} passing checks`);
-  return { ...cold, ...warm };
 }
 
 function service(n: number): object {
