@@ -24,8 +24,7 @@ export function tuneV8(): void {
   // Otherwise 64 MiB of buffers start a full collection, during which every new buffer costs a marking step of several
   // milliseconds. With a large heap, that stalls a leader past the election timeout. Other versions may reject the flag.
   if (/^1[34]\./.test(process.versions.v8)) setFlagsFromString('--external-memory-accounted-in-global-limit');
-  // With the default thresholds, optimizing rarely used functions competes with the first thousands of requests.
-  setFlagsFromString('--invocation-count-for-maglev=2000');
+  // With the default threshold, optimizing rarely used functions competes with the first thousands of requests.
   setFlagsFromString('--invocation-count-for-turbofan=20000');
   let growth = 0;
   // Keep observing: V8 shrinks the young generation when idle, and an undersized one promotes short-lived
