@@ -74,10 +74,21 @@ export function readRequest(head: string, body: Body, socket: PeerAddress): Wire
   return {
     method: head.slice(0, first),
     url: second === -1 ? head.slice(first + 1) : head.slice(first + 1, second),
-    rawHeaders: second === -1 ? NO_HEADERS : parseHeaders(head.slice(second + 1)),
+    rawHeaders: second === -1 ? NO_HEADERS : requestHeaders(head.slice(second + 1)),
     socket,
     body: body instanceof Uint8Array ? body : readable(body),
   };
+}
+
+let lastHeaders: { readonly start: string; readonly list: readonly string[] } | undefined;
+
+/** Consecutive requests of a gateway mostly differ only in their last header value, a digest or a request ID. */
+function requestHeaders(text: string): readonly string[] {
+  const start = text.slice(0, text.lastIndexOf('\n') + 1);
+  if (start !== '' && start === lastHeaders?.start)
+    return lastHeaders.list.with(-1, text.slice(start.length));
+  lastHeaders = { start, list: parseHeaders(text) };
+  return lastHeaders.list;
 }
 
 function readable(body: ReadableStream<Uint8Array>): Readable {

@@ -18,7 +18,7 @@ export function keyEntry(tables: Tables, key: string): QueryResult<KvEntry[]> {
   const record = tables.kv.get(bytes);
   return {
     value: record === undefined ? [] : [entryOf(record)],
-    indexOf: (now) => now.kv.get(bytes)?.modifyIndex ?? tableIndex(now, 'kvs'),
+    indexOf: (now) => record?.modifyIndex ?? tableIndex(now, 'kvs'),
     topics: [topic.kvKey(key)],
     indexTopics: record === undefined ? tableTopics('kvs') : [],
     weightBytes: record === undefined ? ENTRY_WEIGHT_BYTES : weightOf(record),

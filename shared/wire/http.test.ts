@@ -23,3 +23,10 @@ test('a request line allows the same characters as a head', () => {
     expect(outcome(() => requestLine('GET', target))).toBe(outcome(() => headText(['GET', target])));
   }
 });
+
+test('a head is written the same whatever preceded it', async () => {
+  const item = fc.constantFrom('', 'a', 'b', 'ab', 'ba', 'b\n', 'x'.repeat(3000));
+  const forbidden = outcome(() => headText(['\n']));
+  for (const parts of await fc.sample(fc.array(item, { maxLength: 4 }), { seed: 1, numRuns: 20_000 }))
+    expect(outcome(() => headText(parts))).toBe(parts.includes('b\n') ? forbidden : parts.join('\n'));
+});
