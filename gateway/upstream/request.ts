@@ -138,10 +138,16 @@ const STICKY_READS = /^\/v1\/(event\/list$|agent\/)/;
 /** Memoizes the classification of reads with a query string. Without one, classifying costs less than a miss. */
 const kindCache = new LruCache<string, RequestKind>(4096);
 const MAX_CACHED_TARGET_LENGTH = 256;
+/** Middleware and the route classify the same write in turn. */
+let lastWrite: Pick<PoolRequest, 'method' | 'target' | 'kind'> | undefined;
 
 export function kindOf(method: string, target: string): RequestKind {
-  if (method !== 'GET' || target.length > MAX_CACHED_TARGET_LENGTH || !target.includes('?'))
-    return newKindOf(method, target);
+  if (method !== 'GET') {
+    if (lastWrite?.target !== target || lastWrite.method !== method)
+      lastWrite = { method, target, kind: newKindOf(method, target) };
+    return lastWrite.kind;
+  }
+  if (target.length > MAX_CACHED_TARGET_LENGTH || !target.includes('?')) return newKindOf(method, target);
   return kindCache.get(target) ?? kindCache.put(target, newKindOf(method, target));
 }
 

@@ -71,9 +71,9 @@ class Http1Exchange implements FastExchange, Outgoing {
     return !this.#socket.writable;
   }
 
-  serve(): Promise<void> {
+  serve(sent: () => void): void {
     this.#options.dispatch(this.#request, this);
-    return this.#closed.promise;
+    void this.#closed.promise.then(sent);
   }
 
   /** As with node:http, so that both parsers treat a client alike. */

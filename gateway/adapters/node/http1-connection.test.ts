@@ -68,7 +68,7 @@ beforeEach(async () => {
     openExchange: (socket, parts) => {
       const exchange = new Http1Exchange(socket, parts, { clock: env.clock });
       fastPathRequests.push(exchange);
-      return Object.assign(exchange, { serve: () => respond(exchange) });
+      return Object.assign(exchange, { serve: (sent) => respond(exchange).then(sent) });
     },
     handOver: (socket: Socket) => {
       for (const listener of listeners) listener.call(server, socket);

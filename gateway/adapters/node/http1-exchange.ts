@@ -69,16 +69,35 @@ export class Http1Exchange implements Exchange, FastExchange {
     this.gone.cancel();
   }
 
-  async serve(): Promise<void> {
-    try {
-      const response = await this.#fetch(lazyRequest(this, this.#body), { [EXCHANGE]: this });
-      const streaming = this.send(partsOf(response));
-      if (streaming !== undefined) await streaming;
-    } catch {
-      // The app turns errors into responses, so nothing more can be sent here.
+  /** The exchange serves as Hono's bindings. */
+  get [EXCHANGE](): Exchange {
+    return this;
+  }
+
+  serve(sent: () => void): void {
+    const end = () => {
+      this.streamEnd?.cancel();
+      sent();
+    };
+    // The app turns errors into responses, so nothing more can be sent here.
+    const fail = () => {
       this.#socket.destroy();
+      end();
+    };
+    const respond = (response: Response) => {
+      try {
+        const streaming = this.send(partsOf(response));
+        if (streaming !== undefined) return void streaming.then(end, fail);
+      } catch {
+        return fail();
+      }
+      end();
+    };
+    try {
+      Promise.resolve(this.#fetch(lazyRequest(this, this.#body), this)).then(respond, fail);
+    } catch {
+      queueMicrotask(fail);
     }
-    this.streamEnd?.cancel();
   }
 
   /** @returns a promise if the body is a stream or needs several writes */

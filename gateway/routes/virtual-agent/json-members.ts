@@ -72,7 +72,8 @@ export function joinMembers({ shape, members, isPretty }: Members): string {
 export function goField(value: unknown, name: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
   const lower = name.toLowerCase();
-  return Object.entries(value).findLast(([key]) => key.toLowerCase() === lower)?.[1];
+  const found = Object.keys(value).findLast((key) => key.toLowerCase() === lower);
+  return found === undefined ? undefined : Reflect.get(value, found);
 }
 
 /** JSON text with the escapes that Go adds. */

@@ -45,9 +45,12 @@ export async function deliverHeartbeat(
   request: PoolRequest,
 ): Promise<UpstreamResponse | undefined> {
   const { clock, poller, sendTo } = options;
-  const direct = canOwn(owner, clock.monotonicMs())
-    ? await sendTo(owner, request, DIRECT_TIMEOUT_MS).catch(undelivered)
-    : undefined;
+  let direct: UpstreamResponse | undefined;
+  try {
+    if (canOwn(owner, clock.monotonicMs())) direct = await sendTo(owner, request, DIRECT_TIMEOUT_MS);
+  } catch (error) {
+    undelivered(error);
+  }
   const isConclusive = direct !== undefined && headerOf(direct.headers, 'x-proconsul-isolated') === undefined;
   if (isConclusive || !poller.hasLeader()) return direct;
   return (await relay(options, owner, relayed(request, owner))) ?? direct;

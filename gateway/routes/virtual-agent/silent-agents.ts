@@ -46,13 +46,20 @@ export function detectSilentAgents({ clock, pool, isLongRunning, transport }: Up
     pings.set(node, shared);
     return shared;
   };
-  return (node, pending) => {
-    const { promise: silent, reject } = Promise.withResolvers<never>();
-    const watch = repeat(clock, HELD_MS, () =>
-      responds(node).then((isAlive) => isAlive || reject(stoppedResponding(node)), reject),
-    );
-    return Promise.race([pending, silent]).finally(() => watch.cancel());
-  };
+  return (node, pending) =>
+    new Promise((resolve, reject) => {
+      const fail = (error: unknown) => {
+        watch.cancel();
+        reject(error);
+      };
+      const watch = repeat(clock, HELD_MS, () =>
+        responds(node).then((isAlive) => isAlive || fail(stoppedResponding(node)), fail),
+      );
+      pending.then((response) => {
+        watch.cancel();
+        resolve(response);
+      }, fail);
+    });
 }
 
 function stoppedResponding({ url }: PoolNode): ConsulError {

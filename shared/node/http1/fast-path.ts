@@ -21,11 +21,11 @@ export interface Http1Parts {
 export interface FastExchange {
   /** Whether to close the connection after this response. */
   closesAfter: boolean;
-  /** Resolves when the response has been sent. Never rejects. */
-  serve(): Promise<unknown>;
+  /** @param sent called once when the response has been sent or has failed, but never before `serve` returns */
+  serve(sent: () => void): void;
   /** Whether the request ends when the client closes its sending side. */
   endsOnHalfClose(): boolean;
-  /** Called if the connection closes before `serve` has resolved. */
+  /** Called if the connection closes before the response has been sent. */
   abandon(): void;
 }
 
@@ -226,7 +226,7 @@ class Http1Connection {
     exchange.closesAfter = this.#shared.isClosing;
     this.#exchange = exchange;
     this.#block = request.block;
-    void exchange.serve().then(() => this.#onResponseSent(exchange));
+    exchange.serve(() => this.#onResponseSent(exchange));
   }
 
   #onResponseSent(exchange: FastExchange): void {
