@@ -91,10 +91,11 @@ export const silentLogger: Logger = createLogger('silent', [], () => 0);
 
 /** `2026-11-21T07:14:52.007Z [INFO]  agent: message: key=value`, without indent or line end. */
 export function formatLogLine(record: LogRecord, offsetMinutes = 0): string {
-  const fields = Object.entries(record.fields)
-    .filter(([, value]) => value !== undefined)
-    .map(([key, value]) => `${key}=${formatFieldValue(String(value))}`);
-  const tail = fields.length === 0 ? '' : `: ${fields.join(' ')}`;
+  let tail = '';
+  for (const key in record.fields) {
+    const value = record.fields[key];
+    if (value !== undefined) tail += `${tail === '' ? ': ' : ' '}${key}=${formatFieldValue(String(value))}`;
+  }
   const level = `[${record.level}]`.padEnd(7);
   return `${formatLogTime(record.timeMs, offsetMinutes)} ${level} ${record.name}: ${record.message}${tail}`;
 }

@@ -1,5 +1,7 @@
 /** Rendezvous hashing (Thaler & Ravishankar 1998): gateways and leaders pick the same owner, and few owners move when the pool changes. */
 
+import { sortFew } from './sort-few.ts';
+
 /**
  * Orders candidates by their score for a key, best first. Removing a candidate reassigns only its own keys.
  *
@@ -10,14 +12,14 @@ export function byRendezvous<T>(
   candidates: readonly T[],
   nameOf: (candidate: T) => string,
 ): T[] {
-  const seed = hashText(0x811c9dc5, key);
-  return candidates
-    .map((candidate) => {
-      const name = nameOf(candidate);
-      return { candidate, name, score: finish(hashText(seed, `\0${name}`)) };
-    })
-    .sort((a, b) => b.score - a.score || (a.name < b.name ? -1 : 1))
-    .map(({ candidate }) => candidate);
+  const seed = hashText(hashText(0x811c9dc5, key), '\0');
+  const scored = candidates.map((candidate) => {
+    const name = nameOf(candidate);
+    return { candidate, name, score: finish(hashText(seed, name)) };
+  });
+  return sortFew(scored, (a, b) => b.score - a.score || (a.name < b.name ? -1 : 1)).map(
+    ({ candidate }) => candidate,
+  );
 }
 
 /** FNV-1a over UTF-16 code units, 32 bits. */

@@ -36,17 +36,16 @@ function isAscii(text: string): boolean {
 export function nameKey(name: string): string {
   // Most names are their own key, and a short one needs no copy.
   if (name.length < MIN_SLICE_LENGTH) return isOwnKey(name) ? name : exactKey(name.toLowerCase());
-  let key = recentKeys.get(name);
-  if (key !== undefined) return key;
-  key = exactKey(name.toLowerCase());
-  if (recentKeys.size >= MAX_RECENT_KEYS) recentKeys = new Map();
-  if (key === name && key.length <= MAX_RECENT_KEY_LENGTH) recentKeys.set(key, key);
+  const slot = (name.length * 31 + name.charCodeAt(name.length - 1)) % recentKeys.length;
+  const recent = recentKeys[slot];
+  if (recent === name) return recent;
+  const key = exactKey(name.toLowerCase());
+  if (key === name && key.length <= MAX_RECENT_KEY_LENGTH) recentKeys[slot] = key;
   return key;
 }
 
 /** One command needs the keys of the same few names dozens of times, and each copy takes two native calls. */
-let recentKeys = new Map<string, string>();
-const MAX_RECENT_KEYS = 256;
+const recentKeys = Array.from({ length: 256 }, () => '');
 const MAX_RECENT_KEY_LENGTH = 256;
 
 /** Whether the name is ASCII without capitals or a separator. */

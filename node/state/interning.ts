@@ -34,9 +34,15 @@ function flatCopy(text: string): string {
 
 const MAX_INTERNED_LISTS = 4096;
 let sharedLists = new Map<string, string[]>();
+let lastList: string[] = [];
 
 /** Interns a string list, such as tags, as `intern` does for strings. */
 export function internStrings(texts: readonly string[]): string[] {
+  if (!isSameList(texts, lastList)) lastList = sharedList(texts);
+  return lastList;
+}
+
+function sharedList(texts: readonly string[]): string[] {
   const json = JSON.stringify(texts);
   const known = sharedLists.get(json);
   if (known !== undefined) return known;
@@ -99,10 +105,14 @@ export function internMap<V>(map: Readonly<Record<string, V>> | null | undefined
 export function isSameData(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
-  if (Array.isArray(a) !== Array.isArray(b)) return false;
+  if (Array.isArray(a) || Array.isArray(b)) return Array.isArray(a) && Array.isArray(b) && isSameList(a, b);
   const keys = Object.keys(a);
   if (keys.length !== Object.keys(b).length) return false;
   for (const key of keys)
     if (!Object.hasOwn(b, key) || !isSameData(a[key as keyof object], b[key as keyof object])) return false;
   return true;
+}
+
+function isSameList(a: readonly unknown[], b: readonly unknown[]): boolean {
+  return a.length === b.length && a.every((item, at) => isSameData(item, b[at]));
 }

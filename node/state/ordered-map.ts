@@ -7,6 +7,8 @@ import {
   insertAt,
   Leaf,
   lowerBound,
+  MAX_WIDTH,
+  putAt,
   rebalance,
   type Split,
   scanNode,
@@ -85,7 +87,8 @@ export class OrderedMap<V> {
   /** The last key added to the undo log, and its transaction. */
   #notedKey = '';
   #notedIn = 0;
-  /** The position of the last access, which most commands repeat. Only a deletion or a copy takes a leaf out of the tree. */
+  /** Where the last key that was accessed is, or belongs. Most commands read a key and then write it. */
+  #lastKey = '';
   #lastLeaf: Leaf<V> | undefined;
   #lastAt = 0;
 
@@ -106,15 +109,8 @@ export class OrderedMap<V> {
   }
 
   get(key: string): V | undefined {
-    const last = this.#lastLeaf;
-    if (last !== undefined && last.keys[this.#lastAt] === key) return last.values[this.#lastAt];
-    let node = this.#root;
-    while (node instanceof Inner) node = node.children[childIndex(node.keys, key)] as TreeNode<V>;
-    const at = lowerBound(node.keys, key);
-    if (at === node.keys.length || node.keys[at] !== key) return undefined;
-    this.#lastLeaf = node;
-    this.#lastAt = at;
-    return node.values[at];
+    const { keys, values } = this.#seek(key);
+    return this.#lastAt < keys.length && keys[this.#lastAt] === key ? values[this.#lastAt] : undefined;
   }
 
   /** @returns the previous value */
@@ -278,47 +274,48 @@ export class OrderedMap<V> {
       : new Leaf<V>(this.#version, node.keys.slice(), node.values.slice());
   }
 
+  /** Moves the position to the key. @returns its leaf */
+  #seek(key: string): Leaf<V> {
+    if (this.#lastLeaf !== undefined && this.#lastKey === key) return this.#lastLeaf;
+    let node = this.#root;
+    while (node instanceof Inner) node = node.children[childIndex(node.keys, key)] as TreeNode<V>;
+    this.#lastKey = key;
+    this.#lastLeaf = node;
+    this.#lastAt = lowerBound(node.keys, key);
+    return node;
+  }
+
   #put(key: string, value: V): V | undefined {
-    const last = this.#lastLeaf;
-    if (last?.version === this.#version && last.keys[this.#lastAt] === key) {
-      const previous = last.values[this.#lastAt];
-      last.values[this.#lastAt] = value;
+    const leaf = this.#seek(key);
+    const at = this.#lastAt;
+    const isNew = at === leaf.keys.length || leaf.keys[at] !== key;
+    const previous = isNew ? undefined : leaf.values[at];
+    if (isNew) this.#size++;
+    if (leaf.version === this.#version && !(isNew && leaf.keys.length === MAX_WIDTH)) {
+      putAt(leaf, at, key, value, isNew);
       return previous;
     }
+    this.#lastLeaf = undefined;
     this.#root = this.#editable(this.#root);
-    const { split, previous } = this.#insert(this.#root, key, value);
+    const split = this.#insert(this.#root, key, value, isNew);
     if (split !== undefined) this.#root = new Inner<V>(this.#version, [split.key], [this.#root, split.right]);
     return previous;
   }
 
-  /** `node` is editable. */
-  #insert(
-    node: TreeNode<V>,
-    key: string,
-    value: V,
-  ): { split: Split<V> | undefined; previous: V | undefined } {
+  /** Copies the shared nodes on the path and splits the full ones. `node` is editable. */
+  #insert(node: TreeNode<V>, key: string, value: V, isNew: boolean): Split<V> | undefined {
     if (node instanceof Leaf) {
-      const at = lowerBound(node.keys, key);
-      this.#lastLeaf = node;
-      this.#lastAt = at;
-      if (at < node.keys.length && node.keys[at] === key) {
-        const previous = node.values[at];
-        node.values[at] = value;
-        return { split: undefined, previous };
-      }
-      this.#size++;
-      insertAt(node.keys, at, key);
-      insertAt(node.values, at, value);
-      return { split: splitLeaf(node, at), previous: undefined };
+      putAt(node, this.#lastAt, key, value, isNew);
+      return splitLeaf(node, this.#lastAt);
     }
     const at = childIndex(node.keys, key);
     const child = this.#editable(node.children[at] as TreeNode<V>);
     node.children[at] = child;
-    const below = this.#insert(child, key, value);
-    if (below.split === undefined) return below;
-    insertAt(node.keys, at, below.split.key);
-    insertAt(node.children, at + 1, below.split.right);
-    return { split: splitInner(node), previous: undefined };
+    const split = this.#insert(child, key, value, isNew);
+    if (split === undefined) return undefined;
+    insertAt(node.keys, at, split.key);
+    insertAt(node.children, at + 1, split.right);
+    return splitInner(node);
   }
 
   /** `node` is editable and holds the key. */

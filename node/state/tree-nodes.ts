@@ -1,7 +1,7 @@
 /** Node types and operations of the B+tree behind `OrderedMap`. */
 
 /** Maximum entries or children per node. Wider nodes mean fewer objects but costlier copies. */
-const MAX_WIDTH = 64;
+export const MAX_WIDTH = 64;
 /** Below this a node is merged with, or filled from, its neighbour. */
 const MIN_WIDTH = 16;
 
@@ -181,6 +181,14 @@ export function childIndex(separators: readonly string[], key: string): number {
     else high = middle;
   }
   return low;
+}
+
+export function putAt<V>({ keys, values }: Leaf<V>, at: number, key: string, value: V, isNew: boolean): void {
+  if (!isNew) values[at] = value;
+  else {
+    insertAt(keys, at, key);
+    insertAt(values, at, value);
+  }
 }
 
 /** Faster than splice, which allocates the array of what it removed. */

@@ -105,12 +105,11 @@ export function recordWrite(
   tables.rememberedWrites.set(keyOf(prefix, sequence), stored);
   const grown = { floor, count: count + 1, bytes: bytes + stored.bytes };
   const window = withinBounds(tables, prefix, grown, settledBelow);
-  tables.writeSessions.set(session, {
-    ...record,
-    ...(guests === undefined ? window : { guests: window, isShared: true }),
-    index,
-    usedMs: Math.max(nowMs, record.usedMs),
-  });
+  const used = { ...record, index, usedMs: Math.max(nowMs, record.usedMs) };
+  tables.writeSessions.set(
+    session,
+    Object.assign(used, guests ? { guests: window, isShared: true } : window),
+  );
 }
 
 /** Drops the structured results stored below level 4, which may hold tokens. Their keys stay used. */

@@ -292,6 +292,7 @@ class SyncDriver implements AntiEntropy {
   }
 
   #clearRefusals(operation: Operation): void {
+    if (this.#refusals.size === 0) return;
     this.#refusals.delete(subjectOf(operation));
     if (operation.kind === 'register-service')
       for (const checkId of operation.checks) this.#refusals.delete(checkSubject(checkId));

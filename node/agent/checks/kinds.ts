@@ -107,11 +107,11 @@ interface RunSettings extends Omit<ProbeSettings, 'tls'> {
   readonly tls: TlsSettings;
 }
 
+const KIND_NAMES = Object.keys(KINDS) as CheckKind[];
+
 /** Returns undefined if the definition selects no kind. */
 export function checkKind(definition: CheckDefinition): CheckKind | undefined {
-  return Object.entries<Kind>(KINDS).find(([, { matches }]) => matches(definition))?.[0] as
-    | CheckKind
-    | undefined;
+  return KIND_NAMES.find((name) => KINDS[name].matches(definition));
 }
 
 /** Whether the agent runs the check at an interval. */

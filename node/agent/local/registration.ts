@@ -16,6 +16,8 @@ import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../..
 import { defaultPort } from '../../../shared/service-ports.ts';
 import { checkKind } from '../checks/kinds.ts';
 
+const NEW_CHECK: HealthCheck = { ...BLANK_CHECK, ...NO_INDEXES };
+
 /** The definition's ID, which defaults to the name. */
 export function serviceIdOf({ ID, Name }: ServiceDefinition): string {
   return ID ?? Name;
@@ -101,8 +103,7 @@ export function fileNameOf(id: string): string {
 
 function toCheck(definition: CheckDefinition, nodeName: string, service: Service | undefined): HealthCheck {
   return {
-    ...BLANK_CHECK,
-    ...NO_INDEXES,
+    ...NEW_CHECK,
     Node: nodeName,
     CheckID: definition.CheckID ?? '',
     Name: definition.Name ?? '',
@@ -118,15 +119,16 @@ function toCheck(definition: CheckDefinition, nodeName: string, service: Service
   };
 }
 
+const IMPLIED_TAGS = { ipv4: ['lan_ipv4', 'wan_ipv4'], ipv6: ['lan_ipv6', 'wan_ipv6'] };
+
 /** The explicit tagged addresses, plus defaults if the service address is an IP address. */
 function taggedAddresses(definition: ServiceDefinition): Record<string, ServiceAddress> {
   const { Address = '', TaggedAddresses } = definition;
   const Port = defaultPort(definition);
   const implied: Record<string, ServiceAddress> = {};
   const family = isIPv4(Address) ? 'ipv4' : isIPv6(Address) ? 'ipv6' : undefined;
-  if (family !== undefined)
-    for (const network of ['lan', 'wan']) implied[`${network}_${family}`] = { Address, Port };
-  return sortedByKey({ ...implied, ...TaggedAddresses });
+  if (family !== undefined) for (const tag of IMPLIED_TAGS[family]) implied[tag] = { Address, Port };
+  return TaggedAddresses === undefined ? implied : sortedByKey({ ...implied, ...TaggedAddresses });
 }
 
 /** Consul prints maps in the order of their keys. */

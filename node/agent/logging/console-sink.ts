@@ -14,7 +14,7 @@ import {
 const MAX_HELD = 2048;
 
 export interface ConsoleSink extends LogSink {
-  /** Flushes the buffer and prints later records immediately. */
+  /** Flushes the buffer and prints later records within their event loop turn. */
   open(): void;
   /** Takes effect for the next record. */
   setLevel(level: LogLevel): void;
@@ -27,9 +27,17 @@ export function createConsoleSink(
 ): ConsoleSink {
   let level = options.level;
   let held: LogRecord[] | undefined = [];
+  let unwritten = '';
+  const flush = () => {
+    if (unwritten !== '') out.write(unwritten);
+    unwritten = '';
+  };
   const print = (record: LogRecord) => {
     const line = options.json ? formatLogJson(record) : formatLogLine(record, options.offsetMinutes);
-    out.write(`${line}\n`);
+    if (unwritten === '') queueMicrotask(flush);
+    unwritten += `${line}\n`;
+    // A batch of writes logs a line for each, and they share one system call. An error may precede an exit.
+    if (isAtLeast(record.level, 'WARN')) flush();
   };
   return {
     wants: (wanted) => isAtLeast(wanted, level),
@@ -41,6 +49,7 @@ export function createConsoleSink(
       const waiting = held ?? [];
       held = undefined;
       for (const record of waiting) print(record);
+      flush();
     },
     setLevel(next) {
       level = next;

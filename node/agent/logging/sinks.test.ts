@@ -34,7 +34,22 @@ const fileOptions = (over: Partial<FileSinkOptions> = {}): FileSinkOptions => ({
   ...over,
 });
 
-test('the console buffers records until the banner is printed', () => {
+test('the console writes the lines of a turn together, and a warning at once', async () => {
+  const writes = [];
+  const out = { write: (text) => writes.push(text.match(/\w+$/gm)) };
+  const sink = createConsoleSink(out, { level: 'INFO', json: false, offsetMinutes: 0 });
+  const log = createLogger('agent', [sink], () => 0);
+  sink.open();
+  log.info('a');
+  log.warn('b');
+  log.info('c');
+  log.info('d');
+  expect(writes.splice(0)).toEqual([['a', 'b']]);
+  await Promise.resolve();
+  expect(writes).toEqual([['c', 'd']]);
+});
+
+test('the console buffers records until the banner is printed', async () => {
   let printed = '';
   const out = new Writable({
     write(chunk, _, done) {
@@ -50,6 +65,7 @@ test('the console buffers records until the banner is printed', () => {
   log.debug('unwanted');
   sink.setLevel('DEBUG');
   log.debug('wanted');
+  await Promise.resolve();
   expect(printed).toBe(
     '1970-01-01T00:00:00.000Z [INFO]  agent: early\n1970-01-01T00:00:00.000Z [DEBUG] agent: wanted\n',
   );

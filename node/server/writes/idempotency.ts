@@ -17,6 +17,7 @@ import {
   type RequestId,
   UNKNOWN_WRITE_SESSION,
 } from '../../../shared/request-id.ts';
+import { sortFew } from '../../../shared/sort-few.ts';
 import type { Caller } from '../../acl/caller.ts';
 import type { Steps } from '../../lib/steps.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
@@ -212,6 +213,8 @@ function conflict(text: string): ConsulError {
   return new ConsulError('conflict', 409, text);
 }
 
+const byCodeUnits = (a: string, b: string): number => (a < b ? -1 : 1);
+
 /** Ignores the order of fields, undefined fields, and the difference between a number and a bigint. */
 function canonicalText(value: unknown): string {
   if (typeof value === 'string') return `${value.length}"${value}`;
@@ -219,7 +222,7 @@ function canonicalText(value: unknown): string {
   if (value instanceof Uint8Array) return `<${hash('sha256', value, 'base64')}>`;
   if (Array.isArray(value)) return `[${value.map(canonicalText).join()}]`;
   let text = '{';
-  for (const name of Object.keys(value).sort()) {
+  for (const name of sortFew(Object.keys(value), byCodeUnits)) {
     const field: unknown = Reflect.get(value, name);
     if (field !== undefined) text += `${name.length}"${name}${canonicalText(field)},`;
   }
