@@ -1,6 +1,6 @@
 /**
- * msgpackr, with the same results whether or not its optional native addon is installed. Without the addon it drops a
- * leading U+FEFF from long strings, so a server would write another key than the one that was authorized.
+ * msgpackr, without its two changes to users' text. It renames the map key `__proto__`. Without its optional native addon it
+ * also drops a leading U+FEFF from long strings, so a server would write another key than the one that was authorized.
  */
 
 import { isNativeAccelerationEnabled, type Options, Packr } from 'msgpackr';
@@ -8,26 +8,46 @@ import { isNativeAccelerationEnabled, type Options, Packr } from 'msgpackr';
 export interface Codec {
   /** @returns a view of a larger buffer */
   pack(value: unknown): Buffer;
-  unpack(bytes: Uint8Array): unknown;
+  /** @param keepsProtoKey false decodes `__proto__` as `__proto_`, as servers below protocol level 5 do */
+  unpack(bytes: Uint8Array, keepsProtoKey?: boolean): unknown;
 }
 
 /** Decodes 64-bit integers as numbers while they are safe, and as bigint above. The typings lack this value. */
 export const AUTO_INT64: object = { int64AsType: 'auto' };
 
+/** As a MessagePack string of nine bytes. */
+const PROTO_KEY = Buffer.from('\xa9__proto__', 'latin1');
 const BYTE_ORDER_MARK = Buffer.from('\uFEFF');
 const preservingDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 export function createPackr(given: Options = {}): Codec {
   const options = { useRecords: false, ...given };
   const packr = new Packr(options);
-  if (isNativeAccelerationEnabled) return packr;
+  const withMaps = new Packr({ ...options, mapsAsObjects: false });
   return {
     pack: (value) => packr.pack(value),
-    unpack: (bytes) =>
-      Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(BYTE_ORDER_MARK)
-        ? unpackPreserving(packr, bytes)
-        : packr.unpack(bytes),
+    unpack: (bytes, keepsProtoKey = true) =>
+      keepsProtoKey && includes(bytes, PROTO_KEY)
+        ? withObjects(unpack(withMaps, bytes))
+        : unpack(packr, bytes),
   };
+}
+
+function unpack(packr: Packr, bytes: Uint8Array): unknown {
+  const dropsMark = !isNativeAccelerationEnabled && includes(bytes, BYTE_ORDER_MARK);
+  return dropsMark ? unpackPreserving(packr, bytes) : packr.unpack(bytes);
+}
+
+function includes(bytes: Uint8Array, part: Buffer): boolean {
+  const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  return buffer.includes(part);
+}
+
+/** `Object.fromEntries` defines `__proto__` as an ordinary property. */
+function withObjects(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withObjects);
+  if (!(value instanceof Map)) return value;
+  return Object.fromEntries([...value].map(([key, item]) => [key, withObjects(item)]));
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Defines and encodes the commands of the Raft log. */
 
 import { refused } from '../../../shared/errors.ts';
-import type { ProtocolLevel } from '../../../shared/wire/protocol-level.ts';
+import { type ProtocolLevel, SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { AUTO_INT64, createPackr } from '../../lib/packr.ts';
 import { inSteps, runToCompletion, type Steps } from '../../lib/steps.ts';
 import type { Change } from '../../state/change.ts';
@@ -52,14 +52,17 @@ function unusedBytes(length: number): Buffer {
   return pool.subarray(pooledBytes - length, pooledBytes);
 }
 
-/** @throws Error if the command is malformed or from a newer version, so that the log cannot be applied */
-export function decodeCommand(bytes: Uint8Array): Command {
+/**
+ * @param level the cluster's, so that all servers decode the command alike
+ * @throws Error if the command is malformed or from a newer version, so that the log cannot be applied
+ */
+export function decodeCommand(bytes: Uint8Array, level: number = SUPPORTED_LEVEL): Command {
   const version = bytes[0];
   if (version !== COMMAND_VERSION)
     throw new Error(
       `log command has version ${String(version)}, this server knows ${COMMAND_VERSION}: it needs a newer release`,
     );
-  const command: unknown = packr.unpack(bytes.subarray(1));
+  const command: unknown = packr.unpack(bytes.subarray(1), level >= 5);
   if (typeof command !== 'object' || command === null || !('type' in command)) {
     throw new Error('log command is not an object with a type');
   }

@@ -6,7 +6,7 @@ import { timePromise } from '../../lib/metrics.ts';
 import { inSteps, type Steps } from '../../lib/steps.ts';
 import type { StateMachine } from '../../raft/types.ts';
 import { Refusal, RolledBack } from '../../state/change.ts';
-import { UnsupportedLevel } from '../../state/cluster-level.ts';
+import { clusterLevel, UnsupportedLevel } from '../../state/cluster-level.ts';
 import type { Store } from '../../state/store.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { CA_COMMANDS } from '../endpoints/connect.ts';
@@ -69,7 +69,8 @@ export interface StateMachineMeasure {
 
 /** The state machine over a store. Make one per store; nothing else changes the store. */
 export function createStateMachine(store: Store, measure?: StateMachineMeasure): StateMachine {
-  const apply = (data: Uint8Array, index: number) => applyCommand(store, decodeCommand(data), index);
+  const apply = (data: Uint8Array, index: number) =>
+    applyCommand(store, decodeCommand(data, clusterLevel(store.tables)), index);
   const steps = measure === undefined ? apply : measured(store, measure);
   return {
     apply: (data, index) => runFirstStep(steps(data, index)),
@@ -101,7 +102,7 @@ function measured(
 ): (data: Uint8Array, index: number) => Steps<unknown> {
   return function* (data, index) {
     const startMs = clock.monotonicMs();
-    const command = decodeCommand(data);
+    const command = decodeCommand(data, clusterLevel(store.tables));
     const result = yield* applyCommand(store, command, index, log);
     const tookMs = clock.monotonicMs() - startMs;
     metrics.fsmApply.add(tookMs);
