@@ -116,9 +116,9 @@ export function until(
 
 /**
  * Runs `work` repeatedly, waiting `pauseMs` before each run. If it returns a promise, the promise is awaited
- * and must not reject.
+ * and must not reject, so runs never overlap.
  */
-export function repeat(clock: Clock, pauseMs: number, work: () => unknown): Timer {
+export function repeat(clock: Clock, pauseMs: number, work: () => unknown, firstPauseMs = pauseMs): Timer {
   let isCancelled = false;
   const wait = () => {
     if (!isCancelled) timer = clock.setTimer(pauseMs, run);
@@ -128,7 +128,7 @@ export function repeat(clock: Clock, pauseMs: number, work: () => unknown): Time
     if (done instanceof Promise) void done.then(wait);
     else wait();
   };
-  let timer = clock.setTimer(pauseMs, run);
+  let timer = clock.setTimer(firstPauseMs, run);
   return {
     cancel() {
       isCancelled = true;

@@ -14,7 +14,7 @@ const from = (address: string, token = 'secret') => ({ protocol: 'http', address
 function reporting(seed = 1, capacity?: number) {
   const env = simulatedEnv(seed);
   const counter = new LookupCounter(env.clock, capacity);
-  const state = { isDown: false, resolved: 0, reports: [] as ConsumerReport[] };
+  const state = { isDown: false, resolved: 0, acknowledged: undefined, reports: [] as ConsumerReport[] };
   startReporting(counter, {
     name: 'n1',
     intervalMs: INTERVAL_MS,
@@ -25,6 +25,7 @@ function reporting(seed = 1, capacity?: number) {
       if (state.isDown) throw new Error('no leader');
       expect(validationError(ConsumerReport, report)).toBeUndefined();
       state.reports.push(report);
+      await state.acknowledged;
     },
   });
   /** The reports of the next interval. */
@@ -57,6 +58,18 @@ test('each lookup is reported once, with an accessor in place of the secret', as
   expect(retried).toMatchObject([{ count: 2, isSteady: true, accessor: 'accessor 6 1' }]);
   expect(retried[0].sinceMs).toBeGreaterThan(sent[0].sinceMs);
   expect(retried[0].sinceMs).toBeLessThanOrEqual(sent[0].sinceMs + INTERVAL_MS);
+});
+
+test('a first report that outlasts the interval is not overtaken by the second', async () => {
+  const { counter, lookups, state } = reporting();
+  const { promise, resolve } = Promise.withResolvers();
+  state.acknowledged = promise;
+  counter.watch(service('web'), from('10.0.0.1'));
+  await lookups();
+  await lookups();
+  resolve();
+  await new Promise(setImmediate);
+  expect(await lookups()).toMatchObject([{ count: 0, watchers: 1 }]);
 });
 
 test('a watcher is in every report until the one after its end', async () => {

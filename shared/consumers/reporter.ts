@@ -39,11 +39,7 @@ export function startReporting(counter: LookupCounter, options: ReporterOptions)
       options.log.debug('failed to report consumers', { error: messageOf(error) });
     }
   };
-  let timer = clock.setTimer(random.next() * options.intervalMs, () => {
-    timer = repeat(clock, options.intervalMs, report);
-    void report();
-  });
-  return { cancel: () => timer.cancel() };
+  return repeat(clock, options.intervalMs, report, random.next() * options.intervalMs);
 }
 
 async function sendDue(counter: LookupCounter, periodMs: number, options: ReporterOptions): Promise<void> {
