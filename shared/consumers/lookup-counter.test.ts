@@ -92,9 +92,20 @@ test('fields that a report could not hold are dropped, and the report says so', 
 
 test('many lookups are split into reports, and only a bounded number of new tokens is resolved', async () => {
   const { counter, next, state } = reporting();
-  for (let i = 0; i < 2500; i++) counter.count(service('web'), from('10.0.0.1', `token ${i}`));
-  expect((await next()).map(({ lookups }) => lookups.length)).toEqual([1000, 1000, 500]);
+  for (let i = 0; i < 1100; i++) counter.count(service('web'), from('10.0.0.1', `token ${i}`));
+  expect((await next()).map(({ lookups }) => lookups.length)).toEqual([400, 400, 300]);
   expect(state.resolved).toBe(1000);
+});
+
+test("the longest fields fit in an agent's limit for JSON bodies", async () => {
+  const { counter, next } = reporting();
+  for (let i = 0; i < 1000; i++) {
+    const escaped = String(i).padEnd(256, '\x01');
+    counter.count({ kind: 'service', name: escaped, datacenter: escaped }, from(escaped));
+  }
+  const reports = await next();
+  expect(reports.flatMap(({ lookups }) => lookups)).toHaveLength(1000);
+  for (const report of reports) expect(Buffer.byteLength(JSON.stringify(report))).toBeLessThan(2 * 2 ** 20);
 });
 
 test.each([1, 2, 3])(

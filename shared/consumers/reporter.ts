@@ -3,15 +3,12 @@
 import { type Env, repeat, type Timer } from '../env.ts';
 import { messageOf } from '../errors.ts';
 import type { Logger } from '../log.ts';
-import {
-  type ConsumerReport,
-  MAX_FIELD_LENGTH,
-  MAX_REPORTED,
-  type ReportedLookup,
-} from '../model/consumers.ts';
+import { type ConsumerReport, MAX_FIELD_LENGTH, type ReportedLookup } from '../model/consumers.ts';
 import type { LookupCounter, Tally } from './lookup-counter.ts';
 
-/** Per report. The lookups of further new tokens are reported without an accessor. */
+/** With escapes, a lookup can take 5 kB of JSON. Agents refuse a body above 2 MiB, and it would be sent again forever. */
+const LOOKUPS_PER_REPORT = 400;
+/** Per interval. The lookups of further new tokens are reported without an accessor. */
 const MAX_RESOLVED_TOKENS = 1000;
 const MAX_RESOLVING_MS = 5000;
 
@@ -49,7 +46,7 @@ async function sendDue(counter: LookupCounter, periodMs: number, options: Report
   await resolveTokens(due, options);
   do {
     const nowMs = options.env.clock.monotonicMs();
-    const sent = due.splice(0, MAX_REPORTED).map((tally) => ({ tally, as: lookupOf(tally, nowMs) }));
+    const sent = due.splice(0, LOOKUPS_PER_REPORT).map((tally) => ({ tally, as: lookupOf(tally, nowMs) }));
     const { hasDropped } = counter;
     const gateways = [...counter.gateways];
     counter.gateways.clear();
