@@ -106,6 +106,10 @@ export async function runScenario(
     cluster.printLogs();
     for (const each of programs) console.error(`== ${each.name}\n${each.output().slice(-3000)}`);
     console.error(error);
+    // CI's summary keeps only the last lines.
+    const cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
+    console.error(cause instanceof assert.AssertionError ? `${JSON.stringify(cause.actual)}` : String(cause));
+    console.error(error instanceof Error ? error.stack?.match(/^ +at .*\/programs\/.*$/gm)?.join('\n') : '');
     process.exitCode = 1;
   }
   await Promise.all(programs.map((program) => program.stop('SIGKILL')));
