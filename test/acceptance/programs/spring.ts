@@ -38,6 +38,7 @@ async function steps(scenario: Scenario): Promise<void> {
   await until(async () => (await read('instances/orders')) === '[8080]');
   assert.equal(await read('greeting'), 'hello');
   assert.equal(await read('instances/stock'), '[1]');
+  await discoverDuringReloads(scenario);
   const since = await consumers.expectAll();
 
   await killLeader(async () => {
@@ -52,4 +53,20 @@ async function steps(scenario: Scenario): Promise<void> {
 
   await app.stop('SIGTERM', 120_000);
   assert.deepEqual(await api('catalog/service/orders'), []);
+}
+
+/** Without the guide's `never-refreshable`, Spring drops its token during a reload, and finds no instance. */
+async function discoverDuringReloads({ sh, until }: Scenario): Promise<void> {
+  const found = new Set<string>();
+  let isReloading = true;
+  const lookups = Array.from({ length: 4 }, async () => {
+    while (isReloading) found.add(await read('instances/stock'));
+  });
+  for (const greeting of ['hi', 'hey', 'hello']) {
+    await sh(`proconsul kv put config/orders/greeting ${greeting}`);
+    await until(async () => (await read('greeting')) === greeting);
+  }
+  isReloading = false;
+  await Promise.all(lookups);
+  assert.deepEqual([...found], ['[1]']);
 }
