@@ -24,6 +24,10 @@ export function tuneV8(): void {
   // Otherwise 64 MiB of buffers start a full collection, during which every new buffer costs a marking step of several
   // milliseconds. With a large heap, that stalls a leader past the election timeout. Other versions may reject the flag.
   if (/^1[34]\./.test(process.versions.v8)) setFlagsFromString('--external-memory-accounted-in-global-limit');
+  // Strings have more than four internal shapes, the default limit, so loops over their characters would be megamorphic.
+  setFlagsFromString('--max-valid-polymorphic-map-count=10');
+  // For a small young generation, waking helper threads costs more than they save.
+  setFlagsFromString('--no-parallel-scavenge');
   // With the default threshold, optimizing rarely used functions competes with the first thousands of requests.
   setFlagsFromString('--invocation-count-for-turbofan=20000');
   let growth = 0;
