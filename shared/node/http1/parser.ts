@@ -28,8 +28,11 @@ const MAX_BODY_BYTES = 64 * 1024;
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 const HEAD_END = '\r\n\r\n';
-const LINE_END = ' HTTP/1.1\r\n';
-const STARTS = ['GET', 'PUT', 'POST', 'DELETE'].map((method) => ({ method, prefix: `${method} /v1/` }));
+const LINE_END = bytesOf(' HTTP/1.1\r\n');
+const STARTS = ['GET', 'PUT', 'POST', 'DELETE'].map((method) => ({
+  method,
+  prefix: bytesOf(`${method} /v1/`),
+}));
 
 /** The lookahead keeps the two runs of white space apart, which would otherwise backtrack in quadratic time. */
 const FIELD =
@@ -49,8 +52,8 @@ const UNSUPPORTED_FIELDS: ReadonlySet<string> = new Set([
 
 /** A validated header block. */
 export interface HeaderBlock {
-  /** The header lines, without the final CRLF. */
-  readonly text: string;
+  /** The header lines and the empty line after them. */
+  readonly bytes: Uint8Array;
   readonly headers: readonly string[];
   readonly contentLength: number;
 }
@@ -81,12 +84,10 @@ export class Http1Parser {
     while (targetEnd < bytes.length && isTargetByte(bytes[targetEnd] ?? 0)) targetEnd++;
     const hasLine = method !== undefined && hasAt(bytes, targetEnd, LINE_END);
     const blockStart = targetEnd + LINE_END.length;
-    const isRepeated =
-      hasLine &&
-      previous !== undefined &&
-      hasAt(bytes, blockStart, previous.text) &&
-      hasAt(bytes, blockStart + previous.text.length, HEAD_END);
-    const headEnd = isRepeated ? blockStart + previous.text.length : bytes.indexOf(HEAD_END);
+    const isRepeated = hasLine && previous !== undefined && hasAt(bytes, blockStart, previous.bytes);
+    const headEnd = isRepeated
+      ? blockStart + previous.bytes.length - HEAD_END.length
+      : bytes.indexOf(HEAD_END);
     if (headEnd === -1)
       return bytes.length > this.#maxHeadBytes || hasBareLineFeed(bytes) ? 'unsupported' : 'incomplete';
     if (!hasLine || headEnd > this.#maxHeadBytes) return 'unsupported';
@@ -116,9 +117,15 @@ export class Http1Parser {
   }
 }
 
-function hasAt(bytes: Buffer, at: number, text: string): boolean {
-  if (at + text.length > bytes.length) return false;
-  for (let i = 0; i < text.length; i++) if (bytes[at + i] !== text.charCodeAt(i)) return false;
+/** Bytes compare several times faster than characters. The copy does not retain a pool of buffers. */
+function bytesOf(text: string): Uint8Array {
+  return new Uint8Array(Buffer.from(text, 'latin1'));
+}
+
+function hasAt(bytes: Buffer, at: number, part: Uint8Array): boolean {
+  const { length } = part;
+  if (at + length > bytes.length) return false;
+  for (let i = 0; i < length; i++) if (bytes[at + i] !== part[i]) return false;
   return true;
 }
 
@@ -155,5 +162,7 @@ function parseBlock(text: string): HeaderBlock | 'unsupported' {
     }
     headers.push(name, value);
   }
-  return hosts === 1 && lengths <= 1 ? { text, headers, contentLength } : 'unsupported';
+  return hosts === 1 && lengths <= 1
+    ? { bytes: bytesOf(text + HEAD_END), headers, contentLength }
+    : 'unsupported';
 }
