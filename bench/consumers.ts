@@ -22,8 +22,8 @@ const TOKEN = '5b1f0c1e-7a54-4c0e-9d53-1d6f3c2b8a47';
 /** Short enough for every pair to verify that it counts. */
 const INTERVALS = { on: '2s', off: '0s' };
 const CONNECTIONS = 16;
-/** V8 optimizes a function fully after 20,000 calls. */
-const WARM_UP_REQUESTS = 25_000;
+/** V8 starts to optimize a function fully after 20,000 calls, and its compiler must have finished before the core is shared. */
+const WARM_UP_REQUESTS = 75_000;
 const SLICE_MS = 45;
 /** Odd, because `median` takes the upper of two middle values. */
 const SLICES = 21;
