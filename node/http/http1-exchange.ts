@@ -59,11 +59,11 @@ class Http1Exchange implements FastExchange, Outgoing {
 
   constructor(
     socket: Socket,
-    { method, target, headers, body = NO_BYTES }: Http1Parts,
+    { method, target, headers, body = NO_BYTES, clientAddress }: Http1Parts,
     options: Http1Options,
   ) {
     this.#socket = socket;
-    this.#request = { method, url: target, rawHeaders: headers, socket, body };
+    this.#request = { method, url: target, rawHeaders: headers, socket, body, clientAddress };
     this.#options = options;
   }
 

@@ -16,17 +16,18 @@ import type { Route } from './router.ts';
 export function countLookup(
   counter: LookupCounter,
   request: HttpRequest,
-  { lookup }: Route,
+  { lookup, path }: Route,
   cacheHits?: ReadonlyMap<string, number>,
 ): (() => void) | undefined {
   if (lookup?.looksUp === undefined || request.method !== 'GET' || request.isFromGateway) return undefined;
-  const name = nameIn(lookup, request.path);
+  const endsInName = lookup.route.length === path.length + '*'.length;
+  const name = endsInName ? request.rest : nameIn(lookup, request.path);
   const mark = request.header(LOOKUP_HEADER);
   if (name === '' || (mark !== undefined && mark !== RELAYED)) return undefined;
   const subject = { kind: lookup.looksUp, name, datacenter: request.datacenter() };
   if (cacheHits !== undefined)
     for (const [peer, times] of cacheHits)
-      counter.count(subject, clientOf(request, mark, plainAddress(peer)), times);
+      counter.add(subject, clientOf(request, mark, plainAddress(peer)), times);
   else if (request.query.has('index') && Number(request.query.text('index')) > 0)
     return counter.watch(subject, clientOf(request, mark));
   else counter.count(subject, clientOf(request, mark));

@@ -22,11 +22,13 @@ export interface WireRequest {
   /** Alternating names and values. */
   readonly rawHeaders: readonly string[];
   readonly socket: PeerAddress;
+  /** The socket's remote address with IPv4 in its plain form, if the connection has cached it. */
+  readonly clientAddress?: string;
   /** A buffer if the whole body arrived with the head, which is the common case. */
   readonly body: Uint8Array | Readable;
 }
 
-export type Incoming = IncomingMessage | WireRequest;
+export type Incoming = (IncomingMessage & { readonly clientAddress?: undefined }) | WireRequest;
 
 /** The subset of node:http's `ServerResponse` that the server uses. */
 export interface Outgoing {

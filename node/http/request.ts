@@ -76,7 +76,7 @@ export class HttpRequest {
 
   /** IP address of the peer, IPv4 in its plain form; '' for a unix socket. */
   get remoteAddress(): string {
-    return plainAddress(this.#incoming.socket.remoteAddress ?? '');
+    return this.#incoming.clientAddress ?? plainAddress(this.#incoming.socket.remoteAddress ?? '');
   }
 
   get isFromGateway(): boolean {

@@ -133,6 +133,15 @@ test.each([1, 2, 3])(
   },
 );
 
+test('a batch is counted when it is full or old, without waiting for a report', async () => {
+  const { counter, env } = reporting();
+  const total = () => counter.add(service('web'), from('10.0.0.1'), 0).count;
+  for (let i = 0; i < 1000; i++) counter.count(service('web'), from('10.0.0.1'));
+  expect(total()).toBeGreaterThan(900);
+  await env.clock.advanceAsync(100);
+  expect(total()).toBe(1000);
+});
+
 test('lookups with the same hash are counted apart', () => {
   const { counter } = reporting();
   const alike = [
@@ -144,11 +153,12 @@ test('lookups with the same hash are counted apart', () => {
   expect(counter.due().map(({ count }) => count)).toEqual([1, 2, 3]);
 });
 
-test('the time last seen lags by at most 100 ms', async () => {
+test('the time last seen is off by at most 100 ms', async () => {
   const { counter, env } = reporting();
   for (const pauseMs of [30, 60, 30, 99, 5000, 1]) {
+    const lookupMs = env.clock.monotonicMs();
+    counter.count(service('web'), from('10.0.0.1'));
     await env.clock.advanceAsync(pauseMs);
-    const { seenMs } = counter.count(service('web'), from('10.0.0.1'));
-    expect(env.clock.monotonicMs() - seenMs).toBeLessThanOrEqual(100);
+    expect(Math.abs(counter.due()[0].seenMs - lookupMs)).toBeLessThanOrEqual(100);
   }
 });

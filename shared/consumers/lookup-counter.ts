@@ -1,6 +1,6 @@
 /** Counts the lookups that enter an agent, a gateway or one of their threads. */
 
-import type { Clock } from '../env.ts';
+import type { Clock, Timer } from '../env.ts';
 import { MAX_FIELD_LENGTH } from '../model/consumers.ts';
 import type { Client, Subject } from './lookup.ts';
 import { makeRoom } from './steady-table.ts';
@@ -10,8 +10,9 @@ const MAX_TALLIES = 20_000;
 /** A client that returns within this time is steady. */
 export const STEADY_MS = 3_600_000;
 
-/** Reading the clock costs more than counting, so a reading is reused for this long. */
-const CLOCK_STEP_MS = 100;
+/** Between requests the table and its code leave the CPU's caches, so lookups are counted in batches. */
+const BATCH_SIZE = 64;
+const BATCH_MS = 100;
 
 export interface Tally extends Subject, Client {
   /** The lookups that have not been reported. */
@@ -35,24 +36,32 @@ export class LookupCounter {
   readonly #last = new Map<number, Tally>();
   readonly #clock: Clock;
   readonly #capacity: number;
-  #recentMs: number | undefined;
+  /** Alternating subjects and clients. Invariant: `#timer` is set while there are any. */
+  #batch: (Subject | Client)[] = [];
+  #timer: Timer | undefined;
 
   constructor(clock: Clock, capacity = MAX_TALLIES) {
     this.#clock = clock;
     this.#capacity = capacity;
   }
 
-  count(subject: Subject, client: Client, times = 1): Tally {
+  count(subject: Subject, client: Client): void {
+    if (this.#batch.push(subject, client) >= 2 * BATCH_SIZE) this.#flush();
+    this.#timer ??= this.#flushLater();
+  }
+
+  /** Counts lookups at once, such as those that another thread has served. */
+  add(subject: Subject, client: Client, times: number, nowMs = this.#clock.monotonicMs()): Tally {
     const last = this.#last.get(hashOf(subject, client));
     const tally = last !== undefined && isSame(last, subject, client) ? last : this.#find(subject, client);
     tally.count += times;
-    tally.seenMs = this.#recentMs ?? this.#readClock();
+    tally.seenMs = nowMs;
     return tally;
   }
 
   /** Counts a blocking query or stream. @returns the function to call once when it ends */
   watch(subject: Subject, client: Client): () => void {
-    const tally = this.count(subject, client);
+    const tally = this.add(subject, client, 1);
     tally.watchers++;
     return () => {
       tally.watchers--;
@@ -62,6 +71,7 @@ export class LookupCounter {
 
   /** Forgets the idle tallies. @returns those with something to report, the oldest first */
   due(): Tally[] {
+    this.#flush();
     this.#last.clear();
     const oldestMs = this.#clock.monotonicMs() - STEADY_MS;
     for (const [key, tally] of this.#tallies)
@@ -77,12 +87,18 @@ export class LookupCounter {
     tally.reports++;
   }
 
-  #readClock(): number {
-    this.#recentMs = this.#clock.monotonicMs();
-    this.#clock.setTimer(CLOCK_STEP_MS, () => {
-      this.#recentMs = undefined;
+  #flushLater(): Timer {
+    return this.#clock.setTimer(BATCH_MS, () => {
+      this.#timer = undefined;
+      this.#flush();
     });
-    return this.#recentMs;
+  }
+
+  #flush(): void {
+    const batch = this.#batch;
+    const nowMs = this.#clock.monotonicMs();
+    this.#batch = [];
+    for (let i = 0; i < batch.length; i += 2) this.add(batch[i] as Subject, batch[i + 1] as Client, 1, nowMs);
   }
 
   /** A lookup that no report could hold gets a tally outside the table. */
@@ -93,12 +109,12 @@ export class LookupCounter {
       this.hasDropped = true;
       return newTally(key, 0);
     }
-    const tally = this.#tallies.get(key) ?? this.#add(key);
+    const tally = this.#tallies.get(key) ?? this.#insert(key);
     this.#last.set(hashOf(subject, client), tally);
     return tally;
   }
 
-  #add(key: string): Tally {
+  #insert(key: string): Tally {
     // An open watcher makes no further lookup that would bring it back.
     const evicted = makeRoom(this.#tallies, this.#capacity, (each) => each.reports > 1 || each.watchers > 0);
     if (evicted.length > 0) this.#last.clear();

@@ -84,7 +84,7 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
           break;
         case 'lookups':
           for (const tally of message.tallies)
-            counter?.count(tally, { ...tally, token: options.token() }, tally.count);
+            counter?.add(tally, { ...tally, token: options.token() }, tally.count);
           if (counter !== undefined) counter.hasDropped ||= message.hasDropped;
           break;
         case 'log':
