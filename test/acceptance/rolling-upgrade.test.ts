@@ -82,7 +82,6 @@ test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each re
   });
 
   await eventually(async () => levelOfSnapshot(await stateOf(cluster, last)) === 5);
-  await exercise('servers');
   // The counts have waited for the upgrade, and the policies of 0.4.0 allow reporting them.
   await eventuallyHolds(async () =>
     expect(await cluster.call(newGateway, 'consumers/used')).toMatchObject({
@@ -90,6 +89,8 @@ test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each re
       Gaps: expect.arrayContaining([expect.stringMatching(/\(client[,)]/)]),
     }),
   );
+  // Only now, because a service registered between the two reports would give each its own candidates and row.
+  await exercise('servers');
   for (const machine of [client, gateway]) await machine.run(CURRENT);
   await eventually(async () => (await cluster.call(gateway, 'health/state/critical')).length === 0);
   await exercise('after');
