@@ -124,7 +124,7 @@ function bytesOf(target: string, { response }: RetainedResponse): number {
 }
 
 /** A follower's headers change with each response, and a token does not belong in a key. */
-function isRetainable({ kind, target }: PoolRequest): boolean {
+function isRetainable({ kind }: PoolRequest): boolean {
   const isPromptLeaderRead = kind.isShareable && kind.prefer.kind === 'leader' && kind.blocking === undefined;
-  return isPromptLeaderRead && kind.isStorable && !target.includes('token=');
+  return isPromptLeaderRead && kind.isStorable && !kind.hasTokenParameter;
 }

@@ -33,7 +33,7 @@ export function proxy(services: Dependencies): Route {
       ? callAgent(services, request, headerOf(exchange.headers, NODE_HEADER))
       : cached(request);
     const { subject, blocking } = request.kind;
-    const client = lookups && subject && clientOf(exchange, 'http', settings.trustedProxies);
+    const client = lookups && subject && clientOf(exchange, 'http', settings.trustedProxies, request.kind);
     if (lookups !== undefined && subject !== undefined && client !== undefined) {
       if (blocking === undefined) lookups.count(subject, client);
       else {

@@ -22,14 +22,14 @@ export function clientOf(
   { target, headers, clientAddress }: Exchange,
   protocol: Client['protocol'],
   trustedProxies: AddressBlocks,
+  { hasTokenParameter } = kindOf('GET', target),
 ): Client | undefined {
-  const mayHaveToken = target.includes('token') || target.includes('%');
-  const known = mayHaveToken ? undefined : clients.get(headers);
+  const known = hasTokenParameter ? undefined : clients.get(headers);
   if (known?.peer === clientAddress && known.protocol === protocol) return known;
   if (headerOf(headers, LOOKUP_HEADER) !== undefined) return undefined;
   const address = addressOf(clientAddress, headers, trustedProxies);
   const client = { protocol, address, token: tokenOf(target, headers), peer: clientAddress };
-  if (!mayHaveToken) clients.set(headers, client);
+  if (!hasTokenParameter) clients.set(headers, client);
   return client;
 }
 

@@ -67,6 +67,8 @@ export interface RequestKind {
   readonly isAgentCall: boolean;
   /** From the operation table: what the request looks up, if it makes its client a consumer. */
   readonly subject: Subject | undefined;
+  /** Whether the query string has `token`. */
+  readonly hasTokenParameter: boolean;
 }
 
 /**
@@ -166,8 +168,10 @@ function classify(
   const isRead = READ_METHODS.has(method);
   const idempotency = isRead ? 'idempotent' : (operation?.idempotency ?? 'no-key');
   const replay = REPLAYS[idempotency];
+  const hasTokenParameter = queryValue(query, 'token') !== undefined;
   // Any agent rejects or redirects such a path without writing.
-  if (path === undefined) return { ...UNSHARED, isRead, prefer: { kind: 'any' }, replay, idempotency };
+  if (path === undefined)
+    return { ...UNSHARED, isRead, prefer: { kind: 'any' }, replay, idempotency, hasTokenParameter };
   const delivery = STREAMS.test(path) ? 'stream' : 'whole';
   const isAgentCall = path.startsWith('/v1/agent/');
   const isQuery = method === 'GET' && path.startsWith('/v1/') && delivery === 'whole';
@@ -189,6 +193,7 @@ function classify(
     maxStaleMs: isSameForAllCallers ? staleMs : undefined,
     isAgentCall,
     subject: operation && subjectOf(operation, path, query),
+    hasTokenParameter,
   };
 }
 

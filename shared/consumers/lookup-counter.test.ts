@@ -137,7 +137,7 @@ test('a batch is counted when it is full or old, without waiting for a report', 
   const { counter, env } = reporting();
   const total = () => counter.add(service('web'), from('10.0.0.1'), 0).count;
   for (let i = 0; i < 1000; i++) counter.count(service('web'), from('10.0.0.1'));
-  expect(total()).toBeGreaterThan(900);
+  expect(total()).toBe(768);
   await env.clock.advanceAsync(100);
   expect(total()).toBe(1000);
 });

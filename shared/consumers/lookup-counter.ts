@@ -11,7 +11,7 @@ const MAX_TALLIES = 20_000;
 export const STEADY_MS = 3_600_000;
 
 /** Between requests the table and its code leave the CPU's caches, so lookups are counted in batches. */
-const BATCH_SIZE = 64;
+const BATCH_SIZE = 256;
 const BATCH_MS = 100;
 
 export interface Tally extends Subject, Client {
