@@ -6,6 +6,7 @@
  * for itself, and the young generation must be allowed to grow at first, or startup would promote everything.
  */
 
+import { executionAsyncResource } from 'node:async_hooks';
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
@@ -13,10 +14,11 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 const YOUNG_GENERATION_BYTES = 12 * 1024 * 1024;
 
 /**
- * Does nothing if the user set V8's semi-space flag. Call once per process, after its modules are loaded: a changed flag
+ * Sets no flag if the user set V8's semi-space flag. Call once per process, after its modules are loaded: a changed flag
  * makes V8 reject all cached bytecode, even that of Node's built-in modules.
  */
 export function tuneV8(): void {
+  keepTickShape();
   const given = [...process.execArgv, process.env.NODE_OPTIONS ?? ''].join(' ');
   if (given.includes('semi-space') || given.includes('semi_space')) return;
   // Let the old generation grow by half between collections. By default it may grow to four times its live size.
@@ -39,6 +41,17 @@ export function tuneV8(): void {
     growth = wanted;
   });
   observer.observe({ entryTypes: ['gc'] });
+}
+
+const retained: object[] = [];
+
+/**
+ * Retains one entry of the `process.nextTick` queue. Otherwise a full collection of an idle process frees the hidden class
+ * of the entries, and from then on V8 builds each on its slow path, at five times the cost. Each socket read queues one.
+ * Call once per thread; `tuneV8` does it for the main thread.
+ */
+export function keepTickShape(): void {
+  process.nextTick(() => retained.push(executionAsyncResource()));
 }
 
 function youngGenerationBytes(): number {

@@ -8,6 +8,7 @@ import type { TlsOptions } from 'node:tls';
 import { MessageChannel, type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { type Body, concatChunks } from '../../../shared/body.ts';
 import { realEnv, repeat } from '../../../shared/env.ts';
+import { keepTickShape } from '../../../shared/node/v8-tuning.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import { MAX_BODY_BYTES } from '../../../shared/wire/frames.ts';
 import { headText, parseHeaders } from '../../../shared/wire/http.ts';
@@ -203,5 +204,6 @@ async function run(): Promise<void> {
   postToMain({ kind: 'listening' });
 }
 
+keepTickShape();
 // A rejection terminates the worker, which the main thread detects.
 void run();

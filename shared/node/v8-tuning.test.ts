@@ -1,0 +1,24 @@
+import { execFileSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+
+/** @returns the states of V8's inline caches for the properties of a tick, after a collection without queued ticks */
+function tickCachesAfter(setUp: string): Set<string> {
+  const program = `
+    import { keepTickShape } from ${JSON.stringify(new URL('v8-tuning.ts', import.meta.url).href)};
+    ${setUp}
+    const tick = () => new Promise((resolve) => process.nextTick(resolve));
+    for (let i = 0; i < 100; i++) await tick();
+    await new Promise(setImmediate);
+    for (let i = 0; i < 3; i++) gc();
+    await tick();
+    %DebugPrint(process.nextTick);`;
+  const flags = ['--expose-gc', '--allow-natives-syntax', '--input-type=module', '-e', program];
+  const output = execFileSync(process.execPath, flags, { encoding: 'utf8' });
+  return new Set(output.match(/(?<=DefineKeyedOwnPropertyInLiteral )\w+/g));
+}
+
+test('process.nextTick stays on its fast path after a full collection', () => {
+  expect(tickCachesAfter('keepTickShape();')).toEqual(new Set(['MONOMORPHIC']));
+  // If this fails, Node no longer needs the workaround.
+  expect(tickCachesAfter('')).toContain('MEGAMORPHIC');
+});
