@@ -1,3 +1,4 @@
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Authorizer, createAuthorizer, type DefaultPolicy } from './authorizer.ts';
 import { BUILT_IN_POLICIES } from './built-in.ts';
@@ -38,6 +39,24 @@ describe('a resource name', () => {
       'key a/c write': true,
       'key b read': false,
     });
+  });
+
+  test('gets the rule that a scan of all rules finds', () => {
+    const name = fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 3 });
+    const rules = fc.uniqueArray(fc.record({ name, isPrefix: fc.boolean() }), { selector: JSON.stringify });
+    fc.assert(
+      fc.property(rules, name, (all, key) => {
+        const texts = all.map(
+          (rule) => `key${rule.isPrefix ? '_prefix' : ''} "${rule.name}" { policy = "read" }`,
+        );
+        const [expected] = all
+          .filter((rule) => (rule.isPrefix ? key.startsWith(rule.name) : key === rule.name))
+          .toSorted((a, b) => b.name.length - a.name.length || Number(a.isPrefix) - Number(b.isPrefix));
+        const found = authorizerFor(texts).ruleFor('key', key);
+        expect([found?.name, found?.isPrefix]).toEqual([expected?.name, expected?.isPrefix]);
+      }),
+      { seed: 1, numRuns: 300 },
+    );
   });
 
   test('prefers a longer prefix to a catch-all deny', () => {

@@ -141,8 +141,8 @@ class RuleSet {
   readonly all: readonly MergedRule[];
   readonly #exact: ReadonlyMap<string, MergedRule>;
   readonly #prefixes: ReadonlyMap<string, MergedRule>;
-  /** Prefix lengths in descending order. */
-  readonly #lengths: readonly number[];
+  /** Prefix lengths in descending order, each with its rule if only one has that length. */
+  readonly #lengths: readonly { readonly length: number; readonly only: MergedRule | undefined }[];
 
   constructor(rules: readonly MergedRule[]) {
     const byName = (isPrefix: boolean) =>
@@ -154,20 +154,22 @@ class RuleSet {
     this.all = rules;
     this.#exact = byName(false);
     this.#prefixes = byName(true);
-    this.#lengths = [...new Set([...this.#prefixes.keys()].map((name) => name.length))].sort((a, b) => b - a);
+    this.#lengths = [...Map.groupBy(this.#prefixes.values(), ({ name }) => name.length)]
+      .map(([length, group]) => ({ length, only: group.length === 1 ? group[0] : undefined }))
+      .sort((a, b) => b.length - a.length);
   }
 
-  /** Returns the exact match, or else the longest prefix match. */
+  /** Returns the exact match, or else the longest prefix match. Avoids the maps, in which a new string is a slow key. */
   find(name: string): MergedRule | undefined {
-    return this.#exact.get(name) ?? this.longestPrefix(name);
+    return (this.#exact.size > 0 ? this.#exact.get(name) : undefined) ?? this.longestPrefix(name);
   }
 
   /** @param below exclusive upper bound on the prefix length */
   longestPrefix(name: string, below = Number.POSITIVE_INFINITY): MergedRule | undefined {
-    for (const length of this.#lengths) {
+    for (const { length, only } of this.#lengths) {
       if (length > name.length || length >= below) continue;
-      const rule = this.#prefixes.get(name.slice(0, length));
-      if (rule !== undefined) return rule;
+      const rule = only ?? this.#prefixes.get(name.slice(0, length));
+      if (rule !== undefined && name.startsWith(rule.name)) return rule;
     }
     return undefined;
   }
