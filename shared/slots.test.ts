@@ -1,3 +1,4 @@
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SlotMap, Slots } from './slots.ts';
 
@@ -27,4 +28,27 @@ test('SlotMap returns the latest value until it is deleted', () => {
     2,
   ]);
   expect(map.all().toSorted()).toEqual(['eight', 'nine']);
+});
+
+test('SlotMap behaves like a Map, also where integer keys compete for a place in its table', () => {
+  const key = fc.oneof(
+    fc.tuple(fc.nat(20), fc.constantFrom(0, 256, 512, 2 ** 32 - 256)).map(([low, high]) => low + high),
+    fc.constantFrom('1', '257'),
+  );
+  const steps = fc.array(fc.tuple(key, fc.option(fc.nat(), { freq: 3 })), { minLength: 200, maxLength: 400 });
+  fc.assert(
+    fc.property(steps, (all) => {
+      const [map, model] = [new SlotMap<number | string, number>(), new Map<number | string, number>()];
+      for (const [each, value] of all) {
+        expect([map.get(each), map.has(each), map.size]).toEqual([
+          model.get(each),
+          model.has(each),
+          model.size,
+        ]);
+        for (const target of [map, model]) value === null ? target.delete(each) : target.set(each, value);
+      }
+      expect(map.all().toSorted()).toEqual([...model.values()].toSorted());
+    }),
+    { seed: 1, numRuns: 20 },
+  );
 });

@@ -37,37 +37,64 @@ export class Slots<T> {
   }
 }
 
-/** A map whose values live in `Slots`, so that its hash tables hold only keys and indexes. */
+/** A map gets its table at this size, so that thousands of quiet connections have none. */
+const TABLE_FROM_SIZE = 16;
+/** A power of two. */
+const TABLE_SIZE = 256;
+
+/**
+ * A map whose values live in `Slots`, so that its hash tables hold only keys and indexes. A `Map` is rebuilt after every few
+ * deletions, so an integer key takes the place that its lowest bits select in a fixed table, if that is free.
+ *
+ * Invariant: a key is in `#places` or in `#table`, which alternates keys and slots, but not in both.
+ */
 export class SlotMap<K extends string | number | symbol, V> {
   readonly #places = new Map<K, number>();
+  #table: (number | undefined)[] | undefined;
   readonly #slots = new Slots<V>();
 
   get size(): number {
-    return this.#places.size;
+    return this.#slots.size;
   }
 
   has(key: K): boolean {
-    return this.#places.has(key);
+    return this.#slotOf(key) !== undefined;
   }
 
   get(key: K): V | undefined {
-    const slot = this.#places.get(key);
+    const slot = this.#slotOf(key);
     return slot === undefined ? undefined : this.#slots.at(slot);
   }
 
   set(key: K, value: V): void {
     this.delete(key);
-    this.#places.set(key, this.#slots.add(value));
+    const slot = this.#slots.add(value);
+    if (slot >= TABLE_FROM_SIZE) this.#table ??= Array.from({ length: 2 * TABLE_SIZE });
+    const table = this.#table;
+    if (typeof key === 'number' && table !== undefined && table[placeOf(key)] === undefined) {
+      table[placeOf(key)] = key;
+      table[placeOf(key) + 1] = slot;
+    } else this.#places.set(key, slot);
   }
 
   delete(key: K): void {
-    const slot = this.#places.get(key);
+    const slot = this.#slotOf(key);
     if (slot === undefined) return;
-    this.#places.delete(key);
+    if (typeof key === 'number' && this.#table?.[placeOf(key)] === key) this.#table[placeOf(key)] = undefined;
+    else this.#places.delete(key);
     this.#slots.remove(slot);
   }
 
   all(): V[] {
     return this.#slots.all();
   }
+
+  #slotOf(key: K): number | undefined {
+    if (typeof key === 'number' && this.#table?.[placeOf(key)] === key) return this.#table[placeOf(key) + 1];
+    return this.#places.size === 0 ? undefined : this.#places.get(key);
+  }
+}
+
+function placeOf(key: number): number {
+  return 2 * (key & (TABLE_SIZE - 1));
 }
