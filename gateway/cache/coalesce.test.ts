@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { Cancellation } from '../../shared/cancellation.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { textHash } from '../../shared/text-hash.ts';
 import { EMPTY, headerOf, type UpstreamResponse } from '../http/message.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../upstream/request.ts';
 import { BATCH_SIZE, createCoalescer } from './coalesce.ts';
@@ -66,6 +67,17 @@ describe('reads', () => {
     open[2]?.finish(buffered('third'));
     expect(await textOf(later)).toBe('third');
     expect(shared()).toBe(2);
+  });
+
+  test('reads whose URLs have the same hash get their own responses', async () => {
+    const [a, b] = ['/v1/kv/5ywy', '/v1/kv/fba7'];
+    expect(textHash(a)).toBe(textHash(b));
+    const { read, shared } = sharing(async ({ target }) => buffered(target));
+    const targets = [a, b, a, b, a, b];
+    expect(await Promise.all(targets.map((target) => textOf(read(internalRead(target, [])))))).toEqual(
+      targets,
+    );
+    expect(shared()).toBeGreaterThan(0);
   });
 
   test('concurrent reads of one URL are shared only within each token', async () => {

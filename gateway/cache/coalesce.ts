@@ -11,6 +11,7 @@ import { Cancellation } from '../../shared/cancellation.ts';
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { SlotMap } from '../../shared/slots.ts';
+import { textHash } from '../../shared/text-hash.ts';
 import { discard, headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { withoutQuery } from '../http/target.ts';
 import {
@@ -63,6 +64,8 @@ interface Flight {
   giveUp: () => void;
 }
 
+type FlightKey = number | string | symbol;
+
 /** A shared empty set, never mutated. Most reads have one caller and need no allocation. */
 const NO_CALLERS = new Set<Caller>();
 const NOOP = (): void => undefined;
@@ -72,7 +75,7 @@ const callerLeft = (): ConsulError => new ConsulError('shutting-down', 503, 'The
 
 export function createCoalescer(options: CoalescerOptions): Coalescer {
   const { clock, isOn, maxUpstreamWaitMs, onShared } = options;
-  const flights = new SlotMap<string | symbol, Flight>();
+  const flights = new SlotMap<FlightKey, Flight>();
   let isDraining = false;
 
   const dispatchOnce = (
@@ -96,7 +99,7 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
       }, reject);
     });
 
-  const run = async (dispatch: Dispatch, key: string | symbol, flight: Flight): Promise<void> => {
+  const run = async (dispatch: Dispatch, key: FlightKey, flight: Flight): Promise<void> => {
     const isWatch = flight.request.kind.blocking !== undefined;
     for (admitLate(flight); flight.early.size > 0; admitLate(flight)) {
       const startMs = clock.monotonicMs();
@@ -119,7 +122,7 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
   };
 
   /** The first caller of a non-blocking read dispatches its own request. */
-  const lead = (dispatch: Dispatch, key: string | symbol, flight: Flight): Promise<UpstreamResponse> => {
+  const lead = (dispatch: Dispatch, key: FlightKey, flight: Flight): Promise<UpstreamResponse> => {
     const end = () => {
       if (flight.late === NO_CALLERS) flights.delete(key);
       else void run(dispatch, key, flight);
@@ -134,10 +137,10 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
     const { blocking, isShareable } = request.kind;
     const isShared = isOn && isShareable;
     if (!isShared && blocking === undefined) return dispatch(request);
-    // A long key costs more than the rest of this layer, so a read is keyed by its target unless another variant has that.
-    let key = !isShared ? Symbol() : blocking === undefined ? request.target : variantKey(request);
+    // A string key costs more than the rest of this layer, so a read is keyed by a hash unless another read has that.
+    let key = !isShared ? Symbol() : blocking === undefined ? textHash(request.target) : variantKey(request);
     let known = flights.get(key);
-    if (known !== undefined && varyingPart(known.request.headers) !== varyingPart(request.headers)) {
+    if (known !== undefined && typeof key === 'number' && !isSameRead(known.request, request)) {
       key = variantKey(request);
       known = flights.get(key);
     }
@@ -158,9 +161,12 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
   };
 }
 
-/** Never equal to a target, which cannot contain a line feed. */
+function isSameRead(a: PoolRequest, b: PoolRequest): boolean {
+  return a.target === b.target && varyingPart(a.headers) === varyingPart(b.headers);
+}
+
 function variantKey({ kind, target, headers }: PoolRequest): string {
-  return `${coalescingKey(kind.blocking === undefined ? target : withoutQuery(target, 'wait'), headers)}\n`;
+  return coalescingKey(kind.blocking === undefined ? target : withoutQuery(target, 'wait'), headers);
 }
 
 /** A separate function, so that a waiting caller's closures do not retain its request. */

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { textHash } from '../../shared/text-hash.ts';
 import { fakeRead } from '../testing/fake-read.ts';
 import { internalRead } from '../upstream/request.ts';
 import { conditionalReads, createRetainedResponses } from './conditional-reads.ts';
@@ -33,6 +34,20 @@ test('a repeated read is confirmed instead of resent, until it has been idle for
   expect(await readThrice()).toEqual([200, 200, 304]);
   await clock.advanceAsync(70_000);
   expect(retained.size()).toEqual({ count: 0, bytes: 0 });
+});
+
+test('reads whose URLs have the same hash get their own responses', async () => {
+  const [a, b] = ['/v1/kv/5ywy', '/v1/kv/fba7'];
+  expect(textHash(a)).toBe(textHash(b));
+  const responseTo = (target: string) => ({ ...LARGE, body: new TextEncoder().encode(target.repeat(500)) });
+  const { retained } = setUp();
+  const read = conditionalReads(() => retained)(async ({ target, digest }) =>
+    digest === target
+      ? { status: 304, headers: [], body: new Uint8Array() }
+      : { ...responseTo(target), headers: [...LARGE.headers, 'X-Proconsul-Digest', target] },
+  );
+  for (const target of [a, a, b, b, a])
+    expect(await read(internalRead(target, []))).toEqual(responseTo(target));
 });
 
 test('the responses of an agent without digests are not retained', async () => {

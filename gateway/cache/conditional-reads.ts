@@ -6,6 +6,7 @@
 import { compactBytes } from '../../shared/body.ts';
 import type { Timer } from '../../shared/env.ts';
 import { LruCache } from '../../shared/lru-cache.ts';
+import { textHash } from '../../shared/text-hash.ts';
 import { DIGEST_HEADER } from '../../shared/wire/http.ts';
 import {
   type BufferedResponse,
@@ -18,13 +19,13 @@ import {
 import type { Layer, PoolRequest } from '../upstream/request.ts';
 import { IDLE_MS, OVERHEAD_BYTES, SWEEP_MS, type Views, type ViewsOptions } from './views.ts';
 
-/** The last response to a default read, which may be outdated or meant for another token. */
+/** The last response to a default read, which may be outdated, or meant for another token or URL. */
 interface RetainedResponse {
   readonly digest: string;
   readonly response: BufferedResponse | undefined;
 }
 
-/** An LRU cache by URL, in the room that views leave within their limits. */
+/** An LRU cache by the hash of the URL, in the room that views leave within their limits. */
 export interface RetainedResponses {
   get(target: string): RetainedResponse | undefined;
   /** Keeps the response only while half of the views and three quarters of the bytes stay free. */
@@ -75,9 +76,9 @@ export function createRetainedResponses(
   { maxViews, maxBytes, clock }: Pick<ViewsOptions, 'maxViews' | 'maxBytes' | 'clock'>,
 ): RetainedResponses {
   // The limit on the number of views changes with the pool, so `set` and `trim` enforce it.
-  const entries = new LruCache<string, { readonly retained: RetainedResponse; usedMs: number }>(
+  const entries = new LruCache<number, { readonly retained: RetainedResponse; usedMs: number }>(
     Number.POSITIVE_INFINITY,
-    { maxBytes, bytesOf: ({ retained }, target) => bytesOf(target, retained) },
+    { maxBytes, bytesOf: ({ retained }) => bytesOf(retained) },
   );
   let sweeper: Timer | undefined;
   let isStopped = false;
@@ -89,24 +90,24 @@ export function createRetainedResponses(
   };
   const sweep = (): void => {
     const nowMs = clock.monotonicMs();
-    for (const [target, { usedMs }] of [...entries]) if (nowMs - usedMs > IDLE_MS) entries.delete(target);
+    for (const [key, { usedMs }] of [...entries]) if (nowMs - usedMs > IDLE_MS) entries.delete(key);
     trim();
     sweeper = entries.size === 0 ? undefined : clock.setTimer(SWEEP_MS, sweep);
   };
 
   return {
     get: (target) => {
-      const entry = entries.get(target);
+      const entry = entries.get(textHash(target));
       if (entry !== undefined) entry.usedMs = clock.monotonicMs();
       return entry?.retained;
     },
     set: (target, retained) => {
-      if (entries.peek(target)?.retained === retained) return;
-      entries.delete(target);
-      const hasRoom =
-        totalCount() < maxViews() / 2 && totalBytes() + bytesOf(target, retained) <= maxBytes / 4;
+      const key = textHash(target);
+      if (entries.peek(key)?.retained === retained) return;
+      entries.delete(key);
+      const hasRoom = totalCount() < maxViews() / 2 && totalBytes() + bytesOf(retained) <= maxBytes / 4;
       if (isStopped || !hasRoom) return;
-      entries.set(target, { retained, usedMs: clock.monotonicMs() });
+      entries.set(key, { retained, usedMs: clock.monotonicMs() });
       sweeper ??= clock.setTimer(SWEEP_MS, sweep);
     },
     trim,
@@ -119,8 +120,8 @@ export function createRetainedResponses(
   };
 }
 
-function bytesOf(target: string, { response }: RetainedResponse): number {
-  return OVERHEAD_BYTES + target.length + (response?.body.length ?? 0);
+function bytesOf({ response }: RetainedResponse): number {
+  return OVERHEAD_BYTES + (response?.body.length ?? 0);
 }
 
 /** A follower's headers change with each response, and a token does not belong in a key. */

@@ -2,6 +2,7 @@
 
 import type { Operation, Operations } from '../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
+import { textHash } from '../../shared/text-hash.ts';
 
 /** @returns undefined if the table has no such operation */
 export type FindOperation = (method: string, decodedPath: string) => Operation | undefined;
@@ -10,7 +11,7 @@ type Matcher = (path: string) => boolean;
 
 /** Of several matching paths, the one with the longest literal text wins. */
 export function operationFinder(operations: Operations): FindOperation {
-  const groups = new Map<string, { readonly operation: Operation; readonly matches: Matcher }[]>();
+  const groups = new Map<number, { readonly operation: Operation; readonly matches: Matcher }[]>();
   for (const operation of Object.values(operations).sort((a, b) => b.route.length - a.route.length)) {
     const group = groupOf(operation.path);
     groups.set(group, [...(groups.get(group) ?? []), { operation, matches: matcherOf(operation.route) }]);
@@ -31,9 +32,9 @@ function matcherOf(route: string): Matcher {
   return (path) => at < path.length && path.charCodeAt(at) === code && pattern.test(path);
 }
 
-/** The first segment after `/v1/`, which is never a parameter. Other paths share one group. */
-function groupOf(path: string): string {
-  if (!path.startsWith('/v1/')) return '';
+/** A hash of the first segment after `/v1/`, which is never a parameter. Other paths share one group. */
+function groupOf(path: string): number {
+  if (!path.startsWith('/v1/')) return 0;
   const end = path.indexOf('/', 4);
-  return path.slice(4, end === -1 ? undefined : end);
+  return textHash(path.slice(4, end === -1 ? undefined : end));
 }

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
+import { textHash } from '../../shared/text-hash.ts';
 import { internalRead, kindOf as kind, withWait } from './request.ts';
 
 test.each([
@@ -113,4 +114,10 @@ test('a request without a query is classified like one with an unknown parameter
       const path = route.replaceAll('*', name);
       expect(kind(method, path), `${method} ${path}`).toEqual(kind(method, `${path}?unknown`));
     }
+});
+
+test('reads whose URLs have the same hash are classified separately', () => {
+  const target = (name: string) => `/v1/health/service/${name}?passing`;
+  expect(textHash(target('u4p'))).toBe(textHash(target('1mii')));
+  for (const name of ['u4p', '1mii', 'u4p']) expect(kind('GET', target(name)).subject?.name).toBe(name);
 });

@@ -6,6 +6,7 @@ import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts'
 import { LruCache } from '../../shared/lru-cache.ts';
 import type { Idempotency, Operation } from '../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
+import { textHash } from '../../shared/text-hash.ts';
 import { findOperation } from '../http/find-operation.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { queryValue, splitTarget, withoutQuery, withQuery } from '../http/target.ts';
@@ -138,7 +139,7 @@ const LOCAL_READS = /^\/v1\/(status\/|catalog\/datacenters$|coordinate\/datacent
 const STICKY_READS = /^\/v1\/(event\/list$|agent\/)/;
 
 /** Memoizes the classification of reads with a query string. Without one, classifying costs less than a miss. */
-const kindCache = new LruCache<string, RequestKind>(4096);
+const kindCache = new LruCache<number, Pick<PoolRequest, 'target' | 'kind'>>(4096);
 const MAX_CACHED_TARGET_LENGTH = 256;
 /** Middleware and the route classify the same write in turn. */
 let lastWrite: Pick<PoolRequest, 'method' | 'target' | 'kind'> | undefined;
@@ -150,7 +151,10 @@ export function kindOf(method: string, target: string): RequestKind {
     return lastWrite.kind;
   }
   if (target.length > MAX_CACHED_TARGET_LENGTH || !target.includes('?')) return newKindOf(method, target);
-  return kindCache.get(target) ?? kindCache.put(target, newKindOf(method, target));
+  const key = textHash(target);
+  const known = kindCache.get(key);
+  return (known?.target === target ? known : kindCache.put(key, { target, kind: newKindOf(method, target) }))
+    .kind;
 }
 
 function newKindOf(method: string, target: string): RequestKind {

@@ -2,6 +2,7 @@
 
 import type { Clock, Timer } from '../env.ts';
 import { MAX_FIELD_LENGTH } from '../model/consumers.ts';
+import { textHash } from '../text-hash.ts';
 import type { Client, Subject } from './lookup.ts';
 import { makeRoom } from './steady-table.ts';
 
@@ -132,12 +133,9 @@ function newTally(key: string, sinceMs: number): Tally {
   return { kind, protocol, name, datacenter, address, token, accessor: undefined, ...counts };
 }
 
-/** A small integer, because V8 looks a new string up in its global table before using it as a map key. */
 function hashOf({ name }: Subject, { address, token }: Client): number {
-  let hash = token.length < 2 ? 0 : (token.charCodeAt(0) << 8) + token.charCodeAt(1);
-  for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193);
-  for (let i = 0; i < address.length; i++) hash = Math.imul(hash ^ address.charCodeAt(i), 0x01000193);
-  return hash >>> 2;
+  const seed = token.length < 2 ? 0 : (token.charCodeAt(0) << 8) + token.charCodeAt(1);
+  return textHash(address, textHash(name, seed));
 }
 
 function isSame(

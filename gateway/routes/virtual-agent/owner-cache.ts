@@ -2,6 +2,7 @@
 
 import type { Clock } from '../../../shared/env.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
+import { textHash } from '../../../shared/text-hash.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { OwnedKind } from './agents.ts';
 
@@ -16,7 +17,13 @@ export interface CachedOwner {
   readonly expiresMs: number;
 }
 
-const newCache = () => new LruCache<string, CachedOwner & { readonly deaths: number }>(MAX_CACHED_OWNERS);
+interface Entry extends CachedOwner {
+  readonly id: string;
+  readonly deaths: number;
+}
+
+/** IDs with the same hash evict each other. */
+const newCache = () => new LruCache<number, Entry>(MAX_CACHED_OWNERS);
 
 export class OwnerCache {
   readonly #owners = { service: newCache(), check: newCache() };
@@ -28,16 +35,23 @@ export class OwnerCache {
 
   /** An agent that has been reported dead may still accept updates for services that have moved away. */
   get(kind: OwnedKind, id: string): CachedOwner | undefined {
-    const owner = this.#owners[kind].get(id);
-    return owner?.node.isAlive && owner.deaths === owner.node.deaths ? owner : undefined;
+    const owner = this.#owners[kind].get(textHash(id));
+    return owner?.id === id && owner.node.isAlive && owner.deaths === owner.node.deaths ? owner : undefined;
   }
 
   set(kind: OwnedKind, id: string, node: PoolNode, isFloating: boolean): void {
     const expiresMs = this.#clock.monotonicMs() + MAX_AGE_MS;
-    this.#owners[kind].set(id, { node, isFloating, expiresMs, deaths: node.deaths });
+    // Copies the ID, because a substring would retain its whole request.
+    this.#owners[kind].set(textHash(id), {
+      id: structuredClone(id),
+      node,
+      isFloating,
+      expiresMs,
+      deaths: node.deaths,
+    });
   }
 
   delete(kind: OwnedKind, id: string): void {
-    this.#owners[kind].delete(id);
+    this.#owners[kind].delete(textHash(id));
   }
 }
