@@ -2,13 +2,15 @@
 
 import { isEmptyJson } from '../../shared/json.ts';
 import { isList, isMap, isOmitted, isPlainObject, isStruct, type Schema } from '../../shared/model/schema.ts';
+import { textHash } from '../../shared/text-hash.ts';
 import { emptyJson } from '../lib/go-json.ts';
 import { byteText } from './byte-text.ts';
 
 const MAX_INTERNED_LENGTH = 64;
 const MAX_INTERNED = 65_536;
 
-let shared = new Map<string, string>();
+/** By hash. A string replaces an earlier one in its place. */
+let shared: (string | undefined)[] | undefined;
 
 /**
  * Copies a string, because decoders return slices that retain their parent. Short strings are interned in a
@@ -16,15 +18,14 @@ let shared = new Map<string, string>();
  */
 export function intern(text: string): string {
   if (text === '') return '';
-  if (text.length <= MAX_INTERNED_LENGTH) {
-    const known = shared.get(text);
-    if (known !== undefined) return known;
-    const copy = flatCopy(text);
-    if (shared.size >= MAX_INTERNED) shared = new Map();
-    shared.set(copy, copy);
-    return copy;
-  }
-  return flatCopy(text);
+  if (text.length > MAX_INTERNED_LENGTH) return flatCopy(text);
+  shared ??= new Array(MAX_INTERNED);
+  const place = textHash(text) % MAX_INTERNED;
+  const known = shared[place];
+  if (known === text) return known;
+  const copy = flatCopy(text);
+  shared[place] = copy;
+  return copy;
 }
 
 function flatCopy(text: string): string {
