@@ -7,6 +7,7 @@ const MAX_NAMED = 5;
 
 export const CONSUMERS_PATH = '/v1/consumers';
 export const LOOKUPS_NOT_CALLS = 'These are lookups, not calls. A DNS forwarder hides its clients.';
+export const COUNTING_OFF = 'lookups are not counted, because consumer_report_interval is 0 on the leader';
 
 export const consumersPath = (service: string): string =>
   service === '' ? CONSUMERS_PATH : `${CONSUMERS_PATH}/${encodeURIComponent(service)}`;
@@ -48,6 +49,7 @@ export function coverageOf({ Since, Gaps }: ConsumerList, nowMs: number): string
 
 /** An agent before 0.5.0 lacks the route, and a server the RPC. */
 export function failureText(error: unknown): string {
+  if (messageOf(error).includes(COUNTING_OFF)) return COUNTING_OFF;
   const isOld = Object(error).status === 404 || messageOf(error).includes("can't find method");
   return isOld ? 'this needs Proconsul 0.5.0 or later on the agent and on every server' : messageOf(error);
 }

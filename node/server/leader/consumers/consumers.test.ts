@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { callerText } from '../../../../shared/consumers/describe.ts';
+import { callerText, failureText } from '../../../../shared/consumers/describe.ts';
 import { randomUuid } from '../../../../shared/env.ts';
 import { ConsumerList } from '../../../../shared/model/consumers.ts';
 import { validationError } from '../../../../shared/model/schema.ts';
@@ -300,7 +300,12 @@ test('a shortened list says so', async () => {
 test('an oversized report is refused, and so is the list while the setting is off', async () => {
   await expect(leader().report(Array(1001).fill({}))).rejects.toThrow('at most 1000 lookups');
   const off = leader({ consumerReportIntervalMs: 0 });
-  await expect(off.list()).rejects.toThrow('consumer_report_interval is 0');
+  const error = await off.list().catch((thrown) => thrown);
+  // Open pages poll the list, and a 5xx would count as a failure of the cluster.
+  expect(error.status).toBe(400);
+  expect(failureText(new Error(`Unexpected response code: 400 (rpc error: ${error.message})`))).toBe(
+    'lookups are not counted, because consumer_report_interval is 0 on the leader',
+  );
 });
 
 test.each([1, 2, 3])(

@@ -1,8 +1,9 @@
 /** The leader's memory of who looks services up. It is never logged, so it starts over with each term. */
 
+import { COUNTING_OFF } from '../../../../shared/consumers/describe.ts';
 import { STEADY_MS } from '../../../../shared/consumers/lookup-counter.ts';
 import { makeRoom } from '../../../../shared/consumers/steady-table.ts';
-import { badRequest, permissionDenied, refused } from '../../../../shared/errors.ts';
+import { badRequest, permissionDenied } from '../../../../shared/errors.ts';
 import { plainAddress } from '../../../../shared/ip.ts';
 import { type ConsumerList, type ConsumerReport, MAX_REPORTED } from '../../../../shared/model/consumers.ts';
 import { AclFilter, type Caller } from '../../../acl/caller.ts';
@@ -57,8 +58,7 @@ export class Consumers {
 
   /** @param service '' for all @throws ConsulError */
   async list(service: string, { authorizer }: Caller): Promise<ConsumerList> {
-    if (this.#context.consumerReportIntervalMs === 0)
-      throw refused('lookups are not counted, because consumer_report_interval is 0 on the leader');
+    if (this.#context.consumerReportIntervalMs === 0) throw badRequest(COUNTING_OFF);
     if (authorizer.visibilityKey('service') === 'none')
       throw permissionDenied("the token lacks 'service:read'");
     const { env, tables } = this.#context;
