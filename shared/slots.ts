@@ -44,7 +44,7 @@ const TABLE_SIZE = 256;
 
 /**
  * A map whose values live in `Slots`, so that its hash tables hold only keys and indexes. A `Map` is rebuilt after every few
- * deletions, so an integer key takes the place that its lowest bits select in a fixed table, if that is free.
+ * deletions, so an integer key goes into a direct-mapped table, unless another key has its entry.
  *
  * Invariant: a key is in `#places` or in `#table`, which alternates keys and slots, but not in both.
  */
@@ -71,16 +71,16 @@ export class SlotMap<K extends string | number | symbol, V> {
     const slot = this.#slots.add(value);
     if (slot >= TABLE_FROM_SIZE) this.#table ??= Array.from({ length: 2 * TABLE_SIZE });
     const table = this.#table;
-    if (typeof key === 'number' && table !== undefined && table[placeOf(key)] === undefined) {
-      table[placeOf(key)] = key;
-      table[placeOf(key) + 1] = slot;
+    if (typeof key === 'number' && table !== undefined && table[entryOf(key)] === undefined) {
+      table[entryOf(key)] = key;
+      table[entryOf(key) + 1] = slot;
     } else this.#places.set(key, slot);
   }
 
   delete(key: K): void {
     const slot = this.#slotOf(key);
     if (slot === undefined) return;
-    if (typeof key === 'number' && this.#table?.[placeOf(key)] === key) this.#table[placeOf(key)] = undefined;
+    if (typeof key === 'number' && this.#table?.[entryOf(key)] === key) this.#table[entryOf(key)] = undefined;
     else this.#places.delete(key);
     this.#slots.remove(slot);
   }
@@ -90,11 +90,11 @@ export class SlotMap<K extends string | number | symbol, V> {
   }
 
   #slotOf(key: K): number | undefined {
-    if (typeof key === 'number' && this.#table?.[placeOf(key)] === key) return this.#table[placeOf(key) + 1];
+    if (typeof key === 'number' && this.#table?.[entryOf(key)] === key) return this.#table[entryOf(key) + 1];
     return this.#places.size === 0 ? undefined : this.#places.get(key);
   }
 }
 
-function placeOf(key: number): number {
+function entryOf(key: number): number {
   return 2 * (key & (TABLE_SIZE - 1));
 }

@@ -137,7 +137,7 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
     const { blocking, isShareable } = request.kind;
     const isShared = isOn && isShareable;
     if (!isShared && blocking === undefined) return dispatch(request);
-    // A string key costs more than the rest of this layer, so a read is keyed by a hash unless another read has that.
+    // A string key costs more than the rest of this layer, so it is used only if a different read has the same hash.
     let key = !isShared ? Symbol() : blocking === undefined ? textHash(request.target) : variantKey(request);
     let known = flights.get(key);
     if (known !== undefined && typeof key === 'number' && !isSameRead(known.request, request)) {

@@ -153,8 +153,10 @@ export function kindOf(method: string, target: string): RequestKind {
   if (target.length > MAX_CACHED_TARGET_LENGTH || !target.includes('?')) return newKindOf(method, target);
   const key = textHash(target);
   const known = kindCache.get(key);
-  return (known?.target === target ? known : kindCache.put(key, { target, kind: newKindOf(method, target) }))
-    .kind;
+  if (known?.target === target) return known.kind;
+  // A substring would retain its whole request.
+  const copy = structuredClone(target);
+  return kindCache.put(key, { target: copy, kind: newKindOf(method, copy) }).kind;
 }
 
 function newKindOf(method: string, target: string): RequestKind {

@@ -9,7 +9,7 @@ import { byteText } from './byte-text.ts';
 const MAX_INTERNED_LENGTH = 64;
 const MAX_INTERNED = 65_536;
 
-/** By hash. A string replaces an earlier one in its place. */
+/** Indexed by hash. A collision replaces the earlier string. */
 let shared: (string | undefined)[] | undefined;
 
 /**
