@@ -30,13 +30,13 @@ test('SlotMap returns the latest value until it is deleted', () => {
   expect(map.all().toSorted()).toEqual(['eight', 'nine']);
 });
 
-test('SlotMap behaves like a Map, also where integer keys compete for a place in its table', () => {
+test('SlotMap behaves like a Map, also where integer keys compete for a place in its table', async () => {
   const key = fc.oneof(
     fc.tuple(fc.nat(20), fc.constantFrom(0, 256, 512, 2 ** 32 - 256)).map(([low, high]) => low + high),
     fc.constantFrom('1', '257'),
   );
   const steps = fc.array(fc.tuple(key, fc.option(fc.nat(), { freq: 3 })), { minLength: 200, maxLength: 400 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const [map, model] = [new SlotMap<number | string, number>(), new Map<number | string, number>()];
       for (const [each, value] of all) {

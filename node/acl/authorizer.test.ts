@@ -41,10 +41,10 @@ describe('a resource name', () => {
     });
   });
 
-  test('gets the rule that a scan of all rules finds', () => {
+  test('gets the rule that a scan of all rules finds', async () => {
     const name = fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 3 });
     const rules = fc.uniqueArray(fc.record({ name, isPrefix: fc.boolean() }), { selector: JSON.stringify });
-    fc.assert(
+    await fc.assert(
       fc.property(rules, name, (all, key) => {
         const texts = all.map(
           (rule) => `key${rule.isPrefix ? '_prefix' : ''} "${rule.name}" { policy = "read" }`,
