@@ -9,6 +9,7 @@ export const RELEASES = {
   '0.2.0': 'ebab94b',
   '0.3.0': 'aac5df65',
   '0.4.0': '85c62e69',
+  '0.5.0': 'aaf3bd01',
 } as const;
 
 export interface ReleaseBuild {

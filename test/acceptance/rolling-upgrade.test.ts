@@ -17,14 +17,14 @@ import { releaseBuild } from '../releases.ts';
 import { pace } from '../timing.ts';
 import { stateOf } from './server-state.ts';
 
-const [FIRST, PREVIOUS] = [releaseBuild('0.1.0'), releaseBuild('0.4.0')];
+const [FIRST, PREVIOUS] = [releaseBuild('0.1.0'), releaseBuild('0.5.0')];
 /** Keeps a stopped server in the Raft configuration, and a busy machine from causing elections. */
 const SERVER = {
   autopilot: { cleanup_dead_servers: false },
   performance: { raft_multiplier: 5, rpc_hold_timeout: '30s' },
 };
 
-test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each release', async () => {
+test('a secured 0.5.0 cluster is upgraded under writes, with a leader of each release', async () => {
   await using cluster = new LocalCluster();
   await cluster.init(PREVIOUS, 3);
   const servers = [];
@@ -49,17 +49,13 @@ test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each re
   const writer = keepWriting(cluster, fronts);
   await exercise('before');
   const reporters = [newClient, newGateway];
-  const lookUpBesideOldServers = async () => {
-    for (const front of reporters) {
-      await cluster.call(front, 'health/service/used');
-      expect(await cluster.cli(front, ['consumers', 'used'])).toEqual({
-        code: 1,
-        output: expect.stringContaining('needs Proconsul 0.5.0'),
-      });
-    }
-  };
-  await lookUpBesideOldServers();
-  for (const front of fronts) await expectTtlFallback(cluster, front);
+  for (const front of reporters) await cluster.call(front, 'health/service/used');
+  await eventuallyHolds(async () =>
+    expect(await cluster.call(newGateway, 'consumers/used')).toMatchObject({
+      Consumers: [{ Lookups: reporters.length }],
+    }),
+  );
+  for (const front of fronts) await expectRegistration(cluster, front);
 
   await followRunbook(cluster, client, async (n) => {
     if (n === 3) {
@@ -71,8 +67,7 @@ test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each re
     if (n === 3) return;
     await cluster.transferLeader(n === 1 ? first : last);
     await exercise(`upgraded${n}`);
-    await lookUpBesideOldServers();
-    await writer.paused(async () => expect(await commonLevel(cluster, servers)).toBe(4));
+    await writer.paused(async () => expect(await commonLevel(cluster, servers)).toBe(5));
     if (n === 1) return;
     // A rollback is possible until the last server is upgraded.
     for (const build of [PREVIOUS, CURRENT]) {
@@ -81,21 +76,13 @@ test('a secured 0.4.0 cluster is upgraded under writes, with a leader of each re
     }
   });
 
-  await eventually(async () => levelOfSnapshot(await stateOf(cluster, last)) === 5);
-  // The counts have waited for the upgrade, and the policies of 0.4.0 allow reporting them.
-  await eventuallyHolds(async () =>
-    expect(await cluster.call(newGateway, 'consumers/used')).toMatchObject({
-      Consumers: [{ Lookups: 3 * reporters.length }],
-      Gaps: expect.arrayContaining([expect.stringMatching(/\(client[,)]/)]),
-    }),
-  );
-  // Only now, because a service registered between the two reports would give each its own candidates and row.
+  await eventually(async () => levelOfSnapshot(await stateOf(cluster, last)) === 6);
   await exercise('servers');
   for (const machine of [client, gateway]) await machine.run(CURRENT);
   await eventually(async () => (await cluster.call(gateway, 'health/state/critical')).length === 0);
   await exercise('after');
   const acknowledged = await writer.stop();
-  expect(await commonLevel(cluster, servers)).toBe(5);
+  expect(await commonLevel(cluster, servers)).toBe(6);
   const stored = new Set(await cluster.call(gateway, 'kv/ledger/?keys&consistent'));
   expect(acknowledged.length).toBeGreaterThan(20);
   expect(acknowledged.filter((key) => !stored.has(key))).toEqual([]);
@@ -193,19 +180,14 @@ async function exerciseApi(cluster, front, Name) {
   return Name;
 }
 
-/** Beside 0.4.0, `client.register` works without errors, and a recheck removes nothing that is alive. */
-async function expectTtlFallback({ token }, { name: Name, url: address }) {
+/** `client.register` works without errors, and a recheck removes nothing that is alive. */
+async function expectRegistration({ token }, { name: Name, url: address }) {
   await using listener = createServer((socket) => socket.destroy());
   await once(listener.listen(0, '127.0.0.1'), 'listening');
   const errors = [];
   const client = createClient({ address, token, onError: (error) => errors.push(error) });
   const registration = await client.register({ Name, Address: '127.0.0.1', Port: listener.address().port });
-  const status = await client.agent.services.recheck(registration.id).then(
-    () => 200,
-    (error) => error.status,
-  );
-  // An instance that was registered through the new gateway may be assigned to an agent of either release.
-  expect({ client2: [200], gateway2: [200, 404, 405] }[Name] ?? [404, 405]).toContain(status);
+  await client.agent.services.recheck(registration.id);
   expect(await client.health.service(Name, { passing: true })).toHaveLength(1);
   await registration.close();
   expect(errors).toEqual([]);
