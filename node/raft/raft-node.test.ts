@@ -419,6 +419,23 @@ describe('over time', () => {
     expect(server.recorder.openViews).toBe(0);
   });
 
+  it('bounds the log in bytes when a few large entries follow many small ones', async () => {
+    const three = await cluster({ node: { snapshotThresholdBytes: 40_000 } });
+    const { node } = await three.elected();
+    const overwrite = async (value: string) => {
+      for (const { recorder } of three.servers) recorder.journal.length = 0;
+      await three.propose(node, value);
+    };
+    while (node.status().lastSnapshotIndex === 0) await overwrite('small');
+    let peakBytes = 0;
+    for (let i = 0; i < 100; i++) {
+      await overwrite('x'.repeat(2000));
+      peakBytes = Math.max(peakBytes, ...three.servers.map((each) => coreOf(each.node).state.log.bytes));
+    }
+    // Entries keep arriving while a snapshot is written.
+    expect(peakBytes).toBeLessThan(60_000);
+  });
+
   it('reconnects to a server that restarted with a new address', async () => {
     const three = await cluster();
     const { server, node } = await three.elected();

@@ -4,7 +4,7 @@ import type { Clock } from '../../../shared/env.ts';
 import { isSteps, type Steps } from '../../lib/steps.ts';
 import { applicableEntries, type RaftCore } from '../core/core.ts';
 import type { LogEntry } from '../core/entry.ts';
-import { asIndex } from '../core/entry.ts';
+import { asIndex, entryBytes } from '../core/entry.ts';
 import type { LogIndex, StateMachine } from '../types.ts';
 import type { PendingEntries } from './requests.ts';
 
@@ -20,6 +20,7 @@ export class Applier {
   readonly #pending: PendingEntries;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   #appliedIndex: LogIndex;
+  #appliedBytes = 0;
   #isReplacing = false;
   /** The remaining steps of a partly applied entry at `appliedIndex + 1`. */
   #inProgress: Steps<unknown> | undefined;
@@ -38,6 +39,11 @@ export class Applier {
 
   get appliedIndex(): LogIndex {
     return this.#appliedIndex;
+  }
+
+  /** The total size of the entries that this process has applied. */
+  get appliedBytes(): number {
+    return this.#appliedBytes;
   }
 
   get isReplacing(): boolean {
@@ -85,6 +91,7 @@ export class Applier {
     }
     this.#inProgress = undefined;
     this.#appliedIndex = entry.index;
+    this.#appliedBytes += entryBytes(entry);
     this.#pending.applied(entry.index, entry.term, result);
     return true;
   }

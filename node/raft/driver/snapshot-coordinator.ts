@@ -53,6 +53,8 @@ export class SnapshotCoordinator {
   #nextTransfer = 1;
   /** Size of the latest local snapshot. */
   #lastBytes = 0;
+  /** The applier's `appliedBytes` at the latest snapshot. */
+  #coveredBytes = 0;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: SnapshotCoordinatorContext) {
@@ -108,15 +110,15 @@ export class SnapshotCoordinator {
   }
 
   /**
-   * Takes a snapshot if the in-memory log exceeds its size limit and at least half of it can be compacted.
+   * Takes a snapshot if the in-memory log exceeds its size limit. Half that many bytes must have been applied since
+   * the last one, or a log that cannot be compacted would cause a snapshot after every entry.
    */
   considerLogSize(): void {
     const { options, core, applier } = this.#context;
-    const { log, snapshot } = core.state;
-    if (log.bytes < this.#sizeLimitBytes() || this.#taking !== undefined) return;
+    const limitBytes = this.#sizeLimitBytes();
+    if (core.state.log.bytes < limitBytes || this.#taking !== undefined) return;
     if (options.env.clock.monotonicMs() < this.#notBeforeMs) return;
-    const since = applier.appliedIndex - (snapshot?.index ?? 0);
-    if (since >= (log.lastIndex - log.baseIndex) / 2) this.#takeInBackground();
+    if (applier.appliedBytes - this.#coveredBytes >= limitBytes / 2) this.#takeInBackground();
   }
 
   /**
@@ -190,6 +192,7 @@ export class SnapshotCoordinator {
     try {
       if (received?.meta.index !== meta.index) throw new Error('the snapshot is gone');
       await applier.replace(meta.index, store.read(received));
+      this.#coveredBytes = applier.appliedBytes;
     } catch (error) {
       options.log.error('failed to restore snapshot', { error: messageOf(error) });
       step({ kind: 'snapshot-failed' });
@@ -236,11 +239,13 @@ export class SnapshotCoordinator {
     if (applier.isReplacing) throw refused('a snapshot is being restored');
     options.log.info('starting snapshot up to', { index: applier.appliedIndex });
     const finished = this.#stopwatch();
+    const { appliedBytes } = applier;
     const { meta, bytes } = await writeSnapshot(core, options.stateMachine, store, applier.appliedIndex, () =>
       finished('create'),
     );
     finished('persist');
     this.#lastBytes = bytes;
+    this.#coveredBytes = appliedBytes;
     const trailingBytes = Math.min(TRAILING_BYTES, options.snapshotThresholdBytes / 2);
     const compactTo = compactionIndex(core.state.log, meta.index, options.trailingLogs, trailingBytes);
     step({ kind: 'snapshot-taken', meta, compactTo: asIndex(Math.min(compactTo, this.#neededFrom())) });
