@@ -3,7 +3,10 @@
 import { ConsulError } from '../../shared/errors.ts';
 import type { Outgoing } from './message.ts';
 
-export type ClosingResponse = Pick<Outgoing, 'once' | 'writableFinished'>;
+export type ClosingResponse = Pick<Outgoing, 'destroyed' | 'once' | 'writableFinished'>;
+
+/** Never sent, since the client has disconnected. */
+const CLIENT_GONE = new ConsulError('internal', 500, 'client closed the connection', { applied: 'no' });
 
 /** Invariant: a controller is in `#open` from its creation until its response is closed. */
 export class BlockingQueryTracker {
@@ -18,14 +21,15 @@ export class BlockingQueryTracker {
   /** Returns a signal whose abort reason is the `ConsulError` to respond with. */
   begin(response: ClosingResponse): AbortSignal {
     const controller = new AbortController();
-    if (this.#isClosing) {
-      controller.abort(shuttingDown());
+    // The client may have left while its token was resolved, and `close` is not emitted again.
+    if (this.#isClosing || response.destroyed) {
+      controller.abort(this.#isClosing ? shuttingDown() : CLIENT_GONE);
       return controller.signal;
     }
     this.#open.add(controller);
     response.once('close', () => {
       this.#open.delete(controller);
-      if (!response.writableFinished) controller.abort(clientGone());
+      if (!response.writableFinished) controller.abort(CLIENT_GONE);
     });
     return controller.signal;
   }
@@ -36,9 +40,14 @@ export class BlockingQueryTracker {
   }
 }
 
-/** Never sent, since the client has disconnected. */
-function clientGone(): ConsulError {
-  return new ConsulError('internal', 500, 'client closed the connection', { applied: 'no' });
+/** A signal that aborts only when the client disconnects, so that a short read survives a graceful shutdown. */
+export function disconnectSignal(response: ClosingResponse): AbortSignal {
+  if (response.destroyed) return AbortSignal.abort(CLIENT_GONE);
+  const controller = new AbortController();
+  response.once('close', () => {
+    if (!response.writableFinished) controller.abort(CLIENT_GONE);
+  });
+  return controller.signal;
 }
 
 function shuttingDown(): ConsulError {

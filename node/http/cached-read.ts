@@ -79,7 +79,7 @@ export async function throughCache(
   staleIfErrorMs = 0,
 ): Promise<CachedJson> {
   const { cache, tokenEpochs } = request.context;
-  const { minIndex = 0, waitMs = 0, signal, ...plain } = parsed.options;
+  const { minIndex = 0, waitMs = 0, signal, requester: _, ...plain } = parsed.options;
   const found = await cache.get({
     key: JSON.stringify([name, args, plain]),
     kind: isFollowable ? 'refresh' : 'simple',

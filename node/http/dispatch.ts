@@ -26,7 +26,7 @@ import type { CacheHits } from './workers/messages.ts';
 const NO_HEADERS: readonly string[] = [];
 const NO_BYTES = new Uint8Array(0);
 /** A response that a worker thread has already sent. */
-const SENT = { writableFinished: true, once: () => undefined };
+const SENT = { destroyed: false, writableFinished: true, once: () => undefined };
 const EMPTY_FAILURE: Reply = { status: 500, headers: NO_HEADERS, body: '' };
 const FOREIGN_ORIGIN: Reply = textReply(
   403,
@@ -116,7 +116,9 @@ export function createDispatcher(
       endWatch = undefined;
       audited?.(reply.status);
       const isGone = response.destroyed;
-      if (counters !== undefined) countOutcome(counters, reply);
+      // A cancelled read is no failure of the agent.
+      if (counters !== undefined && !(isGone && reply.status >= 500 && request.method === 'GET'))
+        countOutcome(counters, reply);
       try {
         if (isStream(reply)) sendStream(response, reply, rules.headers);
         else {

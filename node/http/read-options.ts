@@ -44,6 +44,7 @@ export function readOptions(request: HttpRequest, style: ReadStyle): ParsedReadO
       pretty: request.isPretty,
       consistency: consistency.mode,
       maxStaleMs: consistency.maxStaleMs,
+      requester: request,
       ...(blocks ? { ...wait, signal: request.waitSignal() } : undefined),
     },
     effective: EFFECTIVE[consistency.mode],
@@ -63,6 +64,7 @@ function bareReadOptions(request: HttpRequest, style: ReadStyle): ParsedReadOpti
       pretty: request.isPretty,
       consistency: isStale ? 'stale' : 'default',
       maxStaleMs: isStale ? discoveryMaxStaleMs : undefined,
+      requester: request,
     },
     effective: isStale ? 'stale' : 'leader',
   };

@@ -6,6 +6,7 @@ import { ConsulError } from '../../shared/errors.ts';
 import { renderJson } from '../../shared/json.ts';
 import { emptyJson } from '../lib/go-json.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../rpc/backend.ts';
+import { discardBody } from '../rpc/chunked-body.ts';
 import type { AnyEndpoint, ReadEndpoint } from '../rpc/endpoint.ts';
 import type { ListModifiers } from '../rpc/endpoints.ts';
 import { isCachedRequest, readCached } from './cached-read.ts';
@@ -81,7 +82,10 @@ function namesPeer(request: HttpRequest): boolean {
 
 function emptyResultRenderer(request: HttpRequest, { result }: Pick<AnyEndpoint, 'result'>) {
   const body = renderJson(emptyJson(result), request.isPretty);
-  return (_: JsonReply, headers: readonly string[]) => rawJsonReply(body, headers);
+  return (reply: JsonReply, headers: readonly string[]) => {
+    discardBody(reply.body);
+    return rawJsonReply(body, headers);
+  };
 }
 
 /**

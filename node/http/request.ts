@@ -5,8 +5,12 @@ import type { HeldRequests } from '../../shared/held-requests.ts';
 import { plainAddress } from '../../shared/ip.ts';
 import type { TokenEpochs } from '../acl/token-epochs.ts';
 import type { AgentCache } from '../cache/agent-cache.ts';
-import type { JsonReply } from '../rpc/backend.ts';
-import type { BlockingQueryTracker, ClosingResponse } from './blocking-query-tracker.ts';
+import type { JsonReply, Requester } from '../rpc/backend.ts';
+import {
+  type BlockingQueryTracker,
+  type ClosingResponse,
+  disconnectSignal,
+} from './blocking-query-tracker.ts';
 import { bodyChunks, drain, dropRest, readBody } from './body.ts';
 import { findHeader, type Incoming, type Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
@@ -28,7 +32,7 @@ export interface HttpContext {
 /** JSON bodies above this are refused, whatever the endpoint. */
 export const MAX_JSON_BODY_BYTES = 2 * 1024 * 1024;
 
-export class HttpRequest {
+export class HttpRequest implements Requester {
   readonly method: string;
   /** Decoded and normalized. */
   readonly path: string;
@@ -42,6 +46,7 @@ export class HttpRequest {
   #sentToken: string | undefined;
   #datacenter: string | undefined;
   #wait: AbortSignal | undefined;
+  #disconnect: AbortSignal | undefined;
 
   constructor(
     incoming: Incoming,
@@ -178,6 +183,12 @@ export class HttpRequest {
       { method: 'GET', url: target, rawHeaders, socket, body: new Uint8Array(0) },
       response,
     );
+  }
+
+  /** Aborts when the client disconnects. */
+  get signal(): AbortSignal {
+    this.#disconnect ??= disconnectSignal(this.#response);
+    return this.#disconnect;
   }
 
   /** A signal for blocking queries, aborted when the client disconnects or the server closes. */

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { DIGEST_HEADER } from '../../shared/wire/http.ts';
-import { ChunkedBody, chunksOf, type JsonBody } from '../rpc/chunked-body.ts';
+import { ChunkedBody, chunksOf, discardBody, type JsonBody } from '../rpc/chunked-body.ts';
 import { acceptsGzip, gzipBody } from './compression.ts';
 import { findHeader, type Incoming, type Outgoing, WireResponse } from './message.ts';
 import type { Reply, StreamReply, StreamSink } from './reply.ts';
@@ -27,7 +27,10 @@ export function sendReply(
   extra: readonly string[],
   mayCompress: boolean,
 ): void {
-  if (response.destroyed || response.headersSent) return;
+  if (response.destroyed || response.headersSent) {
+    discardBody(reply.body);
+    return;
+  }
   const compresses = mayCompress && acceptsGzip(findHeader(incoming, 'accept-encoding'));
   const compressed = compresses ? gzipBody(reply.body) : undefined;
   const known = findHeader(incoming, 'x-proconsul-digest');
@@ -52,7 +55,10 @@ function write(
   extra: readonly string[],
   known: string | undefined,
 ): void {
-  if (response.destroyed) return;
+  if (response.destroyed) {
+    discardBody(body);
+    return;
+  }
   const headers = [...reply.headers, ...extra];
   const isDirect = !(response instanceof WireResponse);
   if (reply.closes === true && (isDirect || response.isForClient)) headers.push('Connection', 'close');
@@ -165,7 +171,7 @@ export function sendStream(response: Outgoing, reply: StreamReply, extra: readon
   const sink: StreamSink = {
     write: (chunk) => !response.destroyed && response.write(chunk),
     onDrain: (drained) => response.on('drain', drained),
-    onClose: (closed) => response.on('close', closed),
+    onClose: (closed) => (response.destroyed ? closed() : response.on('close', closed)),
     end: () => response.end(),
     abort: () => response.destroy(),
   };

@@ -21,7 +21,17 @@ export interface CallOptions {
   readonly isInterruptible?: boolean;
 }
 
+/**
+ * Whoever waits for a read. The signal aborts when they disconnect. It is created on first use, because most reads end
+ * before anything could cancel them.
+ */
+export interface Requester {
+  readonly signal: AbortSignal;
+}
+
 export interface ReadOptions extends CallOptions {
+  /** Stands in for `signal` once the read is queued or forwarded. Work that others share must not inherit it. */
+  readonly requester?: Requester | undefined;
   readonly consistency: Consistency;
   /**
    * A stale read goes to the leader if the server's last contact is older than this. Undefined means no
@@ -104,4 +114,9 @@ export interface Backend {
     args: Args,
     options: CallOptions,
   ): Promise<Result>;
+}
+
+/** The signal that cancels a read. Call it only when the read has to wait. */
+export function signalOf(read: Pick<ReadOptions, 'requester' | 'signal'>): AbortSignal | undefined {
+  return read.signal ?? read.requester?.signal;
 }

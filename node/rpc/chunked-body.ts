@@ -67,6 +67,11 @@ export async function* chunksOf(text: JsonBody | undefined): AsyncGenerator<Uint
   }
 }
 
+/** Cancels a body that will not be read. A streamed one would hold its window at every hop until it times out. */
+export function discardBody(body: JsonBody | string): void {
+  if (body instanceof ChunkedBody) body.leave?.();
+}
+
 /**
  * Wraps a stream as a body.
  *

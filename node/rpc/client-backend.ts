@@ -7,7 +7,7 @@ import { ALLOW_ALL_RESOLVER } from '../acl/caller-resolver.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
 import { type Counter, defineMetric, Metrics } from '../lib/metrics.ts';
 import { activeTraceparent, traced } from '../lib/telemetry.ts';
-import type { CallOptions, JsonReply, ReadOptions, ReadReply } from './backend.ts';
+import { type CallOptions, type JsonReply, type ReadOptions, type ReadReply, signalOf } from './backend.ts';
 import type { ClientBackend, ClientBackendOptions } from './client-options.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
@@ -127,7 +127,7 @@ class RemoteBackend implements ClientBackend {
     args: Args,
     options: ReadOptions,
   ): Promise<ReadReply<Result>> {
-    const reply = await this.#call(requestOf('read', endpoint.name, args, options), options.signal);
+    const reply = await this.#call(requestOf('read', endpoint.name, args, options), signalOf(options));
     if (reply.kind !== 'read') throw unexpected();
     // The endpoint's name fixes the type of its result.
     return reply.reply as ReadReply<Result>;
@@ -139,7 +139,7 @@ class RemoteBackend implements ClientBackend {
     options: ReadOptions & { readonly pretty: boolean },
   ): Promise<JsonReply> {
     const request = requestOf('json', endpoint.name, args, options, options.pretty);
-    const reply = await this.#call(request, options.signal);
+    const reply = await this.#call(request, signalOf(options));
     if (reply.kind !== 'json') throw unexpected();
     return reply.reply;
   }

@@ -147,6 +147,20 @@ describe('calls', () => {
     expect(made).toBeLessThan(100);
   });
 
+  test('a caller that leaves cancels a read that does not block', async () => {
+    const served = Promise.withResolvers();
+    const listener = await listen((_request, _signal, requester) => {
+      served.resolve(requester);
+      return never();
+    });
+    const caller = new AbortController();
+    const call = newPool().call(addressOf(listener), request('json', {}), caller.signal);
+    const requester = await served.promise;
+    caller.abort('gone');
+    await expect(call).rejects.toBe('gone');
+    await eventually(() => requester.signal.aborted);
+  });
+
   test('a request above the limit is refused without being sent', async () => {
     const listener = await listen(echo);
     const error = await failure(

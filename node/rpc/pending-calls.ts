@@ -18,13 +18,15 @@ interface PendingCall {
   readonly stop: AbortController | undefined;
 }
 
-/** Invariant: `#unchecked` is the part of `#short` that has not been reported as slow, and has a timer unless empty. */
+/** Invariant: `#unchecked` is the part of `#short` and `#cancelled` that has not been reported as slow, and has a timer unless empty. */
 export class PendingCalls {
   readonly #clock: Clock;
   readonly #onSlow: () => void;
   readonly #blocking = new Set<PendingCall>();
   readonly #short = new Set<PendingCall>();
   readonly #unchecked = new Set<PendingCall>();
+  /** The first call cancelled since the last response. Impatient callers must not hide a silent server. */
+  #cancelled: PendingCall | undefined;
   #timer: Timer | undefined;
 
   constructor(clock: Clock, onSlow: () => void) {
@@ -55,7 +57,8 @@ export class PendingCalls {
       return await send(stop?.signal ?? signal);
     } finally {
       signal?.removeEventListener('abort', abort);
-      if (!this.#blocking.delete(call) && this.#short.delete(call)) this.#unchecked.delete(call);
+      if (!this.#blocking.delete(call) && this.#short.delete(call))
+        this.#ended(call, kind !== 'write' && signal?.aborted === true);
     }
   }
 
@@ -67,6 +70,13 @@ export class PendingCalls {
 
   stop(): void {
     this.#timer?.cancel();
+  }
+
+  #ended(call: PendingCall, isCancelled: boolean): void {
+    const earlier = this.#cancelled;
+    if (isCancelled && (earlier === undefined || !this.#unchecked.has(earlier))) this.#cancelled = call;
+    else this.#unchecked.delete(call);
+    if (!isCancelled && earlier !== undefined) this.#unchecked.delete(earlier);
   }
 
   #checkOldest(): void {

@@ -5,6 +5,7 @@ import type { Clock } from '../../shared/env.ts';
 import { asRemoteError, badRequest, ConsulError, toConsulError } from '../../shared/errors.ts';
 import type { Service } from '../../shared/wire/connection.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
+import type { Requester } from './backend.ts';
 import {
   MAX_REQUEST_BYTES,
   metaHead,
@@ -21,9 +22,10 @@ import { TurnLimiter } from './turn-limiter.ts';
 export interface RpcService {
   /**
    * @param signal set for blocking queries; aborts if the caller cancels or disconnects
+   * @param requester set for all reads
    * @throws ConsulError, synchronously or as a rejection
    */
-  serve(request: RpcRequest, signal: AbortSignal | undefined): Promise<RpcReply>;
+  serve(request: RpcRequest, signal: AbortSignal | undefined, requester?: Requester): Promise<RpcReply>;
 }
 
 /** Maximum concurrent snapshot transfers. Each requires a pass over the state. */
@@ -72,7 +74,8 @@ async function serveCall(
     if (stream.isClosed) return;
     const request = unpackRequest(bytes);
     const mayWait = request.kind !== 'write' && request.minIndex > 0;
-    const reply = await calls.serve(request, mayWait ? abortSignalOf(stream, turns) : undefined);
+    const requester = request.kind === 'write' ? undefined : requesterOf(stream, turns);
+    const reply = await calls.serve(request, mayWait ? requester?.signal : undefined, requester);
     if (mayWait) await turns.admit();
     sendReply(stream, reply);
     if (!stream.isClosed) cancelWhenIdle(stream, clock);
@@ -81,15 +84,15 @@ async function serveCall(
   }
 }
 
-/** Returns a signal that aborts if the stream is cancelled. */
-function abortSignalOf(stream: Stream, turns: TurnLimiter): AbortSignal {
+/** Its signal aborts if the stream is cancelled. A controller creates its signal on first use. */
+function requesterOf(stream: Stream, turns: TurnLimiter): Requester {
   const controller = new AbortController();
   stream.listener = {
     closed(error) {
       if (error !== undefined) void Promise.resolve(turns.admit()).then(() => controller.abort(CANCELED));
     },
   };
-  return controller.signal;
+  return controller;
 }
 
 async function serveSnapshot(

@@ -105,11 +105,11 @@ const SERVERS_ONLY: ReadonlySet<string> = new Set([internalKeyringOperation.name
 export function callsFor(caller: PeerRole, calls: RpcService): RpcService {
   if (caller === 'server') return calls;
   return {
-    serve: async (request, signal) => {
+    serve: async (request, signal, requester) => {
       const isAllowed =
         caller === 'newcomer' ? request.name === autoEncryptSign.name : !SERVERS_ONLY.has(request.name);
       if (!isAllowed) throw refused(`a ${caller} may not call ${request.name}`);
-      return calls.serve(request, signal);
+      return calls.serve(request, signal, requester);
     },
   };
 }

@@ -9,6 +9,7 @@ import {
 } from '../../shared/errors.ts';
 import type { Counter } from '../lib/metrics.ts';
 import { activeTraceparent, traced } from '../lib/telemetry.ts';
+import { type ReadOptions, signalOf } from '../rpc/backend.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';
 import { Hold } from '../rpc/hold.ts';
 import type { RpcReply, RpcRequest } from '../rpc/messages.ts';
@@ -33,11 +34,10 @@ export interface RoutingOptions {
 }
 
 /** A request's retry policy. */
-export interface RetryPolicy {
+export interface RetryPolicy extends Pick<ReadOptions, 'requester' | 'signal'> {
   readonly as: RetryKind;
   /** Whether an attempt may legitimately exceed the hold timeout. */
   readonly isBlocking?: boolean;
-  readonly signal?: AbortSignal | undefined;
 }
 
 export class Routing {
@@ -69,10 +69,10 @@ export class Routing {
   async viaLeader<T>(
     here: () => Promise<T>,
     forward: (address: string) => Promise<T>,
-    { as, isBlocking = false, signal }: RetryPolicy,
+    policy: RetryPolicy,
   ): Promise<T> {
     const { env, holdMs, leadership } = this.#options;
-    const hold = new Hold(env, holdMs, isBlocking);
+    const hold = new Hold(env, holdMs, policy.isBlocking);
     for (;;) {
       hold.beginAttempt();
       try {
@@ -80,11 +80,11 @@ export class Routing {
         if (leadership.leaderAddress === '') throw notLeader();
         return await forward(leadership.leaderAddress);
       } catch (thrown) {
-        hold.checkRetry(failureOf(thrown, signal), as);
+        hold.checkRetry(failureOf(thrown, signalOf(policy)), policy.as);
       }
       // Without a leader, only an election can make the next attempt succeed.
       const hasLeader = leadership.isLeader || leadership.leaderAddress !== '';
-      await leadership.changed(hasLeader ? hold.pauseMs() : hold.leftMs(), signal);
+      await leadership.changed(hasLeader ? hold.pauseMs() : hold.leftMs(), signalOf(policy));
     }
   }
 
@@ -92,7 +92,7 @@ export class Routing {
   async viaDatacenter<T>(
     datacenter: string,
     send: (address: string) => Promise<T>,
-    { as, signal }: RetryPolicy,
+    policy: RetryPolicy,
   ): Promise<T> {
     this.#options.crossDatacenter?.add();
     for (const address of this.#options.datacenters
@@ -101,8 +101,8 @@ export class Routing {
       try {
         return await send(address);
       } catch (thrown) {
-        const error = failureOf(thrown, signal);
-        if (!isTransportFailure(error) || !mayRetry(error, as)) throw error;
+        const error = failureOf(thrown, signalOf(policy));
+        if (!isTransportFailure(error) || !mayRetry(error, policy.as)) throw error;
       }
     }
     throw this.#options.datacenters.isKnown(datacenter) ? datacenterUnreachable() : noPathToDatacenter();

@@ -14,7 +14,7 @@ export function createRpcService(
   metrics: Pick<ServerMetrics, 'rpcQuery' | 'rpcRequest' | 'rpcRequestError'>,
   count: (kind: 'read' | 'write', name: string) => void = () => undefined,
 ): RpcService {
-  const dispatch: RpcService['serve'] = async (request, signal) => {
+  const dispatch: RpcService['serve'] = async (request, signal, requester) => {
     const { kind } = request;
     metrics.rpcRequest.add();
     const endpoint = ENDPOINTS.get(request.name);
@@ -23,16 +23,16 @@ export function createRpcService(
     count(kind === 'write' ? 'write' : 'read', request.name);
     if (kind === 'write') return { kind, result: await writes.apply(request) };
     metrics.rpcQuery.add();
-    return reads.serve({ ...request, kind, signal });
+    return reads.serve({ ...request, kind, signal, requester });
   };
   return {
-    async serve(request, signal) {
+    async serve(request, signal, requester) {
       const attributes = { 'rpc.method': request.name };
-      const work = () => dispatch(request, signal);
+      const work = () => dispatch(request, signal, requester);
       try {
         return await traced('rpc.server', 'server', attributes, work, request.traceparent);
       } catch (error) {
-        metrics.rpcRequestError.add();
+        if (requester?.signal.aborted !== true) metrics.rpcRequestError.add();
         throw error;
       }
     },

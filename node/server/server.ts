@@ -221,7 +221,11 @@ class RunningServer implements Server {
       const reply =
         (cached && chain(cached, (known) => known.leaderRead())) ??
         reads
-          .serve({ ...requestOf('read', endpoint.name, args, options), signal: options.signal })
+          .serve({
+            ...requestOf('read', endpoint.name, args, options),
+            signal: options.signal,
+            requester: options.requester,
+          })
           .then((response) => response.reply);
       // The endpoint's name fixes the type of its result.
       return reply as Promise<ReadReply<Result>>;
@@ -243,7 +247,7 @@ class RunningServer implements Server {
       if (cached !== undefined) return cached.leaderJson(options.pretty);
       const request = requestOf('json', endpoint.name, args, options, options.pretty);
       return reads
-        .serve({ ...request, signal: options.signal })
+        .serve({ ...request, signal: options.signal, requester: options.requester })
         .then((response) => response.reply as JsonReply);
     } catch (error) {
       return Promise.reject(toConsulError(error));

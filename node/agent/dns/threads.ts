@@ -8,7 +8,7 @@ import { LOG_LEVELS } from '../../../shared/log.ts';
 import type { DnsServer } from '../../../shared/node/dns/dns-server.ts';
 import type { CacheValidity } from '../../cache/cache-validity.ts';
 import type { Backend } from '../../rpc/backend.ts';
-import { ChunkedBody } from '../../rpc/chunked-body.ts';
+import { ChunkedBody, discardBody } from '../../rpc/chunked-body.ts';
 import { isEndpoint, type ReadEndpoint } from '../../rpc/endpoint.ts';
 import * as declared from '../../rpc/endpoints.ts';
 import type { CountServiceQuery } from '../../rpc/service-query-metrics.ts';
@@ -149,7 +149,7 @@ function createReadHandler({
       const readOptions = { ...options, token: token(), pretty: false };
       const { body, meta, stamp } = isNewEnough ? local : await backend.readJson(endpoint, args, readOptions);
       if (body instanceof ChunkedBody || body.length > MAX_RESULT_BYTES) {
-        if (body instanceof ChunkedBody) body.leave?.();
+        discardBody(body);
         return { isTooLong: true };
       }
       const version = versionOf(body);

@@ -26,7 +26,7 @@ async function list(request: HttpRequest, service: string): Promise<Reply> {
   const { value } = await backend.read(
     consumersList,
     { service },
-    { ...callOptions(request), consistency: 'default' },
+    { ...callOptions(request), consistency: 'default', requester: request },
   );
   return jsonReply(value, request.isPretty);
 }

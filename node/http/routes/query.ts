@@ -116,11 +116,11 @@ function explain(request: HttpRequest, query: string): Promise<Reply> {
 async function execute(request: HttpRequest, query: string): Promise<Reply> {
   const parsed = readOptions(request, { neverBlocks: true });
   const wanted = { query, limit: limitOf(request), connect: connectOf(request), near: nearOf(request) };
-  const fetch = () => executed(request, wanted, parsed);
+  const fetch = (options: ParsedReadOptions['options']) => executed(request, wanted, { ...parsed, options });
   try {
     const { reply, headers } = isCachedRequest(request)
       ? await throughCache(request, preparedQueryExecute, wanted, parsed, fetch, staleIfErrorMs(request))
-      : { reply: await fetch(), headers: [] };
+      : { reply: await fetch(parsed.options), headers: [] };
     return rawJsonReply(reply.body, [
       ...metaHeaders(reply.meta, parsed.effective),
       ...filteredHeaders(reply.meta, parsed.options.token),

@@ -47,8 +47,8 @@ class Slow {
     return index;
   }
 
-  get(view?: AclView): CachedResult | Promise<CachedResult> {
-    return this.answers.current(this.#handler, {}, view);
+  get(view?: AclView, requester?: AbortController): CachedResult | Promise<CachedResult> {
+    return this.answers.current(this.#handler, {}, view, requester);
   }
 
   block(minIndex: number): Promise<CachedResult> {
@@ -85,6 +85,31 @@ describe('an incremental query result', () => {
     expect((await Promise.all(second)).map(countOf)).toEqual([1001, 1001, 1001]);
     // One abandoned synchronous attempt and two complete runs.
     expect(state.begun).toBe(3);
+  });
+
+  test('is not computed once all of its callers have left', async () => {
+    const state = new Slow();
+    const caller = new AbortController();
+    const queued = state.get(undefined, caller);
+    state.set('a/new');
+    const next = state.get(undefined, caller);
+    caller.abort('gone');
+    const late = state.get(undefined, caller);
+    for (const each of await Promise.allSettled([queued, next, late])) expect(each.reason).toBe('gone');
+    for (let i = 0; i < 100; i++) await new Promise(setImmediate);
+    // Only the synchronous attempt.
+    expect([state.begun, state.answers.size]).toEqual([1, 0]);
+  });
+
+  test.each(['before', 'after'])('reaches a caller that arrives just %s another leaves', async (when) => {
+    const state = new Slow();
+    const caller = new AbortController();
+    const gone = state.get(undefined, caller);
+    if (when === 'after') caller.abort('gone');
+    const staying = state.get(undefined, new AbortController());
+    caller.abort('gone');
+    await expect(gone).rejects.toBe('gone');
+    expect(countOf(await staying)).toBe(1000);
   });
 
   test('is ACL-filtered per caller', async () => {

@@ -47,8 +47,13 @@ export interface UnfilteredCache {
 /** An incremental query in progress. Requests that arrive after a state change share the next run. */
 interface RunningQuery {
   readonly version: number;
-  readonly found: Promise<TimedResult>;
-  next: Promise<TimedResult> | undefined;
+  readonly run: SharedRun;
+  next: SharedRun | undefined;
+}
+
+/** Its signal is read only if the query has to be queued. Without one, the query runs to its end. */
+export interface Reader {
+  readonly signal: AbortSignal | undefined;
 }
 
 export class QueryRunner {
@@ -64,17 +69,18 @@ export class QueryRunner {
   }
 
   /** @throws ConsulError, synchronously or as a rejection */
-  find(query: StateQuery, key: string): MaybePromise<TimedResult> {
+  find(query: StateQuery, key: string, reader?: Reader): MaybePromise<TimedResult> {
     const search = this.#running.get(key);
     if (search === undefined) {
       const now = this.#now();
       const brief = this.#slices.tryOnce(this.#evaluate(query, now));
-      return brief === undefined ? this.#search(query, key) : foundAt(now, brief.made);
+      if (brief !== undefined) return foundAt(now, brief.made);
+      return this.#search(query, key, new SharedRun()).join(reader?.signal);
     }
-    if (search.version === this.#store.version) return search.found;
-    const begin = () => this.#search(query, key);
-    search.next ??= search.found.then(begin, begin);
-    return search.next;
+    if (search.version === this.#store.version && !search.run.signal.aborted)
+      return search.run.join(reader?.signal);
+    if (search.next === undefined || search.next.signal.aborted) search.next = new SharedRun();
+    return search.next.join(reader?.signal);
   }
 
   /**
@@ -91,19 +97,23 @@ export class QueryRunner {
     return { tables, version, lowestIndex, touches: watches.touches };
   }
 
-  #search(query: StateQuery, key: string): Promise<TimedResult> {
+  #search(query: StateQuery, key: string, run: SharedRun): SharedRun {
     const stopTracking = this.#store.watches.trackTouches();
     const moment = { ...this.#now(), tables: snapshotOf(this.#store.tables) };
-    const found = this.#slices.run(this.#evaluate(query, moment)).then((result) => foundAt(moment, result));
-    const search: RunningQuery = { version: moment.version, found, next: undefined };
+    const search: RunningQuery = { version: moment.version, run, next: undefined };
     this.#running.set(key, search);
     const ended = () => {
-      if (this.#running.get(key) === search) this.#running.delete(key);
+      this.#running.delete(key);
+      if (search.next?.signal.aborted === false) this.#search(query, key, search.next);
       // Keep tracking touches until all waiters have checked whether the result is still valid.
       setImmediate(stopTracking);
     };
+    const found = this.#slices
+      .run(this.#evaluate(query, moment), run.signal)
+      .then((result) => foundAt(moment, result));
     found.then(ended, ended);
-    return found;
+    run.settleWith(found);
+    return run;
   }
 
   *#evaluate({ args, handler, view }: StateQuery, moment: PointInTimeView): Steps<QueryResult<unknown>> {
@@ -141,6 +151,38 @@ export class QueryRunner {
     const found = yield* this.#evaluate(query, moment);
     this.#cache.store(query, key, foundAt(moment, found));
     return found;
+  }
+}
+
+/** One evaluation and its readers. Invariant: `signal` aborts when the last reader leaves before the result. */
+class SharedRun {
+  readonly #stop = new AbortController();
+  readonly #readers = new Set<(found: Promise<TimedResult>) => void>();
+  readonly signal = this.#stop.signal;
+
+  /** Rejects with the query's error or the signal's reason. */
+  join(signal: AbortSignal | undefined): Promise<TimedResult> {
+    return new Promise((resolve, reject) => {
+      const deliver = (found: Promise<TimedResult>) => {
+        signal?.removeEventListener('abort', leave);
+        found.then(resolve, reject);
+      };
+      const leave = () => {
+        this.#readers.delete(deliver);
+        reject(signal?.reason);
+        if (this.#readers.size === 0) this.#stop.abort(signal?.reason);
+      };
+      this.#readers.add(deliver);
+      if (signal?.aborted) leave();
+      else signal?.addEventListener('abort', leave);
+    });
+  }
+
+  settleWith(found: Promise<TimedResult>): void {
+    const deliverAll = () => {
+      for (const deliver of this.#readers) deliver(found);
+    };
+    found.then(deliverAll, deliverAll);
   }
 }
 

@@ -9,6 +9,7 @@ import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
 import type { CacheValidity } from '../../cache/cache-validity.ts';
 import { materialize } from '../../lib/lazy-list.ts';
 import type { AclView } from '../../rpc/access.ts';
+import type { Requester } from '../../rpc/backend.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { Store } from '../../state/store.ts';
 import type { Topic } from '../../state/topics.ts';
@@ -22,6 +23,7 @@ import {
   keyOf,
   type PointInTimeView,
   QueryRunner,
+  type Reader,
   type StateQuery,
   type TimedResult,
 } from './query-runner.ts';
@@ -121,8 +123,13 @@ export class ReadCache {
    *
    * @throws ConsulError, synchronously or as a rejection
    */
-  current(handler: AnyReadHandler, args: unknown, view?: AclView): MaybePromise<CachedResult> {
-    return chain(this.#entryOf({ handler, args, view }), ({ result }) => result);
+  current(
+    handler: AnyReadHandler,
+    args: unknown,
+    view?: AclView,
+    requester?: Requester,
+  ): MaybePromise<CachedResult> {
+    return chain(this.#entryOf({ handler, args, view }, requester), ({ result }) => result);
   }
 
   /**
@@ -153,7 +160,7 @@ export class ReadCache {
     if (options.signal?.aborted) return Promise.reject(options.signal.reason);
     const query = { handler, args, view };
     try {
-      const entry = this.#entryOf(query);
+      const entry = this.#entryOf(query, options);
       return entry instanceof Promise
         ? this.#blockAfter(entry, query, options)
         : (this.#settled(entry, options) ?? this.#wait(entry, options));
@@ -176,7 +183,7 @@ export class ReadCache {
       const settled = this.#settled(entry, left);
       if (settled !== undefined) return settled;
       if (this.#entries.get(entry.key) === entry) return this.#wait(entry, left);
-      entry = await this.#entryOf(query);
+      entry = await this.#entryOf(query, options);
     }
   }
 
@@ -204,11 +211,11 @@ export class ReadCache {
    *
    * @throws ConsulError, synchronously or as a rejection
    */
-  #entryOf(query: StateQuery): MaybePromise<Entry> {
+  #entryOf(query: StateQuery, reader: Reader | undefined): MaybePromise<Entry> {
     const key = keyOf(query);
     const cached = this.#entries.get(key);
     if (cached === undefined)
-      return chain(this.#runner.find(query, key), (found) => this.#cache(query, key, found));
+      return chain(this.#runner.find(query, key, reader), (found) => this.#cache(query, key, found));
     cached.isUsed = true;
     return this.#refresh(cached);
   }

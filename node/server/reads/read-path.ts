@@ -6,7 +6,13 @@ import { isEmptyJson, renderJson } from '../../../shared/json.ts';
 import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
 import { TRUSTED } from '../../acl/caller.ts';
 import type { RaftNode } from '../../raft/types.ts';
-import type { JsonReply, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
+import {
+  type JsonReply,
+  type ReadMeta,
+  type ReadOptions,
+  type ReadReply,
+  signalOf,
+} from '../../rpc/backend.ts';
 import { statusLeader } from '../../rpc/endpoints.ts';
 import type { RpcReply, RpcRequest } from '../../rpc/messages.ts';
 import { isEmptyList } from '../../rpc/service-query-metrics.ts';
@@ -41,7 +47,7 @@ export interface ReadPathOptions {
 export type ReadKind = 'read' | 'json';
 
 /** A read request with its abort signal. */
-export type ReadCall = RpcRequest & { readonly kind: ReadKind; readonly signal: AbortSignal | undefined };
+export type ReadCall = RpcRequest & Pick<ReadOptions, 'requester' | 'signal'> & { readonly kind: ReadKind };
 
 export type ReadRpcReply = Extract<RpcReply, { kind: ReadKind }>;
 
@@ -71,7 +77,7 @@ export class ReadPath {
     // Worker threads may cache the response, and they cannot detect token expiry.
     if (this.#options.isShared && admitted !== undefined && admitted.caller.isCacheable !== true)
       return undefined;
-    const cached = readCache.current(handler, args, admitted?.view);
+    const cached = readCache.current(handler, args, admitted?.view, options.requester);
     if (cached instanceof Promise) return cached.then((known) => this.#measured(name, args, startMs, known));
     return this.#measured(name, args, startMs, cached);
   }
@@ -87,7 +93,8 @@ export class ReadPath {
     const { handlers, liveReads, routing } = this.#options;
     const live = liveReads.get(call.name);
     if (live === undefined && !handlers.has(call.name)) throw unknownEndpoint(call.name);
-    const retry = { as: 'read', isBlocking: call.minIndex > 0, signal: call.signal } as const;
+    const { requester, signal } = call;
+    const retry = { as: 'read', isBlocking: call.minIndex > 0, requester, signal } as const;
     if (!routing.isOwn(call.datacenter) && live?.isPerDatacenter !== false)
       return routing.viaDatacenter(call.datacenter, (address) => this.#forward(address, call, false), retry);
     if (call.name === statusLeader.name && call.minIndex > 0) await this.#whileLeaderIsKnown(call);
@@ -204,7 +211,8 @@ export class ReadPath {
     for (;;) {
       const admitted = await guard?.admit(call.name, args, token);
       if (admitted?.response !== undefined) return measured(readCache.constant(admitted.response));
-      if (minIndex === 0) return chain(readCache.current(handler, args, admitted?.view), measured);
+      if (minIndex === 0)
+        return chain(readCache.current(handler, args, admitted?.view, call.requester), measured);
       const leftMs = Math.max(0, endMs - this.#nowMs());
       const permissionChange = admitted && guard?.permissionChangeSignal(token, admitted.caller);
       const wait = { minIndex, waitMs: leftMs, needsLeader, signal, permissionChange };
@@ -240,8 +248,13 @@ export class ReadPath {
   }
 
   async #forward(address: string, call: ReadCall, isForwarded: boolean): Promise<ReadRpcReply> {
-    const { signal, ...request } = call;
-    const reply = await this.#options.routing.forward(address, request, isForwarded, signal);
+    const { requester, signal, ...request } = call;
+    const reply = await this.#options.routing.forward(
+      address,
+      request,
+      isForwarded,
+      signalOf({ requester, signal }),
+    );
     if (reply.kind !== call.kind) throw new ConsulError('internal', 500, 'unexpected response from peer');
     return reply;
   }

@@ -23,6 +23,7 @@ export class TimeSlicer {
   readonly #afterEvents: (run: () => void) => void;
   readonly #jobs: Job[] = [];
   #turn = 0;
+  #isScheduled = false;
 
   /** @param afterEvents schedules a callback after pending I/O events */
   constructor(
@@ -38,11 +39,12 @@ export class TimeSlicer {
     return this.#slice(steps);
   }
 
-  /** Queues a job. Rejects with its error, or with `rate-limited` if the queue is full. */
-  run<T>(steps: Steps<T>): Promise<T> {
+  /** Queues a job. Rejects with its error, the signal's reason, or `rate-limited` if the queue is full. */
+  run<T>(steps: Steps<T>, signal?: AbortSignal): Promise<T> {
+    if (signal?.aborted) return Promise.reject(signal.reason);
     if (this.#jobs.length >= MAX_JOBS)
       return Promise.reject(new ConsulError('rate-limited', 429, 'too many long requests'));
-    return this.#begin(steps, (job) => this.#jobs.push(job));
+    return this.#begin(steps, (job) => this.#jobs.push(job), signal);
   }
 
   /** Like `run`, for a response in progress: it is never rejected and goes to the front of the queue. */
@@ -50,7 +52,7 @@ export class TimeSlicer {
     return this.#begin(steps, (job) => this.#jobs.unshift(job));
   }
 
-  #begin<T>(steps: Steps<T>, enqueue: (job: Job) => void): Promise<T> {
+  #begin<T>(steps: Steps<T>, enqueue: (job: Job) => void, signal?: AbortSignal): Promise<T> {
     return new Promise((resolve, reject) => {
       const run = () => {
         try {
@@ -62,15 +64,33 @@ export class TimeSlicer {
           return true;
         }
       };
-      enqueue({ run });
-      if (this.#jobs.length === 1) this.#afterEvents(this.#next);
+      const job = { run };
+      signal?.addEventListener('abort', () => {
+        this.#remove(job);
+        reject(signal.reason);
+      });
+      enqueue(job);
+      this.#schedule();
     });
   }
 
+  #remove(job: Job): void {
+    const at = this.#jobs.indexOf(job);
+    if (at !== -1) this.#jobs.splice(at, 1);
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#jobs.length === 0) return;
+    this.#isScheduled = true;
+    this.#afterEvents(this.#next);
+  }
+
   readonly #next = () => {
+    this.#isScheduled = false;
+    if (this.#jobs.length === 0) return;
     this.#turn = (this.#turn + 1) % Math.min(this.#jobs.length, MAX_TURNS);
     if (this.#jobs[this.#turn]?.run() === true) this.#jobs.splice(this.#turn, 1);
-    if (this.#jobs.length > 0) this.#afterEvents(this.#next);
+    this.#schedule();
   };
 
   #slice<T>(steps: Steps<T>): { readonly made: T } | undefined {

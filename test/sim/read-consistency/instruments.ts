@@ -26,7 +26,7 @@ const BYPASS: readonly Edit[] = [
   // A copy of the tables also bypasses the indexes that are cached by their identity.
   {
     file: 'node/server/reads/read-cache.ts',
-    find: '    return chain(this.#entryOf({ handler, args, view }), ({ result }) => result);',
+    find: '    return chain(this.#entryOf({ handler, args, view }, requester), ({ result }) => result);',
     replace: `    if (instruments.uncached.getStore()) {
       const { lowestIndex, tables, version, watches } = this.#store;
       const store = { lowestIndex, tables: { ...tables }, version, watches };
@@ -34,7 +34,7 @@ const BYPASS: readonly Edit[] = [
       const hooks = { slices: this.#slices, rendered() {} };
       return chain(runner.find({ handler, args, view }, ''), (found) => new CachedResult(found.result, found.index, hooks));
     }
-    return chain(this.#entryOf({ handler, args, view }), ({ result }) => result);`,
+    return chain(this.#entryOf({ handler, args, view }, requester), ({ result }) => result);`,
   },
   {
     file: 'node/http/workers/http-thread.ts',
