@@ -24,7 +24,7 @@ const SOURCE_AND_DESTINATION = ['source', 'destination', ...CONSISTENCY] as cons
 
 export const MESH_OPERATIONS = {
   meshAgentRoots: get(
-    '/v1/agent/connect/ca/roots',
+    ['/v1/agent/connect/ca/roots', 'any-agent'],
     'storable',
     'The trusted CA roots, from the agent.',
     CaRoots,
@@ -32,7 +32,7 @@ export const MESH_OPERATIONS = {
     MESH,
   ),
   meshAgentLeaf: get(
-    '/v1/agent/connect/ca/leaf/{service}',
+    ['/v1/agent/connect/ca/leaf/{service}', 'any-agent'],
     'no-store',
     'A leaf certificate for a service.',
     LeafCertificate,
@@ -40,7 +40,7 @@ export const MESH_OPERATIONS = {
     MESH,
   ),
   meshAuthorize: post(
-    '/v1/agent/connect/authorize',
+    ['/v1/agent/connect/authorize', 'any-agent'],
     'idempotent',
     'Checks whether a connection is authorized.',
     AuthorizeResponse,

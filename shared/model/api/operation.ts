@@ -25,6 +25,27 @@ export type Storage = 'storable' | 'no-store';
  */
 export type Idempotency = 'idempotent' | 'key' | 'idempotent-with-key' | 'floating-key' | 'no-key';
 
+/** Where a gateway sends a `/v1/agent/*` request that names no agent. See docs/gateway/virtual-agent.md. */
+export type Routing =
+  // By the ID in the body.
+  | 'register-service'
+  | 'register-check'
+  // By the ID in the path. `recheck` and `heartbeat` are relayed if the agent is unreachable.
+  | 'remove-service'
+  | 'remove-check'
+  | 'service-owner'
+  | 'recheck'
+  | 'heartbeat'
+  // To all agents.
+  | 'merge-lists'
+  | 'merge-health'
+  | 'every-agent'
+  | 'node-maintenance'
+  // Refused.
+  | 'named-agent'
+  // The outcome does not depend on an agent's services and checks.
+  | 'any-agent';
+
 export interface Operation {
   readonly method: HttpMethod;
   /** The path template with `{…}` parameters. The last parameter may contain slashes. */
@@ -33,6 +54,8 @@ export interface Operation {
   readonly route: string;
   readonly storage: Storage;
   readonly idempotency: Idempotency;
+  /** Set for every path under `/v1/agent/`. */
+  readonly routing?: Routing;
   readonly summary: string;
   /** The response body. Undefined means 200 without a body. */
   readonly response: Content | undefined;
@@ -81,20 +104,31 @@ type Details = readonly [
   extra?: Pick<Operation, 'body' | 'otherwise' | 'isEndless' | 'isNested' | 'isFollowable' | 'looksUp'>,
 ];
 
+type AgentPath = `/v1/agent/${string}`;
+
+/** An agent's path does not compile without its routing. */
+type Target<Path extends string> = Exclude<Path, AgentPath> | readonly [AgentPath, Routing];
+
 function operation(
-  head: Pick<Operation, 'method' | 'path' | 'storage' | 'idempotency'>,
+  target: Target<string>,
+  head: Pick<Operation, 'method' | 'storage' | 'idempotency'>,
   [summary, response, query = [], extra]: Details,
 ): Operation {
-  return { ...head, route: head.path.replace(/\{\w+\}/g, '*'), summary, response, query, ...extra };
+  const [path, routing] = typeof target === 'string' ? [target] : target;
+  const route = path.replace(/\{\w+\}/g, '*');
+  return { ...head, path, route, ...(routing && { routing }), summary, response, query, ...extra };
 }
 
-export const get = (path: string, storage: Storage, ...details: Details): Operation =>
-  operation({ method: 'GET', path, storage, idempotency: 'idempotent' }, details);
+export const get = <Path extends string>(
+  target: Target<Path>,
+  storage: Storage,
+  ...details: Details
+): Operation => operation(target, { method: 'GET', storage, idempotency: 'idempotent' }, details);
 
 const write =
   (method: HttpMethod) =>
-  (path: string, idempotency: Idempotency, ...details: Details): Operation =>
-    operation({ method, path, storage: 'no-store', idempotency }, details);
+  <Path extends string>(target: Target<Path>, idempotency: Idempotency, ...details: Details): Operation =>
+    operation(target, { method, storage: 'no-store', idempotency }, details);
 
 export const put = write('PUT');
 export const post = write('POST');

@@ -18,7 +18,7 @@ const PATHS = `${LEADER}/gateway-paths.ts`;
 const FAILOVER = 'node/server/leader/floating/failover.ts';
 const SYNC = 'node/agent/anti-entropy/messages.ts';
 const RELAY = 'gateway/routes/virtual-agent/relay.ts';
-const GATEWAY = 'gateway/routes/virtual-agent/virtual-agent.ts';
+const GATEWAY = 'gateway/routes/virtual-agent/registration.ts';
 const ASSIGN =
   'for (const id of await this.#options.state.write(floatingAssign, { moves: batch })) moved.add(id);';
 

@@ -1,0 +1,118 @@
+/** Sends a request about an existing service or check to the agent that has it. */
+
+import { errorText, type UpstreamResponse } from '../../http/message.ts';
+import type { PoolNode } from '../../upstream/node-pool.ts';
+import { agentHas } from './agents.ts';
+import type { CachedOwner } from './owner-cache.ts';
+import type { OwnerResult } from './owner-lookup.ts';
+import { deliverHeartbeat } from './relay.ts';
+import { retryOperation } from './retry.ts';
+import {
+  chooseOwner,
+  type IdCall,
+  ifUsable,
+  lookupFailure,
+  type Router,
+  reassignmentPending,
+  sendToPermitted,
+  serviceOfCheck,
+} from './router.ts';
+
+export interface OwnerCall extends IdCall {
+  /** The request can reach a floating service's agent through the leader. */
+  readonly isRelayable?: boolean;
+}
+
+/** The outcome of sending to the cached owner. */
+interface FirstTry {
+  readonly known: PoolNode | undefined;
+  /** The agent for which relaying has been tried too. */
+  readonly relayedTo: PoolNode | undefined;
+  readonly response: UpstreamResponse | undefined;
+}
+
+/**
+ * Sends to the cached owner, and looks the owner up if that agent does not know the ID. Retries while the
+ * service is being reassigned from a dead agent.
+ */
+export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamResponse> {
+  const { kind, id, request } = call;
+  return retryOperation(router, request, async () => {
+    const first = await sendToCached(router, call);
+    const { response } = first;
+    if (response?.status === 200) return response;
+    if (response !== undefined && (await isUnknownId(response))) router.owners.delete(kind, id);
+    else if (response !== undefined && response.status !== 403) return response;
+    const placedBy = serviceOfCheck(call) || id;
+    const found = await router.find({ kind, id, placedBy, caller: request, needsLeader: false });
+    return (
+      lookupFailure(call, found) ??
+      (await relayToAssigned(router, call, found, first)) ??
+      sendToFound(router, call, found, first)
+    );
+  });
+}
+
+async function sendToCached(router: Router, call: OwnerCall): Promise<FirstTry> {
+  const { owners, sendKeyed } = router;
+  const { kind, id, request, isRelayable } = call;
+  const cached = owners.get(kind, id) ?? owners.get('service', serviceOfCheck(call));
+  const known = ifUsable(router, cached?.node);
+  if (cached === undefined || isOutdated(router, cached))
+    return { known, relayedTo: undefined, response: undefined };
+  const relayedTo = isRelayable && cached.isFloating && cached.node.canRelay ? cached.node : undefined;
+  const response = await (relayedTo
+    ? deliverHeartbeat(router, relayedTo, request)
+    : known && sendKeyed(known, request));
+  return { known, relayedTo, response };
+}
+
+/** Only a leader moves a service, and Consul never does. */
+function isOutdated({ clock, poller }: Router, { expiresMs }: CachedOwner): boolean {
+  return clock.monotonicMs() >= expiresMs && !poller.isDegraded() && !poller.isPlainConsul();
+}
+
+/** @returns undefined if the request cannot be relayed, or if another agent may accept it */
+async function relayToAssigned(
+  router: Router,
+  call: OwnerCall,
+  { assigned, assignedAgentState }: OwnerResult,
+  first: FirstTry,
+): Promise<UpstreamResponse | undefined> {
+  if (!call.isRelayable || !assigned?.isAlive || !assigned.canRelay) return undefined;
+  const response =
+    assigned === first.relayedTo ? first.response : await deliverHeartbeat(router, assigned, call.request);
+  if (response === undefined) throw reassignmentPending(call);
+  if (response.status === 200) router.owners.set(call.kind, call.id, assigned, true);
+  return response.status === 200 || assignedAgentState === 'away' ? response : undefined;
+}
+
+async function sendToFound(
+  router: Router,
+  call: OwnerCall,
+  { agents, assigned, assignedAgentState }: OwnerResult,
+  { known }: FirstTry,
+): Promise<UpstreamResponse> {
+  const { dispatch, owners, sendKeyed } = router;
+  const { kind, id, request } = call;
+  if (assignedAgentState === 'away') throw reassignmentPending(call);
+  const first = agents[0] ?? known ?? chooseOwner(router, id);
+  if (first === undefined) return dispatch(request);
+  const [node, response] = await sendToPermitted(sendKeyed, first, agents.slice(1), request);
+  const isUnknown = await isUnknownId(response);
+  if (agents.length > 0 && !isUnknown && response.status !== 403)
+    owners.set(kind, id, node, node === assigned);
+  if (!isUnknown || assignedAgentState === undefined) return response;
+  // The assigned agent may not have learned of the placement yet. Resend once it has.
+  if (!(await agentHas(sendKeyed, node, kind, id, request))) throw reassignmentPending(call);
+  return sendKeyed(node, request);
+}
+
+/** Whether the response reports an unknown service or check. */
+async function isUnknownId(response: UpstreamResponse): Promise<boolean> {
+  if (response.status === 404) return true;
+  if (response.status !== 500) return false;
+  return /does not have associated TTL|Unknown (service|check)|^ServiceID .* does not exist/.test(
+    await errorText(response),
+  );
+}

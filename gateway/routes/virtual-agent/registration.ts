@@ -1,0 +1,71 @@
+/** Registers a service or node check with the agent that has its ID, or with a newly chosen one. */
+
+import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
+import { derivedHeaders } from '../../http/headers.ts';
+import type { UpstreamResponse } from '../../http/message.ts';
+import { relayed } from './relay.ts';
+import { retryOperation } from './retry.ts';
+import {
+  chooseOwner,
+  type IdCall,
+  ifUsable,
+  type Router,
+  removeAbandoned,
+  senderFor,
+  sendToPermitted,
+} from './router.ts';
+
+const withClaim = derivedHeaders((headers) => [...headers, CLAIM_HEADER, '1']);
+
+/**
+ * Fails over if the request is not delivered. Entries with the same ID on dead agents are removed, because IDs are
+ * unique within the virtual agent.
+ */
+export function register(router: Router, call: IdCall): Promise<UpstreamResponse> {
+  const { dispatch, find, owners } = router;
+  const { kind, id, request } = call;
+  return retryOperation(router, request, async (mayBeReplay, isFirst) => {
+    const claimed = kind === 'service' && isFirst ? await claim(router, call) : undefined;
+    if (claimed !== undefined) return claimed;
+    const known = ifUsable(router, owners.get(kind, id)?.node);
+    const found = await find({ kind, id, caller: request, known, needsLeader: true });
+    const { agents, abandoned } = found;
+    // Only the leader moves a service: other gateways may reach its agent, and would move it back.
+    const isRelayed = found.assignedAgentState === 'away';
+    const first = agents[0] ?? chooseOwner(router, id);
+    if (first === undefined) return dispatch(request);
+    const [node, response] = await sendToPermitted(
+      senderFor(router, kind, found),
+      first,
+      agents.slice(1),
+      isRelayed ? relayed(request, found.assigned) : request,
+    );
+    if (response.status !== 200) return response;
+    // A replayed registration stays with the agent of the first attempt.
+    const isFloating = kind === 'service' && (agents.length === 0 || node === found.assigned);
+    if (!mayBeReplay && !isRelayed) owners.set(kind, id, node, isFloating);
+    // A failed cleanup does not fail the registration; the next registration retries it.
+    if (abandoned.length > 0) await removeAbandoned(router, call, abandoned).catch(() => undefined);
+    return response;
+  });
+}
+
+/**
+ * Registers a service that is probably new, without looking up its owner. The idempotency key makes it safe
+ * to give up on an unresponsive agent.
+ *
+ * @returns undefined if nothing was changed and the owner has to be looked up
+ */
+async function claim(router: Router, { id, request }: IdCall): Promise<UpstreamResponse | undefined> {
+  const { owners, poller, sendKeyed, unlessSilent } = router;
+  const mayBeNew = owners.get('service', id) === undefined && request.requestId !== undefined;
+  const node = mayBeNew && !poller.isDegraded() ? ifUsable(router, chooseOwner(router, id)) : undefined;
+  if (!node?.supportsClaims) return undefined;
+  const response = await unlessSilent(
+    node,
+    sendKeyed(node, { ...request, headers: withClaim(request.headers) }),
+  );
+  if (response.status === 200) owners.set('service', id, node, true);
+  // The owner may allow what this agent denies.
+  return response.status === CLAIM_REFUSED.status || response.status === 403 ? undefined : response;
+}

@@ -1,0 +1,62 @@
+/** Deregisters a service or check wherever it is. */
+
+import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
+import { EMPTY, textResponse, type UpstreamResponse } from '../../http/message.ts';
+import { inParallel } from '../../in-parallel.ts';
+import { retryOperation } from './retry.ts';
+import {
+  chooseOwner,
+  type IdCall,
+  lookupFailure,
+  type Router,
+  reassignmentPending,
+  removeAbandoned,
+  senderFor,
+  serviceOfCheck,
+} from './router.ts';
+
+/**
+ * Deregisters from every owner, which also removes the placement, and from the catalog for dead agents. If
+ * there is no owner, the agent chosen for the ID responds.
+ */
+export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> {
+  const { dispatch, find, owners, width } = router;
+  const { kind, id, request } = call;
+  return retryOperation(router, request, async () => {
+    const found = await find({ kind, id, caller: request, needsLeader: true });
+    const { assignedAgentState } = found;
+    const failure = lookupFailure(call, found);
+    if (failure !== undefined) return failure;
+    // Agents enforce this too, but not those of 0.2.0, and not for entries of dead nodes.
+    if (isNomadId(serviceOfCheck(call) || id) && found.knowsPlacements && assignedAgentState === undefined)
+      return textResponse(404, unknownNomadId(kind, id).message);
+    if (kind === 'check' && assignedAgentState === 'away') throw reassignmentPending(call);
+    const other = found.agents.length === 0 ? chooseOwner(router, id) : undefined;
+    const nodes = other === undefined ? found.agents : [other];
+    const send = senderFor(router, kind, found);
+    const responses = await inParallel(nodes, width, (node) => send(node, request));
+    // The assigned agent may not have learned of the placement yet.
+    if (kind === 'check' && assignedAgentState === 'here' && responses[0]?.status === 404)
+      throw reassignmentPending(call);
+    const removed = await removeAbandoned(router, call, found.abandoned);
+    owners.delete(kind, id);
+    const isOnlyInCatalog = other !== undefined && assignedAgentState === undefined && removed.length > 0;
+    return (
+      removalResponse([...(isOnlyInCatalog ? [] : responses), ...removed.map(asAgentResponse)]) ??
+      dispatch(request)
+    );
+  });
+}
+
+/** A failure outweighs success, and success outweighs agents that lack the ID or have it for another team. */
+function removalResponse(responses: readonly UpstreamResponse[]): UpstreamResponse | undefined {
+  const rank = ({ status }: UpstreamResponse): number => [200, 403, 404].indexOf(status);
+  return responses.toSorted((a, b) => rank(a) - rank(b))[0];
+}
+
+/** Converts the catalog's `true` to the empty body that an agent returns after deregistration. */
+function asAgentResponse(response: UpstreamResponse): UpstreamResponse {
+  return response.status === 200
+    ? { status: 200, headers: ['Vary', 'Accept-Encoding'], body: EMPTY }
+    : response;
+}
