@@ -1,4 +1,4 @@
-/** A group of blocking queries on one service, each on its own connection. */
+/** A group of blocking queries, each on its own connection. */
 
 import { readFileSync } from 'node:fs';
 import net from 'node:net';
@@ -7,6 +7,11 @@ export interface WatcherGroupOptions {
   readonly url: URL;
   /** The path to watch, without a query string. */
   readonly path: string;
+  /** Gives each watcher its own path. `path` then only supplies the index. */
+  readonly pathOf?: (watcher: number) => string;
+  /** The status of the response to a change. Default: 200. */
+  readonly wakeStatus?: number;
+  readonly token?: string;
   readonly watchers: number;
   readonly progress: (line: string) => void;
 }
@@ -53,8 +58,8 @@ export class WatcherGroup {
     for (let opened = 0; opened < watchers; opened += OPENING) {
       const batch = Array.from({ length: Math.min(OPENING, watchers - opened) }, () => this.#connect());
       for (const socket of await Promise.all(batch)) {
+        socket.write(this.#request(this.#sockets.length));
         this.#sockets.push(socket);
-        socket.write(this.#request());
       }
     }
   }
@@ -81,7 +86,7 @@ export class WatcherGroup {
   /** Sends a new blocking query on every connection. */
   async watch(): Promise<void> {
     this.#index = await this.#currentIndex();
-    for (const socket of this.#sockets) if (!socket.destroyed) socket.write(this.#request());
+    for (const [i, socket] of this.#sockets.entries()) if (!socket.destroyed) socket.write(this.#request(i));
   }
 
   close(): void {
@@ -91,18 +96,22 @@ export class WatcherGroup {
     }
   }
 
-  #request(): Buffer {
-    const { path, url } = this.#options;
+  #request(watcher: number): Buffer {
+    const { path, pathOf, token, url } = this.#options;
+    const credentials = token === undefined ? '' : `X-Consul-Token: ${token}\r\n`;
     return Buffer.from(
-      `GET ${path}?index=${this.#index}&wait=10m HTTP/1.1\r\nHost: ${url.host}\r\n\r\n`,
+      `GET ${pathOf?.(watcher) ?? path}?index=${this.#index}&wait=10m HTTP/1.1\r\nHost: ${url.host}\r\n${credentials}\r\n`,
       'latin1',
     );
   }
 
   async #currentIndex(): Promise<string> {
-    const response = await fetch(new URL(this.#options.path, this.#options.url));
+    const { path, token, url } = this.#options;
+    const response = await fetch(new URL(path, url), {
+      headers: token === undefined ? {} : { 'X-Consul-Token': token },
+    });
     const text = await response.text();
-    if (!response.ok) throw new Error(`${this.#options.path}: ${response.status} ${text}`);
+    if (!response.ok) throw new Error(`${path}: ${response.status} ${text}`);
     return response.headers.get('x-consul-index') ?? '';
   }
 
@@ -134,7 +143,8 @@ export class WatcherGroup {
       }
       if (missing > 0) return true;
       const hasNewIndex =
-        head.startsWith('HTTP/1.1 200 ') && !head.includes(`X-Consul-Index: ${this.#index}\r\n`);
+        head.startsWith(`HTTP/1.1 ${this.#options.wakeStatus ?? 200} `) &&
+        !head.includes(`X-Consul-Index: ${this.#index}\r\n`);
       if (hasNewIndex) this.#tookMs[this.#woken++] = performance.now() - this.#changedMs;
       else this.#errors++;
       head = '';

@@ -8,8 +8,10 @@
  *
  * npm run bench:watchers -- [--watchers 5000] [--rounds 3] [--consul PROGRAM] [--gateway-env NAME=VALUE]
  * npm run bench:watchers -- --streams [--rounds 3] [--baseline RELEASE]
+ * npm run bench:watchers -- --failover [--watchers 5000] [--baseline RELEASE]
  *
- * `--streams` measures change streams instead; see watcher-streams.ts.
+ * `--streams` measures change streams instead, and `--failover` a leader change; see watcher-streams.ts and
+ * watcher-failover.ts.
  *
  * Each target and this process need one file descriptor per watcher (`ulimit -n`).
  */
@@ -26,6 +28,7 @@ import { freePorts } from '../launch/programs.ts';
 import { baselineBuild } from '../test/releases.ts';
 import { isNginxInstalled, startNginx } from './nginx.ts';
 import { childrenOf, cpuUs, residentKib } from './process-usage.ts';
+import { measureFailover } from './watcher-failover.ts';
 import { maxWatchers, quantileOf, WatcherGroup } from './watcher-group.ts';
 import { measureStreams } from './watcher-streams.ts';
 import { changeWatched, WATCHED_PATH } from './workloads.ts';
@@ -35,6 +38,7 @@ const { values: flags } = parseArgs({
     watchers: { type: 'string', default: '5000' },
     rounds: { type: 'string', default: '3' },
     streams: { type: 'boolean', default: false },
+    failover: { type: 'boolean', default: false },
     baseline: { type: 'string' },
     consul: { type: 'string' },
     'gateway-env': { type: 'string', multiple: true, default: [] },
@@ -49,11 +53,9 @@ const SETTLE_MS = 2000;
 const settled = () => new Promise<void>((resolve) => setTimeout(resolve, SETTLE_MS));
 const BASELINE_SERVER = fileURLToPath(new URL('./baseline-server.ts', import.meta.url));
 
-if (flags.streams)
-  await measureStreams(
-    Number(flags.rounds),
-    flags.baseline === undefined ? undefined : baselineBuild(flags.baseline),
-  );
+const baseline = flags.baseline === undefined ? undefined : baselineBuild(flags.baseline);
+if (flags.streams) await measureStreams(Number(flags.rounds), baseline);
+else if (flags.failover) await measureFailover(watchers, baseline);
 else await measureBlockingQueries();
 
 async function measureBlockingQueries(): Promise<void> {

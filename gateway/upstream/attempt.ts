@@ -24,7 +24,7 @@ export interface Upstream extends Env {
   /** Latencies of the reads that `isQuickRead` selects. */
   readonly latencies: RecentLatencies;
   /**
-   * The global retry budget, which prevents retry storms. When it is exhausted, a request waits for it until
+   * The retry budget of short requests, which prevents retry storms. When it is exhausted, a request waits for it until
    * its deadline, so retries slow down instead of failing.
    */
   readonly budget: TokenBucket;

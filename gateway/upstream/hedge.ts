@@ -4,7 +4,7 @@
  */
 
 import { Cancellation } from '../../shared/cancellation.ts';
-import type { UpstreamResponse } from '../http/message.ts';
+import { discard, type UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isQuickRead, type Upstream } from './attempt.ts';
 import { isCutOff, isUsable, type PoolNode } from './node-pool.ts';
 import type { Dispatch, Layer } from './request.ts';
@@ -85,7 +85,8 @@ function hedged(
         complete();
       };
       dispatch({ ...request, node, cancel }).then(
-        (response) => settle(!isFailure(response), () => resolve(response)),
+        (response) =>
+          open.has(cancel) ? settle(!isFailure(response), () => resolve(response)) : discard(response),
         (error: unknown) => settle(false, () => reject(error)),
       );
     };
@@ -99,7 +100,7 @@ function hedged(
       if (request.isUrgent) timer = clock.setTimer(delayMs, hedge);
       hedge();
     });
-    client.add(cancelAll);
     start(request.node, false);
+    client.add(cancelAll);
   });
 }

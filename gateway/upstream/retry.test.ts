@@ -73,7 +73,7 @@ function listing(): UpstreamResponse {
   return reply(200, JSON.stringify(agents));
 }
 
-async function setUp(): Promise<Dispatch> {
+async function setUp(maxWaits = '2'): Promise<Dispatch> {
   const { clock, random } = env;
   const seeds = SERVERS;
   const poller = createPoolPoller({
@@ -97,7 +97,7 @@ async function setUp(): Promise<Dispatch> {
     latencies: new RecentLatencies(),
     budget: new TokenBucket({ burst: 500, perSecond: 50 }),
     transport,
-    settings: parseSettings({ GATEWAY_NODES: SERVERS.join(','), GATEWAY_MAX_WAITS: '2' }),
+    settings: parseSettings({ GATEWAY_NODES: SERVERS.join(','), GATEWAY_MAX_WAITS: maxWaits }),
     isLongRunning,
   };
   return retrying(compose(overTransport(upstream), hedging(upstream)), upstream);
@@ -367,4 +367,39 @@ test('a retried blocking query uses the remaining wait', async () => {
   };
   expect(textOf(await runUntilSettled(send(internalRead('/v1/kv/a?index=7&wait=1s', []))))).toBe('done');
   expect(targets).toEqual(['/v1/kv/a?index=7&wait=1s', '/v1/kv/a?index=7&wait=400ms']);
+});
+
+describe('2,000 interrupted blocking queries', () => {
+  /** @returns the time of each resend */
+  async function interrupt(afterwards: Script): Promise<{ send: Dispatch; resentMs: number[] }> {
+    const send = await setUp('10000');
+    const connection = Promise.withResolvers<UpstreamResponse>();
+    script = () => connection.promise;
+    for (let i = 0; i < 2000; i++) send(internalRead(`/v1/kv/${i}?index=5`, [])).catch(() => undefined);
+    const resentMs: number[] = [];
+    script = (url, sent) => {
+      if (sent.isBlockingQuery) resentMs.push(env.clock.monotonicMs());
+      return afterwards(url, sent);
+    };
+    leader = 'http://s2';
+    connection.reject(new UpstreamError('broken', 'closed'));
+    return { send, resentMs };
+  }
+
+  test('resume in small batches', async () => {
+    const { resentMs } = await interrupt(() => reply(200));
+    for (let i = 0; i < 100; i++) await env.clock.advanceAsync(10);
+    expect(resentMs).toHaveLength(2000);
+    for (const batch of Map.groupBy(resentMs, Math.round).values()) expect(batch.length).toBeLessThan(200);
+  });
+
+  test('cause no retry storm if they keep failing, and leave the budget to other requests', async () => {
+    const outcomes = ['not-sent', reply(200)];
+    const { send, resentMs } = await interrupt((_, sent) =>
+      sent.isBlockingQuery ? NO_LEADER : outcomes.shift(),
+    );
+    for (let i = 0; i < 100; i++) await env.clock.advanceAsync(100);
+    expect(resentMs.length).toBeLessThanOrEqual(3 * 2000 + 500 + 10 * 50);
+    expect((await send(request())).status).toBe(200);
+  });
 });

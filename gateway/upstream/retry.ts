@@ -8,6 +8,7 @@ import type { UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isBlockingQuery, type Upstream } from './attempt.ts';
 import { isUsable, type NodePool, type PoolNode } from './node-pool.ts';
 import { type Dispatch, type PoolRequest, withWait } from './request.ts';
+import { Resumptions } from './resumptions.ts';
 import { type Failure, isFailure, mayHaveApplied, unwrappedError, verdictOf } from './retry-rules.ts';
 import { UpstreamError } from './transport.ts';
 
@@ -31,12 +32,17 @@ const RETRY_RATIO = 0.2;
 const BACKOFF: Backoff = { initialMs: 20, maxMs: 500, jitter: [0.5, 1.5] };
 /** A blocking query that ran this long before failing resets the retry deadline. */
 const SETTLED_MS = 1000;
+/** How often a failing request may go to an agent that is ready for it, although the budget is exhausted. */
+const FREE_RESENDS = 3;
+/** If the gateway cannot use the leader for this long while agents report one, its own link has probably failed. */
+const DETOUR_AFTER_MS = 2000;
 const LEADER = { kind: 'leader' } as const;
 const NONE_TRIED: ReadonlySet<PoolNode> = new Set();
 
 export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispatch {
   const { pool, poller, budget, clock, random, counters, settings } = upstream;
   const maxAttempts = upstream.isLongRunning ? Number.POSITIVE_INFINITY : MAX_WORKERS_ATTEMPTS;
+  const resumptions = new Resumptions(clock);
 
   const pause = async (pauses: number, deadlineMs: number): Promise<void> => {
     const fullMs = backoffMs(BACKOFF, pauses, random.next());
@@ -54,6 +60,13 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     return pool.pick(needsLeader ? LEADER : prefer, tried, nowMs, maxBlockingQueries);
   };
 
+  /** Whether the agent can serve the request now, instead of holding it until an election ends. */
+  const isReady = (node: PoolNode, { kind }: PoolRequest, failingForMs: number): boolean => {
+    if (!node.isAlive || node.circuit.state !== 'closed') return false;
+    if (node.isLeader || kind.prefer.kind !== 'leader') return true;
+    return failingForMs >= DETOUR_AFTER_MS && poller.hasLeader();
+  };
+
   /** @param first the attempt that began at `startedMs`, unless no agent was eligible */
   const retry = async (request: PoolRequest, startedMs: number, first?: Sent): Promise<UpstreamResponse> => {
     const { kind, cancel } = request;
@@ -65,19 +78,27 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     let last: Outcome | undefined;
     let isTainted = false;
     let attempts = 0;
+    let failedNode: PoolNode | undefined;
+    let freeResends = FREE_RESENDS;
+    // A leader change moves each request a few times at most, which cannot cause a retry storm.
+    const mayResend = (node: PoolNode, atMs: number): boolean => {
+      if (last?.failure?.kind === 'abandoned') return true;
+      if ((isLongLived ? resumptions.budget : budget).take(atMs) > 0) return true;
+      const isMove = isLongLived || (node.isLeader && node !== failedNode);
+      return isMove && isReady(node, request, atMs + retryForMs - deadlineMs) && freeResends-- > 0;
+    };
     const send = (): Sent | undefined => {
       const atMs = clock.monotonicMs();
       const node = pick(request, tried, atMs);
-      if (node === undefined && tried.size === 0 && prefer.kind !== 'only') throw tooMany(isLongLived);
-      // A leader change moves each request once, which cannot cause a retry storm.
-      const isFree = last === undefined || last.failure?.kind === 'abandoned';
-      if (node === undefined || !(isFree || budget.take(atMs) > 0)) return undefined;
+      if (node === undefined && last === undefined && prefer.kind !== 'only') throw tooMany(isLongLived);
+      if (node === undefined || (last !== undefined && !mayResend(node, atMs))) return undefined;
       if (last !== undefined) counters.retries.add(last.failure?.kind ?? 'none');
       // A retried blocking query uses the remaining wait.
       const left = last && blocking ? withWait(request, blocking.waitMs - (atMs - startedMs)) : request;
       return { node, atMs, pending: attempt(attemptOn(node, left)) };
     };
     for (let pauses = 0, sent = first ?? send(); ; sent = send()) {
+      let isImmediate = false;
       if (sent !== undefined) {
         try {
           const response = await sent.pending;
@@ -88,6 +109,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
           last = { error, failure: { kind: error.kind } };
         }
         tried.add(sent.node);
+        failedNode = sent.node;
         attempts++;
         if (last.response !== undefined && last.failure === undefined) return last.response;
         isTainted ||= last.failure !== undefined && mayHaveApplied(last.failure);
@@ -96,14 +118,19 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
         if (isGivenUp || verdict === 'answer' || attempts >= maxAttempts) break;
         poller.nudge();
         const endedMs = clock.monotonicMs();
-        if (endedMs - sent.atMs >= SETTLED_MS && isLongLived) deadlineMs = endedMs + retryForMs;
+        if (endedMs - sent.atMs >= SETTLED_MS && isLongLived) {
+          deadlineMs = endedMs + retryForMs;
+          freeResends = FREE_RESENDS;
+        }
         const hasAlternative = verdict === 'elsewhere' && hasUntried(pool, tried, endedMs);
-        if (hasAlternative && prefer.kind !== 'only' && endedMs <= deadlineMs) continue;
+        isImmediate = hasAlternative && prefer.kind !== 'only' && endedMs <= deadlineMs;
       }
-      if (clock.monotonicMs() >= deadlineMs) break;
-      await pause(pauses++, deadlineMs);
+      if (!isImmediate && clock.monotonicMs() >= deadlineMs) break;
+      if (!isImmediate) await pause(pauses++, deadlineMs);
+      const turn = isLongLived && upstream.isLongRunning ? resumptions.turn() : undefined;
+      if (turn !== undefined) await turn;
       if (kind.isRead && cancel.isCancelled) break;
-      tried.clear();
+      if (!isImmediate) tried.clear();
     }
     return conclude(request, last, tried, isTainted);
   };

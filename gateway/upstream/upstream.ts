@@ -11,6 +11,7 @@ import { RecentLatencies } from './latencies.ts';
 import { startLeaderProbes } from './leader-contact.ts';
 import { NodePool } from './node-pool.ts';
 import { createPoolPoller, getter } from './pool-poller.ts';
+import { RETRY_BUDGET } from './resumptions.ts';
 import type { PoolStore } from './saved-pool.ts';
 import { type Transport, withLookupMark } from './transport.ts';
 
@@ -22,8 +23,6 @@ export interface UpstreamOptions extends Pick<Upstream, 'settings' | 'transport'
   /** Survives a restart of this gateway. Other gateways cannot write to it. */
   readonly durableState?: PoolStore | undefined;
 }
-
-const RETRY_BUDGET = { burst: 500, perSecond: 50 };
 
 export function createUpstream({
   settings,
