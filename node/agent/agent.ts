@@ -368,7 +368,6 @@ export function createLocal(
 
 /** The limits that a reload does not apply, by their keys under `limits`. */
 const FIXED_LIMITS = {
-  request_limits: 'requestLimits',
   kv_max_value_size: 'kvMaxValueSize',
   txn_max_req_len: 'txnMaxReqLen',
   https_handshake_timeout: 'httpsHandshakeTimeoutMs',

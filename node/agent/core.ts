@@ -38,7 +38,7 @@ export interface Core {
   stop(): Promise<void>;
   /** The role-specific sections of `info`. */
   stats(): Stats;
-  /** Applies a server's reloaded storage quota, or a client's RPC rate limit. */
+  /** Applies a server's reloaded storage quota and request limits, or a client's RPC rate limit. */
   reloadLimits(config: Config): void;
 }
 
@@ -84,7 +84,10 @@ export async function createServerCore(
     leave: () => server.leave(),
     stop: () => server.stop(),
     stats: () => ({ ...server.stats(), serf_wan: pools.wan?.stats() ?? {} }),
-    reloadLimits: (next) => server.setStorageQuota(next.stateMaxBytes),
+    reloadLimits(next) {
+      server.setStorageQuota(next.stateMaxBytes);
+      server.setRequestLimits(next.requestLimits);
+    },
   };
 }
 

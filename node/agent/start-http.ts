@@ -61,9 +61,9 @@ export async function startHttp(
   return server;
 }
 
-/** Auditing, tracing and rate limiting must observe every request, which rules out worker caching. */
-function observesEveryRequest({ audit, requestLimits }: Config): boolean {
-  return audit.enabled || isTracing() || requestLimits.mode !== 'disabled';
+/** Auditing and tracing must observe every request, which rules out worker caching. */
+function observesEveryRequest({ audit }: Config): boolean {
+  return audit.enabled || isTracing();
 }
 
 function isTracing(): boolean {

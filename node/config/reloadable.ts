@@ -6,14 +6,14 @@ import type { Config } from './config.ts';
 export function withReloaded(running: Config, next: Config): Config {
   const { checks, discardCheckOutput, hostFloatingServices, nodeMeta, services, watches } = next;
   const { dns, enableAgentTlsForChecks, recursors, serverName, tls } = next;
-  const { maxConnectionsPerClient, rpcMaxBurst, rpcRate, stateMaxBytes } = next;
+  const { maxConnectionsPerClient, requestLimits, rpcMaxBurst, rpcRate, stateMaxBytes } = next;
   const { filterDefault, prefixFilter } = next.telemetry;
   const { initialAgent, initialDiscovery, initialGateway, initialManagement } = running.acl.tokens;
   return {
     ...running,
     ...{ checks, discardCheckOutput, hostFloatingServices, nodeMeta, services, watches },
     ...{ dns, enableAgentTlsForChecks, recursors, serverName, tls },
-    ...{ maxConnectionsPerClient, rpcMaxBurst, rpcRate, stateMaxBytes },
+    ...{ maxConnectionsPerClient, requestLimits, rpcMaxBurst, rpcRate, stateMaxBytes },
     acl: {
       ...running.acl,
       tokens: { ...next.acl.tokens, initialAgent, initialDiscovery, initialGateway, initialManagement },

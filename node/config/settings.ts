@@ -410,14 +410,19 @@ export const SETTINGS = struct('', {
     ),
   }),
   ...inBlock('limits', {
-    requestLimits: struct('Per-server rate limits, shared by all callers.', {
-      mode: transformed(
-        text('`disabled`, `permissive` (counts and logs) or `enforcing`.', { default: 'disabled' }),
-        requestLimitMode,
-      ),
-      readRate: float('Reads per second per server. A negative value disables the limit.', { default: -1 }),
-      writeRate: float('Writes per second per server. A negative value disables the limit.', { default: -1 }),
-    }),
+    requestLimits: struct(
+      'Per-server rate limits, shared by all callers. Session renewals, heartbeats, check results and edits of tokens, policies and roles are exempt.',
+      {
+        mode: transformed(
+          text('`disabled`, `permissive` (counts and logs) or `enforcing`.', { default: 'disabled' }),
+          requestLimitMode,
+        ),
+        readRate: float('Reads per second per server. A negative value disables the limit.', { default: -1 }),
+        writeRate: float('Writes per second per server. A negative value disables the limit.', {
+          default: -1,
+        }),
+      },
+    ),
     maxConnectionsPerClient: int(
       'Maximum concurrent HTTP connections per client address, and separately of held requests. 0 disables the limit.',
       {

@@ -17,7 +17,7 @@ import {
   ReplicationStatus,
 } from '../../shared/model/acl.ts';
 import { bool, listOf, mapOf, orNull, struct, text } from '../../shared/model/schema.ts';
-import { readEndpoint, writeEndpoint } from './endpoint.ts';
+import { essential, readEndpoint, writeEndpoint } from './endpoint.ts';
 
 const isNew = bool('Whether to create the object. If false, it must exist.');
 /** By ID, or by name where the ID is ''. */
@@ -35,33 +35,39 @@ export const aclTokenList = readEndpoint(
   listOf(AclToken),
 );
 /** Returns null if the token does not exist. */
-export const aclTokenRead = readEndpoint('ACL.TokenRead', { accessor: text() }, orNull(AclToken));
+export const aclTokenRead = essential(readEndpoint('ACL.TokenRead', { accessor: text() }, orNull(AclToken)));
 /** Reads a token by its secret, which is sufficient authorization. Returns null if it does not exist. */
-export const aclTokenSelf = readEndpoint('ACL.TokenSelf', { secret: text() }, orNull(AclToken));
+export const aclTokenSelf = essential(readEndpoint('ACL.TokenSelf', { secret: text() }, orNull(AclToken)));
 /** Reads a token with its policies, roles and role policies. Returns null if it does not exist. */
 export const aclTokenExpanded = readEndpoint(
   'ACL.TokenExpanded',
   { accessor: text() },
   orNull(struct('', { token: AclToken, policies: listOf(AclPolicy), roles: listOf(AclRole) })),
 );
-export const aclTokenSet = writeEndpoint('ACL.TokenSet', { token: AclTokenRequest, isNew }, AclToken);
+export const aclTokenSet = essential(
+  writeEndpoint('ACL.TokenSet', { token: AclTokenRequest, isNew }, AclToken),
+);
 /** An empty `description` keeps the original's. */
 export const aclTokenClone = writeEndpoint(
   'ACL.TokenClone',
   { accessor: text(), description: text() },
   AclToken,
 );
-export const aclTokenDelete = writeEndpoint(
-  'ACL.TokenDelete',
-  { accessor: text(), requester: text('The secret of the caller, which cannot delete its own token.') },
-  bool(),
+export const aclTokenDelete = essential(
+  writeEndpoint(
+    'ACL.TokenDelete',
+    { accessor: text(), requester: text('The secret of the caller, which cannot delete its own token.') },
+    bool(),
+  ),
 );
 
 export const aclPolicyList = readEndpoint('ACL.PolicyList', {}, listOf(AclPolicyListItem));
 /** Returns null if the policy does not exist. */
-export const aclPolicyRead = readEndpoint('ACL.PolicyRead', idOrName, orNull(AclPolicy));
-export const aclPolicySet = writeEndpoint('ACL.PolicySet', { policy: AclPolicyRequest, isNew }, AclPolicy);
-export const aclPolicyDelete = writeEndpoint('ACL.PolicyDelete', { id: text() }, bool());
+export const aclPolicyRead = essential(readEndpoint('ACL.PolicyRead', idOrName, orNull(AclPolicy)));
+export const aclPolicySet = essential(
+  writeEndpoint('ACL.PolicySet', { policy: AclPolicyRequest, isNew }, AclPolicy),
+);
+export const aclPolicyDelete = essential(writeEndpoint('ACL.PolicyDelete', { id: text() }, bool()));
 
 export const aclRoleList = readEndpoint(
   'ACL.RoleList',
@@ -69,9 +75,9 @@ export const aclRoleList = readEndpoint(
   listOf(AclRole),
 );
 /** Returns null if the role does not exist. */
-export const aclRoleRead = readEndpoint('ACL.RoleRead', idOrName, orNull(AclRole));
-export const aclRoleSet = writeEndpoint('ACL.RoleSet', { role: AclRoleRequest, isNew }, AclRole);
-export const aclRoleDelete = writeEndpoint('ACL.RoleDelete', { id: text() }, bool());
+export const aclRoleRead = essential(readEndpoint('ACL.RoleRead', idOrName, orNull(AclRole)));
+export const aclRoleSet = essential(writeEndpoint('ACL.RoleSet', { role: AclRoleRequest, isNew }, AclRole));
+export const aclRoleDelete = essential(writeEndpoint('ACL.RoleDelete', { id: text() }, bool()));
 
 /** Creates the initial management token. An empty `secret` generates one. */
 export const aclBootstrap = writeEndpoint('ACL.BootstrapTokens', { secret: text() }, AclToken);

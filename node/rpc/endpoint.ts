@@ -26,6 +26,10 @@ interface Endpoint<Args, Result> {
   readonly result: Schema;
   /** The protocol level that introduced the endpoint. A test fails when a new one claims an old level. */
   readonly level: ProtocolLevel;
+  /** Set by `essential`. */
+  readonly isEssential?: true;
+  /** Set by `background`. */
+  readonly isBackground?: true;
   readonly [types]?: { args: Args; result: Result };
 }
 
@@ -63,6 +67,16 @@ export function writeEndpoint<Args extends Fields | Schema, Result>(
   level: ProtocolLevel = BASE_LEVEL,
 ): WriteEndpoint<ArgsOf<Args>, Result> {
   return { kind: 'write', name, args: shapeOf(args), result, level };
+}
+
+/** Exempts an endpoint from `limits.request_limits`, because it keeps locks and health current or stops a caller. */
+export function essential<E extends Pick<AnyEndpoint, 'name'>>(endpoint: E): E {
+  return { ...endpoint, isEssential: true };
+}
+
+/** Declares that agents call the endpoint on their own schedule, so that no caller's queue applies to it. */
+export function background<E extends Pick<AnyEndpoint, 'name'>>(endpoint: E): E {
+  return { ...endpoint, isBackground: true };
 }
 
 type ArgsOf<Args> =

@@ -68,7 +68,7 @@ import { SESSION_FIELDS, Session } from '../../shared/model/session.ts';
 import { TxnOp, type TxnOutcome } from '../../shared/model/txn.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../../shared/model/ui.ts';
 import type { ResolvedToken } from '../acl/authorizer-cache.ts';
-import { followable, readEndpoint, writeEndpoint } from './endpoint.ts';
+import { background, essential, followable, readEndpoint, writeEndpoint } from './endpoint.ts';
 import {
   ExchangeRequest,
   ExchangeResponse,
@@ -148,7 +148,9 @@ export const catalogNodeServiceList = readEndpoint('Catalog.NodeServiceList', no
 export const catalogListDatacenters = readEndpoint('Catalog.ListDatacenters', {}, listOf(text()));
 export const catalogRegister = writeEndpoint('Catalog.Register', RegisterRequest, done);
 export const catalogDeregister = writeEndpoint('Catalog.Deregister', DeregisterRequest, done);
-export const catalogReportChecks = writeEndpoint('Catalog.ReportChecks', CheckReport, CheckReportOutcome, 5);
+export const catalogReportChecks = essential(
+  writeEndpoint('Catalog.ReportChecks', CheckReport, CheckReportOutcome, 5),
+);
 
 export const healthNodeChecks = readEndpoint('Health.NodeChecks', nodeArgs, listOf(HealthCheck));
 export const healthServiceChecks = readEndpoint(
@@ -220,14 +222,14 @@ export type SessionCreateArgs = Static<typeof SessionCreateArgs>;
 export const sessionCreate = writeEndpoint('Session.Create', SessionCreateArgs, text());
 export const sessionDestroy = writeEndpoint('Session.Destroy', { id: text() }, done);
 /** `[]` when unknown. Leader only, restarts the TTL; nothing is logged. */
-export const sessionRenew = writeEndpoint('Session.Renew', { id: text() }, listOf(Session));
+export const sessionRenew = essential(writeEndpoint('Session.Renew', { id: text() }, listOf(Session)));
 export const sessionGet = readEndpoint('Session.Get', { id: text() }, listOf(Session));
 export const sessionList = readEndpoint('Session.List', {}, listOf(Session));
 export const sessionNodeSessions = readEndpoint('Session.NodeSessions', { node: text() }, listOf(Session));
 
 /** The leader's RPC address, or '' if there is none. Served locally by any server. */
-export const statusLeader = readEndpoint('Status.Leader', {}, text());
-export const statusPeers = readEndpoint('Status.Peers', {}, listOf(text()));
+export const statusLeader = background(readEndpoint('Status.Leader', {}, text()));
+export const statusPeers = background(readEndpoint('Status.Peers', {}, listOf(text())));
 
 export const operatorUsage = readEndpoint('Operator.Usage', {}, Usage);
 
@@ -258,10 +260,8 @@ export const coordinateListDatacenters = readEndpoint(
   {},
   listOf(DatacenterCoordinates),
 );
-export const coordinateUpdate = writeEndpoint(
-  'Coordinate.Update',
-  { node: text(), coordinate: Coordinate },
-  done,
+export const coordinateUpdate = background(
+  writeEndpoint('Coordinate.Update', { node: text(), coordinate: Coordinate }, done),
 );
 
 const ConfigEntryApplyArgs = unionOf(
@@ -375,42 +375,38 @@ export const catalogServiceAtAddress = followable(
 export const historyList = readEndpoint('History.List', HistoryQuery, listOf(HistoryEntry));
 
 /** Adds to the leader's memory. Nothing is logged. */
-export const consumersReport = writeEndpoint(
-  'Consumers.Report',
-  { source: choice('', 'agent', 'gateway'), report: ConsumerReport },
-  done,
-  5,
+export const consumersReport = background(
+  essential(
+    writeEndpoint(
+      'Consumers.Report',
+      { source: choice('', 'agent', 'gateway'), report: ConsumerReport },
+      done,
+      5,
+    ),
+  ),
 );
 /** An empty `service` lists the dependencies of all services. */
 export const consumersList = readEndpoint('Consumers.List', { service: text() }, ConsumerList, 5);
 
 /** The placements assigned to a node, ordered by service ID. */
-export const floatingOnNode = readEndpoint('Floating.OnNode', { node: text() }, listOf(FloatingPlace));
+export const floatingOnNode = background(
+  readEndpoint('Floating.OnNode', { node: text() }, listOf(FloatingPlace)),
+);
 /** The placements that a node has gained, or that have changed, after the index `since`. */
-export const floatingChanges = readEndpoint(
-  'Floating.Changes',
-  { node: text(), since: int() },
-  PlacementChanges,
-  5,
+export const floatingChanges = background(
+  readEndpoint('Floating.Changes', { node: text(), since: int() }, PlacementChanges, 5),
 );
 /** Null if the node is not in the catalog. */
-export const floatingInventory = readEndpoint(
-  'Floating.Inventory',
-  { node: text() },
-  orNull(NodeInventory),
-  5,
+export const floatingInventory = background(
+  readEndpoint('Floating.Inventory', { node: text() }, orNull(NodeInventory), 5),
 );
 /** The full definitions of the requested services that are placed on the node. */
-export const floatingGet = readEndpoint(
-  'Floating.Get',
-  { node: text(), ids: listOf(text()) },
-  listOf(PlacedService),
+export const floatingGet = essential(
+  readEndpoint('Floating.Get', { node: text(), ids: listOf(text()) }, listOf(PlacedService)),
 );
 /** The nodes that have a service or check with this ID, floating or not. */
-export const catalogHolders = readEndpoint(
-  'Catalog.Holders',
-  { kind: choice('', 'service', 'check'), id: text() },
-  Holders,
+export const catalogHolders = essential(
+  readEndpoint('Catalog.Holders', { kind: choice('', 'service', 'check'), id: text() }, Holders),
 );
 export const floatingHostBound = readEndpoint('Floating.HostBound', {}, listOf(HostBoundService), 3);
 /** Instances with their definitions. An empty `id` or `name` matches all. */
@@ -425,7 +421,9 @@ export const floatingList = readEndpoint('Floating.List', {}, listOf(FloatingPla
 export const floatingRegister = writeEndpoint('Floating.Register', FloatingRegistration, PlacedService);
 export const floatingChecks = writeEndpoint('Floating.Checks', FloatingCheckChange, PlacedService);
 /** Whether each result was applied. */
-export const floatingResults = writeEndpoint('Floating.Results', FloatingResults, listOf(bool()), 5);
+export const floatingResults = background(
+  essential(writeEndpoint('Floating.Results', FloatingResults, listOf(bool()), 5)),
+);
 /** Used by the leader. Returns the IDs of the moved services. */
 export const floatingAssign = writeEndpoint(
   'Floating.Assign',
@@ -435,17 +433,16 @@ export const floatingAssign = writeEndpoint(
 /** Index of the change; 0 when there is no such placement. */
 export const floatingDeregister = writeEndpoint('Floating.Deregister', FloatingDeregistration, int());
 /** An agent's long poll at the leader. Nothing is logged. */
-export const floatingExchange = writeEndpoint('Floating.Exchange', ExchangeRequest, ExchangeResponse, 4);
+export const floatingExchange = background(
+  essential(writeEndpoint('Floating.Exchange', ExchangeRequest, ExchangeResponse, 4)),
+);
 /** False if no floating service has the check. Nothing is logged. */
-export const floatingHeartbeat = writeEndpoint('Floating.Heartbeat', RelayedHeartbeat, bool(), 4);
+export const floatingHeartbeat = essential(writeEndpoint('Floating.Heartbeat', RelayedHeartbeat, bool(), 4));
 /** False if there is no such floating service. Nothing is logged. */
-export const floatingRecheck = writeEndpoint('Floating.Recheck', RelayedRecheck, bool(), 5);
+export const floatingRecheck = essential(writeEndpoint('Floating.Recheck', RelayedRecheck, bool(), 5));
 /** Tells the leader that a gateway has listed the pool at this node. Nothing is logged. */
-export const floatingGateway = writeEndpoint(
-  'Floating.Gateway',
-  { node: text(), report: GatewayReport },
-  done,
-  5,
+export const floatingGateway = background(
+  essential(writeEndpoint('Floating.Gateway', { node: text(), report: GatewayReport }, done, 5)),
 );
 /** Moves a node's services to other agents, as far as possible. */
 export const floatingDrain = writeEndpoint('Floating.Drain', { node: text() }, done, 4);
@@ -532,11 +529,9 @@ export const txnRead = readEndpoint('Txn.Read', { ops: listOf(TxnOp) }, unchecke
  * Resolves a secret to its policies, or to null if this datacenter has no such token. The secret itself
  * authorizes the request.
  */
-export const aclTokenResolve = readEndpoint(
-  'ACL.TokenResolve',
-  { secret: text() },
-  unchecked<ResolvedToken | null>(),
+export const aclTokenResolve = background(
+  essential(readEndpoint('ACL.TokenResolve', { secret: text() }, unchecked<ResolvedToken | null>())),
 );
 
 /** Opens a session for idempotent writes and returns its ID. */
-export const writeSessionOpen = writeEndpoint('WriteSession.Open', {}, text());
+export const writeSessionOpen = essential(writeEndpoint('WriteSession.Open', {}, text()));

@@ -77,6 +77,8 @@ export interface Server extends Backend, SnapshotAccess {
   isLeader(): boolean;
   /** Applies a reloaded `limits.state_max_bytes`; valid after `start`. */
   setStorageQuota(maxBytes: number): void;
+  /** Applies a reloaded `limits.request_limits`. */
+  setRequestLimits(limits: Config['requestLimits']): void;
   /** Sections `consul` and `raft` of `info`. */
   stats(): ServerStats;
   /** For operator endpoints and snapshots; valid after `start`. */

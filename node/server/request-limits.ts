@@ -5,12 +5,14 @@ import { ConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Config } from '../config/config.ts';
 import { defineMetric, type Metrics } from '../lib/metrics.ts';
+import { ENDPOINTS } from '../rpc/call-level.ts';
+import { catalogRegister } from '../rpc/endpoints.ts';
 import { RateLimiter } from '../rpc/rate-limiter.ts';
 
 /** The burst size, in seconds at the configured rate. */
 const BURST_S = 10;
-/** Exempt, so that operators can repair an overloaded cluster, and idle long polls do not use up the write rate. */
-const EXEMPT = /^(?:Status\.|Operator\.|Floating\.Exchange$)/;
+/** Exempt, so that operators can repair an overloaded cluster. */
+const EXEMPT = /^(?:Status\.|Operator\.)/;
 
 export interface RequestLimitsOptions extends Pick<Config, 'requestLimits'> {
   readonly env: Env;
@@ -26,10 +28,13 @@ const EXCEEDED = defineMetric(
   'RPCs that exceeded `limits.request_limits`, whether rejected or not.',
 );
 
-/** @returns a function that counts a call, and throws a `ConsulError` if an enforced limit is exceeded */
-export function createRequestLimits(
-  options: RequestLimitsOptions,
-): (kind: 'read' | 'write', name: string) => void {
+/**
+ * @param syncArgs the arguments, if an agent sends the call to sync its own state
+ * @throws ConsulError if an enforced limit is exceeded
+ */
+export type CountCall = (kind: 'read' | 'write', name: string, syncArgs?: unknown) => void;
+
+export function createRequestLimits(options: RequestLimitsOptions): CountCall {
   const { mode, readRate, writeRate } = options.requestLimits;
   const exceeded = options.metrics.counter(EXCEEDED);
   if (mode === 'disabled') return () => undefined;
@@ -41,8 +46,8 @@ export function createRequestLimits(
     );
   const limiters = { read: limiter(readRate), write: limiter(writeRate) };
   const log = options.log.named('rpc-rate-limit');
-  return (kind, name) => {
-    if (EXEMPT.test(name) || limiters[kind].allows()) return;
+  return (kind, name, syncArgs) => {
+    if (isExempt(name, syncArgs) || limiters[kind].allows()) return;
     exceeded.add();
     const isEnforced = mode === 'enforcing';
     log.debug('RPC exceeded allowed rate limit', {
@@ -52,6 +57,12 @@ export function createRequestLimits(
     });
     if (isEnforced) throw kind === 'write' && options.isLeader() ? leaderIsBusy() : serverIsBusy();
   };
+}
+
+function isExempt(name: string, syncArgs: unknown): boolean {
+  // An agent sends the result of a check, also that of a heartbeat, as a registration without a service.
+  if (name === catalogRegister.name) return syncArgs !== undefined && !Object(syncArgs).Service;
+  return ENDPOINTS.get(name)?.isEssential === true || EXEMPT.test(name);
 }
 
 const serverIsBusy = () =>

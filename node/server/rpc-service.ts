@@ -5,6 +5,7 @@ import { ENDPOINTS } from '../rpc/call-level.ts';
 import { checkArguments } from '../rpc/endpoint.ts';
 import type { RpcService } from '../rpc/serve.ts';
 import { type ReadPath, unknownEndpoint } from './reads/read-path.ts';
+import type { CountCall } from './request-limits.ts';
 import type { ServerMetrics } from './server-metrics.ts';
 import type { WritePath } from './writes/write-path.ts';
 
@@ -12,7 +13,7 @@ export function createRpcService(
   reads: ReadPath,
   writes: WritePath,
   metrics: Pick<ServerMetrics, 'rpcQuery' | 'rpcRequest' | 'rpcRequestError'>,
-  count: (kind: 'read' | 'write', name: string) => void = () => undefined,
+  count: CountCall = () => undefined,
 ): RpcService {
   const dispatch: RpcService['serve'] = async (request, signal, requester) => {
     const { kind } = request;
@@ -20,7 +21,7 @@ export function createRpcService(
     const endpoint = ENDPOINTS.get(request.name);
     if (endpoint === undefined) throw unknownEndpoint(request.name);
     checkArguments(endpoint, request.args);
-    count(kind === 'write' ? 'write' : 'read', request.name);
+    count(kind === 'write' ? 'write' : 'read', request.name, request.writer && request.args);
     if (kind === 'write') return { kind, result: await writes.apply(request) };
     metrics.rpcQuery.add();
     return reads.serve({ ...request, kind, signal, requester });

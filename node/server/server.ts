@@ -31,7 +31,7 @@ import { WanFlood } from './leader/wan-flood.ts';
 import type { Server, ServerOptions, ServerStats } from './options.ts';
 import { replicationMetrics } from './raft-metrics.ts';
 import { createRaftNetwork, type RaftNetwork } from './raft-network.ts';
-import { createRequestLimits } from './request-limits.ts';
+import { type CountCall, createRequestLimits } from './request-limits.ts';
 import { createRpcService } from './rpc-service.ts';
 import { ServerCore } from './server-core.ts';
 import { consulSection, raftSection } from './stats.ts';
@@ -59,7 +59,8 @@ class RunningServer implements Server {
   readonly #options: ServerOptions;
   readonly #network: RpcNetwork;
   readonly #pool: ConnectionPool;
-  readonly #count: ReturnType<typeof createRequestLimits>;
+  #count: CountCall;
+  #limits: ServerOptions['requestLimits'];
   /** Carries the agent's catalog updates while it does not lead: another server may reach a leader that this one cannot. */
   readonly #peers: ClientBackend;
   #running: Running | undefined;
@@ -69,6 +70,7 @@ class RunningServer implements Server {
 
   constructor(options: ServerOptions) {
     this.#options = options;
+    this.#limits = options.requestLimits;
     this.#count = createRequestLimits({ ...options, isLeader: () => this.isLeader() });
     const { platform, security } = options;
     this.#network = platform?.network ?? (security ? secureNetwork(security) : tcpNetwork);
@@ -127,7 +129,7 @@ class RunningServer implements Server {
     const core = new ServerCore(this.#options, this.#pool, (machine) =>
       this.#createRaft(machine, network, address),
     );
-    const calls = createRpcService(core.reads, core.writes, core.metrics, this.#count);
+    const calls = createRpcService(core.reads, core.writes, core.metrics, (...call) => this.#count(...call));
     const serve = (caller: PeerRole) =>
       serveRpc(callsFor(caller, calls), caller === 'newcomer' ? NO_SNAPSHOTS : core.snapshots, env.clock);
     const services = { server: serve('server'), client: serve('client'), newcomer: serve('newcomer') };
@@ -242,7 +244,9 @@ class RunningServer implements Server {
     try {
       this.#count('read', endpoint.name);
       const { reads } = this.#core();
-      const cached = reads.fast(endpoint.name, args, options);
+      // Worker threads may cache a reply of the fast path, and their hits would escape the limits.
+      const mayEscape = this.#limits.mode !== 'disabled' && this.#options.cacheValidity !== undefined;
+      const cached = mayEscape ? undefined : reads.fast(endpoint.name, args, options);
       if (cached instanceof Promise) return cached.then((known) => known.leaderJson(options.pretty));
       if (cached !== undefined) return cached.leaderJson(options.pretty);
       const request = requestOf('json', endpoint.name, args, options, options.pretty);
@@ -282,7 +286,7 @@ class RunningServer implements Server {
     args: Args,
     options: CallOptions,
   ): Promise<Result> {
-    this.#count('write', endpoint.name);
+    this.#count('write', endpoint.name, options.isInterruptible ? args : undefined);
     if (options.isInterruptible && this.#syncsThroughPeers(endpoint.name))
       return this.#peers.write(endpoint, args, options);
     const request = requestOf('write', endpoint.name, args, options);
@@ -292,6 +296,14 @@ class RunningServer implements Server {
 
   setStorageQuota(maxBytes: number): void {
     this.#core().quota.setLimit(maxBytes);
+  }
+
+  setRequestLimits(requestLimits: ServerOptions['requestLimits']): void {
+    // An unrelated reload must not grant a new burst.
+    if (JSON.stringify(requestLimits) === JSON.stringify(this.#limits)) return;
+    this.#limits = requestLimits;
+    this.#count = createRequestLimits({ ...this.#options, requestLimits, isLeader: () => this.isLeader() });
+    this.#options.cacheValidity?.invalidateAll();
   }
 
   async saveSnapshot(options: SnapshotOptions): Promise<SavedSnapshot> {

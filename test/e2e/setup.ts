@@ -10,6 +10,7 @@ const CONFIGURE_SECURITY_THEMSELVES = [
   'gateway-acl',
   'init',
   'openapi',
+  'overload',
   'tls',
   'without-token',
 ];

@@ -1,0 +1,72 @@
+/** The operator's steps against a caller that overloads a secured cluster. */
+
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type LocalCluster, startCluster } from '../../launch/local-cluster.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
+
+let cluster: LocalCluster;
+
+beforeAll(async () => {
+  cluster = await startCluster({
+    servers: 1,
+    clients: 1,
+    isSecured: true,
+    settings: { consumer_report_interval: '1s', performance: { http_threads: 1 } },
+    gatewayEnv: { GATEWAY_PROCESSES: '1', GATEWAY_CONSUMER_REPORT_INTERVAL: '1s' },
+  });
+});
+afterAll(() => cluster?.stop());
+
+async function createToken(Name: string, Rules: string) {
+  await cluster.call(cluster.firstGateway, 'acl/policy', { Name, Rules });
+  const token = { Description: Name, Policies: [{ Name }] };
+  return cluster.call<{ AccessorID: string; SecretID: string }>(cluster.firstGateway, 'acl/token', token);
+}
+
+async function reloadLimits(request_limits: object): Promise<void> {
+  const file = join(cluster.folder, 'server1.json');
+  const settings = JSON.parse(readFileSync(file, 'utf8'));
+  writeFileSync(file, JSON.stringify({ ...settings, limits: { ...settings.limits, request_limits } }));
+  expect(await cluster.cli(cluster.servers[0], ['reload'])).toMatchObject({ code: 0 });
+}
+
+const statusOf = async (member: { url: string }, path: string, method = 'PUT', body?: object) =>
+  (await cluster.fetch(member, path, { method, body: JSON.stringify(body) })).status;
+
+test('reloaded request limits spare renewals, heartbeats and the deletion of a token', async () => {
+  const [server] = cluster.servers;
+  const members = [...cluster.agents, cluster.firstGateway];
+  const { ID } = await cluster.call<{ ID: string }>(server, 'session/create', { TTL: '10m' });
+  const { AccessorID } = await createToken('doomed', '');
+  for (const member of members) {
+    const service = { Name: 'web', ID: member.name, Check: { TTL: '10m' } };
+    expect(await statusOf(member, 'agent/service/register', 'PUT', service)).toBe(200);
+  }
+
+  await reloadLimits({ mode: 'enforcing', write_rate: 0 });
+  for (const member of members) {
+    expect(await statusOf(member, 'kv/limited')).toBe(503);
+    expect(await statusOf(member, 'catalog/register', 'PUT', { Node: 'n', Address: '127.0.0.1' })).toBe(503);
+    expect(await statusOf(member, `agent/check/pass/service:${member.name}`)).toBe(200);
+  }
+  const passing = () => cluster.call<unknown[]>(server, 'health/service/web?passing');
+  await eventually(async () => (await passing()).length === members.length, 'the heartbeats to count');
+
+  await reloadLimits({ mode: 'enforcing', write_rate: 0, read_rate: 0 });
+  await expect(passing()).rejects.toThrow('rate limit exceeded');
+  // A new gateway knows neither the owners of the checks nor the token.
+  await cluster.firstGateway.crash();
+  cluster.firstGateway.start();
+  await eventually(async () => (await fetch(`${cluster.firstGateway.url}/ready`)).ok, 'the gateway');
+  for (const member of members) {
+    expect(await statusOf(member, `session/renew/${ID}`)).toBe(200);
+    expect(await statusOf(member, `agent/check/pass/service:${member.name}`)).toBe(200);
+  }
+  const deletion = await cluster.cli(cluster.firstGateway, ['acl', 'token', 'delete', `-id=${AccessorID}`]);
+  expect(deletion).toMatchObject({ code: 0 });
+
+  await reloadLimits({});
+  expect(await statusOf(server, 'kv/limited')).toBe(200);
+});
