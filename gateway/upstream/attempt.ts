@@ -86,8 +86,7 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
       }
       if (!isLongRunning || (kind.replay !== 'always' && kind.replay !== 'once')) return;
       slot = node.abandon.add((reason) => {
-        const error = abandonment(request, reason);
-        if (error !== undefined) abort(error);
+        if (concerns(reason, request)) abort(ABANDONMENTS[reason]);
       });
     };
     node.multiplexedCapacity = transport.maxBlockingQueries?.(node.url) ?? 0;
@@ -139,18 +138,19 @@ function send(transport: Transport, url: string, request: UpstreamRequest): Prom
   }
 }
 
-/** @returns undefined if the reason does not concern the request */
-function abandonment(request: PoolRequest, reason: AbandonReason): UpstreamError | undefined {
+/** Shared, because thousands of requests are abandoned at once, and a stack trace costs more than the rest. */
+const ABANDONMENTS: Readonly<Record<AbandonReason, UpstreamError>> = {
+  unresponsive: new UpstreamError('broken', 'the agent was reported dead or replaced as leader'),
+  'new leader': new UpstreamError('abandoned', 'another server became the leader'),
+  'missed poll': new UpstreamError('abandoned', 'the agent did not respond to a poll'),
+  'cut off': new UpstreamError('abandoned', 'the agent has lost the leader'),
+};
+
+function concerns(reason: AbandonReason, request: PoolRequest): boolean {
   const { isRead, prefer } = request.kind;
-  if (reason === 'unresponsive')
-    return new UpstreamError('broken', 'the agent was reported dead or replaced as leader');
-  if (reason === 'new leader' && prefer.kind === 'leader')
-    return new UpstreamError('abandoned', 'another server became the leader');
-  if (reason === 'missed poll' && prefer.kind === 'leader' && !isBlockingQuery(request))
-    return new UpstreamError('abandoned', 'the agent did not respond to a poll');
-  if (reason === 'cut off' && isRead && isMovable(prefer))
-    return new UpstreamError('abandoned', 'the agent has lost the leader');
-  return undefined;
+  if (reason === 'new leader') return prefer.kind === 'leader';
+  if (reason === 'missed poll') return prefer.kind === 'leader' && !isBlockingQuery(request);
+  return reason === 'unresponsive' || (isRead && isMovable(prefer));
 }
 
 async function noteLostLeadership(node: PoolNode, response: UpstreamResponse): Promise<UpstreamResponse> {

@@ -243,6 +243,10 @@ function framing(body: RequestBody): string {
   return length === undefined ? '\nTransfer-Encoding\nchunked' : `\nContent-Length\n${length}`;
 }
 
+let lastError: UpstreamError | undefined;
+
+/** All streams of a connection fail with the same error, which is converted once. */
 function upstreamError(error: WireError): UpstreamError {
-  return new UpstreamError(error.kind, error.message, error);
+  if (lastError?.cause !== error) lastError = new UpstreamError(error.kind, error.message, error);
+  return lastError;
 }

@@ -5,6 +5,8 @@ import type { Outgoing } from './message.ts';
 
 export type ClosingResponse = Pick<Outgoing, 'destroyed' | 'once' | 'writableFinished'>;
 
+/** Ends all blocking queries at once, so it is not logged for each. */
+export const SHUTTING_DOWN = new ConsulError('shutting-down', 503, 'Agent is shutting down');
 /** Never sent, since the client has disconnected. */
 const CLIENT_GONE = new ConsulError('internal', 500, 'client closed the connection', { applied: 'no' });
 
@@ -23,7 +25,7 @@ export class BlockingQueryTracker {
     const controller = new AbortController();
     // The client may have left while its token was resolved, and `close` is not emitted again.
     if (this.#isClosing || response.destroyed) {
-      controller.abort(this.#isClosing ? shuttingDown() : CLIENT_GONE);
+      controller.abort(this.#isClosing ? SHUTTING_DOWN : CLIENT_GONE);
       return controller.signal;
     }
     this.#open.add(controller);
@@ -36,7 +38,7 @@ export class BlockingQueryTracker {
 
   abortAll(): void {
     this.#isClosing = true;
-    for (const controller of [...this.#open]) controller.abort(shuttingDown());
+    for (const controller of [...this.#open]) controller.abort(SHUTTING_DOWN);
   }
 }
 
@@ -48,8 +50,4 @@ export function disconnectSignal(response: ClosingResponse): AbortSignal {
     if (!response.writableFinished) controller.abort(CLIENT_GONE);
   });
   return controller.signal;
-}
-
-function shuttingDown(): ConsulError {
-  return new ConsulError('shutting-down', 503, 'Agent is shutting down');
 }

@@ -8,6 +8,7 @@ import { traced } from '../lib/telemetry.ts';
 import { type AccessRules, accessRules } from './access.ts';
 import { beginAudit } from './audit.ts';
 import { require } from './authorize.ts';
+import { SHUTTING_DOWN } from './blocking-query-tracker.ts';
 import { countLookup } from './lookups.ts';
 import type { Incoming, Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
@@ -137,7 +138,8 @@ export function createDispatcher(
         logFailed(log, incoming, toConsulError(error));
         response.destroy();
       }
-      if (!isStream(reply) && reply.error !== undefined && !isGone) logFailed(log, incoming, reply.error);
+      if (!isStream(reply) && reply.error !== undefined && reply.error !== SHUTTING_DOWN && !isGone)
+        logFailed(log, incoming, reply.error);
       if (!isLogged && timer === undefined) return;
       const tookMs = env.clock.monotonicMs() - startedMs;
       timer?.add(tookMs);

@@ -19,7 +19,7 @@ import {
 } from './frames.ts';
 import { KEEPALIVE_TIMEOUT_MS, Keepalive } from './keepalive.ts';
 import { BASE_LEVEL, SUPPORTED_LEVEL } from './protocol-level.ts';
-import { Stream, type StreamHost, type StreamListener } from './stream.ts';
+import { CANCELED, Stream, type StreamHost, type StreamListener } from './stream.ts';
 
 /** The handshake message with which each side identifies itself. */
 export interface Hello {
@@ -444,5 +444,5 @@ function readHello(payload: Buffer): Hello {
 
 function resetError(reason: number): WireError {
   if (reason === RESET.refused) return new WireError('not-sent', 'the peer refused the request');
-  return new WireError('broken', reason === RESET.cancelled ? 'canceled' : 'the peer aborted the response');
+  return reason === RESET.cancelled ? CANCELED : new WireError('broken', 'the peer aborted the response');
 }

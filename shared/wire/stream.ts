@@ -42,6 +42,8 @@ const CHUNK_BYTES = 64 * 1024;
 /** A window update beyond this size is a protocol violation. */
 const MAX_WINDOW_BYTES = 2 ** 31 - 1;
 const NO_BYTES = new Uint8Array(0);
+/** Shared, because thousands of streams are cancelled at once, and a stack trace costs more than the rest. */
+export const CANCELED = new WireError('broken', 'canceled');
 
 /** Invariant: `#queue` has `#queuedBytes` that were not sent yet; an ended queue is followed by the end of the stream. */
 export class Stream {
@@ -134,7 +136,7 @@ export class Stream {
   cancel(): void {
     if (this.isClosed) return;
     this.#host.frames().number(KIND.reset, this.id, this.#isServer ? RESET.broken : RESET.cancelled);
-    this.fail(new WireError('broken', 'canceled'));
+    this.fail(CANCELED);
   }
 
   /**
