@@ -111,6 +111,8 @@ export function dialError(network: Network, host: string, port: number, cause: u
   if (code === 'ENOTFOUND' || code === 'EAI_NODATA' || code === 'EAI_NONAME')
     return `dial ${network}: lookup ${host}: no such host`;
   if (code === 'EAI_AGAIN') return `dial ${network}: lookup ${host}: Temporary failure in name resolution`;
+  if (code === 'ETIMEDOUT' && textField(error, 'syscall') === 'getaddrinfo')
+    return `dial ${network}: lookup ${host}: i/o timeout`;
   const text = SYSTEM_TEXTS[code];
   const address = textField(error, 'address');
   const target = joinHostPort(address === '' ? host : address, port);

@@ -47,6 +47,7 @@ test.each([
     'timeout',
     '10.0.0.7',
   ],
+  ['Get "http://web": dial tcp: lookup web: i/o timeout', 'name resolution timed out', 'web'],
   ['Get "http://web": dial tcp: lookup web on 127.0.0.53:53: no such host', 'no such host', 'web'],
   ['dial tcp [fd00::7]:80: connect: no route to host', 'no route to host', '[fd00::7]'],
   ['dial tcp 10.0.0.7:80: i/o timeout', 'timeout', '10.0.0.7'],

@@ -52,13 +52,14 @@ const HTTP_RESPONSE = /^HTTP \S+ \S+: (\d{3})(.*?) Output:([\s\S]*)/;
 const TARGET =
   /^(?:(?:HTTP \S+ |[A-Z][a-z]+ "?)https?:\/\/(?:[^\s/@]*@)?|TCP\S* connect |gRPC check |Failed to dial to |(?:rpc error: .*?)?dial (?:tcp|udp) )(\[[^\]]+\]|[^\s:/?"]+)/;
 const UNREACHABLE =
-  /^(?:connection refused|no route to host|network is unreachable|host is down|no such host|timeout)$/;
+  /^(?:connection refused|no route to host|network is unreachable|host is down|no such host|name resolution timed out|timeout)$/;
 const INTERRUPTED = /^(?:Unavailable: .*)?(?:(?:unexpected )?EOF|connection reset by peer|broken pipe)$/;
 
 /** Applied in order, each to the result of the previous one. */
 const REWRITES: readonly (readonly [RegExp, string])[] = [
   [/^(?:[A-Z][a-z]+ "?https?:\/\/\S+|Failed to dial to \S+): /, ''],
   [/^rpc error: .*? dialing:? (dial [^"]*)"?$/, '$1'],
+  [/^dial (?:tcp|udp): lookup \S+(?: on \S+)?: (?:.*: )?i\/o timeout$/, 'name resolution timed out'],
   [/^(?:dial|read|write) (?:tcp|udp)(?: \S+)?: (?:lookup \S+(?: on \S+)?: )?/, ''],
   [/^(?:connect|read|write): /, ''],
   [/^rpc error: code = (\w+) desc = /, '$1: '],

@@ -6,6 +6,7 @@ import { splitHostPort } from '../../../shared/go-errors.ts';
 import type { DialSettings } from './dial.ts';
 import { decodeHealthResponse, encodeHealthRequest } from './health-message.ts';
 import { openSession } from './http2-session.ts';
+import { isLookupTimeout } from './name-lookup.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { type CheckConnection, type CheckProbe, type CheckResult, critical, passing } from './types.ts';
 
@@ -58,7 +59,7 @@ export function grpcCheck(options: GrpcCheckOptions): CheckProbe {
       const reply = await call(session, authority, service, limit.signal);
       return resultOf(reply, options.target);
     } catch (error) {
-      if (limit.isOver())
+      if (limit.isOver() && !isLookupTimeout(error))
         return critical('rpc error: code = DeadlineExceeded desc = context deadline exceeded');
       return critical(unavailable(messageOf(error)));
     } finally {

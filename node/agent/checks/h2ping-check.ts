@@ -5,6 +5,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { splitHostPort } from '../../../shared/go-errors.ts';
 import type { DialSettings } from './dial.ts';
 import { openSession } from './http2-session.ts';
+import { isLookupTimeout } from './name-lookup.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { type CheckProbe, critical, passing } from './types.ts';
 
@@ -28,7 +29,7 @@ export function h2pingCheck(options: H2PingCheckOptions): CheckProbe {
       await ping(session);
       return passing('HTTP2 ping was successful');
     } catch (error) {
-      const text = limit.isOver() ? 'context deadline exceeded' : messageOf(error);
+      const text = limit.isOver() && !isLookupTimeout(error) ? 'context deadline exceeded' : messageOf(error);
       return critical(
         session === undefined
           ? `Failed to dial to ${options.address}: ${text}`

@@ -4,22 +4,23 @@
  */
 
 import dns, { type LookupAddress } from 'node:dns';
-import { connect, isIP, type Socket, type TcpNetConnectOpts } from 'node:net';
+import { connect, type Socket, type TcpNetConnectOpts } from 'node:net';
 import type { Clock, Timer } from '../../../shared/env.ts';
+import { lookUp } from './name-lookup.ts';
 
 const ATTEMPT_DELAY_MS = 250;
 
-/** Rejects with the signal's reason, or like Node: with an `AggregateError` if several addresses have failed. */
-export function connectToAny(
+/** Rejects as `lookUp` does, with the signal's reason, or like Node: with an `AggregateError` if several addresses have failed. */
+export async function connectToAny(
   options: TcpNetConnectOpts & { readonly host: string },
   clock: Clock,
   signal: AbortSignal,
 ): Promise<Socket> {
+  const addresses = interleaved(await lookUp(options.host, dns.ADDRCONFIG, clock, signal));
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
     const attempts: Socket[] = [];
     const errors: Error[] = [];
-    let addresses: readonly string[] = [];
     let failures = 0;
     let timer: Timer | undefined;
     let isSettled = false;
@@ -54,17 +55,8 @@ export function connectToAny(
       if (attempts.length < addresses.length) timer = clock.setTimer(ATTEMPT_DELAY_MS, startNext);
     }
 
-    function start(found: readonly string[]): void {
-      addresses = found;
-      startNext();
-    }
-
     signal.addEventListener('abort', abort);
-    if (isIP(options.host) !== 0) start([options.host]);
-    else
-      dns.lookup(options.host, { all: true, hints: dns.ADDRCONFIG }, (error, found) =>
-        error ? settle(undefined, error) : start(interleaved(found)),
-      );
+    startNext();
   });
 }
 

@@ -18,6 +18,7 @@ import {
   redirected,
 } from './http-request.ts';
 import type { ResponseHead, ResponseListener } from './http1-response.ts';
+import { isLookupTimeout } from './name-lookup.ts';
 import { OutputBuffer } from './output-buffer.ts';
 import { startTimeLimit, type TimeLimit } from './time-limit.ts';
 import { type CheckProbe, type CheckResult, critical } from './types.ts';
@@ -138,7 +139,8 @@ function failure(method: string, url: string, problem: string): CheckResult {
 }
 
 function failureText(request: CheckRequest, error: unknown, limit: TimeLimit): string {
-  if (limit.isOver()) return 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)';
+  if (limit.isOver() && !isLookupTimeout(error))
+    return 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)';
   const { hostname, port } = addressOf(request.url);
   return isDialError(error) ? dialError('tcp', hostname, port, error) : transportError(error);
 }

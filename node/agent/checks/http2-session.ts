@@ -4,6 +4,7 @@ import type { ClientHttp2Session } from 'node:http2';
 import { dialError, isDialError, joinHostPort, transportError } from '../../../shared/go-errors.ts';
 import { loadHttp2 } from '../../lib/builtin-http.ts';
 import { type DialTarget, dial } from './dial.ts';
+import { isLookupTimeout } from './name-lookup.ts';
 
 const DEADLINE_EXCEEDED = 'context deadline exceeded';
 
@@ -16,7 +17,10 @@ export async function openSession(target: DialTarget, signal: AbortSignal): Prom
     `${target.tls === undefined ? 'http' : 'https'}://${joinHostPort(target.host, target.port)}`,
   );
   const socket = await dial({ ...target, protocols: ['h2'] }, signal).catch((cause: unknown) => {
-    throw new Error(signal.aborted ? DEADLINE_EXCEEDED : failureText(target, cause), { cause });
+    throw new Error(
+      signal.aborted && !isLookupTimeout(cause) ? DEADLINE_EXCEEDED : failureText(target, cause),
+      { cause },
+    );
   });
   return new Promise((resolve, reject) => {
     const session = loadHttp2().connect(authority, { createConnection: () => socket });

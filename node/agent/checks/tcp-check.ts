@@ -10,6 +10,7 @@ import {
   transportError,
 } from '../../../shared/go-errors.ts';
 import { type DialSettings, dial } from './dial.ts';
+import { isLookupTimeout } from './name-lookup.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { type CheckProbe, critical, passing } from './types.ts';
 
@@ -36,7 +37,7 @@ export function tcpCheck(options: TcpCheckOptions): CheckProbe {
       if (tls !== undefined) await once(socket, 'secureConnect', { signal: limit.signal });
       return success;
     } catch (error) {
-      if (limit.signal.aborted) return critical(dialTimeout('tcp', host, port));
+      if (limit.signal.aborted && !isLookupTimeout(error)) return critical(dialTimeout('tcp', host, port));
       const isDial = tls === undefined || isDialError(error);
       return critical(isDial ? dialError('tcp', host, port, error) : transportError(error));
     } finally {

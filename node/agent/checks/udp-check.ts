@@ -1,10 +1,11 @@
 /** UDP checks send an empty datagram. A reply or a timeout passes; an ICMP error fails. */
 
 import { createSocket } from 'node:dgram';
-import { lookup } from 'node:dns/promises';
+import type { LookupAddress } from 'node:dns';
 import type { BlockList } from 'node:net';
 import type { Clock } from '../../../shared/env.ts';
 import { dialError, splitHostPort } from '../../../shared/go-errors.ts';
+import { lookUp } from './name-lookup.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { type CheckProbe, type CheckResult, critical, passing } from './types.ts';
 
@@ -22,11 +23,15 @@ export function udpCheck(options: UdpCheckOptions): CheckProbe {
   if ('problem' in target) return () => Promise.resolve(critical(`dial udp: ${target.problem}`));
   const success = passing(`UDP connect ${options.address}: Success`);
   return async (signal) => {
-    let address: { address: string; family: number };
+    const lookupLimit = startTimeLimit(options.clock, options.timeoutMs, signal);
+    let address: LookupAddress | undefined;
     try {
-      address = await lookup(target.host);
+      [address] = await lookUp(target.host || 'localhost', 0, options.clock, lookupLimit.signal);
+      if (address === undefined) throw new Error('no address');
     } catch (error) {
       return critical(dialError('udp', target.host, target.port, error));
+    } finally {
+      lookupLimit.release();
     }
     if (options.denied?.check(address.address, address.family === 6 ? 'ipv6' : 'ipv4'))
       return critical(`dial udp ${address.address}: the address is blocked`);
