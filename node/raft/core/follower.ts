@@ -31,7 +31,8 @@ export function recordLeaderContact(state: CoreState, from: NodeId, round: numbe
 }
 
 export function onHeartbeat(state: CoreState, from: NodeId, heartbeat: Heartbeat): void {
-  advanceCommit(state, heartbeat.commitIndex);
+  // Only a log that ends in this term is known to match the leader's. An older disk may hold overwritten entries.
+  if (state.log.lastTerm === state.term) advanceCommit(state, heartbeat.commitIndex);
   send(state, from, { kind: 'heartbeat-reply', term: state.term, stamp: heartbeat.stamp });
 }
 

@@ -17,7 +17,7 @@ export function onAppendReply(state: CoreState, from: NodeId, reply: AppendReply
   if (leadership === undefined || progress === undefined || reply.index > state.log.lastIndex) return;
   acknowledge(state, progress, reply.stamp);
   if (reply.accepted) onAccepted(state, leadership, from, progress, reply.index);
-  else onRejected(state, progress, reply);
+  else onRejected(state, from, progress, reply);
 }
 
 function onAccepted(
@@ -28,6 +28,7 @@ function onAccepted(
   index: LogIndex,
 ): void {
   const hasAdvanced = progress.accepted(index, state.nowMs);
+  if (hasAdvanced) progress.matchedInRound = leadership.round;
   progress.isCheckDue = false;
   if (progress.state === 'probe') progress.becomeReplicate();
   else if (progress.state === 'snapshot' && progress.match >= progress.snapshotIndex)
@@ -38,13 +39,28 @@ function onAccepted(
 }
 
 /** Backtracks to the last index where the logs may match, using the follower's hint and the local terms. */
-function onRejected(state: CoreState, progress: Progress, reply: AppendReply): void {
+function onRejected(state: CoreState, from: NodeId, progress: Progress, reply: AppendReply): void {
+  if (hasForgotten(progress, reply)) {
+    state.outbox.notice({ kind: 'peer-lost-entries', id: from, acknowledged: progress.match });
+    progress.forgetMatch();
+  }
   if (progress.state === 'snapshot') return;
   const isStale =
     progress.state === 'replicate' ? reply.index <= progress.match : reply.index !== progress.next - 1;
   if (isStale) return;
   const hint = state.log.lastIndexWithTermAtMost(reply.hintIndex, reply.hintTerm);
   progress.becomeProbe(Math.min(reply.index, hint.index + 1));
+}
+
+/**
+ * Whether the peer lacks entries that it acknowledged, as after a start from an older or empty disk. The round rules out
+ * a delayed rejection from before the acknowledgement, and index 0 is the rejection of an earlier term's message.
+ */
+function hasForgotten(
+  { match, matchedInRound }: Progress,
+  { hintIndex, index, stamp }: AppendReply,
+): boolean {
+  return index > 0 && stamp.round > matchedInRound && Math.min(hintIndex, index - 1) < match;
 }
 
 export function onHeartbeatReply(state: CoreState, from: NodeId, reply: HeartbeatReply): void {

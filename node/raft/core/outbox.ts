@@ -30,6 +30,8 @@ export type Notice =
   | { readonly kind: 'not-a-voter' }
   | { readonly kind: 'configuration'; readonly index: LogIndex }
   | { readonly kind: 'transfer-aborted'; readonly to: NodeId }
+  /** A peer no longer has the entries up to `acknowledged`. */
+  | { readonly kind: 'peer-lost-entries'; readonly id: NodeId; readonly acknowledged: LogIndex }
   /** The leader is stepping down because it cannot write its log. */
   | { readonly kind: 'storage-stuck'; readonly term: Term }
   /** The reads with these contexts are confirmed: serve them once `index` is applied. */

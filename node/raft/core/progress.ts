@@ -23,6 +23,8 @@ export interface InflightLimits {
 export class Progress {
   state: ProgressState = 'probe';
   match: LogIndex = ZERO_INDEX;
+  /** The leader's heartbeat round when `match` last advanced. */
+  matchedInRound = 0;
   next: LogIndex;
   /** A probe is in flight. The next one waits for an append or heartbeat reply. */
   isProbeInFlight = false;
@@ -86,6 +88,12 @@ export class Progress {
       return true;
     }
     return false;
+  }
+
+  /** Discards the peer's acknowledgements, because its disk no longer has those entries. */
+  forgetMatch(): void {
+    this.match = ZERO_INDEX;
+    this.sentCommitIndex = ZERO_INDEX;
   }
 
   becomeProbe(next: number): void {

@@ -62,6 +62,12 @@ export function logNotice(
     case 'transfer-aborted':
       log.warn('leadership transfer timed out', { id: notice.to });
       return;
+    case 'peer-lost-entries':
+      log.warn('a server has lost entries that it acknowledged, sending them again', {
+        peer: addressOf(notice.id),
+        acknowledged: notice.acknowledged,
+      });
+      return;
     case 'storage-stuck':
       log.warn('cannot write the log, giving up leadership');
       return;

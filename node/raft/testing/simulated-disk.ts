@@ -22,6 +22,9 @@ export interface SimulatedDiskOptions {
   readonly maxDelayMs?: number;
 }
 
+/** The contents of every file, by path. */
+export type DiskImage = ReadonlyMap<string, Uint8Array>;
+
 const SECTOR_BYTES = 512;
 
 /**
@@ -85,6 +88,19 @@ export class SimulatedDisk {
     const file = { current: bytes, durable: bytes };
     this.#names.set(path, file);
     this.#durableNames.set(path, file);
+  }
+
+  /** Copies the files as a snapshot of the volume would. */
+  image(): DiskImage {
+    return new Map([...this.#names].map(([path, { current }]) => [path, current.slice()]));
+  }
+
+  /** Replaces all files, and invalidates all handles. An empty image wipes the disk. */
+  revert(image: DiskImage): void {
+    this.crash();
+    this.#names.clear();
+    this.#durableNames.clear();
+    for (const [path, bytes] of image) this.plant(path, bytes.slice());
   }
 
   crash(): void {

@@ -407,6 +407,8 @@ function formatNotice(notice: Notice): string {
       return `has the configuration of entry ${notice.index}`;
     case 'transfer-aborted':
       return `gives up the transfer to ${notice.to}`;
+    case 'peer-lost-entries':
+      return `forgets that ${notice.id} acknowledged ${notice.acknowledged}`;
     case 'storage-stuck':
       return `cannot store and gives up the lead in term ${notice.term}`;
     case 'reads-confirmed':
