@@ -135,7 +135,8 @@ function probedAgents(pool: NodePool, nowMs: number): readonly PoolNode[] {
 
 function namesLeader(response: UpstreamResponse): boolean | undefined {
   const address = response.status === 200 ? jsonOf(response) : undefined;
-  return typeof address === 'string' ? address !== '' : undefined;
+  // A server that is behind names the leader, but sets the header.
+  return typeof address === 'string' ? address !== '' && knowsLeader(response) !== false : undefined;
 }
 
 /** @returns undefined if the response does not tell. Errors report `false` in any case. */

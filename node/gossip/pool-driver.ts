@@ -266,7 +266,12 @@ export class PoolDriver {
     const { nodeName, isAllowedAddress, mergeCheck } = this.#setup.config;
     const member = claimedMember(alive.node, alive, 'none');
     const isAllowed = alive.node === nodeName || isAllowedAddress?.(member.address) !== false;
-    return isAllowed ? mergeCheck([member], false) : `${member.address} is not allowed`;
+    if (!isAllowed) return `${member.address} is not allowed`;
+    const holder = this.serf.holderOf(member.tags.id ?? '');
+    return mergeCheck(
+      holder === undefined || holder.name === member.name ? [member] : [holder, member],
+      false,
+    );
   }
 
   #schedule(): void {

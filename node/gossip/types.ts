@@ -100,7 +100,8 @@ export interface GossipConfig {
   readonly keyringPath: string | undefined;
   /**
    * Validates remote members. An error message rejects the whole join or the single alive message. `isJoin`
-   * is true for a join push/pull, which passes the complete remote list.
+   * is true for a join push/pull, which passes the complete remote list. An alive message is preceded by any other
+   * live member with its node ID.
    */
   readonly mergeCheck: (members: readonly GossipMember[], isJoin: boolean) => string | undefined;
   /** Restricts the IP addresses of members and of the senders announcing them. Undefined allows all. */

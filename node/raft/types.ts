@@ -80,6 +80,11 @@ export interface PeerNetwork {
 
 export type RaftRole = 'follower' | 'candidate' | 'leader';
 
+/**
+ * - `behind`: the server hears from a leader, but has not applied its commits for two election timeouts.
+ */
+export type ReplicaCondition = 'ok' | 'behind';
+
 export interface RaftStatus {
   readonly role: RaftRole;
   readonly term: Term;
@@ -98,6 +103,12 @@ export interface RaftStatus {
   readonly configurationIndex: LogIndex;
   /** Time since the last leader contact: 0 on the leader, undefined if there has been none. */
   readonly lastContactMs: number | undefined;
+  /**
+   * The age of the applied state: it has everything that was committed this long ago. Undefined if it has not been
+   * current since the start.
+   */
+  readonly stateAgeMs: number | undefined;
+  readonly replica: ReplicaCondition;
   /** Each peer's match index and time since its last reply. Empty except on the leader. */
   readonly progress: ReadonlyMap<NodeId, { readonly matchIndex: LogIndex; readonly lastContactMs: number }>;
 }
@@ -112,6 +123,7 @@ export type RaftEvent =
     }
   /** A membership entry took effect. */
   | { readonly kind: 'configuration'; readonly peers: readonly RaftPeer[] }
+  | { readonly kind: 'replica'; readonly condition: ReplicaCondition }
   /** Storage or an invariant failed; the process must stop. */
   | { readonly kind: 'fatal'; readonly error: Error };
 

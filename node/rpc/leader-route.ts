@@ -58,6 +58,8 @@ export class LeaderRoute {
   #confirmation: PromiseWithResolvers<void> | undefined;
   /** The last leader contact of a server that has lost its leader. Undefined while the current one has a leader. */
   #lostSinceMs: number | undefined;
+  /** The last server that named a leader while it reported having none. */
+  #doubted: string | undefined;
   #writes = 0;
   #writePeriodEndMs = Number.NEGATIVE_INFINITY;
 
@@ -120,7 +122,7 @@ export class LeaderRoute {
   async #moveTo(address: string | undefined): Promise<void> {
     const { servers } = this.#options;
     const isOther = address !== undefined && servers.addresses().indexOf(address) > 0;
-    if (!isOther || !(await this.#reachesLeader(address, this.#stop.signal))) return;
+    if (!isOther || !(await this.#isUsable(address, this.#stop.signal))) return;
     servers.prefer(address);
     this.#watchCurrent();
   }
@@ -140,10 +142,11 @@ export class LeaderRoute {
     const { backlogMs, env } = this.#options;
     for (let minIndex = 0; !signal.aborted; ) {
       const startMs = env.clock.monotonicMs();
-      const meta = (await this.#leaderStatus(address, minIndex, signal))?.meta;
+      const { meta, value } = (await this.#leaderStatus(address, minIndex, signal)) ?? {};
       if (signal.aborted) return;
       if (meta?.knownLeader !== true) {
         if (meta !== undefined) this.#lostSinceMs ??= env.clock.monotonicMs() - meta.lastContactMs;
+        if (value) this.#doubted = address;
         await this.#find(0);
       } else if (minIndex === 0) {
         this.#confirm(address, false);
@@ -211,7 +214,7 @@ export class LeaderRoute {
       const dialDelayMs = rank > 1 ? SLOW_MS + (backlogMs() * (1 + random.next())) / 2 : 0;
       if (rank > 0) await pause(clock, headStartMs + dialDelayMs, signal, false);
       const startMs = clock.monotonicMs();
-      if (signal.aborted || !(await this.#reachesLeader(address, signal))) return;
+      if (signal.aborted || !(await this.#isUsable(address, signal))) return;
       const isQuick = clock.monotonicMs() - startMs < QUICK_PROBE_MS;
       if (rank > 0) await pause(clock, GRACE_MS, signal, false);
       found.resolve(rank === 0 || isQuick ? address : undefined);
@@ -222,6 +225,13 @@ export class LeaderRoute {
     const address = await found.promise;
     round.abort();
     return address;
+  }
+
+  /** A server that is behind still forwards to the leader, but reports that it has none. */
+  async #isUsable(address: string, signal: AbortSignal): Promise<boolean> {
+    if (!(await this.#reachesLeader(address, signal))) return false;
+    if (address !== this.#doubted) return true;
+    return (await this.#leaderStatus(address, 0, signal))?.meta.knownLeader === true;
   }
 
   #reachesLeader(address: string, signal: AbortSignal): Promise<boolean> {

@@ -4,9 +4,11 @@
  */
 
 import type { Env } from '../../shared/env.ts';
-import { splitHostPort } from '../../shared/go-errors.ts';
+import { joinHostPort, splitHostPort } from '../../shared/go-errors.ts';
+import { ipText, parseIp } from '../../shared/ip.ts';
 import { Connection, type Hello, type Service } from '../../shared/wire/connection.ts';
 import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
+import { duplicateIdText } from '../raft/driver/errors.ts';
 import type { NodeId, PeerNetwork } from '../raft/types.ts';
 import { PeerRefused } from '../rpc/listener.ts';
 import { type RpcNetwork, tcpNetwork } from '../rpc/network.ts';
@@ -27,6 +29,8 @@ export interface RaftNetworkOptions {
    * the only source after all servers restart with new addresses.
    */
   readonly addressOf: (id: string) => string | undefined;
+  /** The `host:port` of a server in the Raft configuration. */
+  readonly configuredAddressOf?: (id: string) => string | undefined;
   /** The keepalive timeout. */
   readonly silenceMs: number;
   /** Why a server of this protocol level must neither vote nor receive entries; undefined when it may. */
@@ -77,7 +81,20 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
       if (from === undefined || address === undefined)
         throw new Error('the peer sent no server ID or address');
       verifyLevel(from, level);
+      // Gossip decides whether a server has moved, because it also reaches one whose link to this server is cut.
+      const live = addressOf(from);
+      const known = [live, options.configuredAddressOf?.(from)];
+      if (live !== undefined && !known.some((each) => each === address || each === canonical(address)))
+        throw new PeerRefused(duplicateIdText(from, live, address));
       return accept({ id: from as NodeId, address, close: () => connection.close() });
     },
   };
+}
+
+/** Spells the IP address as gossip does. */
+function canonical(address: string): string {
+  const parts = splitHostPort(address);
+  if ('problem' in parts) return address;
+  const ip = parseIp(parts.host);
+  return joinHostPort((ip && ipText(ip)) ?? parts.host, parts.port);
 }

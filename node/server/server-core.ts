@@ -251,6 +251,10 @@ export class ServerCore {
         return;
       case 'configuration':
         return;
+      case 'replica':
+        this.leadership.setFit(event.condition === 'ok');
+        if (event.condition !== 'ok') this.#readCache.stateUnfit();
+        return;
       case 'fatal':
         this.#endDuties();
         this.#options.log.error('raft failed', { error: event.error.message });

@@ -100,7 +100,8 @@ class RunningServer implements Server {
     const network = createRaftNetwork({
       env,
       refusalOf: (id, level) => this.#running?.core.levels.refusalOf(id, level),
-      addressOf: (id) => liveAddress(lan, id),
+      addressOf: (id) => liveAddress(lan, id, this.#configuredAddressOf(id)),
+      configuredAddressOf: (id) => this.#configuredAddressOf(id),
       silenceMs: Math.max(3 * this.#options.raftTiming.electionMs, 1000),
       network: this.#network,
     });
@@ -316,7 +317,14 @@ class RunningServer implements Server {
 
   /** A server that is cut off from the leader must lose its long poll, so that its floating services move away. */
   #syncsThroughPeers(name: string): boolean {
-    return !this.isLeader() && this.#peers.knownServers() > 0 && name !== floatingExchange.name;
+    if (this.isLeader() || this.#peers.knownServers() === 0 || name === floatingExchange.name) return false;
+    // A copy of a live server gets no contact with the leader, and must not rewrite that server's node another way.
+    const configured = this.#configuredAddressOf(this.#options.nodeId);
+    return configured === undefined || configured === serverMember(this.#options.lan.localMember())?.address;
+  }
+
+  #configuredAddressOf(id: string): string | undefined {
+    return this.#running?.core.raft.status().peers.find((peer) => peer.id === id)?.address;
   }
 
   #createRaft(stateMachine: StateMachine, network: RaftNetwork, address: string): RaftNode {
@@ -418,8 +426,11 @@ class RunningServer implements Server {
   }
 }
 
-/** The `host:port` of a live server according to gossip. */
-function liveAddress(lan: MemberView, id: string): string | undefined {
-  const member = lan.members().find(({ status, tags }) => status === 'alive' && tags.id === id);
-  return member === undefined ? undefined : serverMember(member)?.address;
+/** The `host:port` of a live server according to gossip. Of several with one ID, the configured one is the original. */
+function liveAddress(lan: MemberView, id: string, configured: string | undefined): string | undefined {
+  const addresses = lan
+    .members()
+    .filter(({ status, tags }) => status === 'alive' && tags.id === id)
+    .map((member) => serverMember(member)?.address);
+  return addresses.includes(configured) ? configured : addresses[0];
 }

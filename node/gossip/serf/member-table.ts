@@ -25,6 +25,8 @@ export interface SerfMember {
 /** Invariant: `#list` is undefined or shows exactly the present members. */
 export class MemberTable {
   readonly #byName = new Map<string, SerfMember>();
+  /** The member that last announced each node ID. */
+  readonly #byId = new Map<string, SerfMember>();
   #list: readonly GossipMember[] | undefined;
 
   get size(): number {
@@ -44,12 +46,31 @@ export class MemberTable {
     this.#list = undefined;
   }
 
-  /** Must follow every change of a member's fields. */
+  /** The live member with this `id` tag. */
+  holderOf(id: string): SerfMember | undefined {
+    const member = this.#byId.get(id);
+    return member?.status === 'alive' ? member : undefined;
+  }
+
+  /** Copies the address, tags and versions from the SWIM node. */
+  update(member: SerfMember, node: NodeSnapshot): void {
+    this.#releaseId(member);
+    member.address = node.address;
+    member.host = node.host;
+    member.port = node.port;
+    member.tags = decodeTags(node.meta);
+    member.versions = node.versions;
+    if (member.tags.id) this.#byId.set(member.tags.id, member);
+    this.#list = undefined;
+  }
+
+  /** Must follow every other change of a member's fields. */
   changed(): void {
     this.#list = undefined;
   }
 
   erase(name: string): void {
+    this.#releaseId(this.#byName.get(name));
     this.#byName.delete(name);
     this.#list = undefined;
   }
@@ -63,20 +84,16 @@ export class MemberTable {
     this.#list ??= Array.from(this.#byName.values(), publicMember);
     return this.#list;
   }
+
+  #releaseId(member: SerfMember | undefined): void {
+    const id = member?.tags.id ?? '';
+    if (this.#byId.get(id) === member) this.#byId.delete(id);
+  }
 }
 
 export function publicMember(member: SerfMember): GossipMember {
   const { name, host, port, tags, status, versions } = member;
   return { name, address: host, port, tags, status, versions };
-}
-
-/** Copies the address, tags and versions from the SWIM node. */
-export function updateFromNode(member: SerfMember, node: NodeSnapshot): void {
-  member.address = node.address;
-  member.host = node.host;
-  member.port = node.port;
-  member.tags = decodeTags(node.meta);
-  member.versions = node.versions;
 }
 
 /** Converts a node announced by a peer into a member for the merge check. */

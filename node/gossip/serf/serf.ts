@@ -22,14 +22,7 @@ import {
   type SerfInput,
 } from './context.ts';
 import { Intents } from './intents.ts';
-import {
-  isExpired,
-  MemberTable,
-  publicMember,
-  reconnectCandidate,
-  type SerfMember,
-  updateFromNode,
-} from './member-table.ts';
+import { isExpired, MemberTable, publicMember, reconnectCandidate, type SerfMember } from './member-table.ts';
 import { Queries } from './queries.ts';
 import { UserEvents } from './user-events.ts';
 import { CoordinateClient } from './vivaldi.ts';
@@ -91,6 +84,12 @@ export class Serf {
 
   member(name: string): GossipMember | undefined {
     const member = this.#context.members.get(name);
+    return member && publicMember(member);
+  }
+
+  /** The live member with this node ID. */
+  holderOf(id: string): GossipMember | undefined {
+    const member = this.#context.members.holderOf(id);
     return member && publicMember(member);
   }
 
@@ -252,16 +251,14 @@ export class Serf {
       };
       members.add(member);
     } else member.status = 'alive';
-    updateFromNode(member, node);
-    members.changed();
+    members.update(member, node);
     report(this.#context, 'member-join', `EventMemberJoin: ${member.name} ${member.host}`, member);
   }
 
   #onUpdated(node: NodeSnapshot): void {
     const member = this.#context.members.get(node.name);
     if (member === undefined) return;
-    updateFromNode(member, node);
-    this.#context.members.changed();
+    this.#context.members.update(member, node);
     report(this.#context, 'member-update', `EventMemberUpdate: ${member.name}`, member);
   }
 

@@ -59,7 +59,10 @@ export interface AppendReply {
 export interface Heartbeat {
   readonly kind: 'heartbeat';
   readonly term: Term;
-  /** Capped at the receiver's match index. */
+  /**
+   * Capped at the receiver's match index until that reaches this term. From then on its whole log matches, and the full
+   * value tells it how far behind it is.
+   */
   readonly commitIndex: LogIndex;
   readonly stamp: Stamp;
 }

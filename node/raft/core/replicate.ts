@@ -41,8 +41,8 @@ export function broadcastHeartbeat(state: CoreState, leadership: Leadership): vo
 }
 
 function sendHeartbeat(state: CoreState, leadership: Leadership, id: NodeId, progress: Progress): void {
-  const commitIndex = asIndex(Math.min(state.commitIndex, progress.match));
-  progress.sentCommitIndex = commitIndex;
+  progress.sentCommitIndex = asIndex(Math.min(state.commitIndex, progress.match));
+  const commitIndex = progress.match >= leadership.firstIndex ? state.commitIndex : progress.sentCommitIndex;
   send(state, id, { kind: 'heartbeat', term: state.term, commitIndex, stamp: stampOf(state, leadership) });
 }
 

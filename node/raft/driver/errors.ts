@@ -17,3 +17,8 @@ export const tooLarge = (bytes: number, limit: number): ConsulError =>
   new ConsulError('too-large', 413, `command of ${bytes} bytes is larger than ${limit} bytes`);
 
 export const overloaded = (text: string): ConsulError => new ConsulError('rate-limited', 503, text);
+
+/** Explains why the server at `claimant` is refused. */
+export function duplicateIdText(id: string, holder: string, claimant: string): string {
+  return `node ID ${id} belongs to the live server at ${holder}. If ${claimant} is a copy of it, start the copy with its own name and an empty data directory`;
+}

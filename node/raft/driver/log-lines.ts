@@ -3,7 +3,7 @@
 import type { Logger } from '../../../shared/log.ts';
 import type { Configuration } from '../core/configuration.ts';
 import type { Notice } from '../core/outbox.ts';
-import type { NodeId, RaftPeer } from '../types.ts';
+import type { LogIndex, NodeId, RaftPeer, ReplicaCondition } from '../types.ts';
 
 /** `[{Suffrage:Voter ID:… Address:…} …]`, as Consul prints a configuration in logs and in `info`. */
 export function formatServers(peers: readonly RaftPeer[]): string {
@@ -22,6 +22,11 @@ export function logInitialConfiguration(log: Logger, configuration: Configuratio
 
 export function logFollower(log: Logger, address: string, leader: string): void {
   log.info('entering follower state', { follower: `Node at ${address} [Follower]`, leader });
+}
+
+export function logCondition(log: Logger, condition: ReplicaCondition, applied: LogIndex): void {
+  if (condition === 'ok') log.info('serving stale reads again', { applied });
+  else log.warn(`this server's state is ${condition}, forwarding stale reads to the leader`, { applied });
 }
 
 /**

@@ -4,6 +4,7 @@ import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { decodeMessages, encodeMessages, type WireMessage } from '../transport/codec.ts';
 import type { InboundPeer, NodeId, PeerLink, PeerNetwork, PeerReceiver, RaftPeer } from '../types.ts';
+import { duplicateIdText } from './errors.ts';
 
 export interface PeersOptions {
   readonly id: NodeId;
@@ -13,6 +14,8 @@ export interface PeersOptions {
   readonly log: Logger;
   /** Looks up a peer in the current configuration. */
   readonly peerById: (id: NodeId) => RaftPeer | undefined;
+  /** A peer counts as live for this long after its last message, unless its stream closes. */
+  readonly liveMs: number;
   readonly onDecoded?: (elapsedMs: number) => void;
   readonly onMessage: (from: NodeId, message: WireMessage) => void;
   /** Called when the peer's inbound stream closes. */
@@ -32,6 +35,8 @@ export class Peers {
   readonly #links = new Map<NodeId, PeerLink | undefined>();
   /** Each peer's latest inbound stream, retained after it closes for the address that it advertised. */
   readonly #inbound = new Map<NodeId, InboundPeer>();
+  /** When each open inbound stream last delivered a message. */
+  readonly #heardAtMs = new Map<NodeId, number>();
   #isClosed = false;
 
   constructor(options: PeersOptions) {
@@ -59,6 +64,17 @@ export class Peers {
   /** The address that the peer advertised when it last connected. */
   addressOf(id: NodeId): string | undefined {
     return this.#inbound.get(id)?.address;
+  }
+
+  /** @returns why `address` cannot take over the ID: its server is live at the configured address */
+  conflictOf({ address, id }: Pick<RaftPeer, 'address' | 'id'>): string | undefined {
+    const { env, liveMs, peerById } = this.#options;
+    const configured = peerById(id)?.address;
+    const silentMs = env.clock.monotonicMs() - (this.#heardAtMs.get(id) ?? Number.NEGATIVE_INFINITY);
+    if (configured === undefined || address === configured) return undefined;
+    return this.addressOf(id) === configured && silentMs < liveMs
+      ? duplicateIdText(id, configured, address)
+      : undefined;
   }
 
   /** Closes the links that are no longer needed. */
@@ -103,12 +119,16 @@ export class Peers {
     const before = this.#inbound.get(id);
     if (this.#isClosed || (before === undefined && this.#inbound.size >= MAX_INBOUND_PEERS))
       throw new Error('not accepting more Raft peers');
+    const conflict = this.conflictOf(inbound);
+    if (conflict !== undefined) throw new Error(conflict);
     this.#inbound.set(id, inbound);
     before?.close();
     return {
       message: (bytes) => this.#receive(inbound, bytes),
       closed: () => {
-        if (!this.#isClosed && this.#inbound.get(id) === inbound) this.#options.onInboundClosed(id);
+        if (this.#isClosed || this.#inbound.get(id) !== inbound) return;
+        this.#heardAtMs.delete(id);
+        this.#options.onInboundClosed(id);
       },
     };
   }
@@ -117,6 +137,7 @@ export class Peers {
     const { env, log, onDecoded, onMessage } = this.#options;
     try {
       const startMs = env.clock.monotonicMs();
+      this.#heardAtMs.set(inbound.id, startMs);
       const messages = decodeMessages(bytes);
       onDecoded?.(env.clock.monotonicMs() - startMs);
       for (const message of messages) onMessage(inbound.id, message);

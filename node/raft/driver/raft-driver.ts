@@ -15,12 +15,14 @@ import type {
   RaftNode,
   RaftPeer,
   RaftStatus,
+  ReplicaCondition,
   Term,
 } from '../types.ts';
 import { Applier } from './applier.ts';
 import { leadershipLost, notLeader, shuttingDown, tooLarge } from './errors.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
-import { logFollower, logInitialConfiguration, logNotice } from './log-lines.ts';
+import { Freshness } from './freshness.ts';
+import { logCondition, logFollower, logInitialConfiguration, logNotice } from './log-lines.ts';
 import { entrySizes, LogWriter } from './log-writer.ts';
 import { type OpenedStorage, openStorage } from './open.ts';
 import {
@@ -58,6 +60,8 @@ export class RaftDriver implements RaftNode {
   readonly #requests = new Requests();
   readonly #turns: FlushScheduler;
   readonly #listeners = new Set<(event: RaftEvent) => void>();
+  readonly #freshness = new Freshness();
+  #condition: ReplicaCondition = 'ok';
   #running: Running | undefined;
   #isEnded = false;
   #failure: Error | undefined;
@@ -166,6 +170,8 @@ export class RaftDriver implements RaftNode {
 
   async changeMembership(change: MembershipChange): Promise<void> {
     if (this.#live().core.state.role !== 'leader') throw notLeader();
+    const conflict = change.kind === 'add' ? this.#live().peers.conflictOf(change.peer) : undefined;
+    if (conflict !== undefined) throw refused(conflict);
     this.#turns.schedule();
     await this.#requests.changeMembership(change);
   }
@@ -184,7 +190,10 @@ export class RaftDriver implements RaftNode {
     if (this.#running === undefined) return NOT_STARTED;
     const { core, applier, peers, writer } = this.#running;
     const disk = writer.isFull ? 'full' : this.#isWriteLate(writer) ? 'stalled' : 'ok';
-    const status = raftStatus(core, applier.appliedIndex, disk, this.#nowMs(), (id) =>
+    const nowMs = this.#nowMs();
+    const stateAgeMs = this.#freshness.ageMs(nowMs);
+    const local = { appliedIndex: applier.appliedIndex, disk, replica: this.#condition, stateAgeMs } as const;
+    const status = raftStatus(core, local, nowMs, (id) =>
       id === this.#options.id ? this.#options.address : peers.addressOf(id),
     );
     return this.#isEnded ? { ...status, role: 'follower', leader: undefined, progress: new Map() } : status;
@@ -230,6 +239,7 @@ export class RaftDriver implements RaftNode {
       env,
       log,
       peerById: (peer) => core.state.configurations.current.peers.find((known) => known.id === peer),
+      liveMs: 2 * timing.electionMs,
       onDecoded: (elapsedMs) => this.#options.replication?.processed('decode', elapsedMs),
       onMessage: (from, message) => this.#receive(from, message),
       onInboundClosed: (from) => void this.#step({ kind: 'stream-closed', id: from }),
@@ -295,7 +305,18 @@ export class RaftDriver implements RaftNode {
     if (ready.installSnapshot !== undefined) void running.snapshots.install(ready.installSnapshot);
     this.#apply(running);
     this.#requests.serveReads(running.applier.appliedIndex);
+    this.#announceCondition(running);
     running.snapshots.considerLogSize();
+  }
+
+  #announceCondition({ applier, core }: Running): void {
+    this.#freshness.update(core.state, applier.appliedIndex);
+    const condition = this.#freshness.isBehind ? 'behind' : 'ok';
+    if (condition !== 'ok') this.#requests.abandonConfirmedReads();
+    if (condition === this.#condition) return;
+    this.#condition = condition;
+    logCondition(this.#options.log, condition, applier.appliedIndex);
+    this.#emit({ kind: 'replica', condition });
   }
 
   #apply({ applier, core }: Running): void {
@@ -359,6 +380,8 @@ export class RaftDriver implements RaftNode {
     else {
       this.#observeReply(from, message);
       this.#step({ kind: 'message', from, message: message satisfies Message });
+      if ('commitIndex' in message && message.term === this.#running?.core.state.term)
+        this.#freshness.announced(message.commitIndex, message.term, this.#nowMs());
     }
   }
 

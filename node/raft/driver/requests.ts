@@ -154,7 +154,11 @@ export class Requests {
     this.#changes = [];
     for (const waiting of this.#transfers) waiting.resolve();
     this.#transfers = [];
-    // Their index may now take long to apply, so retrying on the next leader is faster.
+    this.abandonConfirmedReads();
+  }
+
+  /** Fails the reads whose index may take long to apply, because retrying at the leader is faster. */
+  abandonConfirmedReads(): void {
     for (const { waiter } of this.#confirmedReads) waiter.reject(notLeader());
     this.#confirmedReads = [];
   }

@@ -20,6 +20,8 @@ export const NOT_STARTED: RaftStatus = {
   peers: [],
   configurationIndex: ZERO_INDEX,
   lastContactMs: undefined,
+  stateAgeMs: undefined,
+  replica: 'ok',
   progress: new Map(),
 };
 
@@ -29,14 +31,19 @@ export const NOT_STARTED: RaftStatus = {
  */
 export function raftStatus(
   core: RaftCore,
-  appliedIndex: LogIndex,
-  disk: RaftStatus['disk'],
+  {
+    appliedIndex,
+    disk,
+    replica,
+    stateAgeMs,
+  }: Pick<RaftStatus, 'appliedIndex' | 'disk' | 'replica' | 'stateAgeMs'>,
   nowMs: number,
   addressOf: (id: NodeId) => string | undefined,
 ): RaftStatus {
   const { state } = core;
   const { index, peers } = state.configurations.current;
   const role: RaftRole = state.role === 'pre-candidate' ? 'candidate' : state.role;
+  const contactMs = lastContactMs(core, nowMs);
   return {
     role,
     term: state.term,
@@ -51,7 +58,10 @@ export function raftStatus(
     disk,
     peers,
     configurationIndex: index,
-    lastContactMs: lastContactMs(core, nowMs),
+    lastContactMs: contactMs,
+    // A leader that lost its quorum dates its last contact back.
+    stateAgeMs: stateAgeMs === undefined ? undefined : Math.max(stateAgeMs, contactMs ?? 0),
+    replica,
     progress: progressOf(core, nowMs),
   };
 }

@@ -17,10 +17,11 @@ const RESUMED_PER_TURN = 64;
 
 export interface LastContact {
   /**
-   * Milliseconds since the last leader contact, 0 on the leader. Undefined before the first contact or
-   * applied entry.
+   * The age of this server's state in milliseconds, 0 on the leader. Undefined if it must not serve reads: it has not
+   * been current since the start, or is unfit.
    */
   readonly ms: number | undefined;
+  /** False on an unfit server too, which makes gateways and client agents avoid it. */
   readonly knownLeader: boolean;
 }
 
@@ -34,6 +35,7 @@ export class Leadership {
   readonly #validity: CacheValidity | undefined;
   #isLeader = false;
   #isReady = false;
+  #isFit = true;
   #leaderAddress = '';
   #contact: LastContact = { ms: undefined, knownLeader: false };
   #contactAtMs = Number.NEGATIVE_INFINITY;
@@ -56,6 +58,18 @@ export class Leadership {
 
   get isReady(): boolean {
     return this.#isReady;
+  }
+
+  /** Whether this server may serve reads from its own state; see `ReplicaCondition`. */
+  get isFit(): boolean {
+    return this.#isFit;
+  }
+
+  setFit(isFit: boolean): void {
+    this.#isFit = isFit;
+    this.#contactAtMs = Number.NEGATIVE_INFINITY;
+    if (!isFit) this.#validity?.invalidateAll();
+    this.#wake();
   }
 
   /** `host:port` of the leader's RPC listener, '' when none is known. */
@@ -107,7 +121,8 @@ export class Leadership {
   }
 
   contact(): LastContact {
-    if (this.#isLeader) {
+    if (!this.#isFit) return { ms: undefined, knownLeader: false };
+    if (this.#isReady) {
       this.#validity?.setLastContact(0);
       return { ms: 0, knownLeader: true };
     }
@@ -118,8 +133,7 @@ export class Leadership {
       return { ms: ms === undefined ? undefined : ms + ageMs, knownLeader };
     }
     const status = this.#raft.status();
-    // A new server must not serve stale reads from its empty state, even after leader contact.
-    const ms = status.appliedIndex === 0 ? undefined : status.lastContactMs;
+    const ms = status.stateAgeMs;
     this.#contact = { ms, knownLeader: status.leader !== undefined };
     this.#contactAtMs = nowMs;
     if (ms !== undefined) this.#validity?.setLastContact(ms);

@@ -5,6 +5,7 @@ import { repeat, type Timer } from '../../../shared/env.ts';
 import { refused, toConsulError } from '../../../shared/errors.ts';
 import { SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { quorumOf } from '../../raft/core/configuration.ts';
+import { duplicateIdText } from '../../raft/driver/errors.ts';
 import type { MembershipChange, NodeId, RaftPeer } from '../../raft/types.ts';
 import type { ServerMember } from '../../rpc/server-members.ts';
 import { LevelGate, levelRaised } from '../level-gate.ts';
@@ -61,6 +62,7 @@ export class RaftMembership {
   async add(server: ServerMember): Promise<void> {
     const { log, nodeId: ownId, raft } = this.#options;
     if (server.id === '') return;
+    this.#refuseClone(server);
     if (server.id === ownId) return this.#moveSelf(server.address);
     if (this.#options.isLeaving(server.id) || this.#refuses(server)) return;
     if (
@@ -87,6 +89,17 @@ export class RaftMembership {
       });
       log.info('added raft peer', { server: server.name, address: server.address, voter: isVoter });
     });
+  }
+
+  /** @throws ConsulError if another live member has the ID and its address in the Raft configuration */
+  #refuseClone({ address, id }: ServerMember): void {
+    const { raft, servers } = this.#options;
+    const configured = raft.status().peers.find((peer) => peer.id === id)?.address;
+    const original = servers().find(
+      (each) => each.id === id && each.status === 'alive' && each.address === configured,
+    );
+    if (original !== undefined && original.address !== address)
+      throw refused(duplicateIdText(id, original.address, address));
   }
 
   #refuses({ id, protocolLevel }: ServerMember): boolean {

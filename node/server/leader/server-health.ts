@@ -19,6 +19,8 @@ interface Verdict {
 export class ServerHealthMonitor {
   readonly #options: LeaderContext;
   #verdicts: ReadonlyMap<string, Verdict> = new Map();
+  /** The commit index at the last two checks, older first. */
+  #commitIndexes: readonly [number, number] = [0, 0];
   #timer: Timer | undefined;
 
   constructor(parts: LeaderContext) {
@@ -31,6 +33,7 @@ export class ServerHealthMonitor {
   }
 
   #check(): void {
+    this.#commitIndexes = [this.#commitIndexes[1], this.#options.raft.status().commitIndex];
     for (const { LastContactMs, Leader, Voter } of this.report().Servers)
       if (Voter && !Leader && LastContactMs !== null)
         this.#options.metrics.sample(LAST_CONTACT).add(LastContactMs);
@@ -86,6 +89,8 @@ export class ServerHealthMonitor {
     const silenceMs = Math.max(0, (lastContactMs ?? Number.POSITIVE_INFINITY) - this.#options.heartbeatMs);
     return (
       silenceMs <= LastContactThreshold / NS_PER_MS &&
+      // A quiet cluster would take hours to write `MaxTrailingLogs` entries.
+      lastIndex >= this.#commitIndexes[0] &&
       lastIndex + Math.max(0, MaxTrailingLogs) >= status.lastLogIndex
     );
   }

@@ -199,6 +199,11 @@ export class ReadCache {
     this.#endWaits(new ConsulError('not-leader', 500, 'leadership lost'), (waiter) => waiter.needsLeader);
   }
 
+  /** Rejects all blocking queries with `not-leader`, so that they move to the leader. */
+  stateUnfit(): void {
+    this.#endWaits(new ConsulError('not-leader', 500, 'node is not the leader'), () => true);
+  }
+
   /** Rejects all blocking queries and clears the cache. */
   close(): void {
     this.#endWaits(new ConsulError('shutting-down', 500, 'agent is shutting down'), () => true);

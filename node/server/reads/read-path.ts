@@ -99,12 +99,12 @@ export class ReadPath {
       return routing.viaDatacenter(call.datacenter, (address) => this.#forward(address, call, false), retry);
     if (call.name === statusLeader.name && call.minIndex > 0) await this.#whileLeaderIsKnown(call);
     if (live?.needsLeader === false) return this.#live(live, call, this.#meta(LIVE_INDEX));
+    const endMs = this.#nowMs() + call.waitMs;
     if (call.consistency === 'stale') {
       const reply = await this.#stale(call);
       if (reply !== undefined) return reply;
     }
     if (call.isForwarded) return this.#asLeader(call);
-    const endMs = this.#nowMs() + call.waitMs;
     const left = () => ({ ...call, waitMs: Math.max(0, endMs - this.#nowMs()) });
     return routing.viaLeader(
       () => this.#asLeader(left()),
@@ -115,7 +115,7 @@ export class ReadPath {
   }
 
   /**
-   * A synchronous stale read. Returns undefined before the first leader contact.
+   * A synchronous stale read. Returns undefined if this server must not serve one.
    *
    * @throws ConsulError
    */
@@ -149,21 +149,30 @@ export class ReadPath {
     return isCacheable ? { ...json, stamp: cached.valueStamp() } : json;
   }
 
-  /** Client agents block on `Status.Leader`, to learn at once that this server has lost the leader. */
+  /** Client agents block on `Status.Leader`, to learn at once that this server has lost the leader or is unfit. */
   async #whileLeaderIsKnown({ signal, waitMs }: ReadCall): Promise<void> {
     const { leadership } = this.#options;
     const endMs = this.#nowMs() + Math.min(waitMs, MAX_LEADER_WATCH_MS);
-    while (leadership.leaderAddress !== '' && this.#nowMs() < endMs)
+    while (leadership.leaderAddress !== '' && leadership.isFit && this.#nowMs() < endMs)
       await leadership.changed(Math.ceil(endMs - this.#nowMs()), signal);
   }
 
   async #stale(call: ReadCall): Promise<ReadRpcReply | undefined> {
-    const { ms } = this.#options.leadership.contact();
-    if (ms === undefined || (call.maxStaleMs !== undefined && ms > call.maxStaleMs)) return undefined;
+    if (!this.#mayServeStale(call)) return undefined;
     const live = this.#options.liveReads.get(call.name);
     if (live !== undefined) return this.#live(live, call, this.#meta(LIVE_INDEX));
-    const cached = await this.#evaluate(call, false);
-    return replyOf(call, cached, this.#meta(cached.index));
+    try {
+      const cached = await this.#evaluate(call, false);
+      return this.#mayServeStale(call) ? replyOf(call, cached, this.#meta(cached.index)) : undefined;
+    } catch (error) {
+      if (error instanceof ConsulError && error.code === 'not-leader') return undefined;
+      throw error;
+    }
+  }
+
+  #mayServeStale({ maxStaleMs = Number.POSITIVE_INFINITY }: ReadCall): boolean {
+    const { ms } = this.#options.leadership.contact();
+    return ms !== undefined && ms <= maxStaleMs;
   }
 
   /** @throws ConsulError `not-leader` when this server does not lead or stops leading while it waits */
@@ -182,7 +191,8 @@ export class ReadPath {
    * leader, which fails them if it loses leadership.
    */
   #isConfirmable({ consistency, minIndex, name }: ReadCall): boolean {
-    return consistency === 'consistent' && minIndex === 0 && this.#options.handlers.has(name);
+    const { handlers, leadership } = this.#options;
+    return consistency === 'consistent' && minIndex === 0 && leadership.isFit && handlers.has(name);
   }
 
   async #afterReadIndex(call: ReadCall): Promise<ReadRpcReply> {

@@ -93,6 +93,8 @@ export class FakeRaft implements RaftNode {
       peers: this.peers,
       configurationIndex: 1 as LogIndex,
       lastContactMs: this.lastContactMs,
+      stateAgeMs: this.appliedIndex === 0 ? undefined : this.lastContactMs,
+      replica: 'ok',
       progress: this.progress,
     };
   }
