@@ -28,7 +28,7 @@ const FAULTS = ['test/acceptance/{broken-links,cut-links,outage}.test.ts', 'test
 const COMPUTE = [
   'test/acceptance/{hono-versions,install,released-types}.test.ts',
   'test/acceptance/{floating-scale,reachability-model,read-consistency,secured-model}.test.ts',
-  'test/sim/{world,reachability/reachability}.test.ts',
+  'test/sim/{world,reachability/reachability,replicas/replicas}.test.ts',
 ];
 
 /** Unit tests that need Vite's module runner, for JSX or to reload modules. Node runs the others faster by itself. */

@@ -27,6 +27,7 @@ const WRITERS = 16;
 const READ_MODES = { default: '', stale: '&stale', cached: '&cached' };
 /** Servers count as idle below this CPU time, in ms/s. */
 const IDLE_CPU = 150;
+const CHECKPOINT_TIMEOUT_MS = 660_000;
 const TIMEOUT_MS = 120_000;
 /** Consul's defaults, without the connection limit. */
 const SETTINGS = { limits: { http_max_conns_per_client: 0 } };
@@ -62,7 +63,7 @@ for (const [name, options] of products) {
   const pool = await startRaftPool(options, cleanup);
   const report: Report = new Map();
   reports.push(report);
-  await measure(pool, (row, value) => {
+  await measure(pool, name === 'proconsul', (row, value) => {
     console.error(`  … ${row}: ${value.toFixed(1)}`);
     report.set(row, value);
   });
@@ -78,10 +79,14 @@ printRow(
 for (const row of reports[0]?.keys() ?? [])
   printRow(
     row,
-    reports.map((report) => Number(report.get(row)).toFixed(1)),
+    reports.map((report) => report.get(row)?.toFixed(1) ?? ''),
   );
 
-async function measure(pool: LocalCluster, record: (row: string, value: number) => void): Promise<void> {
+async function measure(
+  pool: LocalCluster,
+  isProconsul: boolean,
+  record: (row: string, value: number) => void,
+): Promise<void> {
   const { servers } = pool;
   const leader = await pool.leader();
   const largestMib = (kibOf: (pid: number) => number) =>
@@ -112,6 +117,23 @@ async function measure(pool: LocalCluster, record: (row: string, value: number) 
   record('restart a follower until it is current, s', await secondsOf(() => restart(follower)));
   record('peak RSS of the restarted follower, MiB', peakResidentKib(follower.process.pid) / 1024);
   await requireAllChecks(follower);
+  if (isProconsul) record('hash the state for a comparison, ms', await hashTimeMs(follower));
+}
+
+/** A restart brings the next comparison of replicas forward. */
+async function hashTimeMs({ url }: AgentMember): Promise<number> {
+  let tookMs = 0;
+  await until(
+    'a checkpoint',
+    async () => {
+      await sleep(1000);
+      const report = await fetchJson<{ Samples: { Name: string; Max: number }[] }>(`${url}/v1/agent/metrics`);
+      tookMs = report?.Samples.find(({ Name }) => Name.endsWith('.raft.replica.hash'))?.Max ?? 0;
+      return tookMs > 0;
+    },
+    CHECKPOINT_TIMEOUT_MS,
+  );
+  return tookMs;
 }
 
 /** Registers every node with transactions, the fastest route into both products. */
@@ -216,10 +238,11 @@ async function restart(server: AgentMember): Promise<void> {
   await until('the restarted server', async () => {
     await sleep(50);
     const checks = await fetchJson<{ Output: string }[]>(`${server.url}/v1/health/checks/service-0?stale`);
-    // Consul forwards stale reads until it has heard from a leader.
+    // The read may have been forwarded to the leader.
     if (!checks?.some(({ Output }) => Output === 'restart')) return false;
     const self = await fetchJson<{ Stats: { raft: Record<string, string> } }>(`${server.url}/v1/agent/self`);
-    return self !== undefined && self.Stats.raft.last_contact !== 'never';
+    const raft = self?.Stats.raft;
+    return raft !== undefined && raft.last_contact !== 'never' && raft.applied_index === raft.last_log_index;
   });
 }
 
@@ -237,8 +260,8 @@ function untilIdle(servers: readonly AgentMember[]): Promise<void> {
   });
 }
 
-async function until(what: string, isDone: () => Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + TIMEOUT_MS;
+async function until(what: string, isDone: () => Promise<boolean>, limitMs = TIMEOUT_MS): Promise<void> {
+  const endMs = performance.now() + limitMs;
   while (!(await isDone())) if (performance.now() > endMs) throw new Error(`timed out waiting for ${what}`);
 }
 

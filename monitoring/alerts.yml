@@ -34,6 +34,21 @@ groups:
           summary: The cluster cannot tolerate another server failure.
           description: Restore the failed servers, or add servers.
 
+      - alert: ProconsulReplicasDiffer
+        expr: max(consul_raft_replica_undecided) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The servers have different states, and no majority agrees.
+          description: Start any servers that are down, or choose the state to keep; see docs/operate/recovery.md.
+
+      - alert: ProconsulReplicaDiverged
+        expr: increase(consul_raft_replica_mismatches[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'The state of {{ $labels.instance }} differed from that of the other servers.'
+          description: The server repairs itself. Check its memory and disk; see docs/operate/recovery.md.
+
       - alert: ProconsulLeaderChanges
         expr: sum(increase(consul_raft_state_leader[15m])) > 2
         labels: { severity: warning }

@@ -82,8 +82,9 @@ export type RaftRole = 'follower' | 'candidate' | 'leader';
 
 /**
  * - `behind`: the server hears from a leader, but has not applied its commits for two election timeouts.
+ * - `diverged`: its state differs from the other servers', and is being replaced.
  */
-export type ReplicaCondition = 'ok' | 'behind';
+export type ReplicaCondition = 'ok' | 'behind' | 'diverged';
 
 export interface RaftStatus {
   readonly role: RaftRole;
@@ -168,6 +169,11 @@ export interface RaftNode {
   transferLeadership(to?: NodeId): Promise<void>;
   /** Takes a snapshot now if anything was applied since the last one, and compacts the log. */
   takeSnapshot(): Promise<{ readonly index: LogIndex; readonly term: Term }>;
+  /**
+   * Stops applying and leading until a snapshot from one of `sources` has replaced the state. Does nothing if none of them is
+   * a member.
+   */
+  repairState(sources: readonly NodeId[]): void;
   status(): RaftStatus;
   /** @returns a function that ends the subscription */
   subscribe(listener: (event: RaftEvent) => void): () => void;

@@ -76,6 +76,7 @@ import {
   RelayedHeartbeat,
   RelayedRecheck,
 } from './floating-messages.ts';
+import { ReplicaReport } from './replica-report.ts';
 
 export * from './acl-endpoints.ts';
 
@@ -229,6 +230,7 @@ export const sessionNodeSessions = readEndpoint('Session.NodeSessions', { node: 
 
 /** The leader's RPC address, or '' if there is none. Served locally by any server. */
 export const statusLeader = background(readEndpoint('Status.Leader', {}, text()));
+export const statusReplica = background(readEndpoint('Status.Replica', {}, ReplicaReport, 6));
 export const statusPeers = background(readEndpoint('Status.Peers', {}, listOf(text())));
 
 export const operatorUsage = readEndpoint('Operator.Usage', {}, Usage);

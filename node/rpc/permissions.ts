@@ -359,6 +359,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   sessionNodeSessions: { filter: { by: ['session'], keep: visibleSessions } },
 
   statusLeader: { isOpen: true },
+  statusReplica: { isOpen: true },
   statusPeers: { isOpen: true },
 
   operatorUsage: OPERATOR_READ,

@@ -98,6 +98,16 @@ export function serverMember(member: PoolMember): ServerMember | undefined {
   };
 }
 
+/** The member behind a Raft peer. A renamed or cloned server is listed more than once. */
+export function memberOfPeer(
+  servers: readonly ServerMember[],
+  peer: Pick<ServerMember, 'address' | 'id'>,
+): ServerMember | undefined {
+  const rank = ({ address, status }: ServerMember): number =>
+    2 * Number(status === 'alive') + Number(address === peer.address);
+  return servers.filter(({ id }) => id === peer.id).sort((a, b) => rank(b) - rank(a))[0];
+}
+
 /** Formats a server for logs: `n1 (Addr: tcp/10.0.0.1:8300) (DC: dc1)`. */
 export function describeServer(server: ServerMember): string {
   return `${server.name} (Addr: tcp/${server.address}) (DC: ${server.datacenter})`;

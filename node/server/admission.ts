@@ -6,7 +6,7 @@
 import { ConsulError, refused } from '../../shared/errors.ts';
 import type { Connection, Hello, Service } from '../../shared/wire/connection.ts';
 import type { Config } from '../config/config.ts';
-import { autoEncryptSign, internalKeyringOperation } from '../rpc/endpoints.ts';
+import { autoEncryptSign, internalKeyringOperation, statusReplica } from '../rpc/endpoints.ts';
 import { PeerRefused, type RpcListenerOptions } from '../rpc/listener.ts';
 import type { PeerCredentials } from '../rpc/network.ts';
 import { type RpcSecurity, serverNameIn } from '../rpc/secure-network.ts';
@@ -99,7 +99,7 @@ function mayRequestCertificate(
 }
 
 /** Server-to-server endpoints. */
-const SERVERS_ONLY: ReadonlySet<string> = new Set([internalKeyringOperation.name]);
+const SERVERS_ONLY: ReadonlySet<string> = new Set([internalKeyringOperation.name, statusReplica.name]);
 
 /** Restricts a service to the endpoints allowed for a role. */
 export function callsFor(caller: PeerRole, calls: RpcService): RpcService {

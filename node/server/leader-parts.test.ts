@@ -386,6 +386,9 @@ describe('Leadership', () => {
     env.clock.advance(7);
     expect(leadership.contact().ms).toBe(1);
     leadership.update(event('leader', leader));
+    // A new leader has yet to apply its predecessor's entries.
+    expect(leadership.contact().ms).toBe(1);
+    leadership.markReady();
     expect(leadership.contact()).toEqual({ ms: 0, knownLeader: true });
   });
 

@@ -3,7 +3,7 @@
 import { BASE_LEVEL, SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { RaftNode } from '../raft/types.ts';
 import { levelOfCall, upgradeRequired } from '../rpc/call-level.ts';
-import type { ServerMember } from '../rpc/server-members.ts';
+import { memberOfPeer, type ServerMember } from '../rpc/server-members.ts';
 import { clusterLevel, raiseClusterLevel } from '../state/cluster-level.ts';
 import type { Tables } from '../state/tables.ts';
 import { dropUnboundResults } from '../state/write-sessions.ts';
@@ -63,9 +63,7 @@ export class LevelGate {
     const { nodeId, raft, servers } = this.#options;
     const known = servers();
     return raft.status().peers.map(({ address, id }) => {
-      // A renamed server is listed under both names.
-      const records = known.filter((server) => server.id === id);
-      const server = records.find(({ status }) => status === 'alive') ?? records[0];
+      const server = memberOfPeer(known, { address, id });
       const level = id === nodeId ? SUPPORTED_LEVEL : (server?.protocolLevel ?? BASE_LEVEL);
       return { name: server?.name ?? address, level };
     });

@@ -28,8 +28,11 @@ import {
   sessionRenew,
   statusLeader,
   statusPeers,
+  statusReplica,
 } from '../rpc/endpoints.ts';
-import { serverMember } from '../rpc/server-members.ts';
+import type { ReplicaReport } from '../rpc/replica-report.ts';
+import { memberOfPeer, serverMember } from '../rpc/server-members.ts';
+import type { Tables } from '../state/tables.ts';
 import type { Datacenters } from './datacenters.ts';
 import { toKeyringResult } from './keyring-result.ts';
 import { NO_REPLICATION } from './leader/acl-replication.ts';
@@ -78,6 +81,8 @@ export interface LocalEndpointsOptions {
   readonly wan: GossipPool | undefined;
   readonly datacenters: Datacenters;
   readonly levels: LevelGate;
+  readonly tables: () => Tables;
+  readonly ownReport: () => ReplicaReport;
   /** undefined while this server does not lead. */
   readonly duties: () => LeaderDuties | undefined;
 }
@@ -100,6 +105,7 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
   return [
     live(statusLeader, ANY_SERVER, () => raft.status().leader?.address ?? ''),
     live(statusPeers, ANY_SERVER, () => raft.status().peers.map(({ address }) => address)),
+    live(statusReplica, ANY_SERVER, options.ownReport),
     live(catalogListDatacenters, ANY_DATACENTER, () => datacenters.names()),
     live(coordinateListDatacenters, ANY_DATACENTER, () => datacenterCoordinates(wan)),
     live(operatorRaftConfiguration, LEADER_ONLY, () => raftConfiguration(options)),
@@ -162,17 +168,20 @@ function leading(duties: LocalEndpointsOptions['duties']): LeaderDuties {
 }
 
 /** `LastIndex` is available only on the leader. */
-function raftConfiguration({ datacenters, raft }: LocalEndpointsOptions) {
+function raftConfiguration({ datacenters, raft, tables }: LocalEndpointsOptions) {
   const { configurationIndex, lastLogIndex, leader, peers, progress, role } = raft.status();
-  const byId = new Map(datacenters.localServers().map((server) => [server.id, server]));
+  const servers = datacenters.localServers();
   const rows = peers.map(({ address, id, isVoter }) => {
+    const server = memberOfPeer(servers, { address, id });
+    // After a restart without a quorum, only the catalog knows the names of the servers that are down.
+    const stored = leader === undefined ? tables().nodesById.get(id.toLowerCase())?.node.Node : undefined;
     const LastIndex = id === leader?.id && role === 'leader' ? lastLogIndex : progress.get(id)?.matchIndex;
     return {
       ID: id,
-      Node: byId.get(id)?.name ?? '(unknown)',
+      Node: server?.name ?? stored ?? '(unknown)',
       Address: address,
       Leader: id === leader?.id,
-      ProtocolVersion: byId.get(id)?.raftVersion || 'unknown',
+      ProtocolVersion: server?.raftVersion || 'unknown',
       Voter: isVoter,
       ...(LastIndex !== undefined && { LastIndex }),
     };

@@ -24,6 +24,8 @@ export interface ServerPlatform {
   readonly createRaft: (options: RaftNodeOptions) => RaftNode;
   /** Full reconciliation of members with the catalog; default 60 000. */
   readonly reconcileIntervalMs: number;
+  /** Between comparisons of the replicas; default 600 000. */
+  readonly checkpointIntervalMs?: number;
 }
 
 /** The agent's configuration plus the server's dependencies. `nodeId` is the resolved ID. */

@@ -35,6 +35,7 @@ import { localOperations, localReads, operation, type ServerOperation } from './
 import type { ServerOptions } from './options.ts';
 import { ReadCache } from './reads/read-cache.ts';
 import { ReadPath } from './reads/read-path.ts';
+import { createReplicas, type Replicas } from './replicas/replicas.ts';
 import { Routing } from './routing.ts';
 import { collectServerGauges } from './server-gauges.ts';
 import { createServerMetrics, type ServerMetrics } from './server-metrics.ts';
@@ -62,6 +63,7 @@ export class ServerCore {
   readonly metrics: ServerMetrics;
   readonly #store = new Store();
   readonly #readCache: ReadCache;
+  readonly #replicas: Replicas;
   readonly #restoreRun: RestoreRun;
   readonly #options: ServerOptions;
   readonly #tokens: AgentTokens;
@@ -88,7 +90,11 @@ export class ServerCore {
     registerLeaderMetrics(options.metrics);
     const readCache = new ReadCache(store, env, undefined, options.cacheValidity);
     this.#readCache = readCache;
-    const raft = createRaft(createStateMachine(store, { clock: env.clock, log: options.log, metrics }));
+    this.#replicas = createReplicas(options, store, pool, () => this.raft);
+    const { checkpoints, ownReport } = this.#replicas;
+    const raft = createRaft(
+      createStateMachine(store, { clock: env.clock, log: options.log, metrics, checkpoints }),
+    );
     this.raft = raft;
     const leadership = new Leadership(raft, env, options.cacheValidity);
     this.leadership = leadership;
@@ -110,7 +116,17 @@ export class ServerCore {
       holdMs,
       crossDatacenter: metrics.crossDatacenter,
     });
-    const local = { datacenter, raft, lan, wan, datacenters, levels, duties: () => this.#duties };
+    const local = {
+      datacenter,
+      raft,
+      lan,
+      wan,
+      datacenters,
+      levels,
+      ownReport,
+      tables: () => store.tables,
+      duties: () => this.#duties,
+    };
     const liveReads = byName(localReads(local), (read) => read.name);
     // Live reads take precedence over state store handlers.
     const stored = READ_HANDLERS.filter(({ endpoint }) => !liveReads.has(endpoint.name));
@@ -197,6 +213,7 @@ export class ServerCore {
     this.#endDuties();
     this.leadership.close();
     this.#readCache.close();
+    this.#replicas.checkpoints.forget();
   }
 
   #createGuard(): Guard {
@@ -273,7 +290,9 @@ export class ServerCore {
     if (hasLost) this.#readCache.leadershipLost();
     if (event.role !== 'leader' || this.#duties !== undefined) return;
     this.#dutiesTerm = event.term;
-    this.#duties = new LeaderDuties(this.#leaderParts(), this.leadership, () => this.#settle());
+    this.#duties = new LeaderDuties(this.#leaderParts(), this.leadership, this.#replicas, () =>
+      this.#settle(),
+    );
     void this.#duties.start();
     if (this.#ca.newAuthority !== undefined)
       this.#caMaintenance = repeat(

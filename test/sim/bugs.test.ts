@@ -4,11 +4,15 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { BUGS } from './bugs.ts';
 import { BUGS as REACHABILITY_BUGS } from './reachability/bugs.ts';
+import { BUGS as REPLICA_BUGS } from './replicas/bugs.ts';
 import { REVERTS } from './secured/reverts.ts';
 
-test.each([...BUGS, ...REACHABILITY_BUGS, ...REVERTS])('the edits of $name match the source', ({ edits }) => {
-  for (const { file, find } of edits) {
-    const source = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
-    expect(source.split(find).length - 1, `occurrences in ${file} of ${find}`).toBe(1);
-  }
-});
+test.each([...BUGS, ...REACHABILITY_BUGS, ...REPLICA_BUGS, ...REVERTS])(
+  'the edits of $name match the source',
+  ({ edits }) => {
+    for (const { file, find } of edits) {
+      const source = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
+      expect(source.split(find).length - 1, `occurrences in ${file} of ${find}`).toBe(1);
+    }
+  },
+);

@@ -237,6 +237,8 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
       node_name: name,
       server: true,
       bootstrap_expect: names.length,
+      // A crashed server keeps its vote until it is replaced. Smaller clusters grow to three, as the Helm chart's does.
+      autopilot: { min_quorum: Math.max(3, names.length) },
       ...(allowsAutoEncrypt && { auto_encrypt: { allow_tls: true } }),
       ...serverSettings,
     });

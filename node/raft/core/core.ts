@@ -37,7 +37,7 @@ import { onReadIndex, onReadIndexReply, requestReadIndex } from './read-index.ts
 import { flushLeader } from './replicate.ts';
 import { becomeFollower, restartElectionTimer } from './roles.ts';
 import { type CoreState, createState, hasCommittedInTerm, isSoleVoter, type RestoredState } from './state.ts';
-import { onStorage } from './storage-health.ts';
+import { onDiverged, onStorage } from './storage-health.ts';
 import { isTransferPossible, startTransfer } from './transfer.ts';
 
 const DONE: Outcome = { kind: 'done' };
@@ -136,6 +136,9 @@ export class RaftCore {
       case 'storage':
         onStorage(state, input.isStuck);
         return DONE;
+      case 'diverged':
+        onDiverged(state, input.isDiverged);
+        return DONE;
       case 'unreachable':
         onUnreachable(state, input.id);
         return DONE;
@@ -180,7 +183,8 @@ export class RaftCore {
   }
 
   #read(context: number): Outcome {
-    const { leadership, leader, remoteReads } = this.#state;
+    const { isDiverged, leadership, leader, remoteReads } = this.#state;
+    if (isDiverged) return NOT_LEADER;
     if (leadership !== undefined) leadership.waitingReads.push({ from: undefined, context });
     else if (leader === undefined) return NOT_LEADER;
     else if (!remoteReads.add(context))

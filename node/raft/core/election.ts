@@ -18,7 +18,7 @@ import { type CoreState, isSoleVoter, mayCampaign, send } from './state.ts';
 export function campaign(state: CoreState, isForced: boolean): void {
   // During a snapshot installation, the log's membership and last index are obsolete. With stuck storage, the
   // server cannot persist its vote for itself.
-  if (state.installing !== undefined || state.storage.isStuck || !mayCampaign(state)) {
+  if (state.installing !== undefined || state.storage.isStuck || state.isDiverged || !mayCampaign(state)) {
     refuseToCampaign(state);
     return;
   }

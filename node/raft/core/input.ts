@@ -31,6 +31,8 @@ export type Input =
   | { readonly kind: 'snapshot-sent'; readonly to: NodeId; readonly ok: boolean }
   /** Log storage became stuck (full disk or stalled write) or recovered. */
   | { readonly kind: 'storage'; readonly isStuck: boolean }
+  /** The applied state turned out to differ from the other servers', or has been repaired. */
+  | { readonly kind: 'diverged'; readonly isDiverged: boolean }
   | { readonly kind: 'unreachable'; readonly id: NodeId }
   | { readonly kind: 'stream-closed'; readonly id: NodeId };
 

@@ -89,6 +89,8 @@ export interface CoreState {
   hasLoggedIneligible: boolean;
   /** Whether log writes are stuck, and until when this server delays its campaigns because of a stall. */
   readonly storage: { isStuck: boolean; degradedUntilMs: number };
+  /** The applied state is wrong. The server still votes and stores entries, but neither applies them nor leads. */
+  isDiverged: boolean;
   /** Follower reads awaiting the leader's confirmation. */
   readonly remoteReads: RemoteReads;
   leadership: Leadership | undefined;
@@ -129,6 +131,7 @@ export function createState(options: CoreOptions, restored: RestoredState, nowMs
     isForcedElection: false,
     hasLoggedIneligible: false,
     storage: { isStuck: false, degradedUntilMs: Number.NEGATIVE_INFINITY },
+    isDiverged: false,
     remoteReads: new RemoteReads(),
     leadership: undefined,
     outbox: new Outbox(restored.log.lastIndex),

@@ -1,4 +1,4 @@
-/** Keeps a server that cannot write its log from leading or campaigning until the disk recovers. */
+/** Keeps a server that cannot write its log, or whose state is wrong, from leading or campaigning until it recovers. */
 
 import { becomeFollower, restartElectionTimer } from './roles.ts';
 import { type CoreState, isSoleVoter } from './state.ts';
@@ -22,6 +22,11 @@ export function onStorage(state: CoreState, isStuck: boolean): void {
   else if (state.role === 'follower') restartElectionTimer(state);
 }
 
+export function onDiverged(state: CoreState, isDiverged: boolean): void {
+  state.isDiverged = isDiverged;
+  if (isDiverged) relinquishLeadership(state);
+}
+
 /** A sole voter remains leader, since no other server could take over. */
 function relinquishLeadership(state: CoreState): void {
   const { leadership } = state;
@@ -30,12 +35,13 @@ function relinquishLeadership(state: CoreState): void {
     return;
   }
   if (isSoleVoter(state)) return;
-  state.outbox.notice({ kind: 'storage-stuck', term: state.term });
+  if (state.storage.isStuck) state.outbox.notice({ kind: 'storage-stuck', term: state.term });
   if (startTransfer(state, leadership, undefined) !== undefined) becomeFollower(state, state.term, undefined);
 }
 
-/** Steps down after a failed transfer if storage is still stuck, so that the followers hold an election. */
+/** Steps down after a failed transfer if the server still cannot lead, so that the followers hold an election. */
 export function stepDownIfStuck(state: CoreState): void {
-  if (!state.storage.isStuck || state.leadership === undefined || isSoleVoter(state)) return;
+  if (!(state.storage.isStuck || state.isDiverged) || state.leadership === undefined || isSoleVoter(state))
+    return;
   becomeFollower(state, state.term, undefined);
 }

@@ -21,7 +21,7 @@ export class Applier {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   #appliedIndex: LogIndex;
   #appliedBytes = 0;
-  #isReplacing = false;
+  #replacing: Promise<void> | undefined;
   /** The remaining steps of a partly applied entry at `appliedIndex + 1`. */
   #inProgress: Steps<unknown> | undefined;
 
@@ -47,7 +47,7 @@ export class Applier {
   }
 
   get isReplacing(): boolean {
-    return this.#isReplacing;
+    return this.#replacing !== undefined;
   }
 
   /**
@@ -57,7 +57,7 @@ export class Applier {
    * @throws any state machine error; the process must stop
    */
   run(core: RaftCore): boolean {
-    if (this.#isReplacing || core.applicableIndex <= this.#appliedIndex) return false;
+    if (this.isReplacing || core.state.isDiverged || core.applicableIndex <= this.#appliedIndex) return false;
     const next = asIndex(this.#appliedIndex + 1);
     const endMs = this.#clock.monotonicMs() + RUN_MS;
     for (const entry of applicableEntries(core, next, MAX_RUN_ENTRIES))
@@ -67,14 +67,18 @@ export class Applier {
 
   /** Restores the state from a snapshot. If `restore` rejects, the old state is preserved. */
   async replace(index: LogIndex, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    this.#isReplacing = true;
+    // The leader's snapshot can arrive during a repair.
+    while (this.#replacing !== undefined) await this.#replacing;
+    const replaced = Promise.withResolvers<void>();
+    this.#replacing = replaced.promise;
     try {
       await this.#stateMachine.restore(chunks);
       this.#inProgress = undefined;
       this.#appliedIndex = index;
       this.#pending.skippedTo(index);
     } finally {
-      this.#isReplacing = false;
+      this.#replacing = undefined;
+      replaced.resolve();
     }
   }
 

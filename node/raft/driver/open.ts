@@ -17,6 +17,8 @@ import type { ResolvedOptions } from './options.ts';
 export interface OpenedStorage {
   readonly storage: LogStorage;
   readonly snapshots: SnapshotStore;
+  /** Holds the state that the last repair replaced. */
+  readonly diverged?: SnapshotStore;
   readonly restored: Restored;
 }
 
@@ -49,7 +51,8 @@ export async function openStorage(options: ResolvedOptions): Promise<OpenedStora
   if (restored.needsReset && newest !== undefined)
     await storage.append([{ kind: 'reset', index: newest.meta.index, term: newest.meta.term }]);
   restored = await recover(disk, directory, storage, restored, log);
-  return { storage, snapshots, restored };
+  const diverged = createSnapshotStore({ disk, directory: `${directory}/diverged`, nowMs, retain: 1 });
+  return { storage, snapshots, diverged, restored };
 }
 
 /** Restores the latest valid snapshot. An older one is usable if the log reaches back to it. */

@@ -6,7 +6,7 @@ import { asIndex } from '../core/entry.ts';
 import type { Outcome, Ready } from '../core/input.ts';
 import type { Message } from '../core/messages.ts';
 import type { Notice } from '../core/outbox.ts';
-import type { WireMessage } from '../transport/codec.ts';
+import { REPAIR_TERM, type WireMessage } from '../transport/codec.ts';
 import type {
   LogIndex,
   MembershipChange,
@@ -33,8 +33,9 @@ import {
   type ResolvedOptions,
 } from './options.ts';
 import { Peers } from './peers.ts';
+import { ReplicaRepair } from './replica-repair.ts';
 import { Requests } from './requests.ts';
-import { SnapshotCoordinator } from './snapshot-coordinator.ts';
+import { SnapshotCoordinator, type SnapshotCoordinatorContext } from './snapshot-coordinator.ts';
 import { NOT_STARTED, raftStatus } from './status.ts';
 import { validateMessage } from './validate-message.ts';
 
@@ -49,6 +50,7 @@ interface Running {
   readonly applier: Applier;
   readonly peers: Peers;
   readonly snapshots: SnapshotCoordinator;
+  readonly repair: ReplicaRepair;
 }
 
 /**
@@ -186,6 +188,10 @@ export class RaftDriver implements RaftNode {
     return { index, term };
   }
 
+  repairState(sources: readonly NodeId[]): void {
+    if (!this.#isEnded) this.#running?.repair.start(sources);
+  }
+
   status(): RaftStatus {
     if (this.#running === undefined) return NOT_STARTED;
     const { core, applier, peers, writer } = this.#running;
@@ -209,7 +215,7 @@ export class RaftDriver implements RaftNode {
     return this.#running;
   }
 
-  #assemble({ storage, snapshots: store, restored }: OpenedStorage): Running {
+  #assemble({ storage, snapshots: store, diverged, restored }: OpenedStorage): Running {
     const { address, env, id, log, network, stateMachine, timing } = this.#options;
     const random = () => env.random.next();
     const core = new RaftCore(
@@ -251,7 +257,7 @@ export class RaftDriver implements RaftNode {
       env.clock,
       restored.snapshot?.index ?? asIndex(0),
     );
-    const snapshots = new SnapshotCoordinator({
+    const context: SnapshotCoordinatorContext = {
       options: this.#options,
       core,
       applier,
@@ -261,8 +267,10 @@ export class RaftDriver implements RaftNode {
       send: (to, message) => peers.send([[to, [message]]]),
       step: (input) => void this.#step(input),
       isEnded: () => this.#isEnded,
-    });
-    return { core, storage, writer, peers, applier, snapshots };
+    };
+    const snapshots = new SnapshotCoordinator(context);
+    const repair = new ReplicaRepair({ ...context, snapshots, diverged });
+    return { core, storage, writer, peers, applier, snapshots, repair };
   }
 
   /** Steps the core. An exception indicates a violated invariant and is fatal. */
@@ -303,6 +311,7 @@ export class RaftDriver implements RaftNode {
     for (const notice of ready.notices) this.#dispatchNotice(running, notice);
     this.#announceLeadership(running);
     if (ready.installSnapshot !== undefined) void running.snapshots.install(ready.installSnapshot);
+    running.repair.installIfReady();
     this.#apply(running);
     this.#requests.serveReads(running.applier.appliedIndex);
     this.#announceCondition(running);
@@ -311,7 +320,8 @@ export class RaftDriver implements RaftNode {
 
   #announceCondition({ applier, core }: Running): void {
     this.#freshness.update(core.state, applier.appliedIndex);
-    const condition = this.#freshness.isBehind ? 'behind' : 'ok';
+    const lag = this.#freshness.isBehind ? 'behind' : 'ok';
+    const condition = core.state.isDiverged ? 'diverged' : lag;
     if (condition !== 'ok') this.#requests.abandonConfirmedReads();
     if (condition === this.#condition) return;
     this.#condition = condition;
@@ -375,7 +385,10 @@ export class RaftDriver implements RaftNode {
       this.#options.log.error('refused a message', { from, kind: message.kind, reason: problem });
       return;
     }
-    if (message.kind === 'snapshot-chunk') this.#running?.snapshots.chunkArrived(from, message);
+    if (message.kind === 'append' && this.#running?.repair.isLogFull) return;
+    if (message.kind === 'snapshot-request') void this.#running?.snapshots.sendForRepair(from);
+    else if (message.kind === 'snapshot-chunk')
+      this.#running?.[message.term === REPAIR_TERM ? 'repair' : 'snapshots'].chunkArrived(from, message);
     else if (message.kind === 'snapshot-chunk-reply') this.#running?.snapshots.replyArrived(from, message);
     else {
       this.#observeReply(from, message);
@@ -482,6 +495,7 @@ export class RaftDriver implements RaftNode {
     this.#end(shuttingDown());
     await running.writer.close();
     await running.snapshots.idle();
+    await running.repair.end();
     await running.storage.close();
   }
 

@@ -6,7 +6,12 @@ import type { RaftCore } from '../core/core.ts';
 import { asIndex, type SnapshotMeta } from '../core/entry.ts';
 import type { Input } from '../core/input.ts';
 import type { SnapshotStore, StoredSnapshot } from '../snapshots/snapshot-store.ts';
-import type { SnapshotChunk, SnapshotChunkReply, WireMessage } from '../transport/codec.ts';
+import {
+  REPAIR_TERM,
+  type SnapshotChunk,
+  type SnapshotChunkReply,
+  type WireMessage,
+} from '../transport/codec.ts';
 import type { LogIndex, NodeId, Term } from '../types.ts';
 import type { LogStorage } from '../wal/log-storage.ts';
 import type { Applier } from './applier.ts';
@@ -90,6 +95,11 @@ export class SnapshotCoordinator {
   async idle(): Promise<void> {
     this.#receiver.abort();
     await this.#receiver.idle();
+    await this.untilTaken();
+  }
+
+  /** Resolves when the local snapshot in progress, if any, has ended. */
+  async untilTaken(): Promise<void> {
     await this.#taking?.catch(() => {
       // The error was reported to the caller that requested the snapshot.
     });
@@ -132,7 +142,7 @@ export class SnapshotCoordinator {
 
   /** Streams the latest snapshot to a peer. */
   async send(to: NodeId, term: Term): Promise<void> {
-    const { options, core, store, isEnded, step } = this.#context;
+    const { core, store, isEnded, step } = this.#context;
     this.#senders.get(to)?.cancel();
     this.#senders.delete(to);
     const [snapshot] = await store.list().catch(() => []);
@@ -141,6 +151,27 @@ export class SnapshotCoordinator {
       step({ kind: 'snapshot-sent', to, ok: false });
       return;
     }
+    this.#transfer(to, term, snapshot);
+  }
+
+  /** Streams a new snapshot to a peer whose state has diverged. On failure the peer asks again. */
+  async sendForRepair(to: NodeId): Promise<void> {
+    const { core, isEnded, options, store } = this.#context;
+    const isPeer = core.state.configurations.current.peers.some(({ id }) => id === to);
+    if (!isPeer || core.state.isDiverged || this.#taking !== undefined) return;
+    try {
+      await this.take();
+      const [snapshot] = await store.list();
+      const isCatchingUp = core.state.leadership?.progress.get(to)?.state === 'snapshot';
+      if (snapshot !== undefined && !isEnded() && !isCatchingUp) this.#transfer(to, REPAIR_TERM, snapshot);
+    } catch (error) {
+      options.log.error('failed to take snapshot', { error: messageOf(error) });
+    }
+  }
+
+  #transfer(to: NodeId, term: Term, snapshot: StoredSnapshot): void {
+    const { options, store, step } = this.#context;
+    this.#senders.get(to)?.cancel();
     const transfer = this.#nextTransfer++;
     const release = store.hold(snapshot);
     const sender = new SnapshotSender({
@@ -218,7 +249,7 @@ export class SnapshotCoordinator {
   }
 
   #takeInBackground(): void {
-    if (this.#taking !== undefined) return;
+    if (this.#taking !== undefined || this.#context.core.state.isDiverged) return;
     this.#take().catch((error: unknown) => {
       const { env, log } = this.#context.options;
       this.#notBeforeMs = env.clock.monotonicMs() + RETRY_AFTER_FAILURE_MS;
@@ -236,7 +267,7 @@ export class SnapshotCoordinator {
 
   async #takeAndCompact(): Promise<SnapshotMeta> {
     const { options, core, applier, store, step } = this.#context;
-    if (applier.isReplacing) throw refused('a snapshot is being restored');
+    if (applier.isReplacing || core.state.isDiverged) throw refused('a snapshot is being restored');
     options.log.info('starting snapshot up to', { index: applier.appliedIndex });
     const finished = this.#stopwatch();
     const { appliedBytes } = applier;

@@ -35,10 +35,20 @@ export interface SnapshotChunkReply {
   readonly offset: number;
 }
 
+/** Asks any server for a snapshot of its present state, to repair the sender's. Protocol level 6. */
+export interface SnapshotRequest {
+  readonly kind: 'snapshot-request';
+  readonly term: Term;
+}
+
+/** The term in the messages of a repair. No leader has it, so their sender is never mistaken for one. */
+export const REPAIR_TERM: Term = asTerm(0);
+
 export type WireMessage =
   | Exclude<Message, { readonly kind: 'install-snapshot' }>
   | SnapshotChunk
-  | SnapshotChunkReply;
+  | SnapshotChunkReply
+  | SnapshotRequest;
 
 /** The codec of one field. `read` also receives the fields decoded so far. */
 interface Field<T> {
@@ -134,6 +144,7 @@ const LAYOUTS: { readonly [Kind in WireMessage['kind']]: Layout<Extract<WireMess
   'snapshot-chunk-reply': { term, transfer: natural, offset: offsetOrEnd },
   'read-index': { term, batch: natural },
   'read-index-reply': { term, batch: natural, index },
+  'snapshot-request': { term },
 };
 
 const KINDS = Object.keys(LAYOUTS) as readonly WireMessage['kind'][];

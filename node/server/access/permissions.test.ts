@@ -240,6 +240,7 @@ test('unauthenticated endpoints expose the leader but no stored data', () => {
       'Coordinate.ListDatacenters',
       'Status.Leader',
       'Status.Peers',
+      'Status.Replica',
     ]),
   );
 });

@@ -35,6 +35,8 @@ const CONSUL_SERVICE = 'consul';
  */
 const MAX_DRAIN_ATTEMPTS = 4;
 
+type NamedMember = Pick<GossipMember, 'address' | 'name' | 'tags'>;
+
 /** Adds and removes Raft peers. */
 export interface ServerRoster {
   add(server: ServerMember): Promise<void>;
@@ -71,6 +73,7 @@ export class CatalogReconciler {
   /** Deregisters a member that the pool has reaped. */
   async reaped(member: GossipMember): Promise<void> {
     if (!this.#isOurs(member)) return;
+    if (member.status === 'failed' && this.#isNeededVoter(member.tags.id)) return;
     return this.#gone(member.name, member.tags.id, serverMember(member) !== undefined, 'reaped');
   }
 
@@ -85,8 +88,16 @@ export class CatalogReconciler {
       const { Node } = node;
       const found = this.#options.state.read(catalogNodeServices, { node: Node, filter: '' });
       const isServer = found !== null && Object.hasOwn(found.Services, CONSUL_SERVICE);
-      await this.#gone(Node, found?.Node.ID, isServer, 'reaped');
+      if (this.#isNeededVoter(node.ID))
+        await this.#failed({ name: Node, address: node.Address, tags: { id: node.ID } });
+      else await this.#gone(Node, found?.Node.ID, isServer, 'reaped');
     }
+  }
+
+  /** Gossip forgets a failed server after days, or when the others restart. That must not undercut `min_quorum`. */
+  #isNeededVoter(id: string | undefined): boolean {
+    const voters = this.#options.raft.status().peers.filter(({ isVoter }) => isVoter);
+    return voters.length <= this.#options.settings().MinQuorum && voters.some((voter) => voter.id === id);
   }
 
   async #alive(member: GossipMember): Promise<void> {
@@ -125,7 +136,7 @@ export class CatalogReconciler {
     if (error !== undefined && held()?.ID !== id) throw refused(error.What);
   }
 
-  async #failed(member: GossipMember): Promise<void> {
+  async #failed(member: NamedMember): Promise<void> {
     const found = this.#options.state.read(catalogNodeServices, { node: member.name, filter: '' });
     if (found === null || this.#isPlaceholder(member.name)) return;
     if (this.#serfCheck(member.name)?.Status === 'critical') return;
@@ -209,7 +220,7 @@ export class CatalogReconciler {
     return checks.find(isSerfCheck);
   }
 
-  #registration(member: GossipMember, status: 'passing' | 'critical', output: string): RegisterRequest {
+  #registration(member: NamedMember, status: 'passing' | 'critical', output: string): RegisterRequest {
     return {
       Datacenter: this.#options.datacenter,
       ID: member.tags.id ?? '',

@@ -21,6 +21,7 @@ import {
   sessionList,
   txnApply,
 } from '../../rpc/endpoints.ts';
+import { type ReplicaAccess, ReplicaMonitor } from '../replicas/replica-monitor.ts';
 import { AclReplication, NO_REPLICATION } from './acl-replication.ts';
 import { initializeAcls } from './acl-start.ts';
 import { Consumers } from './consumers/consumers.ts';
@@ -72,6 +73,7 @@ export class LeaderDuties {
   readonly #sessions: SessionTimers;
   readonly #tombstones: TombstoneReaper;
   readonly #tokens: TokenReaper;
+  readonly #replicas: ReplicaMonitor;
   readonly #health: ServerHealthMonitor;
   readonly #deadServers: DeadServers;
   readonly #snapshots: ScheduledSnapshots;
@@ -79,7 +81,12 @@ export class LeaderDuties {
   #isStopped = false;
 
   /** @param settle finishes an earlier leader's work, such as missing settings or an interrupted restore */
-  constructor(parts: LeaderContext, leadership: Leadership, settle: () => Promise<void>) {
+  constructor(
+    parts: LeaderContext,
+    leadership: Leadership,
+    replicas: ReplicaAccess,
+    settle: () => Promise<void>,
+  ) {
     this.#options = parts;
     this.#leadership = leadership;
     this.#settle = settle;
@@ -89,7 +96,8 @@ export class LeaderDuties {
     this.#tombstones = new TombstoneReaper(parts);
     this.#tokens = new TokenReaper(parts);
     this.#sessions = new SessionTimers(parts, () => this.#tombstones.noteDeletion());
-    this.#health = new ServerHealthMonitor(parts);
+    this.#replicas = new ReplicaMonitor(parts, replicas);
+    this.#health = new ServerHealthMonitor(parts, (id) => this.#replicas.isUnfit(id));
     this.#snapshots = new ScheduledSnapshots(parts);
     this.floating = new FloatingCoordinator(parts);
     this.consumers = new Consumers(parts);
@@ -103,6 +111,7 @@ export class LeaderDuties {
     this.#tombstones.start();
     this.#tokens.start();
     this.#membership.start();
+    this.#replicas.start();
     this.#health.start();
     this.#deadServers.start();
     await this.#membership.raiseLevel();
@@ -134,6 +143,7 @@ export class LeaderDuties {
     this.#tombstones.stop();
     this.#tokens.stop();
     this.#membership.stop();
+    this.#replicas.stop();
     this.#health.stop();
     this.#deadServers.stop();
     this.#snapshots.stop();

@@ -101,7 +101,7 @@ export class Leadership {
 
   /** Whether the leader lease allows serving reads locally. */
   canReadUnderLease(): boolean {
-    if (!this.#isReady) return false;
+    if (!this.#isReady || !this.#isFit) return false;
     const leftMs = this.#raft.leaseLeftMs();
     if (leftMs > 0) this.#validity?.setLease(leftMs);
     return leftMs > 0;

@@ -7,7 +7,7 @@ import { SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { quorumOf } from '../../raft/core/configuration.ts';
 import { duplicateIdText } from '../../raft/driver/errors.ts';
 import type { MembershipChange, NodeId, RaftPeer } from '../../raft/types.ts';
-import type { ServerMember } from '../../rpc/server-members.ts';
+import { memberOfPeer, type ServerMember } from '../../rpc/server-members.ts';
 import { LevelGate, levelRaised } from '../level-gate.ts';
 import type { LeaderContext } from './leader-context.ts';
 
@@ -92,13 +92,13 @@ export class RaftMembership {
   }
 
   /** @throws ConsulError if another live member has the ID and its address in the Raft configuration */
-  #refuseClone({ address, id }: ServerMember): void {
+  #refuseClone({ address, id, name }: ServerMember): void {
     const { raft, servers } = this.#options;
     const configured = raft.status().peers.find((peer) => peer.id === id)?.address;
     const original = servers().find(
       (each) => each.id === id && each.status === 'alive' && each.address === configured,
     );
-    if (original !== undefined && original.address !== address)
+    if (original !== undefined && original.name !== name && original.address !== address)
       throw refused(duplicateIdText(id, original.address, address));
   }
 
@@ -205,11 +205,11 @@ export class RaftMembership {
     const { MaxTrailingLogs, ServerStabilizationTime } = this.#options.settings();
     const nowMs = env.clock.monotonicMs();
     const status = raft.status();
-    const servers = new Map(this.#options.servers().map((server) => [server.id, server]));
+    const servers = this.#options.servers();
     const stable: RaftPeer[] = [];
     for (const peer of status.peers) {
       const progress = status.progress.get(peer.id);
-      const server = servers.get(peer.id);
+      const server = memberOfPeer(servers, peer);
       const isCaughtUp =
         !peer.isVoter &&
         server?.status === 'alive' &&

@@ -3,8 +3,8 @@
 import { NS_PER_MS } from '../../../shared/durations.ts';
 import { repeat, type Timer } from '../../../shared/env.ts';
 import type { ServerHealth, ServerHealthReport } from '../../../shared/model/autopilot.ts';
-import type { RaftPeer, RaftStatus } from '../../raft/types.ts';
-import type { ServerMember } from '../../rpc/server-members.ts';
+import type { NodeId, RaftPeer, RaftStatus } from '../../raft/types.ts';
+import { memberOfPeer, type ServerMember } from '../../rpc/server-members.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { LAST_CONTACT } from './leader-metrics.ts';
 
@@ -18,12 +18,15 @@ interface Verdict {
 /** Invariant: `#verdicts` holds the servers of the last report, with the moment when their verdict last changed. */
 export class ServerHealthMonitor {
   readonly #options: LeaderContext;
+  readonly #isUnfit: (id: NodeId) => boolean;
   #verdicts: ReadonlyMap<string, Verdict> = new Map();
   /** The commit index at the last two checks, older first. */
   #commitIndexes: readonly [number, number] = [0, 0];
   #timer: Timer | undefined;
 
-  constructor(parts: LeaderContext) {
+  /** @param isUnfit whether a server reports a problem that its acknowledgements do not show */
+  constructor(parts: LeaderContext, isUnfit: (id: NodeId) => boolean = () => false) {
+    this.#isUnfit = isUnfit;
     this.#options = parts;
   }
 
@@ -46,8 +49,8 @@ export class ServerHealthMonitor {
   /** Computes the current report. */
   report(): ServerHealthReport {
     const status = this.#options.raft.status();
-    const members = new Map(this.#options.servers().map((server) => [server.id, server]));
-    const servers = status.peers.map((peer) => this.#healthOf(peer, members.get(peer.id), status));
+    const members = this.#options.servers();
+    const servers = status.peers.map((peer) => this.#healthOf(peer, memberOfPeer(members, peer), status));
     this.#verdicts = new Map(
       servers.map((server) => [server.ID, { isHealthy: server.Healthy, sinceMs: server.StableSinceMs }]),
     );
@@ -63,7 +66,10 @@ export class ServerHealthMonitor {
     const progress = status.progress.get(peer.id);
     const lastContactMs = isSelf ? 0 : progress?.lastContactMs;
     const lastIndex = isSelf ? status.lastLogIndex : (progress?.matchIndex ?? 0);
-    const isHealthy = member?.status === 'alive' && this.#isClose(lastContactMs, lastIndex, status);
+    const isHealthy =
+      member?.status === 'alive' &&
+      !this.#isUnfit(peer.id) &&
+      this.#isClose(lastContactMs, lastIndex, status);
     const before = this.#verdicts.get(peer.id);
     const isUnchanged = before !== undefined && before.isHealthy === isHealthy;
     return {

@@ -13,7 +13,7 @@ import {
   type ReadReply,
   signalOf,
 } from '../../rpc/backend.ts';
-import { statusLeader } from '../../rpc/endpoints.ts';
+import { operatorRaftConfiguration, statusLeader } from '../../rpc/endpoints.ts';
 import type { RpcReply, RpcRequest } from '../../rpc/messages.ts';
 import { isEmptyList } from '../../rpc/service-query-metrics.ts';
 import type { Guard } from '../access/guard.ts';
@@ -158,7 +158,12 @@ export class ReadPath {
   }
 
   async #stale(call: ReadCall): Promise<ReadRpcReply | undefined> {
-    if (!this.#mayServeStale(call)) return undefined;
+    // Operators need the list of peers most when no leader has been seen since the start.
+    const isDiagnosis =
+      call.name === operatorRaftConfiguration.name &&
+      call.maxStaleMs === undefined &&
+      this.#options.leadership.leaderAddress === '';
+    if (!isDiagnosis && !this.#mayServeStale(call)) return undefined;
     const live = this.#options.liveReads.get(call.name);
     if (live !== undefined) return this.#live(live, call, this.#meta(LIVE_INDEX));
     try {

@@ -77,6 +77,10 @@ export class FakeRaft implements RaftNode {
     return { index: 1 as LogIndex, term: 1 as Term };
   }
 
+  repairState(sources: readonly NodeId[]): void {
+    this.calls.push(`repair from ${sources}`);
+  }
+
   status(): RaftStatus {
     return {
       role: 'leader',

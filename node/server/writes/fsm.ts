@@ -13,6 +13,7 @@ import { CA_COMMANDS } from '../endpoints/connect.ts';
 import { leaderRecorded, nodeNoted } from '../endpoints/history.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
 import { levelRaised } from '../level-gate.ts';
+import { type Checkpoints, checkpointCompared, checkpointTaken } from '../replicas/checkpoints.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
 import { type AnyLogCommand, type Command, decodeCommand, type Refused } from './commands.ts';
 import { applyOnce } from './idempotency.ts';
@@ -26,6 +27,8 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
     nodeNoted,
     ...CA_COMMANDS,
     levelRaised,
+    checkpointTaken,
+    checkpointCompared,
     tombstonesReaped,
   ].map((each) => [each.type, each]),
 );
@@ -37,13 +40,23 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
  * @returns the command's result, or `Refused`
  * @throws Error for an unknown command type: a newer server wrote it, and skipping it would corrupt the state
  */
-export function applyCommand(store: Store, command: Command, index: number, log?: Logger): Steps<unknown> {
-  const apply = () => runCommand(store, command, index, log);
+export function applyCommand(
+  store: Store,
+  command: Command,
+  index: number,
+  observer?: FailureObserver,
+): Steps<unknown> {
+  const apply = () => runCommand(store, command, index, observer);
   return command.once === undefined ? apply() : applyOnce(store, command, index, apply);
 }
 
 /** Not a closure: V8 creates a prototype and a hidden class for each new generator function. */
-function* runCommand(store: Store, command: Command, index: number, log?: Logger): Steps<unknown> {
+function* runCommand(
+  store: Store,
+  command: Command,
+  index: number,
+  observer?: FailureObserver,
+): Steps<unknown> {
   const known = COMMANDS.get(command.type);
   if (known === undefined)
     throw new Error(
@@ -56,12 +69,16 @@ function* runCommand(store: Store, command: Command, index: number, log?: Logger
     if (thrown instanceof RolledBack) return thrown.result;
     if (thrown instanceof Refusal) return { refused: thrown.message } satisfies Refused;
     const error = thrown instanceof Error ? thrown.message : String(thrown);
-    log?.error('a log command failed and was rolled back', { type: command.type, index, error });
+    observer?.checkpoints?.commandFailed();
+    observer?.log.error('a log command failed and was rolled back', { type: command.type, index, error });
     return { refused: `internal error: ${error}` } satisfies Refused;
   }
 }
 
+type FailureObserver = Pick<StateMachineMeasure, 'checkpoints' | 'log'>;
+
 export interface StateMachineMeasure {
+  readonly checkpoints?: Pick<Checkpoints, 'applied' | 'commandFailed' | 'forget'>;
   readonly clock: Clock;
   readonly log: Logger;
   readonly metrics: Pick<ServerMetrics, 'command' | 'fsmApply' | 'fsmSnapshot' | 'restored'>;
@@ -82,6 +99,7 @@ export function createStateMachine(store: Store, measure?: StateMachineMeasure):
     },
     restore(chunks) {
       const startMs = measure?.clock.monotonicMs() ?? 0;
+      measure?.checkpoints?.forget();
       const restoring = store.restore(chunks);
       if (measure !== undefined)
         timePromise({ add: measure.metrics.restored }, measure.clock, startMs, restoring);
@@ -98,12 +116,14 @@ function runFirstStep(steps: Steps<unknown>): unknown {
 
 function measured(
   store: Store,
-  { clock, log, metrics }: StateMachineMeasure,
+  measure: StateMachineMeasure,
 ): (data: Uint8Array, index: number) => Steps<unknown> {
+  const { checkpoints, clock, metrics } = measure;
   return function* (data, index) {
     const startMs = clock.monotonicMs();
     const command = decodeCommand(data, clusterLevel(store.tables));
-    const result = yield* applyCommand(store, command, index, log);
+    const result = yield* applyCommand(store, command, index, measure);
+    checkpoints?.applied(command, index);
     const tookMs = clock.monotonicMs() - startMs;
     metrics.fsmApply.add(tookMs);
     metrics.command(command)?.add(tookMs);

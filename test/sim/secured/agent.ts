@@ -17,6 +17,7 @@ import { Metrics } from '../../../node/lib/metrics.ts';
 import { raftTiming } from '../../../node/raft/driver/options.ts';
 import { RaftDriver } from '../../../node/raft/driver/raft-driver.ts';
 import type { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
+import type { StateMachine } from '../../../node/raft/types.ts';
 import type { JsonReply } from '../../../node/rpc/backend.ts';
 import { createClientBackend } from '../../../node/rpc/client-backend.ts';
 import type { Server } from '../../../node/server/options.ts';
@@ -36,6 +37,15 @@ export interface SimulatedAgent {
   readonly dns: DnsResolver;
   readonly local: LocalAgent;
   readonly disk: SimulatedDisk;
+  readonly lan: GossipPool;
+  readonly replica: Replica;
+}
+
+/** Lets a scenario damage a server's state. */
+export interface Replica {
+  machine?: StateMachine;
+  /** Unless this is set, a repair is a false alarm and fails the run. */
+  isAltered: boolean;
 }
 
 interface Machine {
@@ -49,6 +59,7 @@ interface Machine {
   readonly hasCa: boolean;
 }
 
+export const CHECKPOINT_MS = 20_000;
 const UNCOUNTED = { add: (): void => {} };
 
 export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
@@ -56,7 +67,8 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
   const { nodeId } = config;
   const log = logOf(host, 'agent', around);
   const tokens = new AgentTokens(config.acl.tokens);
-  const server = config.isServer ? await startServer(machine, log) : undefined;
+  const replica: Replica = { isAltered: false };
+  const server = config.isServer ? await startServer(machine, log, replica) : undefined;
   const core = server
     ? { backend: server, callers: (secret: string) => server.callers(secret) }
     : startClient(machine, tokens, log);
@@ -78,12 +90,13 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
     times: { domain: UNCOUNTED, ptr: UNCOUNTED },
     staleQueries: UNCOUNTED,
   });
-  return { host, nodeId, server, dns, local, disk };
+  return { host, nodeId, server, dns, local, disk, lan, replica };
 }
 
 async function startServer(
   { around, config, disk, env, hasCa, host, lan }: Machine,
   log: Logger,
+  replica: Replica,
 ): Promise<Server> {
   const server = createServer({
     ...config,
@@ -100,17 +113,24 @@ async function startServer(
     },
     platform: {
       reconcileIntervalMs: 60_000,
+      checkpointIntervalMs: CHECKPOINT_MS,
       network: around.sockets.of(host),
-      createRaft: (options) =>
-        new RaftDriver({
+      createRaft(options) {
+        replica.machine = options.stateMachine;
+        return new RaftDriver({
           ...options,
           disk: disk.connect(),
           segmentBytes: around.sizes.segmentBytes,
           endOfTurn: (run) => void env.clock.setTimer(0, run),
-        }),
+        });
+      },
     },
   });
   await server.start();
+  server.raft.subscribe((event) => {
+    if (event.kind === 'replica' && event.condition === 'diverged' && !replica.isAltered)
+      throw new Error(`false alarm: ${host.name} repairs a state that was not altered`);
+  });
   return server;
 }
 

@@ -207,6 +207,35 @@ export class SecuredCluster {
     return this.#boot(node, former);
   }
 
+  /**
+   * Starts a copy of a server's disk and node ID at a new address, as the agent `clone`. Gossip admits it only under a new name, as
+   * that of an older release would.
+   */
+  async clone(node: string, hasNewName: boolean): Promise<void> {
+    const original = this.agent(node);
+    const host = this.#newHost(hasNewName ? `clone${this.#hosts}` : node);
+    const env = host.boot();
+    const member = { ...original.lan.localMember(), address: host.ip };
+    const { pc_http: _, ...tags } = member.tags;
+    const lan = hasNewName
+      ? this.#join(host, tags)
+      : { ...original.lan, localMember: () => member, setTags: () => {}, subscribe: () => () => {} };
+    const disk = new SimulatedDisk({ clock: this.#clock, random: this.#random, maxDelayMs: USUAL_DISK_MS });
+    disk.revert(original.disk.image());
+    const config = configOf(host, original.nodeId, true);
+    const machine = {
+      around: this.#around,
+      host,
+      env,
+      lan,
+      config,
+      disk,
+      createProbe: undefined,
+      hasCa: false,
+    };
+    this.#agents.set('clone', await startAgent(machine));
+  }
+
   gateway(name: string): Gateway {
     const gateway = this.#gateways.get(name);
     if (gateway === undefined) throw new Error(`no gateway ${name}`);

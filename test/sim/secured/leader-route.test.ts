@@ -173,3 +173,28 @@ test('a server that has lost the leader says so in stale responses without query
     await cluster.sleep(100);
     expect(await marks()).toEqual(['false', 'false']);
   }));
+
+test('client agents and gateways leave a server that is behind', () =>
+  SecuredCluster.run(async (cluster) => {
+    const [leader, [behind, other]] = [leaderOf(cluster), followersOf(cluster)];
+    await cluster.ok('PUT', 'kv/a', { body: 0 });
+    const heals = [leader, other].map((server) => cut(cluster, 'client1', server));
+    await cluster.ok('GET', 'kv/a', { via: 'client1' });
+    for (const heal of heals) heal();
+    await cluster.sleep(10_000);
+    // Too short to look like a failure, and long enough to tell which server responded.
+    for (const via of ['client1', 'gateway']) cluster.links.clog(cluster.ipOf(behind), cluster.ipOf(via), 15);
+    const usesIt = async (via) => {
+      const reads = Array.from({ length: 40 }, async (_, i) => {
+        const startMs = cluster.nowMs;
+        await cluster.call('GET', `kv/${startMs}/${i}?stale`, { via });
+        return cluster.nowMs - startMs;
+      });
+      return Math.max(...(await Promise.all(reads))) >= 15;
+    };
+    expect([await usesIt('client1'), await usesIt('gateway')]).toEqual([true, true]);
+    cluster.agent(behind).disk.fillUpAfter(0);
+    for (let body = 1; body < 40; body++) await cluster.ok('PUT', 'kv/a', { body, via: leader });
+    await cluster.sleep(4000);
+    expect([await usesIt('client1'), await usesIt('gateway')]).toEqual([false, false]);
+  }));

@@ -62,6 +62,7 @@ const RPC_PORT = 8300;
 /** A tenth of Consul's values, so that session expiry and dead-server cleanup occur within a run. */
 const SESSION_TTL_MIN_MS = 1000;
 const RECONCILE_MS = 6000;
+const CHECKPOINT_MS = 1000;
 export const SESSION_TTL_MS = 1000;
 export const USUAL_DISK_MS = 0.3;
 
@@ -150,6 +151,7 @@ export class ServerAgent {
       },
       platform: {
         reconcileIntervalMs: RECONCILE_MS,
+        checkpointIntervalMs: CHECKPOINT_MS,
         network: sockets.of(host),
         createRaft: (options) =>
           new RaftDriver({
@@ -167,6 +169,10 @@ export class ServerAgent {
       () => {
         if (host.incarnation !== incarnation) return;
         this.isReady = true;
+        server.raft.subscribe((event) => {
+          if (event.kind === 'replica' && event.condition === 'diverged')
+            this.#observer.failed(this, new Error('state: the comparison of replicas raised an alarm'));
+        });
         http.listen(host, dispatcherOf(host, server, lan, env, this.#context));
       },
       (error: unknown) => {

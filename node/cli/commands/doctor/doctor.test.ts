@@ -102,11 +102,40 @@ const HEALTHY: ClusterFacts = {
 const second = (changes: Changes) => ({ agents: [server('n1'), server('n2', changes), server('n3')] });
 const OPEN = { ACLsEnabled: false, HTTPAddrs: ['tcp://0.0.0.0:8500'], HTTPSAddrs: [] };
 
+const NO_LEADER = 'the cluster has no leader and cannot accept writes';
+const leaderless = (running, voters) => ({
+  leader: '',
+  autopilot: undefined,
+  members: running.map((id) => ({ ...member(id), Tags: { id } })),
+  raftServers: [1, 2, 3].map((n) => ({
+    ID: `n${n}`,
+    Node: `n${n}`,
+    Address: `h${n}:8300`,
+    Voter: n <= voters,
+  })),
+});
+
 /** Each case lists exactly the findings it produces. */
 const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, string>>])[] = [
   [
     { leader: '', autopilot: undefined },
     { 'no-leader': 'the cluster has no leader and cannot accept writes' },
+  ],
+  [leaderless(['n1'], 3), { 'no-leader': `${NO_LEADER}; start at least 1 of n2 (h2:8300), n3 (h3:8300)` }],
+  [leaderless(['n1', 'n3'], 2), { 'no-leader': `${NO_LEADER}; start n2 (h2:8300)` }],
+  [
+    leaderless(['n1', 'n2'], 2),
+    {
+      'no-leader': `${NO_LEADER}; 2 of these voters must run and reach each other: n1 (h1:8300), n2 (h2:8300)`,
+    },
+  ],
+  [
+    second({ gauges: { 'raft.replica.undecided': 1 } }),
+    { 'replicas-differ': 'the servers have different states, so answers depend on the server' },
+  ],
+  [
+    second({ gauges: { 'raft.replica.diverged': 1 } }),
+    { 'replica-diverged': "n2: its state differs from the majority's" },
   ],
   [second({ disk: { usedPercent: 97.4 } }), { 'disk-full': 'n2: the disk of /data is 97 % full' }],
   [
@@ -292,6 +321,7 @@ describe('doctor', () => {
       'GET /v1/consumers': { body: consumerList() },
       'GET /v1/status/leader': { body: '"10.0.0.1:8300"' },
       'GET /v1/operator/autopilot/state': { body: HEALTHY.autopilot },
+      'GET /v1/operator/autopilot/configuration': { body: { CleanupDeadServers: true, MinQuorum: 3 } },
       'GET /v1/internal/proconsul/pool': { body: others },
       ...overrides,
     });

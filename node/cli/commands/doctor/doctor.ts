@@ -13,6 +13,7 @@ import { readFailingLookups } from './consumers.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { FINDINGS, type FindingKind, WARNINGS } from './findings.ts';
 import { readLargeServices } from './large-services.ts';
+import type { RaftServer } from './voters.ts';
 
 /** Keeps an unreachable server from blocking the report. */
 const TIMEOUT_MS = 5000;
@@ -151,6 +152,7 @@ async function collectFacts(
           orSkipped('the migration from Consul', importerState(client, io)),
           orSkipped('lookups of services', readFailingLookups(client)),
         ]);
+  const quorum = await quorumFacts(client, leader, orSkipped);
   if (large?.isFiltered) unseen.push('DNS answer sizes of the services that the token cannot read');
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
   const agents = [target, ...servers.filter((server) => server !== undefined)];
@@ -160,6 +162,7 @@ async function collectFacts(
       leader,
       members: members ?? [],
       versions,
+      ...quorum,
       autopilot,
       catalogDrift,
       hostBound,
@@ -171,6 +174,24 @@ async function collectFacts(
     },
     unseen: unseen.sort(),
   };
+}
+
+async function quorumFacts(
+  client: ApiClient,
+  leader: string,
+  orSkipped: OrSkipped,
+): Promise<Pick<ClusterFacts, 'cleanup' | 'raftServers'>> {
+  if (leader !== '')
+    return {
+      cleanup: await orSkipped(
+        'the autopilot settings',
+        getInTime(client, '/v1/operator/autopilot/configuration'),
+      ),
+    };
+  const raft = getInTime<{ Servers: RaftServer[] }>(client, '/v1/operator/raft/configuration', {
+    stale: true,
+  });
+  return { raftServers: (await orSkipped('the voters', raft))?.Servers };
 }
 
 /** Any of these reads can fail, because an agent needs a server to resolve a token that it has not cached. */
@@ -231,6 +252,10 @@ async function factsOf(client: ApiClient, io: CliIo, orSkipped: OrSkipped): Prom
   return { self, metrics, host, clock };
 }
 
-async function getInTime<T>(client: ApiClient, path: string): Promise<T> {
-  return (await client.read<T>(path, {}, { signal: AbortSignal.timeout(TIMEOUT_MS) })).value;
+async function getInTime<T>(
+  client: ApiClient,
+  path: string,
+  query: Record<string, boolean> = {},
+): Promise<T> {
+  return (await client.read<T>(path, query, { signal: AbortSignal.timeout(TIMEOUT_MS) })).value;
 }

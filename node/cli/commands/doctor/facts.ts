@@ -6,6 +6,7 @@ import type { MetricsReport } from '../../../lib/metrics.ts';
 import type { ImporterState } from '../migration/importer-state.ts';
 import type { FailingLookups } from './consumers.ts';
 import type { DnsDebugConfig } from './large-services.ts';
+import type { RaftServer } from './voters.ts';
 
 /** The state that one agent reports about itself. */
 export interface AgentFacts {
@@ -50,6 +51,10 @@ export interface ClusterFacts {
   readonly agents: readonly AgentFacts[];
   /** Empty if there is no leader. */
   readonly leader: string;
+  /** The Raft configuration, if there is no leader. */
+  readonly raftServers?: readonly RaftServer[] | undefined;
+  /** `autopilot.min_quorum` and `cleanup_dead_servers` as the cluster has stored them. */
+  readonly cleanup?: { readonly MinQuorum: number; readonly CleanupDeadServers: boolean } | undefined;
   /** Why no server could be asked for the leader. */
   readonly serverError?: string | undefined;
   readonly members: readonly Member[];

@@ -9,6 +9,7 @@ import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { LARGE_SERVICES } from './large-services.ts';
+import { describeMissingVoters } from './voters.ts';
 
 const DAY_S = 86_400;
 const MAX_LISTED = 10;
@@ -60,10 +61,30 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'no-leader',
     when: 'The cluster has no leader and cannot accept writes.',
     remedy: 'Restart servers until a quorum is available. If they are lost, see docs/operate/recovery.md.',
-    find: ({ leader, serverError }) =>
-      leader === '' && serverError === undefined
-        ? ['the cluster has no leader and cannot accept writes']
+    find({ leader, members, raftServers = [], serverError }) {
+      if (leader !== '' || serverError !== undefined) return [];
+      const voters = describeMissingVoters(raftServers, members);
+      return [`the cluster has no leader and cannot accept writes${voters ? `; ${voters}` : ''}`];
+    },
+  },
+  {
+    name: 'replicas-differ',
+    when: "The servers' states differ, and no majority agrees, so none of them repairs itself.",
+    remedy:
+      'Start any servers that are down. If it persists, choose the state to keep as docs/operate/recovery.md describes.',
+    find: ({ agents }) =>
+      agents.some((agent) => gauge(agent, 'raft.replica.undecided') === 1)
+        ? ['the servers have different states, so answers depend on the server']
         : [],
+  },
+  {
+    name: 'replica-diverged',
+    when: "A server's state differs from the majority's, and has not been repaired yet.",
+    remedy:
+      'The server fetches a snapshot by itself. If this persists, check its log and the free disk space of all servers.',
+    find: perAgent(
+      (agent) => gauge(agent, 'raft.replica.diverged') === 1 && "its state differs from the majority's",
+    ),
   },
   {
     name: 'disk-full',
@@ -396,11 +417,20 @@ export const FINDINGS: readonly FindingKind[] = [
   },
 ];
 
-/** They concern services rather than the cluster, and do not change the exit status. */
+/** They concern services or recommend a setting, and do not change the exit status. */
 export const WARNINGS: readonly FindingKind[] = [
   { ...CONSUMERS_DOWN, find: ({ failingLookups }) => failingLookups?.down ?? [] },
   { ...UNKNOWN_NAME, find: ({ failingLookups }) => failingLookups?.unknown ?? [] },
   { ...LARGE_SERVICES, find: ({ largeServices = [] }) => largeServices },
+  {
+    name: 'min-quorum',
+    when: 'Autopilot may reduce the cluster to two voters. After a second crash, the removed server then cannot restore the quorum.',
+    remedy: 'Run `proconsul operator autopilot set-config -min-quorum=3`, or with your number of servers.',
+    find: ({ autopilot, cleanup }) =>
+      cleanup?.CleanupDeadServers && cleanup.MinQuorum < 3 && (autopilot?.Voters?.length ?? 0) > 1
+        ? [`a crashed server loses its vote, because \`min_quorum\` is ${cleanup.MinQuorum}`]
+        : [],
+  },
 ];
 
 function capped(messages: readonly string[]): readonly string[] {

@@ -1,0 +1,13 @@
+/** The simulation of damaged replicas, and proof that it finds planted bugs. */
+
+import { describe, expect, test } from 'vitest';
+import { simulate, testPlantedBugs } from '../run-command.ts';
+import { BUGS } from './bugs.ts';
+
+const RUN = 'replicas/run.ts';
+
+test('the cluster survives every mistake', async () => {
+  expect(await simulate(RUN, '--seed=1', '--seeds=3')).toContain('no violation');
+});
+
+describe('the planted bug', () => testPlantedBugs(RUN, BUGS));
