@@ -1,6 +1,7 @@
 /** The gateway's composition root: the long-lived objects that middleware and routes use. */
 
 import type { Timer } from '../shared/env.ts';
+import type { Logger } from '../shared/log.ts';
 import { MAX_BATCH_READS } from '../shared/model/read-batch.ts';
 import type { MetricFamily } from '../shared/telemetry-export.ts';
 import type { UiFiles } from '../shared/ui-bundle.ts';
@@ -17,6 +18,7 @@ import { createHealthMetrics } from './routes/prometheus/health-metrics.ts';
 import { CONCURRENCY, type PrometheusRoute, type ReadFromView } from './routes/prometheus/selection.ts';
 import { createServiceDiscovery } from './routes/prometheus/service-discovery.ts';
 import { type SendToAgent, sendingTo } from './routes/virtual-agent/agents.ts';
+import { ambiguityReporter } from './routes/virtual-agent/ambiguity-reports.ts';
 import { createOwnerLookup } from './routes/virtual-agent/owner-lookup.ts';
 import { detectSilentAgents } from './routes/virtual-agent/silent-agents.ts';
 import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
@@ -78,7 +80,10 @@ export function createServices(runtime: Runtime): Services {
   const { live, coalescer } = layers;
   const changes = changesOf(live, upstream, layers);
   const inFlight = createGauge(upstream);
-  const agents = { sendTo: sendingTo(live), virtualAgent: virtualAgentOf(live, upstream, layers) };
+  const agents = {
+    sendTo: sendingTo(live),
+    virtualAgent: virtualAgentOf(live, upstream, layers, runtime.logger),
+  };
   const holds = createHolds({ ...upstream, ...agents, logger: runtime.logger });
   let reports: Timer | undefined;
   let isDraining = false;
@@ -174,7 +179,12 @@ function changesOf(live: Dispatch, upstream: Upstream, { tokens }: Layers): Chan
   });
 }
 
-function virtualAgentOf(live: Dispatch, upstream: Upstream, { tokens, withFallback }: Layers): Dispatch {
+function virtualAgentOf(
+  live: Dispatch,
+  upstream: Upstream,
+  { tokens, withFallback }: Layers,
+  logger: Logger,
+): Dispatch {
   const sendTo = sendingTo(live);
   return createVirtualAgent({
     ...upstream,
@@ -183,6 +193,8 @@ function virtualAgentOf(live: Dispatch, upstream: Upstream, { tokens, withFallba
     unlessSilent: detectSilentAgents(upstream),
     dispatch: withFallback,
     find: createOwnerLookup(upstream, live, sendTo),
+    refusesAmbiguity: upstream.settings.ambiguousWrites === 'refuse',
+    reportAmbiguity: ambiguityReporter(live, upstream, logger),
     retryDeadlineMs: upstream.settings.retryDeadlineMs,
     tokens,
   });

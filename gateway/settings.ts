@@ -139,6 +139,11 @@ const SETTINGS = {
     type: orZero(duration(REPORT_INTERVAL_MS.min, REPORT_INTERVAL_MS.max)),
     default: '30s',
   }),
+  ambiguousWrites: setting('GATEWAY_AMBIGUOUS_WRITES', {
+    help: 'What to do with an agent write that could be meant for several hosts: warn or refuse.',
+    type: ['be warn or refuse', matching(/^(warn|refuse)$/)],
+    default: 'warn',
+  }),
   retryDeadlineMs: setting('GATEWAY_RETRY_DEADLINE', {
     help: 'How long a request is retried. An election in Consul can take up to 20s.',
     type: duration(0, 120_000),

@@ -1,6 +1,7 @@
 /** All RPC endpoint definitions, under Consul's names. */
 
 import { KeyringEntry, RaftConfiguration } from '../../shared/model/agent.ts';
+import { AmbiguousWrite } from '../../shared/model/ambiguous-writes.ts';
 import { Usage } from '../../shared/model/api/operator-operations.ts';
 import { AutopilotConfig, AutopilotSettings, ServerHealthReport } from '../../shared/model/autopilot.ts';
 import {
@@ -22,6 +23,7 @@ import { CaConfiguration, CaConfigurationUpdate, CaRoots, SignedLeaf } from '../
 import { ConsumerList, ConsumerReport } from '../../shared/model/consumers.ts';
 import { Coordinate, DatacenterCoordinates, NodeCoordinate } from '../../shared/model/coordinate.ts';
 import {
+  AliasedInstance,
   FloatingCheckChange,
   FloatingDeregistration,
   FloatingMove,
@@ -410,6 +412,16 @@ export const floatingGet = essential(
 export const catalogHolders = essential(
   readEndpoint('Catalog.Holders', { kind: choice('', 'service', 'check'), id: text() }, Holders),
 );
+/** Up to two instances that an alias check may mean. Null unless the check is placed on the node. */
+export const floatingAliased = readEndpoint(
+  'Floating.Aliased',
+  { node: text(), service: text(), check: text() },
+  orNull(listOf(AliasedInstance)),
+  6,
+);
+/** Nothing is logged. */
+export const ambiguousWritesReport = writeEndpoint('AmbiguousWrites.Report', AmbiguousWrite, done, 6);
+export const ambiguousWritesList = readEndpoint('AmbiguousWrites.List', {}, listOf(AmbiguousWrite), 6);
 export const floatingHostBound = readEndpoint('Floating.HostBound', {}, listOf(HostBoundService), 3);
 /** Instances with their definitions. An empty `id` or `name` matches all. */
 export const catalogDefinitions = readEndpoint(

@@ -263,7 +263,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   catalogHolders: {
     filter: {
       by: ['node', 'service'],
-      keep({ Carrier, Nodes, Services }, aclFilter) {
+      keep({ Carrier, Instances, Nodes, Services }, aclFilter) {
         const seen = aclFilter.list([...Nodes.keys()], (i) => {
           const service = Services[i] ?? '';
           return (
@@ -277,6 +277,9 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
           Services: seen
             .map((i) => Services[i] ?? '')
             .map((name) => aclFilter.unless(name !== '' && !aclFilter.canRead('service', name), name, '')),
+          Instances: seen.map((i) =>
+            Services[i] && !aclFilter.canRead('service', Services[i]) ? null : (Instances?.[i] ?? null),
+          ),
           Carrier: Carrier !== null && names.includes(Carrier) ? Carrier : null,
         };
       },
@@ -445,6 +448,9 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   },
   // The definitions hold tokens.
   floatingGet: { needs: ({ node }) => [writing('node', node)] },
+  floatingAliased: { needs: ({ node }) => [writing('node', node)] },
+  ambiguousWritesReport: { needs: () => [AS_GATEWAY] },
+  ambiguousWritesList: OPERATOR_READ,
   floatingHostBound: OPERATOR_READ,
   floatingList: OPERATOR_READ,
   floatingRegister: { needs: floatingRegistrationPermissions },

@@ -8,6 +8,8 @@ import type { NodeId, RaftNode } from '../raft/types.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../rpc/endpoint.ts';
 import {
   aclReplicationStatus,
+  ambiguousWritesList,
+  ambiguousWritesReport,
   catalogListDatacenters,
   consumersList,
   consumersReport,
@@ -111,6 +113,7 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
     live(operatorRaftConfiguration, LEADER_ONLY, () => raftConfiguration(options)),
     live(aclReplicationStatus, LEADER_ONLY, () => duties()?.replication ?? NO_REPLICATION),
     live(operatorServerHealth, LEADER_ONLY, () => duties()?.health() ?? NO_HEALTH),
+    live(ambiguousWritesList, LEADER_ONLY, () => leading(duties).ambiguousWrites.list()),
     live(floatingFindings, LEADER_ONLY, () => duties()?.floating.findings() ?? []),
     live(consumersList, LEADER_ONLY, (args, caller) => {
       levels.requireCall(consumersList.name, args);
@@ -136,6 +139,10 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
     operation(floatingRecheck, true, (recheck) => floating().recheck(recheck)),
     operation(floatingGateway, true, async ({ report }) => {
       floating().gatewayHeard(report);
+      return true as const;
+    }),
+    operation(ambiguousWritesReport, true, async (write) => {
+      leading(duties).ambiguousWrites.add(write);
       return true as const;
     }),
     operation(floatingDrain, true, ({ node }) =>

@@ -10,6 +10,7 @@ import {
 import type {
   FloatingPart,
   FloatingPlace,
+  HeldInstance,
   Holders,
   PlacedService,
   PlacementChanges,
@@ -187,17 +188,22 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
     isService
       ? tables.instances.get(compoundKey(node, key))?.service.Service
       : tables.checks.get(compoundKey(node, key))?.ServiceName;
+  const instanceOn = (node: string): HeldInstance => {
+    const serviceId = isService ? id : (tables.checks.get(compoundKey(node, key))?.ServiceID ?? '');
+    const service = tables.instances.get(compoundKey(node, nameKey(serviceId)))?.service;
+    return { ID: service?.ID ?? '', Address: service?.Address ?? '', Port: service?.Port ?? 0 };
+  };
   const placed = (isService ? tables.floatingByService : tables.floatingByCheck).get(key);
   const nodes = (isService ? tables.nodesByServiceId : tables.nodesByCheckId).values(keysUnder(key));
   const value = {
     Nodes: nodes.map((node) => tables.nodes.get(node)?.node.Node ?? node),
     Services: nodes.map((node) => nameOn(node) ?? ''),
+    Instances: nodes.map(instanceOn),
     Carrier: placed?.node ?? null,
   };
-  const changing = isService ? topic.services : topic.checksInState('any');
   return resultFrom(
-    ['nodes', isService ? 'services' : 'checks', 'floating'],
-    [topic.nodes, changing, topic.floating],
+    ['nodes', 'services', 'floating', ...(isService ? [] : (['checks'] as const))],
+    [topic.nodes, topic.services, topic.floating, ...(isService ? [] : [topic.checksInState('any')])],
     value,
   );
 }

@@ -71,7 +71,8 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
 }
 
 /**
- * Adds, replaces and removes checks.
+ * Adds, replaces and removes checks. A replaced check keeps its status. As at an agent, a check that another service of
+ * the node has is taken from it.
  *
  * @throws Refusal if the service is not on that node
  */
@@ -79,7 +80,14 @@ export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange
   const { tables, index } = change;
   const before = placedHere(tables, nameKey(wanted.node), wanted.id);
   if (before === undefined) throw new Refusal(`${NOT_PLACED}: ${quoted(wanted.id)} on ${wanted.node}`);
-  const { set } = wanted;
+  const isMerging = clusterLevel(tables) >= 6;
+  const existing = ({ CheckID }: HealthCheck) =>
+    isMerging ? tables.checks.get(compoundKey(nameKey(before.node), nameKey(CheckID))) : undefined;
+  const set = wanted.set.map(({ check, definition }) => ({
+    check: definition === null ? check : withStatus(check, existing(check) ?? check),
+    definition,
+  }));
+  const replaced = set.flatMap(({ check }) => existing(check) ?? []);
   const gone = new Set([...wanted.remove, ...set.map(({ check }) => check.CheckID)].map(nameKey));
   const parts = currentParts(tables, before).map((part) => {
     const retained = part.checks.filter(({ check }) => !gone.has(nameKey(check.CheckID)));
@@ -88,7 +96,19 @@ export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange
   });
   const record: FloatingRecord = { ...before, generation: index, parts };
   place(change, record, before);
+  for (const check of replaced) takeCheck(change, record, check);
   return placedService(tables, record);
+}
+
+/** Removes a check from its former placement, which would otherwise take it back with its next change. */
+function takeCheck(change: Change, taker: FloatingRecord, { CheckID, ServiceID }: HealthCheck): void {
+  const former = placedHere(change.tables, nameKey(taker.node), ServiceID);
+  if (former === undefined || former.id === taker.id) return;
+  const parts = former.parts.map((part) => ({
+    ...part,
+    checks: part.checks.filter(({ check }) => nameKey(check.CheckID) !== nameKey(CheckID)),
+  }));
+  storeFloating(change, { ...former, generation: change.index, parts });
 }
 
 /** Sets the status and output of placed checks, and restores their other fields. @returns whether each was applied */

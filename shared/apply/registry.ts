@@ -103,7 +103,7 @@ export function register(
     method: 'PUT',
     path: '/v1/agent/service/register',
     query: { cas: present?.Version ?? 0, 'replace-existing-checks': String(removesChecks) },
-    headers: present?.Source === 'api' ? routingHeaders(present) : {},
+    headers: present?.Source === 'api' || present?.isIdShared ? routingHeaders(present) : {},
     body: JSON.stringify(definition),
   });
 }

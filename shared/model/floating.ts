@@ -73,12 +73,30 @@ export const HostBoundService = struct('A floating service that depends on the m
 });
 export type HostBoundService = Static<typeof HostBoundService>;
 
+export const HeldInstance = struct('The instance that has an ID, or whose check has it.', {
+  ID: text('Empty for a node check.'),
+  Address: text("Empty if the instance uses its node's."),
+  Port: int(),
+});
+export type HeldInstance = Static<typeof HeldInstance>;
+
 export const Holders = struct('The nodes that have a service or check with a given ID.', {
   Nodes: listOf(text(), 'Names of the nodes that have the ID in the catalog.'),
   Services: listOf(text(), 'The service name on each node, in the same order. Empty for a node check.'),
+  Instances: optional(
+    listOf(orNull(HeldInstance), 'In the same order. Null if the token cannot read the service.'),
+  ),
   Carrier: orNull(text('Name of the assigned node, if the service is floating.')),
 });
 export type Holders = Static<typeof Holders>;
+
+export const AliasedInstance = struct(
+  "An instance with the ID that a floating service's alias check names.",
+  {
+    checks: listOf(HealthCheck, 'Its own and those of its node.'),
+  },
+);
+export type AliasedInstance = Static<typeof AliasedInstance>;
 
 export const PlacedService = struct(
   "A floating service as sent to its assigned agent, with each check's status from the catalog.",

@@ -81,25 +81,34 @@ export function internalRequest(
 }
 
 /** Whether the agent reports the service or check. Undefined if it is unreachable or fails. */
-export async function agentHas(
+export async function agentHas(...args: Parameters<typeof agentEntry>): Promise<boolean | undefined> {
+  const entry = await agentEntry(...args);
+  return entry === undefined ? undefined : entry !== null;
+}
+
+/** The service or check as the agent reports it. Null if it reports none; undefined if it is unreachable or fails. */
+export async function agentEntry(
   sendTo: SendToAgent,
   node: PoolNode,
   kind: OwnedKind,
   id: string,
   caller: PoolRequest,
-): Promise<boolean | undefined> {
+): Promise<Readonly<Record<string, unknown>> | null | undefined> {
   const dispatch = (path: string) => sendTo(node, internalRequest(caller, 'GET', path), LOCAL_TIMEOUT_MS);
   try {
     if (kind === 'service') {
-      const { status } = await dispatch(`/v1/agent/service/${encodeURIComponent(id)}`);
-      return status >= 429 ? undefined : status === 200;
+      const response = await dispatch(`/v1/agent/service/${encodeURIComponent(id)}`);
+      if (response.status !== 200) return response.status >= 429 ? undefined : null;
+      const service = jsonOf(response);
+      return isRecord(service) ? service : undefined;
     }
     const filtered = await dispatch(`/v1/agent/checks${checkFilter(id)}`);
     // An agent without filter support returns 500, so fall back to the full list.
     const listed = filtered.status === 500 ? await dispatch('/v1/agent/checks') : filtered;
     if (listed.status >= 429) return undefined;
     const checks = listed.status === 200 ? jsonOf(listed) : undefined;
-    return isRecord(checks) && Object.hasOwn(checks, id);
+    const check = isRecord(checks) && Object.hasOwn(checks, id) ? checks[id] : null;
+    return isRecord(check) ? check : null;
   } catch (error) {
     if (error instanceof ConsulError) return undefined;
     throw error;

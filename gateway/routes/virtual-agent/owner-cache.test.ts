@@ -20,7 +20,13 @@ function setUp() {
     retryDeadlineMs: 1000,
     find: async () => {
       cluster.lookups++;
-      return { agents: [cluster.owner], abandoned: [], assignedAgentState: 'here', assigned: cluster.owner };
+      return {
+        agents: [cluster.owner],
+        holders: [],
+        abandoned: [],
+        assignedAgentState: 'here',
+        assigned: cluster.owner,
+      };
     },
     sendTo: async ({ url }) => textResponse(200, '', ['Agent', url]),
   });

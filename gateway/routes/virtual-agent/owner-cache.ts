@@ -13,6 +13,8 @@ const MAX_AGE_MS = 60_000;
 export interface CachedOwner {
   readonly node: PoolNode;
   readonly isFloating: boolean;
+  /** Other agents have the ID too. */
+  readonly isShared: boolean;
   /** Monotonic time after which the owner has to be looked up again. */
   readonly expiresMs: number;
 }
@@ -39,13 +41,14 @@ export class OwnerCache {
     return owner?.id === id && owner.node.isAlive && owner.deaths === owner.node.deaths ? owner : undefined;
   }
 
-  set(kind: OwnedKind, id: string, node: PoolNode, isFloating: boolean): void {
+  set(kind: OwnedKind, id: string, node: PoolNode, isFloating: boolean, isShared = false): void {
     const expiresMs = this.#clock.monotonicMs() + MAX_AGE_MS;
     // Copies the ID, because a substring would retain its whole request.
     this.#owners[kind].set(textHash(id), {
       id: structuredClone(id),
       node,
       isFloating,
+      isShared,
       expiresMs,
       deaths: node.deaths,
     });

@@ -3,6 +3,7 @@
 import { errorText, type UpstreamResponse } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import { agentHas } from './agents.ts';
+import { guardSharedId } from './ambiguity.ts';
 import type { CachedOwner } from './owner-cache.ts';
 import type { OwnerResult } from './owner-lookup.ts';
 import { deliverHeartbeat } from './relay.ts';
@@ -44,9 +45,18 @@ export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamRe
     if (response !== undefined && (await isUnknownId(response))) router.owners.delete(kind, id);
     else if (response !== undefined && response.status !== 403) return response;
     const placedBy = serviceOfCheck(call) || id;
-    const found = await router.find({ kind, id, placedBy, caller: request, needsLeader: false });
+    const isExhaustive = router.refusesAmbiguity && !request.kind.isRead && !call.isRelayable;
+    const found = await router.find({
+      kind,
+      id,
+      placedBy,
+      caller: request,
+      needsLeader: false,
+      isExhaustive,
+    });
     return (
       lookupFailure(call, found) ??
+      (await guardSharedId(router, call, found)) ??
       (await relayToAssigned(router, call, found, first)) ??
       sendToFound(router, call, found, first)
     );
@@ -58,7 +68,7 @@ async function sendToCached(router: Router, call: OwnerCall): Promise<FirstTry> 
   const { kind, id, request, isRelayable } = call;
   const cached = owners.get(kind, id) ?? owners.get('service', serviceOfCheck(call));
   const known = ifUsable(router, cached?.node);
-  if (cached === undefined || isOutdated(router, cached))
+  if (cached === undefined || isOutdated(router, cached) || mayBeAmbiguous(router, call, cached))
     return { known, relayedTo: undefined, response: undefined };
   const relayedTo = isRelayable && cached.isFloating && cached.node.canRelay ? cached.node : undefined;
   const response = await (relayedTo
@@ -72,25 +82,34 @@ function isOutdated({ clock, poller }: Router, { expiresMs }: CachedOwner): bool
   return clock.monotonicMs() >= expiresMs && !poller.isDegraded() && !poller.isPlainConsul();
 }
 
+/** Another agent may have got the ID since it was cached. Heartbeats are too frequent to look that up each time. */
+function mayBeAmbiguous(
+  { poller }: Router,
+  { request, isRelayable }: OwnerCall,
+  { isShared }: CachedOwner,
+): boolean {
+  return !request.kind.isRead && (isShared || !(isRelayable || poller.isDegraded()));
+}
+
 /** @returns undefined if the request cannot be relayed, or if another agent may accept it */
 async function relayToAssigned(
   router: Router,
   call: OwnerCall,
-  { assigned, assignedAgentState }: OwnerResult,
+  { assigned, assignedAgentState, holders }: OwnerResult,
   first: FirstTry,
 ): Promise<UpstreamResponse | undefined> {
   if (!call.isRelayable || !assigned?.isAlive || !assigned.canRelay) return undefined;
   const response =
     assigned === first.relayedTo ? first.response : await deliverHeartbeat(router, assigned, call.request);
   if (response === undefined) throw reassignmentPending(call);
-  if (response.status === 200) router.owners.set(call.kind, call.id, assigned, true);
+  if (response.status === 200) router.owners.set(call.kind, call.id, assigned, true, holders.length > 1);
   return response.status === 200 || assignedAgentState === 'away' ? response : undefined;
 }
 
 async function sendToFound(
   router: Router,
   call: OwnerCall,
-  { agents, assigned, assignedAgentState }: OwnerResult,
+  { agents, assigned, assignedAgentState, holders }: OwnerResult,
   { known }: FirstTry,
 ): Promise<UpstreamResponse> {
   const { dispatch, owners, sendKeyed } = router;
@@ -101,7 +120,7 @@ async function sendToFound(
   const [node, response] = await sendToPermitted(sendKeyed, first, agents.slice(1), request);
   const isUnknown = await isUnknownId(response);
   if (agents.length > 0 && !isUnknown && response.status !== 403)
-    owners.set(kind, id, node, node === assigned);
+    owners.set(kind, id, node, node === assigned, holders.length > 1);
   if (!isUnknown || assignedAgentState === undefined) return response;
   // The assigned agent may not have learned of the placement yet. Resend once it has.
   if (!(await agentHas(sendKeyed, node, kind, id, request))) throw reassignmentPending(call);

@@ -1,6 +1,7 @@
 /** Finds the agents that own a service or check ID, with one server read for any pool size. */
 
 import { ConsulError } from '../../../shared/errors.ts';
+import type { HeldInstance } from '../../../shared/model/floating.ts';
 import { byRendezvous } from '../../../shared/rendezvous.ts';
 import { isRecord, jsonOf, type UpstreamResponse } from '../../http/message.ts';
 import { inParallel } from '../../in-parallel.ts';
@@ -23,11 +24,26 @@ export interface OwnerQuery {
   readonly placedBy?: string;
   /** Whether a negative result must be current, rather than possibly stale. */
   readonly needsLeader: boolean;
+  /** If agents have to be asked, asks all of them, even after one has reported the ID. */
+  readonly isExhaustive?: boolean;
+}
+
+/** An agent that has the ID, whether or not it is usable. */
+export interface Holder {
+  readonly node: PoolNode;
+  /** Undefined unless the servers have described it. */
+  readonly instance?: Instance | undefined;
+}
+
+export interface Instance extends HeldInstance {
+  readonly Service: string;
 }
 
 export interface OwnerResult {
   /** Usable owners: the assigned agent of a floating service first, then in rendezvous hash order. */
   readonly agents: readonly PoolNode[];
+  /** Omits the instances that are known to be hidden from the caller. */
+  readonly holders: readonly Holder[];
   /** Dead nodes that still have the ID in the catalog. */
   readonly abandoned: readonly string[];
   /** For a floating service, whether its assigned agent is usable ('here') or not ('away'). */
@@ -46,7 +62,7 @@ export interface OwnerResult {
 
 export type FindOwner = (query: OwnerQuery) => Promise<OwnerResult>;
 
-const NO_OWNER: OwnerResult = { agents: [], abandoned: [], assignedAgentState: undefined };
+const NO_OWNER: OwnerResult = { agents: [], holders: [], abandoned: [], assignedAgentState: undefined };
 /** How long to wait for a leader before falling back to a stale read. */
 const RETRY_FOR_MS = 2000;
 /** An outage that is detected meanwhile ends the wait sooner. */
@@ -95,6 +111,7 @@ function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: () => nu
     const others = names.flatMap((name) => usable(name) ?? []).filter((node) => node !== assigned);
     return {
       agents: [...(assigned === undefined ? [] : [assigned]), ...byRendezvous(id, others, nameOf)],
+      holders: holdersIn(pool, names, holders),
       // A floating service's entry is removed by the leader or by its next registration.
       abandoned: pool
         .dead()
@@ -132,21 +149,46 @@ function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: () => nu
   };
 }
 
+/** Omits external nodes, which no agent call can reach. */
+function holdersIn(
+  pool: NodePool,
+  names: readonly string[],
+  { Instances, Services }: Readonly<Record<string, unknown>>,
+): Holder[] {
+  return names.flatMap((name, i) => {
+    const node = pool.byName(name);
+    const entry: unknown = Array.isArray(Instances) ? Instances[i] : undefined;
+    if (node === undefined || entry === null) return [];
+    const Service: unknown = Array.isArray(Services) ? Services[i] : '';
+    return { node, instance: isRecord(entry) ? instanceOf({ ...entry, Service }) : undefined };
+  });
+}
+
+export function instanceOf({
+  ID = '',
+  Service = '',
+  Address = '',
+  Port = 0,
+}: Readonly<Record<string, unknown>>): Instance {
+  return { ID: String(ID), Service: String(Service), Address: String(Address), Port: Number(Port) };
+}
+
 /** Queries every agent. Consul has no owner endpoint, and its catalog may lag behind the agents. */
 async function findOwnerViaAgents(
   nodes: readonly PoolNode[],
   sendTo: SendToAgent,
   width: number,
-  { kind, id, caller, known }: OwnerQuery,
+  { kind, id, caller, known, isExhaustive }: OwnerQuery,
 ): Promise<OwnerResult> {
   const has = (node: PoolNode) => agentHas(sendTo, node, kind, id, caller);
   const knownHas = known !== undefined && (await has(known));
-  if (knownHas) return { ...NO_OWNER, agents: [known] };
+  if (knownHas && !isExhaustive) return { ...NO_OWNER, agents: [known], holders: [{ node: known }] };
   const responses = await inParallel(nodes, width, async (node) => (node === known ? knownHas : has(node)));
   const owners = nodes.filter((_, i) => responses[i]);
   return {
     ...NO_OWNER,
     agents: byRendezvous(id, owners, nameOf),
+    holders: owners.map((node) => ({ node })),
     isIncomplete: responses.includes(undefined),
   };
 }

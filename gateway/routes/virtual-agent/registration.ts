@@ -3,6 +3,7 @@
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import type { UpstreamResponse } from '../../http/message.ts';
+import { guardSharedId } from './ambiguity.ts';
 import { relayed } from './relay.ts';
 import { retryOperation } from './retry.ts';
 import {
@@ -28,7 +29,16 @@ export function register(router: Router, call: IdCall): Promise<UpstreamResponse
     const claimed = kind === 'service' && isFirst ? await claim(router, call) : undefined;
     if (claimed !== undefined) return claimed;
     const known = ifUsable(router, owners.get(kind, id)?.node);
-    const found = await find({ kind, id, caller: request, known, needsLeader: true });
+    const found = await find({
+      kind,
+      id,
+      caller: request,
+      known,
+      needsLeader: true,
+      isExhaustive: router.refusesAmbiguity,
+    });
+    const refusal = await guardSharedId(router, call, found);
+    if (refusal !== undefined) return refusal;
     const { agents, abandoned } = found;
     // Only the leader moves a service: other gateways may reach its agent, and would move it back.
     const isRelayed = found.assignedAgentState === 'away';
@@ -43,7 +53,7 @@ export function register(router: Router, call: IdCall): Promise<UpstreamResponse
     if (response.status !== 200) return response;
     // A replayed registration stays with the agent of the first attempt.
     const isFloating = kind === 'service' && (agents.length === 0 || node === found.assigned);
-    if (!mayBeReplay && !isRelayed) owners.set(kind, id, node, isFloating);
+    if (!mayBeReplay && !isRelayed) owners.set(kind, id, node, isFloating, found.holders.length > 1);
     // A failed cleanup does not fail the registration; the next registration retries it.
     if (abandoned.length > 0) await removeAbandoned(router, call, abandoned).catch(() => undefined);
     return response;

@@ -3,6 +3,7 @@
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
 import { EMPTY, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { inParallel } from '../../in-parallel.ts';
+import { guardSharedId } from './ambiguity.ts';
 import { retryOperation } from './retry.ts';
 import {
   chooseOwner,
@@ -23,13 +24,21 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
   const { dispatch, find, owners, width } = router;
   const { kind, id, request } = call;
   return retryOperation(router, request, async () => {
-    const found = await find({ kind, id, caller: request, needsLeader: true });
+    const found = await find({
+      kind,
+      id,
+      caller: request,
+      needsLeader: true,
+      isExhaustive: router.refusesAmbiguity,
+    });
     const { assignedAgentState } = found;
     const failure = lookupFailure(call, found);
     if (failure !== undefined) return failure;
     // Agents enforce this too, but not those of 0.2.0, and not for entries of dead nodes.
     if (isNomadId(serviceOfCheck(call) || id) && found.knowsPlacements && assignedAgentState === undefined)
       return textResponse(404, unknownNomadId(kind, id).message);
+    const refusal = await guardSharedId(router, call, found);
+    if (refusal !== undefined) return refusal;
     if (kind === 'check' && assignedAgentState === 'away') throw reassignmentPending(call);
     const other = found.agents.length === 0 ? chooseOwner(router, id) : undefined;
     const nodes = other === undefined ? found.agents : [other];

@@ -3,6 +3,7 @@
 import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
 import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import { NOT_PLACED } from '../../../shared/model/floating.ts';
 import type { UpstreamResponse } from '../../http/message.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
 import { isFailure, isLeadershipLost, mayHaveApplied, unwrappedError } from '../../upstream/retry-rules.ts';
@@ -33,8 +34,12 @@ export async function retryOperation(
     const outcome = attempt(uncertain !== undefined, retries === 0);
     try {
       const response = await outcome;
-      if (request.kind.isRead || !isFailure(response) || !(await isLeadershipLost(response))) return response;
-      if (mayHaveApplied({ kind: 'answer', text: await unwrappedError(response) })) {
+      if (request.kind.isRead || !isFailure(response)) return response;
+      const text = await unwrappedError(response);
+      // The service moved between the lookup and the commit. A key would only replay that refusal.
+      const hasMoved = !hasKey && text.startsWith(NOT_PLACED);
+      if (!hasMoved && !(await isLeadershipLost(response))) return response;
+      if (!hasMoved && mayHaveApplied({ kind: 'answer', text })) {
         if (!hasKey) return response;
         uncertain = outcome;
       }

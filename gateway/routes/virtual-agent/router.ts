@@ -12,6 +12,7 @@ import type { PoolPoller } from '../../upstream/pool-poller.ts';
 import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
 import type { Transport } from '../../upstream/transport.ts';
 import { internalRequest, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
+import type { ReportAmbiguity } from './ambiguity-reports.ts';
 import { OwnerCache } from './owner-cache.ts';
 import type { FindOwner, OwnerResult } from './owner-lookup.ts';
 import type { RelayOptions } from './relay.ts';
@@ -27,6 +28,8 @@ export interface VirtualAgentOptions extends RelayOptions {
   readonly withKey: Layer;
   readonly unlessSilent: UnlessSilent;
   readonly tokens: Pick<TokenValidator, 'has'>;
+  readonly refusesAmbiguity: boolean;
+  readonly reportAmbiguity: ReportAmbiguity;
   readonly retryDeadlineMs: number;
   readonly random: Random;
 }
@@ -39,11 +42,16 @@ export interface Router extends VirtualAgentOptions {
   readonly width: number;
 }
 
+export interface Call {
+  readonly request: PoolRequest;
+  /** Adds a warning header to the response. */
+  readonly warn: (text: string) => void;
+}
+
 /** A request about one service or check. */
-export interface IdCall {
+export interface IdCall extends Call {
   readonly kind: OwnedKind;
   readonly id: string;
-  readonly request: PoolRequest;
 }
 
 const FORBIDDEN = textResponse(403, 'Permission denied');
@@ -121,7 +129,7 @@ export function reassignmentPending({ kind, id }: IdCall): ConsulError {
 }
 
 /** A response rather than an error, because each retry would query every agent. */
-export function lookupFailed({ kind, id }: IdCall): UpstreamResponse {
+function lookupFailed({ kind, id }: IdCall): UpstreamResponse {
   const text = `Could not determine the agent of ${kind} ${JSON.stringify(id)}, because servers or agents are unavailable. Nothing was changed.`;
   return textResponse(503, text);
 }

@@ -3,16 +3,18 @@
 import type { Random } from '../../../shared/env.ts';
 import type { Routing } from '../../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
+import { warningHeaders } from '../../../shared/warning-header.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { splitTarget } from '../../http/target.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
+import { type CheckClaim, guardCheckIds, guardNodeWrite } from './ambiguity.ts';
 import { createFanOut } from './fan-out.ts';
 import { bodyValue, goField } from './json-members.ts';
 import { sendToOwner } from './owner-calls.ts';
 import { register } from './registration.ts';
 import { remove } from './removal.ts';
-import { createRouter, type Router, type VirtualAgentOptions } from './router.ts';
+import { type Call, createRouter, type Router, type VirtualAgentOptions } from './router.ts';
 
 /** Directs a request to the named agent, overriding routing. */
 export const NODE_HEADER = 'x-proconsul-node';
@@ -32,14 +34,20 @@ const TOO_LARGE = textResponse(
 );
 
 /** @param id the path's parameter */
-type Strategy = (request: PoolRequest, id: string) => Promise<UpstreamResponse>;
+type Strategy = (call: Call, id: string) => Promise<UpstreamResponse>;
 
 export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
   const strategies = strategiesOf(createRouter(options));
   return (request) => {
     const [routing, id] = routingOf(request.method, splitTarget(request.target).path ?? '');
     if (request.body.kind === 'stream' && routing !== 'any-agent') return Promise.resolve(TOO_LARGE);
-    return strategies[routing](request, id);
+    let warnings: Set<string> | undefined;
+    const warn = (text: string) => {
+      warnings = (warnings ?? new Set<string>()).add(text);
+    };
+    return strategies[routing]({ request, warn }, id).then((response) =>
+      warnings ? { ...response, headers: [...response.headers, ...warningHeaders(warnings)] } : response,
+    );
   };
 }
 
@@ -71,23 +79,25 @@ function strategiesOf(router: Router): Readonly<Record<Routing, Strategy>> {
   const fanOut = createFanOut(pool, sendTo, tokens, () => clock.monotonicMs(), width);
   const nextHeartbeatId = heartbeatIds(router.random);
   return {
-    'register-service': (request) => registerService(router, request),
-    'register-check': (request) => registerCheck(router, request),
-    'remove-service': (given, id) =>
-      withKey((request) => remove(router, { kind: 'service', id, request }))(floating(given)),
-    'remove-check': (given, id) => remove(router, { kind: 'check', id, request: floating(given) }),
-    'service-owner': (request, id) => sendToOwner(router, { kind: 'service', id, request }),
-    recheck: (request, id) => sendToOwner(router, { kind: 'service', id, request, isRelayable: true }),
-    heartbeat: (given, id) => {
+    'register-service': (call) => registerService(router, call),
+    'register-check': (call) => registerCheck(router, call),
+    'remove-service': ({ request: given, warn }, id) =>
+      withKey((request) => remove(router, { kind: 'service', id, request, warn }))(floating(given)),
+    'remove-check': ({ request, warn }, id) =>
+      remove(router, { kind: 'check', id, request: floating(request), warn }),
+    'service-owner': (call, id) => sendToOwner(router, { kind: 'service', id, ...call }),
+    recheck: (call, id) => sendToOwner(router, { kind: 'service', id, ...call, isRelayable: true }),
+    heartbeat: ({ request: given, warn }, id) => {
       const request = { ...given, requestId: nextHeartbeatId(), headers: poller.named(given.headers) };
-      return sendToOwner(router, { kind: 'check', id, request, isRelayable: true });
+      return sendToOwner(router, { kind: 'check', id, request, warn, isRelayable: true });
     },
-    'merge-lists': (request) => fanOut.mergeLists(floating(request)),
-    'merge-health': fanOut.mergeHealth,
-    'every-agent': fanOut.broadcast,
-    'node-maintenance': fanOut.broadcast,
+    'merge-lists': ({ request }) => fanOut.mergeLists(floating(request)),
+    'merge-health': ({ request }) => fanOut.mergeHealth(request),
+    'every-agent': ({ request }) => fanOut.broadcast(request),
+    'node-maintenance': async (call) =>
+      (await guardNodeWrite(router, call, 'node maintenance')) ?? fanOut.broadcast(call.request),
     'named-agent': async () => textResponse(403, LEAVE_REFUSED),
-    'any-agent': (request) => dispatch(request),
+    'any-agent': ({ request }) => dispatch(request),
   };
 }
 
@@ -102,28 +112,56 @@ function heartbeatIds(random: Random): () => string {
   };
 }
 
-function registerService(router: Router, given: PoolRequest): Promise<UpstreamResponse> {
-  const id = fieldOf(given, 'ID', 'Name');
+async function registerService(router: Router, call: Call): Promise<UpstreamResponse> {
+  const { request: given, warn } = call;
+  const body = bodyOf(given);
+  const id = fieldOf(body, 'ID', 'Name');
   if (id === '') return router.dispatch(given);
+  const claims = checkClaims(body, id);
+  const refusal = claims.length > 0 ? await guardCheckIds(router, call, claims) : undefined;
   const named = floating({ ...given, headers: router.poller.named(given.headers) });
-  return router.withKey((request) => register(router, { kind: 'service', id, request }))(named);
+  return (
+    refusal ?? router.withKey((request) => register(router, { kind: 'service', id, request, warn }))(named)
+  );
 }
 
 /** A service's check goes to that service's agent. A node check goes to its current owner, or is placed by its ID. */
-function registerCheck(router: Router, request: PoolRequest): Promise<UpstreamResponse> {
-  const serviceId = fieldOf(request, 'ServiceID', 'service_id');
-  if (serviceId !== '') return sendToOwner(router, { kind: 'service', id: serviceId, request });
-  const id = fieldOf(request, 'ID', 'Name');
-  return id === '' ? router.dispatch(request) : register(router, { kind: 'check', id, request });
+async function registerCheck(router: Router, call: Call): Promise<UpstreamResponse> {
+  const body = bodyOf(call.request);
+  const serviceId = fieldOf(body, 'ServiceID', 'service_id');
+  const id = fieldOf(body, 'ID', 'Name');
+  if (id === '' && serviceId === '') return router.dispatch(call.request);
+  const refusal =
+    (serviceId === '' ? await guardNodeWrite(router, call, 'a check without ServiceID') : undefined) ??
+    (await guardCheckIds(router, call, id === '' ? [] : [{ id, serviceId }]));
+  if (refusal !== undefined) return refusal;
+  return serviceId === ''
+    ? register(router, { kind: 'check', id, ...call })
+    : sendToOwner(router, { kind: 'service', id: serviceId, ...call });
 }
 
 function floating(request: PoolRequest): PoolRequest {
   return { ...request, headers: withFloating(request.headers) };
 }
 
+function bodyOf({ body }: PoolRequest): unknown {
+  return body.kind === 'bytes' ? bodyValue(body.bytes) : undefined;
+}
+
+/** The explicit check IDs of a service definition and its sidecar. */
+function checkClaims(service: unknown, id: string): CheckClaim[] {
+  const claimsOf = (definition: unknown, serviceId: string) =>
+    [goField(definition, 'Check'), goField(definition, 'Checks')]
+      .flat()
+      .map((check) => ({ id: fieldOf(check, 'CheckID'), serviceId }))
+      .filter((claim) => claim.id !== '');
+  const connect = goField(service, 'Connect');
+  const sidecar = goField(connect, 'SidecarService') ?? goField(connect, 'sidecar_service');
+  return [...claimsOf(service, id), ...(sidecar ? claimsOf(sidecar, `${id}-sidecar-proxy`) : [])];
+}
+
 /** Returns the first non-empty field of `names`, decoded as an agent would, or ''. */
-function fieldOf({ body }: PoolRequest, ...names: readonly string[]): string {
-  const parsed = body.kind === 'bytes' ? bodyValue(body.bytes) : undefined;
+function fieldOf(parsed: unknown, ...names: readonly string[]): string {
   const values = names.map((name) => goField(parsed, name));
   return values.find((value) => typeof value === 'string' && value !== '')?.toString() ?? '';
 }

@@ -5,7 +5,9 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import { type Blocking, follow } from '../../lib/follow.ts';
 import type { Backend, ReadOptions } from '../../rpc/backend.ts';
-import { catalogNodeServices, healthNodeChecks } from '../../rpc/endpoints.ts';
+import { isUpgradeRequired } from '../../rpc/call-level.ts';
+import { catalogNodeServices, floatingAliased, healthNodeChecks } from '../../rpc/endpoints.ts';
+import { isDenied } from '../anti-entropy/messages.ts';
 import { type AliasTarget, aliasResult } from './alias.ts';
 import { type CheckResult, critical } from './types.ts';
 
@@ -26,16 +28,34 @@ const REMOTE_MAX_STALE_MS = 15_000;
 const REPORTED_ATTEMPTS = 2;
 const DEBOUNCE_MS = 50;
 
-/** Watches a local service, updating on every change and at least once a minute. @returns a stop function */
-export function watchLocalAlias(env: Env, target: AliasTarget, view: LocalView, report: Report): () => void {
+/**
+ * Watches a local service, updating on every change and at least once a minute.
+ *
+ * @param watchElsewhere takes over while this agent lacks the service
+ * @returns a stop function
+ */
+export function watchLocalAlias(
+  env: Env,
+  target: AliasTarget,
+  view: LocalView,
+  report: Report,
+  watchElsewhere?: () => () => void,
+): () => void {
   let isStopped = false;
   let isScheduled = false;
   let timer: Timer | undefined;
+  let stopElsewhere: (() => void) | undefined;
   const update = () => {
     isScheduled = false;
     if (isStopped) return;
     timer?.cancel();
     timer = env.clock.setTimer(REFRESH_INTERVAL_MS, update);
+    if (watchElsewhere !== undefined && !view.hasService(target.serviceId)) {
+      stopElsewhere ??= watchElsewhere();
+      return;
+    }
+    stopElsewhere?.();
+    stopElsewhere = undefined;
     report(aliasResult(target, view.checksFor(target.serviceId), view.hasService(target.serviceId)));
   };
   // A microtask coalesces changes and avoids re-entering the change notification.
@@ -49,6 +69,7 @@ export function watchLocalAlias(env: Env, target: AliasTarget, view: LocalView, 
   return () => {
     isStopped = true;
     cancel();
+    stopElsewhere?.();
     timer?.cancel();
   };
 }
@@ -72,6 +93,43 @@ export function watchRemoteAlias(options: RemoteAliasOptions, report: Report): (
     failed: (error, failures) => {
       if (failures >= REPORTED_ATTEMPTS)
         report(critical(`Failure checking aliased node or service: ${messageOf(error)}`));
+    },
+  });
+  return () => controller.abort();
+}
+
+/**
+ * Watches the target of a floating service's alias check on any node, because the caller chose neither service's
+ * agent. The check keeps its status while the servers are unreachable.
+ *
+ * @param service the ID of the check's own service
+ * @returns a stop function
+ */
+export function watchFloatingAlias(options: RemoteAliasOptions, service: string, report: Report): () => void {
+  const { backend, datacenter, env, target, token } = options;
+  const controller = new AbortController();
+  const args = { node: target.node, service, check: target.ownCheckId };
+  void follow(env, controller.signal, {
+    waitMs: REFRESH_INTERVAL_MS,
+    gatherMs: DEBOUNCE_MS,
+    // A stale read could miss a new target, and the resulting failure would release locks.
+    query: (blocking) =>
+      backend.read(floatingAliased, args, {
+        datacenter,
+        token: token(),
+        consistency: 'default',
+        ...blocking,
+      }),
+    onReply({ value }) {
+      if (value === null || controller.signal.aborted) return;
+      const [first, second] = value;
+      if (second === undefined) report(aliasResult(target, first?.checks ?? [], first !== undefined));
+      else report(critical(`Several nodes have service ${target.serviceId}; name one in AliasNode`));
+    },
+    failed(error) {
+      if (!isUpgradeRequired(error) && !isDenied(error)) return;
+      const { output } = aliasResult(target, [], false);
+      report(critical(`${output}, and other nodes could not be searched: ${messageOf(error)}`));
     },
   });
   return () => controller.abort();

@@ -2,7 +2,12 @@
 
 import type { CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
-import { type LocalView, watchLocalAlias, watchRemoteAlias } from '../checks/alias-watch.ts';
+import {
+  type LocalView,
+  watchFloatingAlias,
+  watchLocalAlias,
+  watchRemoteAlias,
+} from '../checks/alias-watch.ts';
 import { holdConnection } from '../checks/held-connection.ts';
 import { checkKind, createProbe, type ProbeSettings } from '../checks/kinds.ts';
 import { createCheckMonitor } from '../checks/monitor.ts';
@@ -96,10 +101,13 @@ export function createCheckRunner(
     const reportResult = (result: CheckResult) => report(checkId, result);
     const token = () => ownToken ?? options.defaultToken?.() ?? '';
     const { env, backend, datacenter } = options;
+    const own = state.serviceOfCheck(checkId);
+    const asAgent = { env, backend, target, datacenter, token: () => options.agentToken?.() || token() };
+    const watchElsewhere = own?.floating && (() => watchFloatingAlias(asAgent, own.service.ID, reportResult));
     aliases.set(
       checkId,
       node === undefined
-        ? watchLocalAlias(env, target, view, reportResult)
+        ? watchLocalAlias(env, target, view, reportResult, watchElsewhere)
         : watchRemoteAlias({ env, backend, target, datacenter, token }, reportResult),
     );
   };

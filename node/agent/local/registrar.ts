@@ -195,7 +195,9 @@ export function createRegistrar({
     authorizeReplacement(caller, nodeName, registry.state, [], [built.check]);
     const { CheckID: id } = built.check;
     if (isFloating(built.check.ServiceID)) {
-      const set = [{ check: built.check, definition: built.definition }];
+      // Below protocol level 6, servers store the status that they are sent.
+      const { Status, Output } = registry.state.check(id)?.check ?? built.check;
+      const set = [{ check: { ...built.check, Status, Output }, definition: built.definition }];
       return reconciler.changeChecks(built.check.ServiceID, { set }, caller);
     }
     const isNew = registry.state.check(id) === undefined;

@@ -252,6 +252,8 @@ GATEWAY_NODES_CA="${join(out, 'gateway/ca.pem')}"
 GATEWAY_NODES_TLS_NAMES=server.${datacenter}.consul,client.${datacenter}.consul
 GATEWAY_DATACENTER=${datacenter}
 GATEWAY_TOKEN=${gateway}
+# Reject a write that could be meant for several hosts, instead of applying it to any or all of them.
+GATEWAY_AMBIGUOUS_WRITES=refuse
 # Without servers, keep serving DNS and stale reads from stored responses, also after a restart.
 GATEWAY_STALE_IF_ERROR=2h
 GATEWAY_ACL_CACHE_TTL=2h

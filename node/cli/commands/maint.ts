@@ -1,6 +1,7 @@
 /** `maint`: maintenance mode of the node or of one service. */
 
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import { agentWriter, NODE_FLAG } from '../agent-writes.ts';
 import { clientCommand, ownNode } from '../client-command.ts';
 import { bool, text, withErrorPrefix } from '../command.ts';
 
@@ -12,14 +13,17 @@ export const command = clientCommand({
   flags: {
     disable: bool('Disables maintenance mode.'),
     enable: bool('Enables maintenance mode.'),
+    ...NODE_FLAG,
     reason: text('Text that describes the maintenance.'),
     service: text('ID of the service to control instead of the node.'),
   },
-  async run({ client, flags: { disable, enable, reason, service } }) {
+  async run({ client, flags: { disable, enable, node, reason, service }, io }) {
     if (enable && disable) throw new Error('Only one of -enable or -disable may be provided');
     if (reason !== '' && !enable) throw new Error('Reason may only be provided with -enable');
     if (service !== '' && !enable && !disable) throw new Error('Service requires either -enable or -disable');
+    if (node !== '' && !enable && !disable) throw new Error('Node requires either -enable or -disable');
     await ownNode(client);
+    const write = await agentWriter(client, node, io);
     if (!enable && !disable) {
       const checks = client.get<Record<string, HealthCheck>>('/v1/agent/checks');
       return Object.values(await withErrorPrefix('Error getting checks', checks))
@@ -36,7 +40,7 @@ export const command = clientCommand({
           ];
     await withErrorPrefix(
       `Error ${enable ? 'enabling' : 'disabling'} ${subject.toLowerCase()} maintenance`,
-      client.write('PUT', path, { enable: String(enable), reason }),
+      write(path, { enable: String(enable), reason }),
     );
     return `${subject} maintenance is now ${enable ? 'enabled' : 'disabled'}${suffix}\n`;
   },

@@ -6,6 +6,7 @@ import { fromTree } from '../../../shared/model/read-tree.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
 import { readConfigPath } from '../../config/load.ts';
 import { SETTINGS } from '../../config/settings.ts';
+import { agentWriter, NODE_FLAG } from '../agent-writes.ts';
 import { clientCommand } from '../client-command.ts';
 import { type Call, type CommandGroup, int, list, pairs, text, withErrorPrefix } from '../command.ts';
 import { NO_MESH } from './mesh.ts';
@@ -16,6 +17,7 @@ const REGISTER_FLAGS = {
   kind: text('The kind of the service, such as "connect-proxy".'),
   meta: pairs('Attach key=value metadata. Repeatable.'),
   name: text('Service name that clients look up.'),
+  ...NODE_FLAG,
   port: int('Port on which the instance listens.'),
   socket: text('Unix socket on which the instance listens, instead of a port.'),
   tag: list('Attach a tag. Repeatable.'),
@@ -40,8 +42,9 @@ const register = clientCommand({
     if (hasFiles && (flags.id !== '' || flags.name !== ''))
       throw new Error('Service registration requires arguments or -id, not both.');
     const services = hasFiles ? await withErrorPrefix('Error', servicesFromFiles(args)) : [serviceOf(flags)];
+    const write = await agentWriter(client, flags.node, io);
     for (const service of services) {
-      const registered = client.write('PUT', '/v1/agent/service/register', {}, service);
+      const registered = write('/v1/agent/service/register', {}, service);
       await withErrorPrefix(`Error registering service ${JSON.stringify(service.Name)}`, registered);
       io.out(`Registered service: ${service.Name}\n`);
     }
@@ -57,17 +60,17 @@ const deregister = clientCommand({
 
       $ proconsul services deregister web.json
       $ proconsul services deregister -id=web`,
-  flags: { id: text('Remove the instance with this ID.') },
-  // The wording is Consul's: it names no service.
-  failure: 'Error deregistering service ""',
-  async run({ args, client, flags: { id }, io }) {
+  flags: { id: text('Remove the instance with this ID.'), ...NODE_FLAG },
+  async run({ args, client, flags: { id, node }, io }) {
     if (args.length > 0 && id !== '')
       throw new Error('Service deregistration requires arguments or -id, not both.');
     if (args.length === 0 && id === '')
       throw new Error('Service deregistration requires at least one argument or -id.');
     const services = await withErrorPrefix('Error', servicesFromFiles(args));
+    const write = await agentWriter(client, node, io);
     for (const each of id === '' ? services.map((service) => service.ID ?? service.Name) : [id]) {
-      await client.write('PUT', `/v1/agent/service/deregister/${encodeURIComponent(each)}`);
+      const removed = write(`/v1/agent/service/deregister/${encodeURIComponent(each)}`);
+      await withErrorPrefix(`Error deregistering service ${JSON.stringify(each)}`, removed);
       io.out(`Deregistered service: ${each}\n`);
     }
     return 0;

@@ -1,11 +1,15 @@
 /** Routes for gateways, the web UI and tooling: `/v1/internal/*` and `/openapi.json`. */
 
 import { renderJson } from '../../../shared/json.ts';
+import { AmbiguousWrite } from '../../../shared/model/ambiguous-writes.ts';
 import { openApiDocument } from '../../../shared/model/api/openapi.ts';
 import { type INTERNAL_OPERATIONS, OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { MigrationUpdate } from '../../../shared/model/migration.ts';
 import { UPGRADE_PROTOCOL } from '../../../shared/wire/http.ts';
+import { checkArguments } from '../../rpc/endpoint.ts';
 import {
+  ambiguousWritesList,
+  ambiguousWritesReport,
   catalogDefinitions,
   catalogHolders,
   floatingFindings,
@@ -23,13 +27,20 @@ import {
 import { filterByAcl } from '../authorize.ts';
 import { noteGateway } from '../lookups.ts';
 import { PLAIN_READ, type ServeStyle, serveRead, serveValue } from '../read.ts';
-import { jsonReply, NOT_FOUND, type Reply, rawJsonReply, textReply } from '../reply.ts';
+import { EMPTY_OK, jsonReply, NOT_FOUND, type Reply, rawJsonReply, textReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { batch } from './batch.ts';
 import { reportConsumers } from './consumers.ts';
 import { floatingPlacement } from './floating-placement.ts';
-import { decodeBytes, gatewayReportOf, requiredPathParameter, withoutNamespaces, write } from './parts.ts';
+import {
+  decodeBody,
+  decodeBytes,
+  gatewayReportOf,
+  requiredPathParameter,
+  withoutNamespaces,
+  write,
+} from './parts.ts';
 
 /** The UI falls back to stale data while there is no leader. */
 const UI_READ: ServeStyle = { ...PLAIN_READ, staleWithoutLeader: true };
@@ -68,6 +79,14 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   internalFloatingCheck: (request) => floatingPlacement(request, 'check'),
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
   internalBrokenLinks: (request) => serveRead(request, floatingFindings, {}, PLAIN_READ),
+  internalAmbiguousWrites: (request) => serveRead(request, ambiguousWritesList, {}, PLAIN_READ),
+  internalAmbiguousWriteReport: async (request) => {
+    const args = await decodeBody(request, AmbiguousWrite);
+    // A server checks only the arguments that reach it over RPC.
+    checkArguments(ambiguousWritesReport, args);
+    await write(request, ambiguousWritesReport, args);
+    return EMPTY_OK;
+  },
   internalConsumerReport: reportConsumers,
   internalMigration: (request) => serveRead(request, migrationGet, {}, PLAIN_READ),
   internalMigrationLedger: (request) => serveRead(request, migrationLedger, {}, PLAIN_READ),

@@ -163,11 +163,20 @@ describe('a floating service', () => {
     expect(find('service', 'web')).toEqual({
       Nodes: ['n1', 'n2'],
       Services: ['web', 'web'],
+      Instances: [
+        { ID: 'web', Address: '', Port: 80 },
+        { ID: 'WEB', Address: '', Port: 0 },
+      ],
       Carrier: 'n1',
     });
-    expect(find('check', 'alive')).toEqual({ Nodes: ['n1'], Services: ['web'], Carrier: 'n1' });
+    expect(find('check', 'alive')).toEqual({
+      Nodes: ['n1'],
+      Services: ['web'],
+      Instances: [{ ID: 'web', Address: '', Port: 80 }],
+      Carrier: 'n1',
+    });
     expect(find('check', 'serfHealth').Carrier).toBeNull();
-    expect(find('service', 'other')).toEqual({ Nodes: [], Services: [], Carrier: null });
+    expect(find('service', 'other')).toEqual({ Nodes: [], Services: [], Instances: [], Carrier: null });
   });
 
   it('moves with the status of its checks, in one change', async () => {
@@ -275,6 +284,24 @@ describe('a floating service', () => {
     failNode('n2');
     expect(harness.refusal(floatingRegister, web('n2'))).toMatch(/not known to be alive/);
     expect(shown()).toEqual(['n1:critical']);
+  });
+
+  it('keeps the status of a replaced check, and loses a check that another service takes', () => {
+    harness.raiseLevel();
+    report('n1', 'passing', harness.write(floatingRegister, web('n1')).generation);
+    const set = (id: string) =>
+      harness.write(floatingChecks, {
+        id,
+        node: 'n1',
+        set: [floatingCheck('alive', id, 'critical')],
+        remove: [],
+      });
+    set('web');
+    expect(shown()).toEqual(['n1:passing']);
+    harness.write(floatingRegister, web('n1', { parts: [floatingPart(service('db', 'db'), [])] }));
+    set('db');
+    const placed = harness.value(floatingGet, { node: 'n1', ids: ['web', 'db'] });
+    expect(placed.map(({ parts }) => parts[0].checks.length)).toEqual([0, 1]);
   });
 
   it('owns its IDs exclusively', () => {

@@ -15,6 +15,7 @@ import {
 import {
   catalogDefinitions,
   catalogHolders,
+  floatingAliased,
   floatingAssign,
   floatingChanges,
   floatingChecks,
@@ -27,6 +28,7 @@ import {
   floatingRegister,
   floatingResults,
 } from '../../rpc/endpoints.ts';
+import { aliasedInstances } from '../../state/aliased-instances.ts';
 import { keysUnder, nameKey } from '../../state/byte-text.ts';
 import { isBulkCheckChange } from '../../state/catalog-writes.ts';
 import { BULK_THRESHOLD } from '../../state/change.ts';
@@ -95,6 +97,7 @@ export const floatingHandlers = [
   readFromTables(floatingInventory, (tables, { node }) => nodeInventory(tables, node)),
   readFromTables(floatingGet, (tables, { node, ids }) => placedServices(tables, node, ids)),
   readFromTables(catalogHolders, (tables, { kind, id }) => holders(tables, kind, id)),
+  readFromTables(floatingAliased, aliasedInstances),
   readFromTables(floatingHostBound, hostBoundServices),
   readFromTables(catalogDefinitions, instanceDefinitions),
   readFromTables(floatingList, floatingPlaces),

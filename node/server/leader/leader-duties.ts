@@ -24,6 +24,7 @@ import {
 import { type ReplicaAccess, ReplicaMonitor } from '../replicas/replica-monitor.ts';
 import { AclReplication, NO_REPLICATION } from './acl-replication.ts';
 import { initializeAcls } from './acl-start.ts';
+import { type AmbiguousWrites, createAmbiguousWrites } from './ambiguous-writes.ts';
 import { Consumers } from './consumers/consumers.ts';
 import { DeadServers } from './dead-servers.ts';
 import { FloatingCoordinator } from './floating/coordinator.ts';
@@ -65,6 +66,7 @@ const MAY_DELETE_KEYS: ReadonlySet<string> = new Set(
 export class LeaderDuties {
   readonly floating: FloatingCoordinator;
   readonly consumers: Consumers;
+  readonly ambiguousWrites: AmbiguousWrites;
   readonly #options: LeaderContext;
   readonly #leadership: Leadership;
   readonly #settle: () => Promise<void>;
@@ -100,6 +102,7 @@ export class LeaderDuties {
     this.#health = new ServerHealthMonitor(parts, (id) => this.#replicas.isUnfit(id));
     this.#snapshots = new ScheduledSnapshots(parts);
     this.floating = new FloatingCoordinator(parts);
+    this.ambiguousWrites = createAmbiguousWrites(parts.env.clock);
     this.consumers = new Consumers(parts);
   }
 

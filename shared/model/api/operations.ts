@@ -1,6 +1,7 @@
 /** The table of all HTTP API operations. It drives both the agent's routing and the OpenAPI document. */
 
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
+import { AMBIGUOUS_WRITES_PATH, AmbiguousWrite } from '../ambiguous-writes.ts';
 import { CONSUMER_REPORT_PATH, ConsumerReport } from '../consumers.ts';
 import { Holders, HostBoundService, LinkFinding } from '../floating.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
@@ -108,6 +109,21 @@ export const INTERNAL_OPERATIONS = {
     "Lists agents whose check results disagree with the others', or that a gateway cannot reach.",
     listOf(LinkFinding),
     READ,
+  ),
+  internalAmbiguousWrites: get(
+    AMBIGUOUS_WRITES_PATH,
+    'no-store',
+    'Lists the kinds of ambiguous writes that gateways have accepted in the last day.',
+    listOf(AmbiguousWrite),
+    READ,
+  ),
+  internalAmbiguousWriteReport: put(
+    AMBIGUOUS_WRITES_PATH,
+    'no-key',
+    'Tells the leader that a gateway has accepted an ambiguous write.',
+    undefined,
+    [],
+    { body: AmbiguousWrite },
   ),
   internalConsumerReport: put(
     CONSUMER_REPORT_PATH,

@@ -4,6 +4,7 @@ import { RequestError } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { renderJson } from '../../../../shared/json.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
+import { AMBIGUOUS_WRITES_PATH } from '../../../../shared/model/ambiguous-writes.ts';
 import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
 import { type CliIo, command as defineCommand, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
@@ -154,6 +155,12 @@ async function collectFacts(
         ]);
   const quorum = await quorumFacts(client, leader, orSkipped);
   if (large?.isFiltered) unseen.push('DNS answer sizes of the services that the token cannot read');
+  const [ambiguousWrites] =
+    leader === ''
+      ? []
+      : await Promise.all([
+          orSkipped('ambiguous writes', client.get<ClusterFacts['ambiguousWrites']>(AMBIGUOUS_WRITES_PATH)),
+        ]);
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
   const agents = [target, ...servers.filter((server) => server !== undefined)];
   return {
@@ -165,6 +172,7 @@ async function collectFacts(
       ...quorum,
       autopilot,
       catalogDrift,
+      ambiguousWrites,
       hostBound,
       brokenLinks,
       largeServices: large?.messages,

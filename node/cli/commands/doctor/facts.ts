@@ -1,6 +1,7 @@
 /** The facts that `doctor` collects from agents to derive its findings. */
 
 import type { Member } from '../../../../shared/model/agent.ts';
+import type { AmbiguousWrite } from '../../../../shared/model/ambiguous-writes.ts';
 import type { HostBoundService, LinkFinding } from '../../../../shared/model/floating.ts';
 import type { MetricsReport } from '../../../lib/metrics.ts';
 import type { ImporterState } from '../migration/importer-state.ts';
@@ -69,6 +70,7 @@ export interface ClusterFacts {
   /** Services that do not fit in a default DNS answer. */
   readonly largeServices?: readonly string[] | undefined;
   readonly failingLookups?: FailingLookups | undefined;
+  readonly ambiguousWrites?: readonly AmbiguousWrite[] | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;
   readonly brokenLinks?: readonly LinkFinding[] | undefined;
   readonly importer?: ImporterState | undefined;

@@ -9,6 +9,7 @@ import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { LARGE_SERVICES } from './large-services.ts';
+import { AMBIGUOUS_WRITES, ambiguousWriteText } from './registrations.ts';
 import { describeMissingVoters } from './voters.ts';
 
 const DAY_S = 86_400;
@@ -421,6 +422,7 @@ export const FINDINGS: readonly FindingKind[] = [
 export const WARNINGS: readonly FindingKind[] = [
   { ...CONSUMERS_DOWN, find: ({ failingLookups }) => failingLookups?.down ?? [] },
   { ...UNKNOWN_NAME, find: ({ failingLookups }) => failingLookups?.unknown ?? [] },
+  { ...AMBIGUOUS_WRITES, find: ({ ambiguousWrites = [] }) => ambiguousWrites.map(ambiguousWriteText) },
   { ...LARGE_SERVICES, find: ({ largeServices = [] }) => largeServices },
   {
     name: 'min-quorum',

@@ -1,0 +1,173 @@
+/**
+ * Detects writes that could be meant for several hosts. Each guard returns the response that refuses the write, or
+ * undefined to let it proceed, possibly with a warning.
+ */
+
+import { joinHostPort } from '../../../shared/go-errors.ts';
+import type { AmbiguousWrite } from '../../../shared/model/ambiguous-writes.ts';
+import { textResponse, type UpstreamResponse } from '../../http/message.ts';
+import { inParallel } from '../../in-parallel.ts';
+import { agentEntry, nameOf } from './agents.ts';
+import { type Holder, instanceOf, type OwnerResult } from './owner-lookup.ts';
+import type { Call, IdCall, Router } from './router.ts';
+
+type Refusal = Promise<UpstreamResponse | undefined>;
+
+/** A check ID that a registration gives to a service, or to the node if `serviceId` is empty. */
+export interface CheckClaim {
+  readonly id: string;
+  readonly serviceId: string;
+}
+
+interface Ambiguity {
+  readonly kind: AmbiguousWrite['Kind'];
+  readonly problem: string;
+  readonly remedy: string;
+  readonly candidates: readonly Holder[];
+}
+
+const NAME_THE_AGENT = 'Name the agent in the header X-Proconsul-Node, or with -node in the CLI.';
+const REMOVE_FROM_CATALOG = 'Remove the entries of a dead agent with /v1/catalog/deregister.';
+const MAX_LISTED = 10;
+/** Maximum permissions in one authorization request. */
+const MAX_PERMISSIONS = 64;
+/** A mere warning must not use up a Worker's subrequests. */
+const MAX_LOOKUPS_TO_WARN = 8;
+
+/** Guards a write to an ID that different instances have on several agents. */
+export async function guardSharedId(router: Router, call: IdCall, { holders }: OwnerResult): Refusal {
+  if (call.request.kind.isRead || holders.length < 2) return undefined;
+  const candidates = await writable(router, call, await described(router, call, holders));
+  if (new Set(candidates.map(identityOf)).size < 2) return undefined;
+  const hasDead = candidates.some(({ node }) => !node.isAlive);
+  return decide(router, call, {
+    kind: 'shared-id',
+    problem: `several agents have the ${call.kind} ID ${JSON.stringify(call.id)}`,
+    remedy: hasDead ? `${NAME_THE_AGENT} ${REMOVE_FROM_CATALOG}` : NAME_THE_AGENT,
+    candidates,
+  });
+}
+
+/** Guards the registration of check IDs that another service has. */
+export async function guardCheckIds(router: Router, call: Call, claims: readonly CheckClaim[]): Refusal {
+  // An ID of the default form contains its service's, and is not worth a lookup.
+  const chosen = claims.filter(
+    ({ id, serviceId }) => ![id, id.replace(/:\d+$/, '')].includes(`service:${serviceId}`),
+  );
+  const guarded = router.refusesAmbiguity ? chosen : chosen.slice(0, MAX_LOOKUPS_TO_WARN);
+  const refusals = await inParallel(guarded, router.width, ({ id, serviceId }) =>
+    guardCheckId(router, { ...call, kind: 'check', id }, serviceId),
+  );
+  return refusals.find((refusal) => refusal !== undefined);
+}
+
+/** Guards a write that affects every instance on a node. */
+export async function guardNodeWrite(router: Router, call: Call, subject: string): Refusal {
+  // The pool may know one agent under two addresses, and keeps unlisted seeds as dead and nameless.
+  const nodes = router.pool.nodes().filter(({ isAlive, name }) => isAlive || name !== '');
+  const agents = new Map(nodes.map((node) => [nameOf(node), { node }]));
+  if (agents.size < 2) return undefined;
+  return decide(router, call, {
+    kind: 'unnamed-node',
+    problem: `${subject} affects every instance on a node, and this gateway has several`,
+    remedy: NAME_THE_AGENT,
+    candidates: [...agents.values()],
+  });
+}
+
+async function guardCheckId(router: Router, call: IdCall, serviceId: string): Refusal {
+  const { kind, id, request } = call;
+  const found = await router.find({ kind, id, caller: request, needsLeader: true });
+  const holders = await described(router, call, found.holders);
+  const candidates = holders.filter(
+    ({ instance }) => instance && instance.ID.toLowerCase() !== serviceId.toLowerCase(),
+  );
+  if (candidates.length === 0) return undefined;
+  router.owners.delete(kind, id);
+  return decide(router, call, {
+    kind: 'taken-check-id',
+    problem: `another service or node has the check ID ${JSON.stringify(id)}`,
+    remedy: 'Give each check its own ID, or deregister the other check first.',
+    candidates,
+  });
+}
+
+/** Asks the agents about the instances that the servers have not described. Those of silent agents stay unknown. */
+async function described(
+  { sendTo, width }: Router,
+  { kind, id, request }: IdCall,
+  holders: readonly Holder[],
+): Promise<Holder[]> {
+  const lists = await inParallel(holders, width, async (holder) => {
+    const { node } = holder;
+    if (holder.instance !== undefined || !node.isAlive) return [holder];
+    let entry = await agentEntry(sendTo, node, kind, id, request);
+    if (kind === 'check' && entry?.ServiceID)
+      entry = await agentEntry(sendTo, node, 'service', String(entry.ServiceID), request);
+    return entry === null ? [] : [{ node, instance: entry && instanceOf(entry) }];
+  });
+  return lists.flat();
+}
+
+/** Omits other teams' instances, which the write cannot affect. Keeps all if no permission could be confirmed. */
+async function writable(
+  { tokens }: Router,
+  { request }: Call,
+  holders: readonly Holder[],
+): Promise<readonly Holder[]> {
+  const names = [...new Set(holders.flatMap(({ instance }) => instance?.Service || []))].slice(
+    0,
+    MAX_PERMISSIONS,
+  );
+  if (names.length < 2) return holders;
+  const granted = await tokens.has(
+    request,
+    names.map((Segment) => ({ Resource: 'service', Access: 'write', Segment })),
+  );
+  if (!granted.includes(true)) return holders;
+  return holders.filter(({ instance }) => granted[names.indexOf(instance?.Service ?? '')] ?? true);
+}
+
+/** Equal for the copies of one instance. */
+function identityOf({ node, instance }: Holder): unknown {
+  return instance?.Address ? `${instance.ID} ${instance.Address} ${instance.Port}`.toLowerCase() : node;
+}
+
+async function decide(router: Router, call: Call, { kind, problem, remedy, candidates }: Ambiguity): Refusal {
+  const text = `Ambiguous write: ${problem}. ${remedy}`;
+  if (router.refusesAmbiguity)
+    return textResponse(400, `${text} Nothing was changed.${await listing(router, call, candidates)}`);
+  call.warn(text);
+  await router.reportAmbiguity(kind, problem, call.request);
+  return undefined;
+}
+
+/** One line for each candidate on a node that the caller may read. */
+async function listing(
+  { tokens }: Router,
+  { request }: Call,
+  candidates: readonly Holder[],
+): Promise<string> {
+  const sorted = candidates
+    .toSorted((a, b) => (nameOf(a.node) < nameOf(b.node) ? -1 : 1))
+    .slice(0, MAX_PERMISSIONS);
+  const isVisible = await tokens.has(
+    request,
+    sorted.map(({ node }) => ({ Resource: 'node', Access: 'read', Segment: node.name })),
+  );
+  const lines = sorted
+    .filter((_, i) => isVisible[i])
+    .slice(0, MAX_LISTED)
+    .map(candidateLine);
+  if (lines.length === 0) return '';
+  return ['\nCandidates:', ...lines, ...(lines.length < candidates.length ? ['and others'] : [])].join(
+    '\n  ',
+  );
+}
+
+function candidateLine({ node, instance }: Holder): string {
+  const agent = `${nameOf(node)}${node.isAlive ? '' : ' (dead)'}`;
+  if (!instance?.ID) return agent;
+  const { ID, Address, Port } = instance;
+  return `${agent}: service ${JSON.stringify(ID)}${Address && ` at ${JSON.stringify(joinHostPort(Address, Port))}`}`;
+}

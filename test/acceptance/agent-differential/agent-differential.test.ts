@@ -1,0 +1,120 @@
+/**
+ * Sends the same random requests to one Consul agent and to a gateway with three client agents, whose services move in
+ * between. `PROCONSUL_SEED` selects other requests, and `PROCONSUL_STEPS` their number.
+ */
+
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { startDevAgent } from '../../../launch/dev-agent.ts';
+import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
+import { eventually } from '../../../shared/testing/eventually.ts';
+import { freePorts } from '../../../shared/testing/ports.ts';
+import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
+import { findConsul } from '../../e2e/tools.ts';
+import { isSettled, type Outcome, Registry, type State } from './registry.ts';
+import { type ApiRequest, type Step, stepGenerator, type Targets } from './requests.ts';
+
+const program = findConsul('1.');
+const SEED = Number(process.env.PROCONSUL_SEED ?? 1);
+const STEPS = Number(process.env.PROCONSUL_STEPS ?? 150);
+
+test.runIf(program)(`a gateway behaves like one Consul agent (seed ${SEED})`, async () => {
+  const peer = await startDevAgent(
+    {},
+    ['-hcl=disable_update_check = true', '-enable-script-checks'],
+    program,
+  );
+  onTestFinished(async () => void (await peer.process.stop()));
+  // A move takes each check's output from the catalog, which lags by this interval.
+  const settings = { enable_script_checks: true, check_update_interval: '0s' };
+  await using cluster = await startCluster({ servers: 1, clients: 3, isSecured: true, settings });
+  const consul = new Registry(peer.url);
+  const gateway = new Registry(cluster.firstGateway.url, cluster.token);
+  const nextStep = stepGenerator(new SeededRandom(SEED), await startTargets());
+  const trace: string[] = [];
+  onTestFailed(() => void process.stderr.write(`${trace.join('\n')}\n`));
+  const seen = new Set<string>();
+
+  let state = await consul.state();
+  while (trace.length < STEPS) {
+    const ttls = Object.values(state.checks).filter(({ Type }) => Type === 'ttl');
+    const step = nextStep(new Map(ttls.map(({ CheckID, ServiceID }) => [CheckID, ServiceID])));
+    const what = `step ${trace.length}: ${JSON.stringify(step)}`;
+    trace.push(what);
+    if (step.kind === 'move') {
+      if (await move(cluster, gateway, step.service)) seen.add('move');
+    } else if (step.kind === 'request' && isAmbiguous(step, state)) {
+      expect(await gateway.send(step), what).toEqual({
+        status: 400,
+        body: expect.stringMatching(/^Ambiguous/),
+      });
+      seen.add('refusal');
+    } else if (step.kind === 'request' && removesUnknownId(step, state))
+      expect(await gateway.send(step), what).toEqual({ status: 'unknown ID' });
+    // The leader also moves services for balance, and lists omit a moving one briefly.
+    else if (step.kind === 'request' && step.method === 'GET')
+      await expect.poll(() => gateway.send(step), { message: what }).toEqual(await consul.send(step));
+    else expect(await perform(gateway, step), what).toEqual(await perform(consul, step));
+    const before = state;
+    state = await eventually(async () => {
+      const current = await consul.state();
+      return isSettled(current) && current;
+    }, `Consul to settle after ${what}`);
+    const raced = 'claims' in step ? lostWithoutFailure(before, state) : [];
+    const expected = { ...state, locks: [...state.locks, ...raced].sort() };
+    await expect.poll(() => gateway.state(), { message: what }).toEqual(expected);
+    for (const key of raced) await gateway.unlock(key);
+    for (const { Type } of state.catalog) seen.add(Type);
+    if (state.locks.length > 0) seen.add('lock');
+  }
+  if (process.env.PROCONSUL_SEED === undefined)
+    expect([...seen].sort().join(' ')).toBe('alias grpc http lock maintenance move refusal script tcp ttl');
+});
+
+/** The writes that docs/reference/compatibility.md lists as refused. Consul does not receive them. */
+function isAmbiguous({ claims, isForNode }: ApiRequest, { checks }: State): boolean {
+  return (
+    isForNode ?? claims?.checks.some((id) => id in checks && checks[id].ServiceID !== claims.service) ?? false
+  );
+}
+
+/** Consul 1.8 responds with 200, and 1.16 with 404. */
+function removesUnknownId({ path }: ApiRequest, { services, checks }: State): boolean {
+  const [, id] = path.split('/deregister/');
+  return id !== undefined && !(id in services || id in checks);
+}
+
+/** Consul can sync a replaced check's initial status before it restores the former one. The gateway must keep these locks. */
+function lostWithoutFailure(before: State, { checks, locks }: State): string[] {
+  return before.locks.filter(
+    (key) => !locks.includes(key) && (checks[key.split('/')[2]]?.Status ?? 'critical') !== 'critical',
+  );
+}
+
+function perform(registry: Registry, step: Exclude<Step, { kind: 'move' }>): Promise<Outcome> {
+  if (step.kind === 'lock') return registry.lock(step.check);
+  return step.kind === 'session' ? registry.session(step.action, step.age) : registry.send(step);
+}
+
+/** Drains the service's agent. @returns false if there is no such service */
+async function move(cluster: LocalCluster, gateway: Registry, id: string): Promise<boolean> {
+  const nodeOf = async () =>
+    (await cluster.call(cluster.firstGateway, `internal/proconsul/holders/service/${id}`)).Carrier;
+  const node = await nodeOf();
+  if (node === null) return false;
+  const maintain = (enable: boolean) =>
+    gateway.send({ method: 'PUT', path: `agent/maintenance?enable=${enable}` }, { 'X-Proconsul-Node': node });
+  expect((await maintain(true)).status).toBe(200);
+  await eventually(async () => (await nodeOf()) !== node, `${id} to leave ${node}`);
+  expect((await maintain(false)).status).toBe(200);
+  return true;
+}
+
+async function startTargets(): Promise<Targets> {
+  const [open, closed] = await freePorts(2);
+  const server = createServer(({ url }, response) => response.writeHead(Number(url?.slice(1))).end());
+  await once(server.listen(open, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  return { open: `127.0.0.1:${open}`, closed: `127.0.0.1:${closed}` };
+}

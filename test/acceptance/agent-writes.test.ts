@@ -1,0 +1,142 @@
+/** Ambiguous and mistaken agent writes on a cluster from `init`, through a gateway that refuses and one that warns. */
+
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import type { Member } from '../../launch/member.ts';
+
+const cluster = new LocalCluster();
+let strict: Member;
+let lax: Member;
+
+beforeAll(async () => {
+  await cluster.add({ servers: 1, clients: 2, isSecured: true });
+  strict = cluster.firstGateway;
+  lax = await cluster.gateway('lax', { GATEWAY_AMBIGUOUS_WRITES: 'warn' });
+  await cluster.start();
+});
+afterAll(() => cluster.stop());
+
+async function put(at: Member, path: string, body?: object | string, token = cluster.token) {
+  const response = await cluster.fetch(at, `agent/${path}`, {
+    method: 'PUT',
+    headers: { 'X-Consul-Token': token },
+    body: typeof body === 'string' ? body : JSON.stringify(body),
+  });
+  return {
+    status: response.status,
+    text: await response.text(),
+    warning: response.headers.get('x-proconsul-warning'),
+  };
+}
+
+const OK = { status: 200, text: '', warning: null };
+const Check = { TTL: '1h', Status: 'passing' };
+const healthyOn = async (name: string) =>
+  (await cluster.call(strict, `health/service/${name}?passing`)).map(({ Node }) => Node.Node).sort();
+const doctor = async () => (await cluster.cli(cluster.servers[0], ['doctor'])).output;
+
+async function onEachClient(definition: (i: number) => object): Promise<void> {
+  for (const [i, agent] of cluster.clients.entries())
+    expect(await put(agent, 'service/register', definition(i))).toEqual(OK);
+}
+
+async function tokenWith(Name: string, Rules: string): Promise<string> {
+  await cluster.call(strict, 'acl/policy', { Name, Rules });
+  return (await cluster.call(strict, 'acl/token', { Policies: [{ Name }] })).SecretID;
+}
+
+describe('an ID on several agents', () => {
+  beforeAll(() => onEachClient((i) => ({ Name: 'ne', Address: `192.0.2.${i}`, Port: 9100, Check })));
+
+  test.each([
+    ['service/deregister/ne'],
+    ['service/maintenance/ne?enable=true'],
+    ['service/recheck/ne'],
+    ['service/register', { Name: 'ne', Address: '192.0.2.9' }],
+    ['check/register', { Name: 'more', ServiceID: 'ne', TTL: '1h' }],
+    ['check/fail/service:ne'],
+    ['check/deregister/service:ne'],
+  ])('%s is refused, even after a read has cached an owner', async (path, body = undefined) => {
+    await cluster.call(strict, 'agent/service/ne');
+    const { status, text } = await put(strict, path, body);
+    expect(status).toBe(400);
+    expect(text).toMatch(/X-Proconsul-Node.*client1: service "ne" at "192.0.2.0:9100"\n {2}client2: /s);
+    expect(await healthyOn('ne')).toEqual(['client1', 'client2']);
+  });
+
+  test('the refusal lists only the nodes that the token may read', async () => {
+    const token = await tokenWith(
+      'ne',
+      'service "ne" { policy = "write" } node "client2" { policy = "read" }',
+    );
+    expect((await put(strict, 'service/deregister/ne', '', token)).text).toMatch(
+      /Candidates:\n {2}client2.*\n {2}and others$/,
+    );
+  });
+
+  test('the CLI names the node, and does not let another agent ignore that', async () => {
+    const args = ['services', 'deregister', '-id=ne', '-node=client2'];
+    expect((await cluster.cli(cluster.clients[0], args)).output).toContain('This is agent "client1"');
+    expect((await cluster.cli(strict, args)).code).toBe(0);
+    expect(await healthyOn('ne')).toEqual(['client1']);
+  });
+
+  test('copies of one instance are removed together', async () => {
+    await onEachClient(() => ({ Name: 'copy', Address: '192.0.2.1', Port: 80 }));
+    expect(await put(strict, 'service/deregister/copy')).toEqual(OK);
+    expect(await healthyOn('copy')).toEqual([]);
+  });
+
+  test("another team's instance does not count", async () => {
+    await onEachClient((i) => ({ ID: 'main', Name: `team${i}` }));
+    const token = await tokenWith(
+      'team',
+      'service_prefix "" { policy = "read" } service "team1" { policy = "write" }',
+    );
+    expect(await put(strict, 'service/deregister/main', '', token)).toEqual(OK);
+    expect([await healthyOn('team0'), await healthyOn('team1')]).toEqual([['client1'], []]);
+  });
+
+  test('a gateway that only warns removes all, and tells the client, its log and doctor', async () => {
+    expect(await doctor()).not.toContain('ambiguous');
+    await onEachClient(() => ({ ID: 'old-名', Name: 'old' }));
+    const warning = expect.stringContaining('several agents have the service ID "old-\\u540d"');
+    expect(await put(lax, 'service/deregister/old-名')).toEqual({ ...OK, warning });
+    expect(await healthyOn('old')).toEqual([]);
+    await expect.poll(() => lax.process.output()).toMatch(/ambiguous write.*old-/);
+    await expect.poll(doctor).toMatch(/Warning: ambiguous-writes: .*\n.*GATEWAY_AMBIGUOUS_WRITES=refuse/);
+  });
+});
+
+test('node maintenance needs a node', async () => {
+  const marked = async () => (await cluster.call(strict, 'health/state/critical')).map(({ Node }) => Node);
+  expect((await cluster.cli(strict, ['maint', '-enable'])).output).toMatch(
+    /-node.*client1.*client2.*server1/s,
+  );
+  expect(await marked()).toEqual([]);
+  await cluster.cli(strict, ['maint', '-enable', '-node=client2']);
+  expect(await marked()).toEqual(['client2']);
+  expect(await cluster.cli(lax, ['maint', '-disable'])).toEqual({
+    code: 0,
+    output: expect.stringContaining('Warning: Ambiguous write'),
+  });
+  expect(await marked()).toEqual([]);
+});
+
+test("an alias check follows another agent's own service, without permission to read it", async () => {
+  const token = await tokenWith('app', 'service "app" { policy = "write" }');
+  await put(cluster.servers[0], 'service/register', { Name: 'db', Check });
+  await put(strict, 'service/register', { Name: 'app', Check: { AliasService: 'db' } }, token);
+  await expect.poll(() => healthyOn('app')).toHaveLength(1);
+  await put(strict, 'check/fail/service:db');
+  await expect.poll(() => healthyOn('app')).toHaveLength(0);
+});
+
+test("removing a dead host's instance spares the live one", async () => {
+  await onEachClient(() => ({ Name: 'pair' }));
+  await cluster.clients[1].crash();
+  await expect
+    .poll(async () => (await put(strict, 'service/deregister/pair')).text)
+    .toMatch(/catalog\/deregister.*client2 \(dead\)/s);
+  expect(await healthyOn('pair')).toContain('client1');
+});
