@@ -11,9 +11,10 @@ import { runToCompletion } from '../../lib/steps.ts';
 import { catalogSize, recordSize } from '../../state/record-size.ts';
 import type { FloatingRecord } from '../../state/records.ts';
 import { Store } from '../../state/store.ts';
-import { snapshotOf, stateBytes } from '../../state/tables.ts';
+import { snapshotOf, stateBytes, type Tables } from '../../state/tables.ts';
 import type { Command } from './commands.ts';
 import { applyCommand } from './fsm.ts';
+import { QuotaReserves } from './quota-reserves.ts';
 
 const USED = defineMetric('gauge', 'state.bytes', 'bytes', 'Estimated memory of the replicated state.');
 const QUOTA = defineMetric('gauge', 'state.max_bytes', 'bytes', 'Storage quota (`limits.state_max_bytes`).');
@@ -51,6 +52,8 @@ export class StorageQuota {
   readonly #options: StorageQuotaOptions;
   #maxBytes = 0;
   #measured = { version: -1, bytes: 0 };
+  /** Set while the state is over its quota. */
+  #reserves: QuotaReserves | undefined;
   #warnedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: StorageQuotaOptions) {
@@ -66,17 +69,22 @@ export class StorageQuota {
   /** @param maxBytes 0 derives the quota from the available memory */
   setLimit(maxBytes: number): void {
     const bytes = maxBytes || defaultQuota(heapLimit(), memoryLimit());
-    if (bytes !== this.#maxBytes)
-      this.#options.log.info('storage quota', { bytes, configured: maxBytes !== 0 });
+    if (bytes === this.#maxBytes) return;
+    this.#options.log.info('storage quota', { bytes, configured: maxBytes !== 0 });
     this.#maxBytes = bytes;
+    this.#reserves = undefined;
   }
 
-  /** @throws ConsulError 507 when the state is over its quota and the command would grow it */
+  /** @throws ConsulError 507 when the state is over its quota and the command would grow it beyond the reserves */
   admit(command: Command): void {
     const usedBytes = this.#usedBytes();
+    if (usedBytes < this.#maxBytes) this.#reserves = undefined;
     if (usedBytes < this.#maxBytes * WARNING_SHARE) return;
     this.#warn(usedBytes);
-    if (usedBytes < this.#maxBytes || isExempt(command) || this.#bytesAfter(command) <= usedBytes) return;
+    if (usedBytes < this.#maxBytes || isExempt(command)) return;
+    const [before, after] = [this.#options.store.tables, this.#stateAfter(command)];
+    this.#reserves ??= new QuotaReserves(before, this.#maxBytes);
+    if (stateBytes(after) <= usedBytes || this.#reserves.take(command, before, after)) return;
     throw new ConsulError(
       'refused',
       507,
@@ -91,7 +99,7 @@ export class StorageQuota {
   }
 
   /** Applies the command to a copy of the state, so that no command needs growth rules of its own. */
-  #bytesAfter(command: Command): number {
+  #stateAfter(command: Command): Tables {
     const { clock, store } = this.#options;
     const checks = store.tables.checks.fork((check, key) =>
       isMaintenance(check) ? 0 : catalogSize(withoutStatus(check), key),
@@ -103,7 +111,7 @@ export class StorageQuota {
     // The history appends to arrays that the copy shares with the real state.
     trial.tables.historyLimit.clear();
     runToCompletion(applyCommand(trial, { nowMs: clock.nowMs(), ...command }, TRIAL_INDEX));
-    return stateBytes(trial.tables);
+    return trial.tables;
   }
 
   #warn(usedBytes: number): void {

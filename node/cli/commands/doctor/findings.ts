@@ -114,7 +114,7 @@ export const FINDINGS: readonly FindingKind[] = [
   },
   {
     name: 'storage-quota',
-    when: 'The state takes 80 % of `limits.state_max_bytes`. At 100 %, writes that grow it are refused.',
+    when: 'The state takes 80 % of `limits.state_max_bytes`. At 100 %, most writes that grow it are refused.',
     remedy: 'Delete data, or give the servers more memory and a higher `limits.state_max_bytes`.',
     find: perAgent((agent) => {
       const percent = (100 * (gauge(agent, 'state.bytes') ?? 0)) / (gauge(agent, 'state.max_bytes') ?? 1);
