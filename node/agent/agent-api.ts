@@ -43,7 +43,7 @@ export interface AgentApiParts {
   readonly monitor: MonitorSink['subscribe'];
   readonly events: EventLog;
   readonly metrics: Metrics;
-  readonly reload: () => Promise<void>;
+  readonly reload: AgentApi['reload'];
   readonly leave: () => Promise<void>;
 }
 

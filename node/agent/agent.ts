@@ -7,7 +7,7 @@ import type { Logger } from '../../shared/log.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';
-import { withReloaded } from '../config/reloadable.ts';
+import { keysNeedingRestart, withReloaded } from '../config/reloadable.ts';
 import type { HttpServer } from '../http/http-server.ts';
 import { metricsDump } from '../lib/metrics.ts';
 import { DRAIN_TAG, ISOLATED_TAG, SYNC_REFUSED_TAG, SYNC_STALLED_TAG } from '../rpc/server-members.ts';
@@ -73,8 +73,11 @@ export interface Agent {
   start(): Promise<void>;
   leave(): Promise<void>;
   shutdown(): Promise<void>;
-  /** @param isAutomatic true for an automatic reload, which does not change TLS verification settings */
-  reload(isAutomatic?: boolean): Promise<void>;
+  /**
+   * @param isAutomatic true for an automatic reload, which does not change TLS verification settings
+   * @returns the changed keys that need a restart
+   */
+  reload(isAutomatic?: boolean): Promise<readonly string[]>;
   /** The metrics of the last minute, one per line. */
   metricsDump(): string;
 }
@@ -239,7 +242,12 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
     async reload(isAutomatic = false) {
       manager?.notify('reloading');
       try {
-        await applyConfig(options.reloadConfig(), isAutomatic);
+        const next = options.reloadConfig();
+        await applyConfig(next, isAutomatic);
+        const keys = keysNeedingRestart(config, next);
+        if (keys.length > 0)
+          log.warn('changed settings take effect only after a restart', { settings: keys.join(', ') });
+        return keys;
       } finally {
         manager?.notify('ready');
       }
@@ -261,7 +269,6 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       local.setHostFloatingServices(reloaded.hostFloatingServices);
       dns?.reload(next);
       core.reloadLimits(reloaded);
-      warnOfFixedLimits(config, next, log);
       http?.setMaxConnectionsPerClient(reloaded.maxConnectionsPerClient);
       metrics.setFilter(metricsFilter(reloaded.telemetry));
       effective = { ...reloaded, tls: tls.settings };
@@ -364,23 +371,6 @@ export function createLocal(
     if (hasServer || isNewLeader) local.serverJoined();
   });
   return local;
-}
-
-/** The limits that a reload does not apply, by their keys under `limits`. */
-const FIXED_LIMITS = {
-  kv_max_value_size: 'kvMaxValueSize',
-  txn_max_req_len: 'txnMaxReqLen',
-  https_handshake_timeout: 'httpsHandshakeTimeoutMs',
-  rpc_handshake_timeout: 'rpcHandshakeTimeoutMs',
-  rpc_max_conns_per_client: 'rpcMaxConnsPerClient',
-} as const;
-
-function warnOfFixedLimits(running: Config, next: Config, log: Logger): void {
-  const changed = Object.entries(FIXED_LIMITS)
-    .filter(([, name]) => JSON.stringify(running[name]) !== JSON.stringify(next[name]))
-    .map(([key]) => `limits.${key}`);
-  if (changed.length > 0)
-    log.warn('changed limits take effect only after a restart', { settings: changed.join(', ') });
 }
 
 /**

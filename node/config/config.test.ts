@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { readTree, type Tree } from '../../shared/model/read-tree.ts';
 import { buildConfig, realHostFacts } from './config.ts';
+import { keysNeedingRestart } from './reloadable.ts';
 import type { HostFacts } from './setting-kinds.ts';
 import { SETTINGS } from './settings.ts';
 
@@ -423,4 +424,17 @@ test('tls.defaults.verify_server_hostname is the default for internal_rpc', () =
     build({ ...valid, tls: { defaults: { verify_server_hostname: true }, internal_rpc } }).tls.internalRpc;
   expect(rpc({})).toMatchObject({ verifyServerHostname: true, verifyOutgoing: true });
   expect(rpc({ verify_server_hostname: false }).verifyServerHostname).toBe(false);
+});
+
+test.each([
+  [{}, []],
+  [
+    { log_level: 'debug', service: { name: 'web' }, check: { name: 'c', ttl: '1s' }, node_meta: { a: 'b' } },
+    [],
+  ],
+  [{ ca_file: 'ca.pem', verify_outgoing: true, acl_token: 'secret', recursors: ['192.0.2.1'] }, []],
+  [{ ports: { dns: 53 }, acl: { default_policy: 'deny' } }, ['acl.default_policy', 'ports.dns']],
+  [{ check_denied_networks: ['192.0.2.0/24'] }, ['check_denied_networks']],
+])('after a reload with %j, %j need a restart', (changes, keys) => {
+  expect(keysNeedingRestart(build(valid), build({ ...valid, ...changes }))).toEqual(keys);
 });

@@ -1,6 +1,9 @@
 /** The settings that a reload applies. The list in docs/reference/configuration.md is generated from this function. */
 
+import { BlockList } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
 import type { Config } from './config.ts';
+import { SETTING_LEAVES } from './settings.ts';
 
 /** Returns the settings in force after a reload. All others keep their running values until a restart. */
 export function withReloaded(running: Config, next: Config): Config {
@@ -21,4 +24,19 @@ export function withReloaded(running: Config, next: Config): Config {
     logging: { ...running.logging, level: next.logging.level },
     telemetry: { ...running.telemetry, filterDefault, prefixFilter },
   };
+}
+
+/** The keys whose new values a reload leaves unapplied, including those that derive from a changed key. */
+export function keysNeedingRestart(running: Config, next: Config): string[] {
+  const reloaded = withReloaded(running, next);
+  return SETTING_LEAVES.filter(
+    ({ names }) => !isDeepStrictEqual(valueAt(reloaded, names), valueAt(next, names)),
+  )
+    .map(({ key }) => key)
+    .sort();
+}
+
+function valueAt(config: Config, names: readonly string[]): unknown {
+  const value = names.reduce<unknown>((block, name) => Object(block)[name], config);
+  return value instanceof BlockList ? value.rules : value;
 }

@@ -50,6 +50,7 @@ A dotted key is nested in a block: \`ports.dns\` is written \`ports { dns = 8600
 ## Reloading
 
 \`proconsul reload\`, SIGHUP and \`auto_reload_config\` apply changes to these keys. All others need a restart.
+The agent logs which of those have changed, and \`proconsul reload\` prints them as a warning.
 
 ${reloadableKeys(used)
   .map((key) => `- \`${key}\`\n`)

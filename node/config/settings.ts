@@ -433,7 +433,7 @@ export const SETTINGS = struct('', {
     ),
     kvMaxValueSize: int('Maximum size of a KV value in bytes.', { default: 524_288, self: 'KVMaxValueSize' }),
     stateMaxBytes: int(
-      "Storage quota: above it, writes that grow the state get status 507. The leader's value applies. 0: a third of the heap limit or a quarter of the available memory, whichever is less.",
+      "Storage quota: above it, writes that grow the state get status 507, apart from small reserves for registrations, sessions, locks and ACLs. The leader's value applies. 0: a third of the heap limit or a quarter of the available memory, whichever is less.",
       { min: 0 },
     ),
     txnMaxReqLen: int('Maximum size of a transaction request in bytes.', {

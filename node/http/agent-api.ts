@@ -52,7 +52,8 @@ export interface AgentApi {
   leave(): Promise<void>;
   /** With `wan`, affects only the WAN pool. */
   forceLeave(node: string, prune: boolean, wan: boolean): Promise<void>;
-  reload(): Promise<void>;
+  /** @returns the changed keys that need a restart */
+  reload(): Promise<readonly string[]>;
 
   /** Local services by ID, catalog form with indexes 0. */
   services(): ReadonlyMap<string, Service>;

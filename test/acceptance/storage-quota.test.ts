@@ -20,12 +20,38 @@ const FLOODS = [
   { requests: 1000, request: (n) => [`kv/flood/${n}`, 'v'.repeat(400_000)] },
 ];
 
+test('when keys fill the quota, registrations, sessions, locks and ACL edits each have bounded room', async () => {
+  await using cluster = new LocalCluster();
+  const { call } = await startWithSmallQuota(cluster);
+  const policy = await call('acl/policy', { Name: 'team' });
+  // It overshoots the quota by more than all reserves together.
+  await call('kv/large', 'v'.repeat(520_000));
+  const session = await call('session/create', {});
+  for (const [path, body] of [
+    ['kv/new', 1],
+    [`kv/new?acquire=${session.ID}`, 'v'.repeat(3000)],
+    ['txn', [{ Node: { Verb: 'set', Node: { Node: 'n', Address: '192.0.2.1' } } }, ...smallKeys(0).slice(1)]],
+  ])
+    await expect(call(path, body), path).rejects.toThrow(' 507 ');
+
+  for (const request of [
+    (n) => ['agent/service/register', { Name: `web-${n}`, Check: { TTL: '1h' } }],
+    () => ['session/create', {}],
+    (n) => [`kv/locks/${n}?acquire=${session.ID}`, 'holder'],
+    () => ['acl/token', {}],
+  ]) {
+    expect(await call(...request('first'))).not.toBe(false);
+    await fill(call, { request, requests: 200 });
+  }
+  await call(`acl/policy/${policy.ID}`, { Name: 'team', Rules: 'key_prefix "" { policy = "deny" }' });
+});
+
 test('maintenance mode takes effect above the quota', async () => {
   await using cluster = new LocalCluster();
   const { server, call } = await startWithSmallQuota(cluster);
   await call('agent/service/register', { Name: 'floating' });
   await cluster.call(server, 'agent/service/register', { Name: 'local' });
-  await call('kv/large', 'v'.repeat(450_000));
+  await fillQuotaAndCatalogReserve(call);
 
   const check = { CheckID: '_service_maintenance:local', Name: 'm', ServiceID: 'local' };
   for (const Check of [
@@ -52,7 +78,7 @@ test('an unchanged registration is accepted above the quota, which a reload can 
   const Check = { HTTP: `http://127.0.0.1:${target.address().port}/`, Interval: '1s' };
   await call('agent/service/register', { Name: 'web', Check });
   await eventually(async () => (await call('health/service/web?passing')).length === 1);
-  await call('kv/large', 'v'.repeat(450_000));
+  await fillQuotaAndCatalogReserve(call);
 
   await call('agent/service/register', { Name: 'web', Check });
   const grown = { Name: 'web', Check, Tags: ['new'] };
@@ -61,7 +87,8 @@ test('an unchanged registration is accepted above the quota, which a reload can 
   const file = join(cluster.folder, 'server1.json');
   const limits = { state_max_bytes: 4_000_000, kv_max_value_size: 1000 };
   writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), limits }));
-  await cluster.call(server, 'agent/reload', {});
+  const { output } = await cluster.cli(server, ['reload']);
+  expect(output).toContain('only after a restart: limits.kv_max_value_size\n');
   await call('agent/service/register', grown);
   await eventuallyHolds(() => {
     expect(server.process.output()).toMatch(/storage quota: bytes=4000000/);
@@ -92,10 +119,11 @@ test('growth gets 507 while reads, deletes, health updates, renewals and snapsho
     for (const [path, body] of [
       ['kv/new', 1],
       ['kv/lock', 1000],
-      ['acl/token', {}],
-      ['agent/service/register', service('new')],
     ])
       await expect(call(path, body), path).rejects.toThrow(/ 507 .*limits.state_max_bytes/);
+    await call('acl/token', {});
+    await fill(call, { requests: 1000, request: (n) => largeCheck(`${round}-${n}`) });
+    await expect(call('agent/service/register', service('new'))).rejects.toThrow(' 507 ');
     // An agent accepts a registration that it cannot sync, which must not block its other updates.
     await cluster.call(servers[0], 'agent/service/register', { Name: `a-pending-${round}` });
     const update = { Status: ['passing', 'critical'][round], Output: 'long'.repeat(100 + round) };
@@ -150,6 +178,18 @@ async function startWithSmallQuota(cluster) {
   const call = (...args) => cluster.call(gateway, ...args);
   await eventually(async () => (await call('catalog/nodes')).length === 1);
   return { server, call };
+}
+
+function largeCheck(Name: string) {
+  return [
+    'catalog/register',
+    { Node: 'filler', Address: '192.0.2.1', Check: { Name, Status: 'passing', Notes: 'n'.repeat(200_000) } },
+  ];
+}
+
+async function fillQuotaAndCatalogReserve(call) {
+  await call('kv/large', 'v'.repeat(450_000));
+  await call(...largeCheck('large'));
 }
 
 async function fill(call, { request, requests }) {

@@ -3,6 +3,7 @@
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
 import { type AgentSelf, BUILD_DATE, CONSUL_API_VERSION, Member } from '../../../shared/model/agent.ts';
 import type { AGENT_OPERATIONS } from '../../../shared/model/api/agent-operations.ts';
+import { RESTART_HEADER } from '../../../shared/restart-header.ts';
 import { applyFilter } from '../../lib/filter/apply.ts';
 import { memberJson, sortedByKey, sortedDeep } from '../agent-json.ts';
 import { agentCaller, filterByAcl } from '../authorize.ts';
@@ -26,7 +27,10 @@ export const agentHandlers: Handlers<keyof typeof AGENT_OPERATIONS> = {
   agentMetricsStream: metricsStream,
   agentMonitor: monitor,
   agentMaintenance: nodeMaintenance,
-  agentReload: async (request) => done(agentOf(request).reload()),
+  agentReload: async (request) => {
+    const keys = await agentOf(request).reload();
+    return { status: 200, headers: keys.length === 0 ? [] : [RESTART_HEADER, keys.join(', ')], body: '' };
+  },
   agentJoin: (request) => done(agentOf(request).join(request.rest, request.query.text('wan') !== '')),
   agentLeave: (request) => done(agentOf(request).leave()),
   agentForceLeave: (request) => {

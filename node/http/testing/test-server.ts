@@ -160,8 +160,9 @@ export class FakeAgent implements AgentApi {
     this.journal.push(`force-leave ${node} ${prune} ${wan}`);
   }
 
-  async reload(): Promise<void> {
+  async reload(): Promise<readonly string[]> {
     this.journal.push('reload');
+    return [];
   }
 
   services() {

@@ -66,7 +66,11 @@ export const AGENT_OPERATIONS = {
     undefined,
     ['enable', 'reason'],
   ),
-  agentReload: put(['/v1/agent/reload', 'every-agent'], 'no-key', 'Reloads the configuration files.'),
+  agentReload: put(
+    ['/v1/agent/reload', 'every-agent'],
+    'no-key',
+    'Reloads the configuration files. The response header `X-Proconsul-Restart-Required` lists the changed keys that need a restart.',
+  ),
   agentJoin: put(
     ['/v1/agent/join/{address}', 'any-agent'],
     'no-key',
