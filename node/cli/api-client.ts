@@ -171,12 +171,20 @@ export function requestError(status: number, message: string, reason = message):
 
 async function readBody(response: http.IncomingMessage): Promise<Buffer> {
   const chunks: Buffer[] = [];
+  await readChunks(response, (chunk) => chunks.push(chunk));
+  return Buffer.concat(chunks);
+}
+
+/** @throws ConnectionError if the body is incomplete */
+export async function readChunks(
+  response: http.IncomingMessage,
+  take: (chunk: Buffer) => unknown,
+): Promise<void> {
   try {
-    for await (const chunk of response) chunks.push(chunk as Buffer);
+    for await (const chunk of response) take(chunk as Buffer);
   } catch (error) {
     throw Object.assign(requestError(0, 'unexpected EOF'), { cause: error });
   }
-  return Buffer.concat(chunks);
 }
 
 interface Target {

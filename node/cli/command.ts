@@ -10,6 +10,8 @@ import type { FlagSpec, FlagValue, ParsedFlags } from '../config/flags.ts';
 export interface CliIo {
   /** Writes text or raw bytes to standard output without adding a newline. */
   readonly out: (text: string | Uint8Array) => void;
+  /** Resolves when standard output has taken everything, so that long output does not pile up in memory. */
+  readonly flush?: () => Promise<void>;
   /** Writes text to standard error without adding a newline. */
   readonly err: (text: string) => void;
   /** Whether standard error is a TTY. */

@@ -1,8 +1,10 @@
 /** Arguments that hold data, such as DATA of `kv put` or `-rules`: literal text, `@file`, or `-` for standard input. */
 
-import { readFile } from 'node:fs/promises';
+import { constants } from 'node:buffer';
+import { createReadStream } from 'node:fs';
 import { badBase64At } from '../../shared/base64.ts';
 import { systemText } from '../../shared/go-errors.ts';
+import { JsonBatches } from '../../shared/json-batches.ts';
 import { parseJsonFile } from '../../shared/json-file.ts';
 import { decodeText, readTextFile } from '../../shared/node/text-file.ts';
 import { EncodingError } from '../../shared/text-encoding.ts';
@@ -13,15 +15,32 @@ export async function readData(argument: string, io: CliIo): Promise<Uint8Array>
   if (argument === '-') return withErrorPrefix('Failed to read stdin', io.readStdin());
   if (!argument.startsWith('@')) return Buffer.from(argument);
   const path = argument.slice(1);
-  return readFile(path).catch((error: unknown) => {
-    throw new Error(`Failed to read file: open ${path}: ${systemText(error)}`);
-  });
+  // `readFile` stops at 2 GiB.
+  return createReadStream(path)
+    .toArray()
+    .then(Buffer.concat, (error: unknown) => {
+      throw new Error(`Failed to read file: open ${path}: ${systemText(error)}`);
+    });
 }
 
 /** Like `readData`, decoded as text. @throws EncodingError */
 export async function readText(argument: string, io: CliIo): Promise<string> {
   const name = fileNameOf(argument);
   return name === undefined ? argument : decodeText(await readData(argument, io), name);
+}
+
+/** Like `readText`, for a JSON array. One that no string can hold is cut into several, which are decoded on demand. */
+export async function readJsonBatches(argument: string, io: CliIo): Promise<(() => string)[]> {
+  const name = fileNameOf(argument);
+  if (name === undefined) return [() => argument];
+  const bytes = await readData(argument, io);
+  if (bytes.length > constants.MAX_STRING_LENGTH)
+    return new JsonBatches()
+      .write(bytes)
+      .end()
+      .map((batch) => () => decodeText(batch, name));
+  const text = decodeText(bytes, name);
+  return [() => text];
 }
 
 /** Parses the text of an argument. A single piped line gets Consul's exact error, without a position. */

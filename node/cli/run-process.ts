@@ -18,6 +18,7 @@ const interrupted = once((): AbortSignal => {
 
 const io: CliIo = {
   out: (text) => void process.stdout.write(text),
+  flush: () => new Promise((resolve) => process.stdout.write('', () => resolve())),
   err: (text) => void process.stderr.write(text),
   async readStdin() {
     const chunks: Uint8Array[] = [];

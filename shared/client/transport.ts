@@ -1,6 +1,7 @@
 /** The client's HTTP layer: URLs, timeouts, failover, response metadata and errors. */
 
 import type { Clock } from '../env.ts';
+import { JsonBatches, LONG_JSON_BYTES } from '../json-batches.ts';
 import { parseUint64Json } from '../uint64-json.ts';
 import { isTimeout, isUnsent, RegistryUnavailableError, shareIdentity } from './errors.ts';
 import { abortable, withTimeout } from './resource.ts';
@@ -218,11 +219,20 @@ export function decodeJsonResponse<T>(response: RawResponse): Answer<T> {
   const { headers, bytes } = response;
   return {
     // The body is not validated here: the agent's tests enforce the response types.
-    value: (bytes.length === 0 ? undefined : parseUint64Json(textOf(bytes))) as T,
+    value: (bytes.length === 0 ? undefined : parseBody(bytes)) as T,
     index: indexOf(response),
     hasLeader: headers.get('x-consul-knownleader') !== 'false',
     lastContactMs: Number(headers.get('x-consul-lastcontact') ?? 0),
   };
+}
+
+function parseBody(bytes: Uint8Array): unknown {
+  if (bytes.length < LONG_JSON_BYTES) return parseUint64Json(textOf(bytes));
+  const batches = new JsonBatches()
+    .write(bytes)
+    .end()
+    .map((batch) => parseUint64Json(textOf(batch)));
+  return batches.length === 1 ? batches[0] : batches.flat();
 }
 
 /** An index of 0 becomes 1, as Consul's documentation advises, because a query with index 0 does not block. */

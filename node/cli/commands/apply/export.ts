@@ -1,19 +1,19 @@
 /** `export`: writes services and keys in a format that `apply` reads. */
 
-import { isUtf8 } from 'node:buffer';
-import { writeFileSync } from 'node:fs';
-import { dump } from 'js-yaml';
+import { open as openFile } from 'node:fs/promises';
 import { formatOfName, MAX_ENTRIES, MAX_INPUT_BYTES } from '../../../../shared/apply/input.ts';
 import { obstacleOf } from '../../../../shared/apply/plan.ts';
 import { readInstances } from '../../../../shared/apply/registry.ts';
 import { writeCsv } from '../../../../shared/apply/tables/csv.ts';
 import { createKvClient } from '../../../../shared/client/kv.ts';
-import { fileForm, idOf, ownerOf } from '../../../../shared/instances/canonical-definition.ts';
+import { idOf, ownerOf } from '../../../../shared/instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { type ClientCall, clientCommand } from '../../client-command.ts';
 import { list, text } from '../../command.ts';
+import { listInBatches } from '../kv/listing.ts';
+import { documentPieces } from './export-document.ts';
 import { FILTERED_HEADER } from './key-reads.ts';
 import { keyNameProblem, keyOwner, MARKER_PREFIX, readMarkers } from './keys.ts';
 import { senderFor } from './send.ts';
@@ -54,16 +54,21 @@ export const command = clientCommand({
     const isEverything = flags.service.length + flags.prefix.length === 0;
     const services = isEverything || flags.service.length > 0 ? await exportedServices(call) : [];
     const keys = await exportedKeys(call, isEverything && format !== 'csv' ? [''] : flags.prefix);
-    const content = format === 'csv' ? writeCsv(services) : writeDocument(format, services, keys);
-    if (Buffer.byteLength(content) > MAX_INPUT_BYTES || services.length + keys.length > MAX_ENTRIES)
+    let keyCount = 0;
+    const counted = keys.map((batch) => {
+      keyCount += batch.length;
+      return batch;
+    });
+    const pieces = format === 'csv' ? [writeCsv(services)] : documentPieces(format, services, counted);
+    const bytes = await writePieces(pieces, call);
+    if (bytes > MAX_INPUT_BYTES || services.length + keyCount > MAX_ENTRIES)
       io.err('Warning: the export is too large for one apply. Split it with -owner, -service or -prefix.\n');
     if (isFiltered) io.err('Warning: the token cannot read all entries, so the export may be incomplete.\n');
     // Responses to anonymous requests do not say that they were filtered.
-    if (services.length + keys.length === 0)
+    if (services.length + keyCount === 0)
       io.err('Warning: the export is empty. Check the token and the -owner, -service and -prefix flags.\n');
-    if (flags.out === '') return content;
-    writeFileSync(flags.out, content, { mode: 0o600 });
-    return `Wrote ${flags.out} (services: ${services.length}, keys: ${keys.length}).\n`;
+    if (flags.out === '') return 0;
+    return `Wrote ${flags.out} (services: ${services.length}, keys: ${keyCount}).\n`;
   },
 });
 
@@ -105,34 +110,34 @@ async function exportedServices({
 async function exportedKeys(
   { client, flags: { owner }, io }: ClientCall<typeof FLAGS>,
   prefixes: readonly string[],
-): Promise<KvEntry[]> {
-  const entries = (await Promise.all(prefixes.map((prefix) => client.kv.list(prefix)))).flat();
-  const markers = entries.length > 0 ? await readMarkers(client, owner) : undefined;
-  return entries.filter((entry) => {
+): Promise<IteratorObject<KvEntry[]>> {
+  const listings = await Promise.all(prefixes.map((prefix) => listInBatches(client, prefix)));
+  const markers = listings.some(({ isEmpty }) => !isEmpty) ? await readMarkers(client, owner) : undefined;
+  const isExported = (entry: KvEntry): boolean => {
     const current = keyOwner(entry, markers?.get(entry.Key));
     if (entry.Key.startsWith(MARKER_PREFIX) || (owner !== '' && current !== owner)) return false;
     const problem = entry.Session && current === '' ? 'it is a lock' : keyNameProblem(entry.Key);
     if (problem !== undefined) io.err(`Skipped key ${JSON.stringify(entry.Key)}: ${problem}\n`);
     return problem === undefined;
+  };
+  return listings.values().flatMap((listing, i) => {
+    // Prefixes may overlap.
+    const isFirstMatch = ({ Key }: KvEntry) => prefixes.findIndex((prefix) => Key.startsWith(prefix)) === i;
+    return Iterator.from(listing).map((batch) => batch.filter(isFirstMatch).filter(isExported));
   });
 }
 
-function writeDocument(
-  format: string,
-  services: readonly ServiceDefinition[],
-  keys: readonly KvEntry[],
-): string {
-  const document = {
-    services: services.map(fileForm),
-    keys: Object.fromEntries(keys.map((entry) => [entry.Key, keyForm(entry)])),
-  };
-  if (format === 'json') return `${JSON.stringify(document, undefined, 2)}\n`;
-  return dump(document, { lineWidth: -1, noRefs: true, quoteStyle: 'double' });
-}
-
-function keyForm({ Value, Flags }: KvEntry): string | object {
-  const bytes = Buffer.from(Value ?? '', 'base64');
-  const content = isUtf8(bytes) ? { value: bytes.toString() } : { base64: Value };
-  if (Flags === 0) return content.value ?? content;
-  return { ...content, flags: typeof Flags === 'bigint' ? String(Flags) : Flags };
+/** @returns the number of bytes */
+async function writePieces(
+  pieces: Iterable<string>,
+  { flags, io }: ClientCall<typeof FLAGS>,
+): Promise<number> {
+  await using file = flags.out === '' ? undefined : await openFile(flags.out, 'w', 0o600);
+  let bytes = 0;
+  for (const piece of pieces) {
+    bytes += Buffer.byteLength(piece);
+    if (file === undefined) io.out(piece);
+    await (file?.writeFile(piece) ?? io.flush?.());
+  }
+  return bytes;
 }

@@ -3,6 +3,7 @@
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CliIo, text } from '../../command.ts';
+import { listInBatches } from './listing.ts';
 
 interface EntryStyle {
   readonly base64: boolean;
@@ -25,14 +26,22 @@ export const command = clientCommand({
   async run({ args, client, flags, io }) {
     const key = (args[0] ?? '').replace(/^\//, '');
     if (flags.keys) {
-      const names = await client.kv.keys(key, flags.recurse ? '' : flags.separator);
-      return names.map((name) => `${name}\n`).join('');
+      const query = { keys: true, separator: flags.recurse ? '' : flags.separator };
+      for (const names of await listInBatches<string>(client, key, query)) {
+        io.out(names.map((name) => `${name}\n`).join(''));
+        await io.flush?.();
+      }
+      return 0;
     }
     if (flags.recurse) {
-      for (const [i, entry] of (await client.kv.list(key)).entries()) {
-        if (!flags.detailed) io.out(`${entry.Key}:`);
-        else if (i > 0) io.out('\n');
-        print(entry, flags, io);
+      let count = 0;
+      for (const batch of await listInBatches(client, key)) {
+        for (const entry of batch) {
+          if (!flags.detailed) io.out(`${entry.Key}:`);
+          else if (count++ > 0) io.out('\n');
+          print(entry, flags, io);
+        }
+        await io.flush?.();
       }
       return 0;
     }

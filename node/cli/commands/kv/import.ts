@@ -6,8 +6,8 @@ import { withoutComments } from '../../../../shared/json-file.ts';
 import { listOf, type Static, struct, text, uint64 } from '../../../../shared/model/schema.ts';
 import { readJson } from '../../../lib/go-json.ts';
 import { clientCommand } from '../../client-command.ts';
-import { text as textFlag, withErrorPrefix } from '../../command.ts';
-import { parseJsonArgument, readText } from '../../data-argument.ts';
+import { type CliIo, text as textFlag, withErrorPrefix } from '../../command.ts';
+import { parseJsonArgument, readJsonBatches } from '../../data-argument.ts';
 import { decoded, readArgument, writeKey } from './put.ts';
 
 export const command = clientCommand({
@@ -18,8 +18,7 @@ export const command = clientCommand({
   async run({ args: [data, ...more], client, flags: { prefix }, io }) {
     if (data === undefined) throw new Error('Error! Missing DATA argument');
     if (more.length > 0) throw new Error(`Error! Too many arguments (expected 1, got ${more.length + 1})`);
-    const entries = parseEntries(await readArgument(readText(data, io)), data);
-    for (const { flags, key: given, value } of await withErrorPrefix('Cannot unmarshal data', entries)) {
+    for await (const { flags, key: given, value } of entriesOf(data, io)) {
       const key = prefix === '' ? given : posix.join(prefix, given);
       const bytes = decoded(value, `Error base 64 decoding value for key ${key}`);
       const written = writeKey(client, key, bytes, { flags });
@@ -37,6 +36,17 @@ const GO_NAMES = [
   [/type struct$/, 'type impexp.Entry'],
 ] as const;
 const Entries = listOf(struct('', { key: text(), flags: uint64(), value: text('Base64.') }));
+
+/** Validates all of the input before it yields the first entry. */
+async function* entriesOf(argument: string, io: CliIo): AsyncGenerator<Static<typeof Entries>[number]> {
+  const batches = await readArgument(readJsonBatches(argument, io));
+  const parse = (read: () => string, i: number) => {
+    const part = batches.length > 1 ? ` in part ${i + 1} of ${batches.length}` : '';
+    return withErrorPrefix(`Cannot unmarshal data${part}`, parseEntries(read(), argument));
+  };
+  if (batches.length > 1) for (const [i, batch] of batches.entries()) await parse(batch, i);
+  for (const [i, batch] of batches.entries()) yield* await parse(batch, i);
+}
 
 /** @throws Error with the message of Go's JSON decoder */
 async function parseEntries(json: string, argument: string): Promise<Static<typeof Entries>> {
