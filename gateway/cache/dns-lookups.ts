@@ -33,6 +33,8 @@ interface CachedLookup {
   readonly value: unknown;
 }
 
+/** A larger response takes the place of several. */
+const BYTES_PER_LOOKUP = 64 * 1024;
 /** Bounds a reverse lookup when the agents lack `/v1/internal/ui/nodes`. */
 const MAX_SEARCHED_SERVICES = 500;
 
@@ -43,7 +45,10 @@ export function createHttpLookups({
   staleness = DEFAULT_DNS_CONFIG,
 }: HttpLookupsOptions): DnsLookups {
   const mode = consistencyQuery(staleness);
-  const cache = new LruCache<string, CachedLookup>(maxCached);
+  const cache = new LruCache<string, CachedLookup>(maxCached, {
+    maxBytes: maxCached * BYTES_PER_LOOKUP,
+    bytesOf: ({ body }) => body.length,
+  });
   const headers = token === '' ? [] : ['X-Consul-Token', token];
 
   /**

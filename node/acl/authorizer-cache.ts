@@ -54,6 +54,7 @@ export function resolvedToken(token: AclToken, links: Links): ResolvedToken {
 }
 
 const MAX_CACHED = 4096;
+const MAX_RULE_TEXT_BYTES = 16 * 1024 * 1024;
 
 /**
  * Invariant: `#rules` is keyed by rule text and `#authorizers` by a digest of the policies, both in LRU
@@ -62,7 +63,7 @@ const MAX_CACHED = 4096;
 export class AuthorizerCache {
   readonly #datacenter: string;
   readonly #defaultPolicy: DefaultPolicy;
-  readonly #rules = new LruCache<string, readonly Rule[]>(MAX_CACHED);
+  readonly #rules = new LruCache<string, readonly Rule[]>(MAX_CACHED, { maxBytes: MAX_RULE_TEXT_BYTES });
   /** Weak, because each token with a service identity would leave an authorizer of 4 kB behind. */
   readonly #authorizers = new LruCache<string, WeakRef<Authorizer>>(MAX_CACHED);
 

@@ -255,3 +255,17 @@ describe('revocation', () => {
     expect(await waiting).toBe('miss 5 0');
   });
 });
+
+test.each(['fetched', 'refreshed'])('large %s responses evict the least recently used', async (when) => {
+  const large = 'x'.repeat(50 << 20);
+  const fetch = async (blocking) => ({
+    ...(await source.fetch(blocking)),
+    body: blocking || when === 'fetched' ? large : '',
+  });
+  const isHit = async (key: string) => (await cache.get(lookup({ key, fetch }))).isHit;
+  for (const key of 'abc') await isHit(key);
+  await env.clock.advanceAsync(1000);
+  if (when === 'refreshed') source.change();
+  await env.clock.advanceAsync(1000);
+  expect([await isHit('c'), await isHit('b'), await isHit('a')]).toEqual([true, true, false]);
+});

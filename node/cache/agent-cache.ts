@@ -6,6 +6,7 @@ import { LruCache } from '../../shared/lru-cache.ts';
 import { chain, type MaybePromise } from '../../shared/maybe-promise.ts';
 import { type Blocking, follow } from '../lib/follow.ts';
 import type { Metrics } from '../lib/metrics.ts';
+import { valueSize } from '../lib/value-size.ts';
 import { type CacheCounters, type CacheType, cacheCounters } from './cache-metrics.ts';
 
 /** `refresh` entries are updated by a blocking query; `simple` entries hold the last fetched response. */
@@ -43,6 +44,7 @@ export interface CachedReply<Reply> {
 }
 
 const MAX_ENTRIES = 1024;
+const MAX_BYTES = 128 * 1024 * 1024;
 const IDLE_MS = 3 * 24 * 3600_000;
 /** A response is fetched again within this time, even if no change is reported. */
 const MAX_AGE_MS = 60_000;
@@ -53,6 +55,8 @@ const JITTER_FRACTION = 16;
 
 interface Entry<Reply> {
   reply: Reply;
+  /** Estimated size of the reply. */
+  bytes: number;
   /** When the first fetch started. */
   readonly createdMs: number;
   /** The caller's permissions have changed, or a server refused the read. */
@@ -64,12 +68,13 @@ interface Entry<Reply> {
   readonly waiters: Set<() => void>;
 }
 
-/** Invariant: an entry is refreshed only while it is in `#entries`. */
+/** Invariant: an entry is refreshed only while it is in `#entries`, whose sizes add up to `#bytes`. */
 export class AgentCache<Reply extends IndexedReply> {
   readonly #env: Env;
   readonly #idleMs: number;
   readonly #entries: LruCache<string, Entry<Reply>>;
   readonly #pending = new Map<string, Promise<Entry<Reply>>>();
+  #bytes = 0;
   #isClosed = false;
   #counters: ReadonlyMap<CacheType, CacheCounters> | undefined;
 
@@ -78,6 +83,7 @@ export class AgentCache<Reply extends IndexedReply> {
     this.#env = env;
     this.#entries = new LruCache(maxEntries, {
       dispose: (entry) => {
+        this.#bytes -= entry.bytes;
         entry.stop.abort();
         wakeWaiters(entry);
       },
@@ -219,6 +225,7 @@ export class AgentCache<Reply extends IndexedReply> {
     const nowMs = this.#env.clock.monotonicMs();
     const entry: Entry<Reply> = {
       reply,
+      bytes: 0,
       createdMs,
       isRevoked: false,
       lastUsedMs: nowMs,
@@ -228,6 +235,7 @@ export class AgentCache<Reply extends IndexedReply> {
     };
     if (this.#isClosed) return entry;
     this.#entries.set(key, entry);
+    this.#measure(key, entry);
     if (kind === 'refresh') void this.#follow(lookup, entry);
     return entry;
   }
@@ -250,6 +258,7 @@ export class AgentCache<Reply extends IndexedReply> {
         entry.agesFromMs = clock.monotonicMs() + MAX_AGE_MS;
         // The body can change without the index, for example by ACL filtering or in its order.
         entry.reply = reply;
+        this.#measure(key, entry);
         wakeWaiters(entry);
         dropIdle();
       },
@@ -260,6 +269,15 @@ export class AgentCache<Reply extends IndexedReply> {
         dropIdle();
       },
     });
+  }
+
+  /** A refresh changes an entry's size, which `LruCache` cannot follow. */
+  #measure(key: string, entry: Entry<Reply>): void {
+    if (entry.stop.signal.aborted) return;
+    const bytes = key.length + valueSize(entry.reply);
+    this.#bytes += bytes - entry.bytes;
+    entry.bytes = bytes;
+    while (this.#bytes > MAX_BYTES && this.#entries.size > 1) this.#entries.pop();
   }
 
   #countersOf({ type }: Pick<CacheLookup<Reply>, 'type'>): CacheCounters | undefined {

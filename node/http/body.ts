@@ -10,7 +10,7 @@ const EMPTY_BODY = new Uint8Array(0);
 const MAX_DRAIN_BYTES = 16 * 1024 * 1024;
 
 /**
- * Limit on all partially received bodies, so that slow clients cannot exhaust memory. Above it, only small
+ * Limit on the bodies of all unfinished requests, so that slow clients or servers cannot exhaust memory. Above it, only small
  * bodies are accepted.
  */
 const MAX_IN_FLIGHT_BYTES = 128 * 1024 * 1024;
@@ -66,6 +66,19 @@ export function readBody(
   return arrived.finally(() => {
     inFlightBytes -= heldBytes;
   });
+}
+
+/**
+ * Counts a body that has arrived until its request ends, which can take seconds even if the client has disconnected.
+ *
+ * @returns the function to call at that end, once
+ */
+export function holdBody({ length }: Uint8Array): (() => void) | undefined {
+  if (length <= SHORT_BYTES) return undefined;
+  inFlightBytes += length;
+  return () => {
+    inFlightBytes -= length;
+  };
 }
 
 /** Discards a body that was rejected for its Content-Length. */

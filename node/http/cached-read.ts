@@ -104,13 +104,10 @@ function withLeaderContact({ context }: HttpRequest, reply: JsonReply): JsonRepl
   return { ...reply, meta: { ...reply.meta, knownLeader: false, lastContactMs } };
 }
 
-/** Makes a streamed body reusable, since a cached response has many readers. */
+/** Buffers a streamed body, since a cached response has many readers and needs a known size. */
 async function toCacheable(reply: JsonReply): Promise<JsonReply> {
   const { body } = reply;
-  if (!(body instanceof ChunkedBody)) return reply;
-  const reusable =
-    body.leave === undefined ? body.addReaders(Number.POSITIVE_INFINITY) : await buffer(chunksOf(body));
-  return { ...reply, body: reusable };
+  return body instanceof ChunkedBody ? { ...reply, body: await buffer(chunksOf(body)) } : reply;
 }
 
 /** Reads `must-revalidate` and `max-age` from the already validated Cache-Control header. */

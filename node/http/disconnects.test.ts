@@ -1,7 +1,7 @@
 /** Disconnects from every read in the operation table, at each moment at which it holds something. */
 
 import { EventEmitter } from 'node:events';
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -13,7 +13,14 @@ import { ChunkedBody } from '../rpc/chunked-body.ts';
 import { BlockingQueryTracker } from './blocking-query-tracker.ts';
 import { createDispatcher } from './dispatch.ts';
 import { ROUTER } from './routes/table.ts';
-import { DEFAULT_HTTP_CONFIG, FakeAgent, localService, NO_ACCESS_CONTROL } from './testing/test-server.ts';
+import {
+  DEFAULT_HTTP_CONFIG,
+  FakeAgent,
+  localService,
+  NO_ACCESS_CONTROL,
+  send,
+  startTestServer,
+} from './testing/test-server.ts';
 
 const ID = '7a1e5c3b-90d2-4c55-8a6f-3d2b1c0e9f88';
 const META = { index: 7, knownLeader: true, lastContactMs: 0 };
@@ -124,4 +131,24 @@ describe.each([
     expect(agent.journal.includes('monitor ended')).toBe(agent.journal.includes('monitor'));
     streamed += bodies.opened;
   });
+});
+
+test('the bodies of abandoned writes count until the writes end', { tags: ['long'] }, async () => {
+  const body = Buffer.alloc(16 << 20);
+  const server = await startTestServer({ kvMaxValueSize: body.length });
+  const committed = Promise.withResolvers();
+  onTestFinished(() => server.server.close(0));
+  server.backend.stub('KVS.Apply', () => committed.promise);
+  for (let sent = 1; sent <= 8; sent++) {
+    const client = new AbortController();
+    send(server, 'PUT', '/v1/kv/a', { body, signal: client.signal }).catch(() => undefined);
+    await eventually(() => server.backend.calls.length === sent);
+    client.abort();
+  }
+  server.backend.stub('KVS.Apply', () => true);
+  const put = async (bytes: number) =>
+    (await send(server, 'PUT', '/v1/kv/a', { body: body.subarray(0, bytes) })).status;
+  const statuses = [await put(65_537), await put(100)];
+  committed.resolve(true);
+  expect([...statuses, await put(65_537)]).toEqual([503, 200, 200]);
 });

@@ -115,6 +115,7 @@ export function createDispatcher(
     const respond = (reply: Reply | StreamReply): void => {
       endWatch?.();
       endWatch = undefined;
+      request.release();
       audited?.(reply.status);
       const isGone = response.destroyed;
       // A cancelled read is no failure of the agent.

@@ -11,7 +11,7 @@ import {
   type ClosingResponse,
   disconnectSignal,
 } from './blocking-query-tracker.ts';
-import { bodyChunks, drain, dropRest, readBody } from './body.ts';
+import { bodyChunks, drain, dropRest, holdBody, readBody } from './body.ts';
 import { findHeader, type Incoming, type Outgoing } from './message.ts';
 import type { HttpConfig, HttpDependencies } from './options.ts';
 import { EMPTY_QUERY, QueryString } from './query-string.ts';
@@ -45,6 +45,7 @@ export class HttpRequest implements Requester {
   #query: QueryString | undefined;
   #sentToken: string | undefined;
   #datacenter: string | undefined;
+  #releaseBody: (() => void) | undefined;
   #wait: AbortSignal | undefined;
   #disconnect: AbortSignal | undefined;
 
@@ -155,7 +156,14 @@ export class HttpRequest implements Requester {
     }
     const body = await readBody(this.#incoming, announced, limitBytes);
     if (body === 'too-large') throw tooLarge(describe(undefined));
+    this.#releaseBody ??= holdBody(body);
     return body;
+  }
+
+  /** Call when the handler has ended. */
+  release(): void {
+    this.#releaseBody?.();
+    this.#releaseBody = undefined;
   }
 
   /**

@@ -1,11 +1,10 @@
 /** Estimates the memory that a record takes, for the storage quota. Equal records give equal estimates. */
 
+import { HEADER_BYTES, SLOT_BYTES, valueSize } from '../lib/value-size.ts';
 import type { InstanceRecord, KvRecord, KvVersionRecord } from './records.ts';
 
 /** A record's key header and its slots in the table and in secondary indexes. */
 const ENTRY_BYTES = 128;
-const HEADER_BYTES = 24;
-const SLOT_BYTES = 8;
 /** A `KvRecord` with the headers of its strings and its slots in the table. */
 const KV_BYTES = 176;
 
@@ -47,17 +46,4 @@ export function kvVersionsSize(versions: readonly KvVersionRecord[], key: string
     (sum, { by = '', value }) => sum + KV_BYTES + ENTRY_BYTES + 3 * key.length + value.length + by.length,
     0,
   );
-}
-
-function valueSize(value: unknown): number {
-  if (typeof value === 'string') return value === '' ? 0 : HEADER_BYTES + value.length;
-  if (typeof value !== 'object' || value === null) return 0;
-  if (value instanceof Uint8Array) return HEADER_BYTES + value.length;
-  let bytes = HEADER_BYTES;
-  if (Array.isArray(value)) for (const item of value) bytes += SLOT_BYTES + valueSize(item);
-  // Property names count because users choose those of maps such as `Meta`.
-  else
-    for (const name in value)
-      bytes += Math.max(SLOT_BYTES, name.length) + valueSize((value as Record<string, unknown>)[name]);
-  return bytes;
 }

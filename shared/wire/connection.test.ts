@@ -502,3 +502,16 @@ describe('a protocol violation closes the connection without a response', () => 
     await settle();
   });
 });
+
+test('only eight unread responses at a time fill a wide window', async () => {
+  const [windowBytes, body] = [4 * WINDOW_BYTES, Buffer.alloc(8 * WINDOW_BYTES)];
+  const [{ connection }] = pair({ request: (stream) => stream.send(200, '', body) }, { windowBytes });
+  for (let round = 0; round < 2; round++) {
+    const streams = Array.from({ length: 12 }, () =>
+      connection.request('', Buffer.alloc(0), { closed() {} }),
+    );
+    await pass(5);
+    expect(streams.filter(({ movedBytes }) => movedBytes > WINDOW_BYTES)).toHaveLength(8);
+    for (const stream of streams) stream.cancel();
+  }
+});

@@ -81,7 +81,7 @@ export interface ConnectionOptions {
   readonly silenceMs?: number;
   /** See `KeepaliveOptions`. */
   readonly overdue?: () => void;
-  /** The receive window per stream. Default: `WINDOW_BYTES`. */
+  /** The receive window of up to `MAX_WIDE_STREAMS` streams. The default, and that of the others, is `WINDOW_BYTES`. */
   readonly windowBytes?: number;
   /**
    * Limits the request and response bodies buffered on the server side. Streams that exceed it are rejected.
@@ -94,6 +94,8 @@ export interface ConnectionOptions {
 
 /** The maximum number of concurrent requests per connection, including blocking queries. */
 export const MAX_STREAMS = 16_384;
+/** A reader that stalls keeps its window filled, and this many streams saturate a link. */
+const MAX_WIDE_STREAMS = 8;
 const MAX_HELD_BYTES = 256 * 1024 * 1024;
 /** Above this send backlog, new requests and messages are rejected. */
 const MAX_UNSENT_BYTES = 64 * 1024 * 1024;
@@ -128,6 +130,7 @@ export class Connection implements StreamHost {
   readonly #writer = new FrameWriter();
   readonly #streams = new SlotMap<number, Stream>();
   readonly #sending = new Set<Stream>();
+  #wide: Set<Stream> | undefined;
   #socket: WireSocket | undefined;
   #service: Service | undefined;
   #isLeaving = false;
@@ -317,7 +320,15 @@ export class Connection implements StreamHost {
     return true;
   }
 
+  openWindow(stream: Stream): number {
+    this.#wide ??= new Set();
+    if (this.#wide.size >= MAX_WIDE_STREAMS) return WINDOW_BYTES;
+    this.#wide.add(stream);
+    return this.windowBytes;
+  }
+
   forget(stream: Stream): void {
+    this.#wide?.delete(stream);
     this.#streams.delete(stream.id);
     this.#sending.delete(stream);
     if (this.#isLeaving && this.#streams.size === 0) this.frames();

@@ -22,8 +22,8 @@ export interface StreamListener {
 
 /** The connection's interface to its streams. */
 export interface StreamHost {
-  /** The receive window per stream. */
-  readonly windowBytes: number;
+  /** Returns the receive window for a stream's body. */
+  openWindow(stream: Stream): number;
   /** Frames to be sent at the end of this turn of the event loop. */
   frames(): FrameWriter;
   /** Schedules a stream that has data to send. */
@@ -179,14 +179,14 @@ export class Stream {
   receiveHead({ body, isEnd }: Part, heldBytes = 0): Body {
     this.#heldBytes += heldBytes;
     if (isEnd) return body;
-    const { windowBytes } = this.#host;
+    const windowBytes = this.#host.openWindow(this);
     return new ReadableStream<Uint8Array>(
       {
         start: (source) => {
           this.#source = source;
           if (body.length > 0) source.enqueue(body);
         },
-        pull: () => this.#updateWindow(),
+        pull: () => this.#updateWindow(windowBytes),
         cancel: () => {
           this.#source = undefined;
           if (!this.#isServer) this.cancel();
@@ -238,9 +238,9 @@ export class Stream {
   }
 
   /** Sends a window update once the reader has room for at least half a window. */
-  #updateWindow(): void {
+  #updateWindow(windowBytes: number): void {
     const moreBytes = (this.#source?.desiredSize ?? 0) - this.#creditBytes;
-    if (moreBytes < this.#host.windowBytes / 2) return;
+    if (moreBytes < windowBytes / 2) return;
     this.#creditBytes += moreBytes;
     this.#host.frames().number(KIND.window, this.id, moreBytes);
   }

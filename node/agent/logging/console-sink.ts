@@ -12,6 +12,8 @@ import {
 
 /** Limit on buffered records. Later ones are dropped. */
 const MAX_HELD = 2048;
+/** Limit on the output that a pipe's reader has not taken yet. */
+const MAX_BACKLOG_BYTES = 16 * 1024 * 1024;
 
 export interface ConsoleSink extends LogSink {
   /** Flushes the buffer and prints later records within their event loop turn. */
@@ -28,6 +30,7 @@ export function createConsoleSink(
   let level = options.level;
   let held: LogRecord[] | undefined = [];
   let unwritten = '';
+  let dropped = 0;
   const flush = () => {
     if (unwritten !== '') out.write(unwritten);
     unwritten = '';
@@ -39,10 +42,26 @@ export function createConsoleSink(
     // A batch of writes logs a line for each, and they share one system call. An error may precede an exit.
     if (isAtLeast(record.level, 'WARN')) flush();
   };
+  const printUnlessStalled = (record: LogRecord) => {
+    if (out.writableLength > MAX_BACKLOG_BYTES) {
+      dropped++;
+      return;
+    }
+    if (dropped > 0)
+      print({
+        ...record,
+        level: 'WARN',
+        name: 'agent',
+        message: 'dropped log lines because the output was not read',
+        fields: { lines: dropped },
+      });
+    dropped = 0;
+    print(record);
+  };
   return {
     wants: (wanted) => isAtLeast(wanted, level),
     write(record) {
-      if (held === undefined) print(record);
+      if (held === undefined) printUnlessStalled(record);
       else if (held.length < MAX_HELD) held.push(record);
     },
     open() {

@@ -8,6 +8,7 @@ import type { HttpRequest } from '../request.ts';
 
 /** Lines buffered for a slow reader. Further lines are dropped. */
 const MAX_PENDING_LINES = 512;
+const MAX_PENDING_LENGTH = 1024 * 1024;
 
 export function monitor(request: HttpRequest): StreamReply {
   const wanted = request.query.text('loglevel');
@@ -49,7 +50,8 @@ function streamLines(
 class BoundedLines {
   readonly #out: StreamSink;
   #isSlow = false;
-  #pending: string[] = [];
+  #pending = '';
+  #lines = 0;
 
   constructor(out: StreamSink) {
     this.#out = out;
@@ -58,12 +60,14 @@ class BoundedLines {
 
   push(line: string): void {
     if (!this.#isSlow) this.#isSlow = !this.#out.write(line);
-    else if (this.#pending.length < MAX_PENDING_LINES) this.#pending.push(line);
+    else if (this.#lines++ < MAX_PENDING_LINES && this.#pending.length < MAX_PENDING_LENGTH)
+      this.#pending += line;
   }
 
   #drained(): void {
-    const text = this.#pending.join('');
-    this.#pending = [];
+    const text = this.#pending;
+    this.#pending = '';
+    this.#lines = 0;
     this.#isSlow = text !== '' && !this.#out.write(text);
   }
 }

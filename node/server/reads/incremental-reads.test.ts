@@ -238,3 +238,20 @@ describe('an incremental query result', () => {
     expect(state.answers.waiting).toBe(0);
   });
 });
+
+test('blocking queries keep their rendered bodies only up to the limit in bytes', async () => {
+  const store = new Store();
+  const set = (index: number, value: string) =>
+    store.change(index, 0, (change) => setKey(change, { key: 'a/1', value, flags: 0 }));
+  const cache = new ReadCache(store, simulatedEnv(1), { maxBytes: 100_000, maxEntries: 10, maxWaiters: 10 });
+  const handler = { endpoint: { name: 'KVS.List' }, query: (tables) => entriesUnder(tables, 'a/') };
+  const bodyOf = (n: number) => cache.current(handler, { n }).json({}, false).body;
+  set(5, 'v'.repeat(30_000));
+  const watchers = [0, 1, 2].map((n) => ({
+    body: bodyOf(n),
+    woken: cache.block(handler, { n }, { minIndex: 5, waitMs: 1000 }),
+  }));
+  expect([2, 1, 0].map((n) => bodyOf(n) === watchers[n].body)).toEqual([true, true, false]);
+  set(6, '');
+  for (const { woken } of watchers) expect((await woken).index).toBe(6);
+});

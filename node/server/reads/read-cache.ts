@@ -5,6 +5,7 @@
 
 import type { Clock, Env, Timer } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
 import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
 import type { CacheValidity } from '../../cache/cache-validity.ts';
 import { materialize } from '../../lib/lazy-list.ts';
@@ -48,6 +49,9 @@ const MAX_AGE_MS = 30_000;
 /** The size assumed for a result without `weightBytes`. */
 const DEFAULT_WEIGHT_BYTES = 512;
 
+/** A body up to this size costs no more than the blocking query that keeps it. */
+const SMALL_BODY_BYTES = 4096;
+
 interface Shared {
   readonly stamp: string;
   readonly end: () => void;
@@ -80,6 +84,8 @@ export class ReadCache {
   readonly #clock: Clock;
   readonly #entries = new Map<string, Entry>();
   readonly #idle: IdleEntries<Entry>;
+  /** The size of the rendered bodies of entries with waiters. Eviction drops only the bodies. */
+  readonly #watchedBodies: LruCache<Entry, number>;
   readonly #waits: BlockingQueries;
   readonly #slices: TimeSlicer;
   readonly #runner: QueryRunner;
@@ -93,6 +99,11 @@ export class ReadCache {
     this.#validity = validity;
     this.#clock = env.clock;
     this.#idle = new IdleEntries(limits, (entry) => this.#evict(entry));
+    this.#watchedBodies = new LruCache(Number.POSITIVE_INFINITY, {
+      maxBytes: limits.maxBytes,
+      bytesOf: (bytes) => bytes,
+      dispose: (_, entry, reason) => reason === 'evict' && dropBodies(entry),
+    });
     this.#waits = new BlockingQueries(env, limits.maxWaiters);
     this.#slices = new TimeSlicer(env.clock);
     this.#runner = new QueryRunner(store, this.#slices, {
@@ -230,7 +241,10 @@ export class ReadCache {
     if (cached?.result.found === found.result) return cached;
     const keeper: CacheHooks = {
       slices: this.#slices,
-      rendered: (bytes) => this.#idle.grow(entry, bytes),
+      rendered: (bytes) => {
+        this.#idle.grow(entry, bytes);
+        this.#countBodies(entry);
+      },
       stamp: (result, part) => this.#stampOf(entry, result, part),
     };
     const entry: Entry = {
@@ -303,6 +317,7 @@ export class ReadCache {
     if (entry.result.found === found.result) return entry;
     entry.result = new CachedResult(found.result, found.index, entry.hooks);
     entry.bytes = weightOf(entry.key, found.result);
+    this.#watchedBodies.delete(entry);
     entry.version = found.moment.version;
     if (this.#entries.get(entry.key) !== entry) return entry;
     entry.isOutdated = false;
@@ -415,7 +430,13 @@ export class ReadCache {
       aborted: (waiter, reason) => this.#settle(entry, waiter)?.reject(reason),
     });
     if (entry.waiters.size > 0) this.#idle.delete(entry);
+    this.#countBodies(entry);
     return pendingResult;
+  }
+
+  #countBodies(entry: Entry): void {
+    const bytes = entry.bytes - weightOf(entry.key, entry.result.found);
+    if (entry.waiters.size > 0 && bytes > SMALL_BODY_BYTES) this.#watchedBodies.set(entry, bytes);
   }
 
   #onTimeout(entry: Entry, waiter: Waiter): void {
@@ -434,6 +455,7 @@ export class ReadCache {
   #settle(entry: Entry, waiter: Waiter): Waiter | undefined {
     if (!this.#waits.end(entry.waiters, waiter)) return undefined;
     if (entry.waiters.size === 0) {
+      this.#watchedBodies.delete(entry);
       if (entry.isOutdated) this.#evict(entry);
       else this.#idle.add(entry);
     }
@@ -446,6 +468,12 @@ export class ReadCache {
     this.#entries.delete(entry.key);
     this.#idle.delete(entry);
   }
+}
+
+function dropBodies(entry: Entry): void {
+  const { found, index } = entry.result;
+  entry.result = new CachedResult(found, index, entry.hooks);
+  entry.bytes = weightOf(entry.key, found);
 }
 
 function endShared({ shared }: Entry): void {
