@@ -63,7 +63,7 @@ export function runDnsLoad(load: DnsLoad): Promise<LoadResult> {
   });
 }
 
-function encodeQuery(name: string, type: number): Buffer {
+export function encodeQuery(name: string, type: number): Buffer {
   const labels = name
     .split('.')
     .map((label) => Buffer.concat([Buffer.from([label.length]), Buffer.from(label)]));

@@ -103,7 +103,7 @@ const LAST_CHUNK = '0\r\n\r\n';
  * Finds the end of each response. Invariant: `#need` is the number of missing body bytes, or -1 until the
  * headers are complete; `#head` holds the header bytes received so far.
  */
-class ResponseReader {
+export class ResponseReader {
   #head = '';
   #need = -1;
   #status = 0;

@@ -66,6 +66,13 @@ const COUNTERS = {
     'Requests refused with 429, and DNS queries with REFUSED.',
     ['token', 'address'],
   ],
+  delayed: [
+    'proconsul_gateway_callers_delayed_total',
+    'event',
+    'requests',
+    'Requests that waited for more than 100 ms behind others of the same caller.',
+    ['waited'],
+  ],
   stale: [
     'proconsul_gateway_last_known_good_total',
     'event',

@@ -1,5 +1,6 @@
 /** The gateway's composition root: the long-lived objects that middleware and routes use. */
 
+import { CallerTable } from '../shared/callers/caller-table.ts';
 import type { Timer } from '../shared/env.ts';
 import type { Logger } from '../shared/log.ts';
 import { MAX_BATCH_READS } from '../shared/model/read-batch.ts';
@@ -50,6 +51,8 @@ export interface Runtime extends UpstreamOptions {
 export interface Services extends Omit<Runtime, 'name'>, Upstream, Layers {
   /** Requests in progress, including open streams other than held requests. */
   readonly inFlight: Gauge;
+  /** Undefined on Workers, where one request cannot wait for another. */
+  readonly callers: CallerTable | undefined;
   /** Undefined if nothing is limited. HTTP and DNS draw on the same limits. */
   readonly checkLimits: CheckLimits | undefined;
   readonly sendTo: SendToAgent;
@@ -84,6 +87,8 @@ export function createServices(runtime: Runtime): Services {
     sendTo: sendingTo(live),
     virtualAgent: virtualAgentOf(live, upstream, layers, runtime.logger),
   };
+  const onDelayed = () => upstream.counters.delayed.add('waited');
+  const callers = isLongRunning ? new CallerTable(clock, onDelayed) : undefined;
   const holds = createHolds({ ...upstream, ...agents, logger: runtime.logger });
   let reports: Timer | undefined;
   let isDraining = false;
@@ -100,6 +105,7 @@ export function createServices(runtime: Runtime): Services {
     ...upstream,
     ...layers,
     inFlight,
+    callers,
     checkLimits: createRateLimits({
       ...upstream.settings,
       shared: runtime.sharedBuckets,
@@ -125,7 +131,8 @@ export function createServices(runtime: Runtime): Services {
       ),
     start: () => {
       upstream.poller.start();
-      reports ??= upstream.lookups && reportConsumers(upstream.lookups, live, upstream, runtime.logger);
+      reports ??=
+        upstream.lookups && reportConsumers(upstream.lookups, live, upstream, runtime.logger, callers);
     },
     drain,
     isDraining: () => isDraining,

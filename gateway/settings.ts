@@ -182,7 +182,7 @@ const SETTINGS = {
     alias: 'GATEWAY_ANSWER_LIMIT',
   }),
   maxInFlight: setting('GATEWAY_MAX_IN_FLIGHT', {
-    help: 'Maximum concurrent requests per process, including blocking queries and DNS queries. Further requests receive 503 or SERVFAIL. Held requests have a separate limit of the same size.',
+    help: 'Maximum concurrent requests per process, including blocking queries and DNS queries. Further requests receive 503 or SERVFAIL, except for a tenth more from callers that each hold under 1 % of the limit. Held requests have a separate limit of the same size.',
     type: integer(1, 1e6),
     default: '50000',
   }),

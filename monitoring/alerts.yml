@@ -64,6 +64,14 @@ groups:
           summary: 'The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its quota.'
           description: Delete data, or give the servers more memory and a higher `limits.state_max_bytes`.
 
+      - alert: ProconsulCallerOverload
+        expr: sum by (instance) (rate(consul_callers_delayed[2m]) or rate(proconsul_gateway_callers_delayed_total[2m])) > 3
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A caller sends {{ $labels.instance }} more requests than the cluster can serve.'
+          description: Find it with `proconsul doctor -load`. See docs/operate/overload.md.
+
       - alert: ProconsulDiskFull
         expr: consul_raft_disk_full == 1
         labels: { severity: critical }

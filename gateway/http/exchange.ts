@@ -20,6 +20,10 @@ export interface Exchange {
   body: RequestBody;
   /** The length of the response body, if it is buffered. */
   responseBytes: number | undefined;
+  /** The bytes of a streamed response that have been sent, if the adapter counts them. */
+  streamedBytes?: number;
+  /** The request waits behind dozens of its caller's, so its client has probably timed out if it stops sending. */
+  isBacklogged?: boolean;
   /** Set if the response is streamed. The adapter fires it when the stream has ended, for any reason. */
   streamEnd: Cancellation | undefined;
   /** The unread request body, if there is one. Called at most once. */

@@ -1,5 +1,6 @@
 /** Counts the lookups among a gateway's HTTP requests, and reports them to the leader. */
 
+import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import { LOOKUP_HEADER } from '../../shared/consumers/header.ts';
 import type { Client } from '../../shared/consumers/lookup.ts';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
@@ -38,6 +39,7 @@ export function reportConsumers(
   live: Dispatch,
   upstream: Upstream,
   log: Logger,
+  callers: CallerTable | undefined,
 ): Timer {
   const { name, settings, poller } = upstream;
   const requireAgents = () => {
@@ -48,6 +50,7 @@ export function reportConsumers(
     intervalMs: settings.consumerReportIntervalMs,
     env: upstream,
     log,
+    callers,
     async accessorOf(token) {
       requireAgents();
       // No token has such characters, and a header could not carry them.

@@ -9,6 +9,7 @@ import { ScrapeConfigPage } from './instance-editing/scrape-config.tsx';
 import { KvExport } from './kv-transfer/export.tsx';
 import { KvImport } from './kv-transfer/import.tsx';
 import { Access } from './pages/access.tsx';
+import { ClusterLoadLists } from './pages/cluster-load.tsx';
 import { Sessions } from './pages/sessions.tsx';
 
 declare const PROCONSUL_UI_VERSION: string;
@@ -20,6 +21,7 @@ export const views = {
   ServiceConsumers,
   Access,
   BulkForm,
+  ClusterLoadLists,
   ImportPage,
   InstanceForm,
   InstancePage,

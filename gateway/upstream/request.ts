@@ -50,6 +50,8 @@ export function compose<R>(innermost: Dispatch<R>, ...layers: readonly Layer<R>[
 }
 
 export interface RequestKind {
+  /** Undefined if agents have no such operation. */
+  readonly operation: Operation | undefined;
   readonly isRead: boolean;
   readonly prefer: Preference;
   readonly replay: Replay;
@@ -185,6 +187,7 @@ function classify(
   const blocking = isQuery ? blockingOf(path, query) : undefined;
   const staleMs = maxStaleMs(query);
   return {
+    operation,
     isRead,
     prefer: isRead
       ? readPreference(path, query, staleMs !== undefined, blocking !== undefined)
@@ -211,6 +214,7 @@ function subjectOf(operation: Operation, path: string, query: string): Subject |
 }
 
 const UNSHARED = {
+  operation: undefined,
   delivery: 'whole',
   blocking: undefined,
   isStorable: false,

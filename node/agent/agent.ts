@@ -187,6 +187,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         log,
         dnsThreads,
         lookups,
+        core.callerTable,
       );
       audit = await openAuditLog(config.audit, env.clock, log.named('audit'), metrics);
       http = await startHttp(options, core, tokens, api, metrics, tls, audit, cacheValidity, lookups);

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { CallerTable } from '../../shared/callers/caller-table.ts';
 import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import { noKnownServers } from '../../shared/errors.ts';
 import { silentLogger } from '../../shared/log.ts';
@@ -6,6 +7,7 @@ import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { TRUSTED } from '../acl/caller.ts';
 import { createRemoteTokens } from '../acl/remote-tokens.ts';
 import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
+import { upgradeRequired } from '../rpc/call-level.ts';
 import { reportConsumers } from './consumer-reports.ts';
 
 test("a lookup during an outage is reported with its token's accessor, not with the placeholder", async () => {
@@ -31,4 +33,22 @@ test("a lookup during an outage is reported with its token's accessor, not with 
   await env.clock.advanceAsync(60_000);
   reports.cancel();
   expect(accessors).toEqual(['real']);
+});
+
+test('callers are reported without their secrets, and older servers get the report without them', async () => {
+  const env = simulatedEnv(1);
+  const sent = [];
+  const write = async (_, { report }) => {
+    sent.push(report.callers?.busiest);
+    if ('callers' in report) throw upgradeRequired('this request', 6, ['s1']);
+  };
+  const callerTable = new CallerTable(env.clock);
+  callerTable.count('secret', '10.0.0.9', 5, 70);
+  const core = { backend: { write }, callers: () => ({ ...TRUSTED, accessor: 'a1' }), callerTable };
+  reportConsumers(new LookupCounter(env.clock), { config: DEFAULT_CONFIG, env, log: silentLogger }, core, {});
+  await env.clock.advanceAsync(30_000);
+  expect(sent).toEqual([
+    [{ accessor: 'a1', address: '10.0.0.9', requests: 5, bytes: 70, delayed: 0, watchers: 0 }],
+    undefined,
+  ]);
 });

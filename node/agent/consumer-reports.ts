@@ -14,7 +14,7 @@ import type { Core } from './core.ts';
 export function reportConsumers(
   counter: LookupCounter,
   { config, env, log }: { readonly config: Config; readonly env: Env; readonly log: Logger },
-  { backend, callers }: Core,
+  { backend, callers, callerTable }: Core,
   tokens: AgentTokens,
 ): Timer {
   return startReporting(counter, {
@@ -22,6 +22,7 @@ export function reportConsumers(
     intervalMs: config.consumerReportIntervalMs,
     env,
     log,
+    callers: callerTable,
     async accessorOf(token) {
       try {
         const caller = await callers(token);

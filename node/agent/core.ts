@@ -1,5 +1,6 @@
 /** The part of an agent that talks to the cluster: a server, or a client of the servers. */
 
+import { CallerTable } from '../../shared/callers/caller-table.ts';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { CaSpec, CertificateAuthority } from '../../shared/model/connect.ts';
@@ -10,7 +11,7 @@ import { createRemoteTokens } from '../acl/remote-tokens.ts';
 import { timedResolver } from '../acl/token-metrics.ts';
 import type { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';
-import type { Metrics } from '../lib/metrics.ts';
+import { defineMetric, type Metrics } from '../lib/metrics.ts';
 import { raftTiming } from '../raft/driver/options.ts';
 import type { Backend } from '../rpc/backend.ts';
 import { createClientBackend } from '../rpc/client-backend.ts';
@@ -37,9 +38,22 @@ export interface Core {
   leave(): Promise<void>;
   stop(): Promise<void>;
   /** The role-specific sections of `info`. */
+  readonly callerTable: CallerTable;
   stats(): Stats;
   /** Applies a server's reloaded storage quota and request limits, or a client's RPC rate limit. */
   reloadLimits(config: Config): void;
+}
+
+const DELAYED = defineMetric(
+  'counter',
+  'callers.delayed',
+  'requests',
+  'Requests that waited for more than 100 ms behind others of the same caller.',
+);
+
+function createCallerTable(env: Env, metrics: Metrics): CallerTable {
+  const delayed = metrics.counter(DELAYED);
+  return new CallerTable(env.clock, () => delayed.add());
 }
 
 function rpcRateLimit(config: Config): RateLimit {
@@ -60,8 +74,10 @@ export async function createServerCore(
 ): Promise<Core> {
   // Client agents never load Raft and the state store.
   const { createServer } = await import('../server/server.ts');
+  const callerTable = createCallerTable(env, metrics);
   const server = createServer({
     ...config,
+    callerTable,
     nodeId,
     raftTiming: raftTiming(config.raftMultiplier),
     lan: pools.lan,
@@ -78,6 +94,7 @@ export async function createServerCore(
   });
   return {
     backend: server,
+    callerTable,
     snapshots: server,
     callers: (secret) => server.callers(secret),
     start: () => server.start(),
@@ -122,6 +139,7 @@ export function createClientCore(
     : ALLOW_ALL_RESOLVER;
   return {
     backend: client,
+    callerTable: createCallerTable(env, metrics),
     snapshots: client,
     callers,
     start: async () => client.start(),

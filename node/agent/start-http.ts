@@ -19,7 +19,7 @@ import { loadUiAssets, uiFolder } from './ui-assets.ts';
 
 export async function startHttp(
   { config, env, log }: { readonly config: Config; readonly env: Env; readonly log: Logger },
-  { backend, callers }: Core,
+  { backend, callers, callerTable }: Core,
   tokens: AgentTokens,
   api: ReturnType<typeof createAgentApi>,
   metrics: Metrics,
@@ -40,6 +40,7 @@ export async function startHttp(
     dependencies: {
       backend,
       callers,
+      callerTable,
       tokens,
       agent: api,
       env,

@@ -1,8 +1,10 @@
 /** The request pipeline: decode, normalize the path, route, authorize, handle, respond, log. */
 
+import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
 import { HeldRequests } from '../../shared/held-requests.ts';
 import { endsInId } from '../../shared/id-paths.ts';
+import { plainAddress } from '../../shared/ip.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
 import { traced } from '../lib/telemetry.ts';
 import { type AccessRules, accessRules } from './access.ts';
@@ -22,6 +24,7 @@ import type { Route, Router } from './router.ts';
 import { unroutedReply } from './ui.ts';
 import { passingWarner, rejectUnsupportedParameters } from './unsupported-parameters.ts';
 import { cleanPath, escapePath, parseTarget, type RequestTarget } from './url-path.ts';
+import { Visit } from './visit.ts';
 import type { CacheHits } from './workers/messages.ts';
 
 const NO_HEADERS: readonly string[] = [];
@@ -29,6 +32,8 @@ const NO_BYTES = new Uint8Array(0);
 /** A response that a worker thread has already sent. */
 const SENT = { destroyed: false, writableFinished: true, once: () => undefined };
 const EMPTY_FAILURE: Reply = { status: 500, headers: NO_HEADERS, body: '' };
+/** Never sent. The status is nginx's for this case, and appears in the audit log. */
+const CLIENT_GONE: Reply = { status: 499, headers: NO_HEADERS, body: '' };
 const FOREIGN_ORIGIN: Reply = textReply(
   403,
   'Cross-origin browser request refused. To allow it, set Access-Control-Allow-Origin in http_config.response_headers.',
@@ -55,13 +60,14 @@ export function createDispatcher(
   const holds = new HeldRequests(dependencies.env.clock);
   const context: HttpContext = { dependencies, config, tokenEpochs, holds, dispatch, ...lifetime };
   const rules = accessRules(config);
-  const { audit, log, env, lookups, metrics } = dependencies;
+  const { audit, callerTable, log, env, lookups, metrics } = dependencies;
   const requestTimer = metrics === undefined ? () => undefined : requestTimers(metrics, router.routes);
   const countCacheHits = metrics && cacheHitCounter(metrics);
   const countersOf = metrics === undefined ? () => undefined : apiCounters(metrics, config.nodeName);
   const warningOfPassing = passingWarner(log, env.clock);
 
-  function dispatch(incoming: Incoming, response: Outgoing): void {
+  /** @param callers undefined for the parts of a batch, which has had its turn */
+  function dispatch(incoming: Incoming, response: Outgoing, callers?: CallerTable): void {
     const target = parseTarget(incoming.url ?? '/');
     const early = target === undefined ? BAD_REQUEST : replyBeforeRouting(incoming, target);
     if (target === undefined || early !== undefined) {
@@ -78,7 +84,7 @@ export function createDispatcher(
       sendPage(incoming, response, reply, target.path.startsWith('/v1/') ? rules.unrouted : rules.configured);
       return;
     }
-    serve(incoming, response, target, match);
+    serve(incoming, response, target, match, callers);
   }
 
   function sendPage(incoming: Incoming, response: Outgoing, reply: Reply, headers: readonly string[]): void {
@@ -103,7 +109,13 @@ export function createDispatcher(
     return redirectReply(incoming.method ?? 'GET', withQuery(escapePath(clean) + slash, target.rawQuery));
   }
 
-  function serve(incoming: Incoming, response: Outgoing, target: RequestTarget, match: Route): void {
+  function serve(
+    incoming: Incoming,
+    response: Outgoing,
+    target: RequestTarget,
+    match: Route,
+    callers: CallerTable | undefined,
+  ): void {
     const isLogged = log.isEnabled('DEBUG');
     const timer = requestTimer(incoming.method ?? 'GET', match);
     const counters = countersOf(match, incoming.method ?? 'GET');
@@ -112,7 +124,9 @@ export function createDispatcher(
     const request = new HttpRequest(incoming, response, target, match.path, context);
     const audited = audit && beginAudit(audit, env.clock, request, incoming);
     let endWatch: (() => void) | undefined;
+    let visit: Visit | undefined;
     const respond = (reply: Reply | StreamReply): void => {
+      visit?.replied(reply);
       endWatch?.();
       endWatch = undefined;
       request.release();
@@ -132,6 +146,7 @@ export function createDispatcher(
             closingWhenDone(reportingLostLeader(request, warningOfPassing(request, incoming, sent))),
             rules.headers,
             true,
+            visit?.usage,
           );
         }
       } catch (error) {
@@ -148,7 +163,11 @@ export function createDispatcher(
     };
     try {
       if (lookups !== undefined) endWatch = countLookup(lookups, request, match);
-      const reply = config.isTracing ? tracedHandle(request, match, rules) : handle(request, match, rules);
+      visit = callers && new Visit(callers, request, match, response);
+      const run = config.isTracing ? tracedHandle : handle;
+      const reply =
+        visit?.turn?.then((hasTurn) => (hasTurn ? run(request, match, rules) : CLIENT_GONE)) ??
+        run(request, match, rules);
       if (reply instanceof Promise) reply.then(respond, (error: unknown) => respond(failureReply(error)));
       else respond(reply);
     } catch (error) {
@@ -174,10 +193,12 @@ export function createDispatcher(
     const match = target && router.match(target.path);
     if (target === undefined || match === undefined || match === 'add-slash') return;
     countCacheHits?.(match, target, hits);
-    for (const { rawHeaders, times: byAddress } of match.lookup === undefined ? [] : hits.clients) {
+    for (const { rawHeaders, bodyBytes, times: byAddress } of hits.clients) {
       const incoming = { method: 'GET', url, rawHeaders, socket: {}, body: NO_BYTES };
       const request = new HttpRequest(incoming, SENT, target, match.path, context);
       if (lookups !== undefined) countLookup(lookups, request, match, byAddress);
+      for (const [peer, count] of byAddress)
+        callerTable?.count(request.token(), plainAddress(peer), count, count * bodyBytes);
     }
     const timer = requestTimer('GET', match);
     const counters = countersOf(match, 'GET');
@@ -188,7 +209,7 @@ export function createDispatcher(
     }
   }
 
-  return { dispatch, count };
+  return { dispatch: (incoming, response) => dispatch(incoming, response, callerTable), count };
 }
 
 const STALE_PARAMETER = /(?:^|&)(?:max_)?stale(?:[=&]|$)/;

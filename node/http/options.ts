@@ -1,6 +1,7 @@
 /** The HTTP server's options: listen addresses, dependencies and configuration. */
 
 import type { TlsOptions } from 'node:tls';
+import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -34,6 +35,8 @@ export interface HttpDependencies {
   readonly metrics?: Metrics;
   /** Undefined if lookups are not counted. */
   readonly lookups?: LookupCounter | undefined;
+  /** Without it, requests are neither counted by caller nor queued. */
+  readonly callerTable?: CallerTable;
   /** Receives audit log lines. Must not throw or block. */
   readonly audit?: ((line: string) => void) | undefined;
   /** The `agent.http` logger. */

@@ -161,6 +161,7 @@ export const HTTP_PERMISSIONS = {
   debugPostSymbol: OPERATOR_READ,
   debugGetTrace: OPERATOR_READ,
   debugPostTrace: OPERATOR_READ,
+  operatorLoad: 'servers',
   operatorUsage: 'servers',
   operatorRaft: 'servers',
   operatorRaftRemove: 'servers',

@@ -16,9 +16,14 @@ export const VALIDITY_HEADER = 'X-Proconsul-Validity';
 const CHUNK_BYTES = 256 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
+interface ByteCount {
+  bytes: number;
+}
+
 /**
  * @param extra additional header names and values, such as Vary and the configured headers
  * @param mayCompress whether gzip is allowed; true only for API endpoints
+ * @param chunked counts the bytes of a chunked body
  */
 export function sendReply(
   incoming: Incoming,
@@ -26,6 +31,7 @@ export function sendReply(
   reply: Reply,
   extra: readonly string[],
   mayCompress: boolean,
+  chunked?: ByteCount,
 ): void {
   if (response.destroyed || response.headersSent) {
     discardBody(reply.body);
@@ -35,16 +41,16 @@ export function sendReply(
   const compressed = compresses ? gzipBody(reply.body) : undefined;
   const known = findHeader(incoming, 'x-proconsul-digest');
   if (compressed === undefined) {
-    write(response, reply, reply.body, extra, known);
+    write(response, reply, reply.body, extra, known, chunked);
     return;
   }
   const headers = ['Content-Encoding', 'gzip', ...extra];
   if (compressed instanceof Promise)
     compressed.then(
-      (bytes) => write(response, reply, bytes, headers, known),
+      (bytes) => write(response, reply, bytes, headers, known, chunked),
       () => response.destroy(),
     );
-  else write(response, reply, compressed, headers, known);
+  else write(response, reply, compressed, headers, known, chunked);
 }
 
 /** @param known the digest of the response that a gateway holds */
@@ -54,6 +60,7 @@ function write(
   body: JsonBody | string,
   extra: readonly string[],
   known: string | undefined,
+  chunked: ByteCount | undefined,
 ): void {
   if (response.destroyed) {
     discardBody(body);
@@ -64,7 +71,7 @@ function write(
   if (reply.closes === true && (isDirect || response.isForClient)) headers.push('Connection', 'close');
   if (body instanceof ChunkedBody) {
     response.writeHead(reply.status, headers);
-    void writeAll(response, chunksOf(body));
+    void writeAll(response, chunksOf(body), chunked);
     return;
   }
   const length = typeof body === 'string' ? Buffer.byteLength(body, 'utf8') : body.length;
@@ -108,13 +115,18 @@ export function writeResponse(
 }
 
 /** Streams with backpressure. On error, aborts the response, which is the only way to signal truncation. */
-export async function writeAll(response: Outgoing, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+export async function writeAll(
+  response: Outgoing,
+  chunks: AsyncIterable<Uint8Array>,
+  count?: ByteCount,
+): Promise<void> {
   let proceed: () => void = () => undefined;
   response.on('drain', () => proceed());
   response.on('close', () => proceed());
   try {
     for await (const chunk of chunks) {
       if (response.destroyed) return;
+      if (count !== undefined) count.bytes += chunk.length;
       if (!response.write(chunk))
         await new Promise<void>((resolve) => {
           proceed = resolve;

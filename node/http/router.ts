@@ -31,6 +31,8 @@ export interface Route {
   allow: string;
   /** See `Operation.isNested`. */
   readonly isNested: boolean;
+  /** See `Operation.isEndless`. */
+  isEndless: boolean;
   /** The operation among the route's GET requests that is a lookup. */
   lookup: Pick<Operation, 'route' | 'looksUp'> | undefined;
   /** Fallback handler for all other methods. */
@@ -38,7 +40,7 @@ export interface Route {
 }
 
 type RoutedOperation = Pick<Operation, 'method' | 'path'> &
-  Partial<Pick<Operation, 'query' | 'isNested' | 'route' | 'looksUp'>>;
+  Partial<Pick<Operation, 'query' | 'isEndless' | 'isNested' | 'route' | 'looksUp'>>;
 
 export type RouteMatch = Route | 'add-slash' | undefined;
 
@@ -70,6 +72,7 @@ export class Router {
       if (handler === undefined) continue;
       const route = this.#add(operation.path.replace(/\{.*/, ''), operation, handler);
       if (operation.looksUp !== undefined) route.lookup = { route: '', ...operation };
+      route.isEndless ||= operation.isEndless === true;
       const needs = needsOf(id);
       if (needs !== undefined) route.needs.set(operation.method, needs);
     }
@@ -89,6 +92,7 @@ export class Router {
       needs: new Map(),
       allow: 'OPTIONS',
       isNested: isNested === true,
+      isEndless: false,
       lookup: undefined,
     };
     segment[kind] = route;

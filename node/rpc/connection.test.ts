@@ -30,7 +30,7 @@ const noSnapshots: SnapshotService = {
 };
 
 async function listen(answer: Responder, more: Partial<RpcListenerOptions> = {}): Promise<RpcListener> {
-  const service = serveRpc({ serve: answer }, noSnapshots, realEnv.clock);
+  const service = serveRpc({ serve: answer }, noSnapshots, realEnv.clock)();
   const listener = await listenForRpc({
     bindAddress: '127.0.0.1',
     port: 0,

@@ -42,6 +42,7 @@ import { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { Intention } from '../../shared/model/intention.ts';
 import { KvEntry } from '../../shared/model/kv.ts';
 import { KvVersioning, KvVersions } from '../../shared/model/kv-versions.ts';
+import { ClusterLoad } from '../../shared/model/load.ts';
 import { LedgerEntry, Migration, MigrationOutcome, MigrationUpdate } from '../../shared/model/migration.ts';
 import {
   PreparedQuery,
@@ -391,6 +392,7 @@ export const consumersReport = background(
 );
 /** An empty `service` lists the dependencies of all services. */
 export const consumersList = readEndpoint('Consumers.List', { service: text() }, ConsumerList, 5);
+export const operatorLoad = readEndpoint('Operator.Load', {}, ClusterLoad, 6);
 
 /** The placements assigned to a node, ordered by service ID. */
 export const floatingOnNode = background(

@@ -365,6 +365,8 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   statusReplica: { isOpen: true },
   statusPeers: { isOpen: true },
 
+  // The leader filters tokens and keys while it adds them up.
+  operatorLoad: OPERATOR_READ,
   operatorUsage: OPERATOR_READ,
   operatorRaftConfiguration: OPERATOR_READ,
   operatorRaftRemovePeer: OPERATOR_WRITE,

@@ -1,11 +1,14 @@
 /** Serves endpoint calls and snapshot transfers on the RPC port. */
 
 import { type Body, collect } from '../../shared/body.ts';
+import { BULK_BYTES, CallerTable, type LaneKind } from '../../shared/callers/caller-table.ts';
+import type { Ticket } from '../../shared/callers/lane.ts';
 import type { Clock } from '../../shared/env.ts';
 import { asRemoteError, badRequest, ConsulError, toConsulError } from '../../shared/errors.ts';
 import type { Service } from '../../shared/wire/connection.ts';
-import type { Stream } from '../../shared/wire/stream.ts';
+import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 import type { Requester } from './backend.ts';
+import { ENDPOINTS } from './call-level.ts';
 import {
   MAX_REQUEST_BYTES,
   metaHead,
@@ -39,12 +42,21 @@ const CALLS_PER_TURN = 64;
 const MAX_WAITING_CALLS = 262_144;
 const CANCELED = new ConsulError('timeout', 500, 'canceled', { applied: 'no' });
 
-export function serveRpc(calls: RpcService, snapshots: SnapshotService, clock: Clock): Service {
+type Enter = (request: RpcRequest, bytes: number) => Ticket | undefined;
+
+/** @returns a function that creates the service for one connection, which stands for the address of its callers */
+export function serveRpc(
+  calls: RpcService,
+  snapshots: SnapshotService,
+  clock: Clock,
+  callers = new CallerTable(clock),
+): () => Service {
   const turns = new TurnLimiter(CALLS_PER_TURN);
   let served = 0;
-  return {
+  let connections = 0;
+  const serviceOf = (enter: Enter): Service => ({
     request(stream, head, body) {
-      if (head === '') void serveCall(stream, body, calls, turns, clock);
+      if (head === '') void serveCall(stream, body, calls, turns, clock, enter);
       else if (served >= MAX_SNAPSHOTS) stream.cancel();
       else {
         served++;
@@ -54,7 +66,23 @@ export function serveRpc(calls: RpcService, snapshots: SnapshotService, clock: C
           .finally(() => served--);
       }
     },
+  });
+  return () => serviceOf(entering(callers, `RPC ${connections++}`));
+}
+
+function entering(callers: CallerTable, address: string): Enter {
+  return (request, bytes) => {
+    const endpoint = ENDPOINTS.get(request.name);
+    if (endpoint === undefined || endpoint.isBackground) return undefined;
+    return callers.enter(callers.of(request.token, address), endpoint, laneKindOf(request, bytes));
   };
+}
+
+function laneKindOf({ minIndex, consistency, datacenter }: RpcRequest, bytes: number): LaneKind {
+  if (bytes > BULK_BYTES) return 'bulk';
+  if (minIndex > 0) return 'watch';
+  if (consistency === 'stale') return 'stale';
+  return datacenter === '' ? 'plain' : 'remote';
 }
 
 async function serveCall(
@@ -63,7 +91,9 @@ async function serveCall(
   calls: RpcService,
   turns: TurnLimiter,
   clock: Clock,
+  enter: Enter,
 ): Promise<void> {
+  let ticket: Ticket | undefined;
   try {
     const bytes = body instanceof Uint8Array ? body : await collect(body, MAX_REQUEST_BYTES);
     if (!(bytes instanceof Uint8Array)) throw badRequest('malformed RPC message');
@@ -74,25 +104,34 @@ async function serveCall(
     if (stream.isClosed) return;
     const request = unpackRequest(bytes);
     const mayWait = request.kind !== 'write' && request.minIndex > 0;
-    const requester = request.kind === 'write' ? undefined : requesterOf(stream, turns);
+    // A controller creates its signal on first use.
+    const requester = request.kind === 'write' ? undefined : new AbortController();
+    ticket = enter(request, bytes.length);
+    stream.listener = closeListener(requester, ticket, turns);
+    if (ticket?.turn !== undefined && !(await ticket.turn)) return;
     const reply = await calls.serve(request, mayWait ? requester?.signal : undefined, requester);
     if (mayWait) await turns.admit();
     sendReply(stream, reply);
     if (!stream.isClosed) cancelWhenIdle(stream, clock);
   } catch (error) {
+    ticket?.leave('failed');
     if (!stream.isClosed) sendError(stream, asRemoteError(toConsulError(error)));
   }
 }
 
-/** Its signal aborts if the stream is cancelled. A controller creates its signal on first use. */
-function requesterOf(stream: Stream, turns: TurnLimiter): Requester {
-  const controller = new AbortController();
-  stream.listener = {
+/** Aborts a read if its stream is cancelled. */
+function closeListener(
+  read: AbortController | undefined,
+  ticket: Ticket | undefined,
+  turns: TurnLimiter,
+): StreamListener {
+  return {
     closed(error) {
-      if (error !== undefined) void Promise.resolve(turns.admit()).then(() => controller.abort(CANCELED));
+      ticket?.leave(error === undefined ? 'done' : 'abandoned');
+      if (error !== undefined && read !== undefined)
+        void Promise.resolve(turns.admit()).then(() => read.abort(CANCELED));
     },
   };
-  return controller;
 }
 
 async function serveSnapshot(

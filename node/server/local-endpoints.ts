@@ -23,6 +23,7 @@ import {
   internalEventFire,
   internalKeyringOperation,
   internalKeyringRelay,
+  operatorLoad,
   operatorRaftConfiguration,
   operatorRaftRemovePeer,
   operatorServerHealth,
@@ -115,6 +116,10 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
     live(operatorServerHealth, LEADER_ONLY, () => duties()?.health() ?? NO_HEALTH),
     live(ambiguousWritesList, LEADER_ONLY, () => leading(duties).ambiguousWrites.list()),
     live(floatingFindings, LEADER_ONLY, () => duties()?.floating.findings() ?? []),
+    live(operatorLoad, LEADER_ONLY, (_, caller) => {
+      levels.requireCall(operatorLoad.name, {});
+      return leading(duties).consumers.load(caller);
+    }),
     live(consumersList, LEADER_ONLY, (args, caller) => {
       levels.requireCall(consumersList.name, args);
       return leading(duties).consumers.list(args.service, caller);

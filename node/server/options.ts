@@ -1,5 +1,6 @@
 /** A server's options and public interface. */
 
+import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { CaSpec, CertificateAuthority } from '../../shared/model/connect.ts';
@@ -40,6 +41,8 @@ export interface ServerOptions extends Config {
   /** `agent.server`. */
   readonly log: Logger;
   readonly metrics: Metrics;
+  /** Shared with the agent's HTTP and DNS servers. */
+  readonly callerTable?: CallerTable;
   /** Shared memory through which worker threads validate their cached responses. */
   readonly cacheValidity?: CacheValidity | undefined;
   /** Called once when Raft's storage or an invariant failed; the process must stop. */

@@ -1,6 +1,7 @@
 /** The server: `ServerCore` with its RPC listener, connected to the gossip pools. */
 
 import { join } from 'node:path';
+import { CallerTable } from '../../shared/callers/caller-table.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
 import { silentLogger } from '../../shared/log.ts';
@@ -50,7 +51,7 @@ export function createServer(options: ServerOptions): Server {
 interface Running {
   readonly core: ServerCore;
   readonly listener: RpcListener;
-  readonly services: Readonly<Record<PeerRole, Service>>;
+  readonly services: Readonly<Record<PeerRole, () => Service>>;
   readonly address: string;
 }
 
@@ -123,7 +124,7 @@ class RunningServer implements Server {
         isServer: (id) => this.#isServer(id),
         raft: network,
         metrics: () => this.#running?.core.metrics,
-        calls: (caller) => this.#runningNow().services[caller],
+        calls: (caller) => this.#runningNow().services[caller](),
       }),
     });
     const address = joinHostPort(advertiseAddress, listener.port);
@@ -131,8 +132,14 @@ class RunningServer implements Server {
       this.#createRaft(machine, network, address),
     );
     const calls = createRpcService(core.reads, core.writes, core.metrics, (...call) => this.#count(...call));
+    const { callerTable = new CallerTable(env.clock) } = this.#options;
     const serve = (caller: PeerRole) =>
-      serveRpc(callsFor(caller, calls), caller === 'newcomer' ? NO_SNAPSHOTS : core.snapshots, env.clock);
+      serveRpc(
+        callsFor(caller, calls),
+        caller === 'newcomer' ? NO_SNAPSHOTS : core.snapshots,
+        env.clock,
+        callerTable,
+      );
     const services = { server: serve('server'), client: serve('client'), newcomer: serve('newcomer') };
     this.#running = { core, listener, address, services };
     try {

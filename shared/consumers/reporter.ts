@@ -1,9 +1,11 @@
 /** Sends an agent's or a gateway's counts to the leader, with accessor IDs in place of token secrets. */
 
+import type { CallerTable, CallerUsage } from '../callers/caller-table.ts';
 import { type Env, repeat, type Timer } from '../env.ts';
 import { messageOf } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import { type ConsumerReport, MAX_FIELD_LENGTH, type ReportedLookup } from '../model/consumers.ts';
+import { UPGRADE_REQUIRED } from '../wire/protocol-level.ts';
 import type { LookupCounter, Tally } from './lookup-counter.ts';
 
 /** With escapes, a lookup can take 5 kB of JSON. Agents refuse a body above 2 MiB, and it would be sent again forever. */
@@ -17,6 +19,7 @@ export interface ReporterOptions {
   readonly intervalMs: number;
   readonly env: Env;
   readonly log: Logger;
+  readonly callers?: CallerTable | undefined;
   /** Resolves to '' for a token that does not exist, and rejects if no server can tell. */
   accessorOf(token: string): Promise<string>;
   send(report: ConsumerReport): Promise<unknown>;
@@ -26,10 +29,14 @@ export interface ReporterOptions {
 export function startReporting(counter: LookupCounter, options: ReporterOptions): Timer {
   const { clock, random } = options.env;
   let sinceMs = clock.monotonicMs();
+  let takenMs = sinceMs;
   const report = async (): Promise<void> => {
     const startMs = clock.monotonicMs();
+    const callersMs = Math.round(startMs - takenMs);
+    takenMs = startMs;
     try {
-      await sendDue(counter, Math.round(startMs - sinceMs), options);
+      const callers = await takeCallers(callersMs, options);
+      await sendDue(counter, Math.round(startMs - sinceMs), callers, options);
       sinceMs = startMs;
     } catch (error) {
       // The counts wait for the next report, and the leader lists this sender as not reporting.
@@ -39,31 +46,58 @@ export function startReporting(counter: LookupCounter, options: ReporterOptions)
   return repeat(clock, options.intervalMs, report, random.next() * options.intervalMs);
 }
 
-async function sendDue(counter: LookupCounter, periodMs: number, options: ReporterOptions): Promise<void> {
+/** Unlike lookups, these counts describe the present, so those of a failed report are dropped. */
+async function takeCallers(periodMs: number, options: ReporterOptions): Promise<ConsumerReport['callers']> {
+  if (options.callers === undefined) return undefined;
+  const taken: (CallerUsage & TokenUser)[] = options.callers.takeBusiest();
+  await resolveTokens(taken, options);
+  return {
+    periodMs,
+    busiest: taken.map(({ token: _, accessor = '', ...usage }) => ({ ...usage, accessor })),
+  };
+}
+
+async function sendDue(
+  counter: LookupCounter,
+  periodMs: number,
+  callers: ConsumerReport['callers'],
+  options: ReporterOptions,
+): Promise<void> {
   const name = options.name.slice(0, MAX_FIELD_LENGTH);
   const intervalMs = Math.round(options.intervalMs);
   const due = counter.due();
   await resolveTokens(due, options);
+  let unsent = callers;
   do {
     const nowMs = options.env.clock.monotonicMs();
-    const sent = due.splice(0, LOOKUPS_PER_REPORT).map((tally) => ({ tally, as: lookupOf(tally, nowMs) }));
+    const sent = due
+      .splice(0, LOOKUPS_PER_REPORT - (unsent?.busiest.length ?? 0))
+      .map((tally) => ({ tally, as: lookupOf(tally, nowMs) }));
     const { hasDropped } = counter;
     const gateways = [...counter.gateways];
     counter.gateways.clear();
-    await options.send({
-      name,
-      intervalMs,
-      periodMs,
-      hasDropped,
-      gateways,
-      lookups: sent.map(({ as }) => as),
-    });
+    const report = { name, intervalMs, periodMs, hasDropped, gateways, lookups: sent.map(({ as }) => as) };
+    await options
+      .send(unsent === undefined ? report : { ...report, callers: unsent })
+      .catch((error: unknown) => {
+        if (unsent === undefined || !messageOf(error).includes(UPGRADE_REQUIRED)) throw error;
+        return options.send(report);
+      });
+    unsent = undefined;
     if (hasDropped) counter.hasDropped = false;
     for (const { tally, as } of sent) counter.reported(tally, as.count, as.watchers);
   } while (due.length > 0);
 }
 
-async function resolveTokens(tallies: readonly Tally[], { accessorOf, env }: ReporterOptions): Promise<void> {
+interface TokenUser {
+  readonly token: string;
+  accessor?: string | undefined;
+}
+
+async function resolveTokens(
+  tallies: readonly TokenUser[],
+  { accessorOf, env }: ReporterOptions,
+): Promise<void> {
   const endMs = env.clock.monotonicMs() + MAX_RESOLVING_MS;
   const accessors = new Map<string, string>();
   for (const tally of tallies) {

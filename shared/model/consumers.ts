@@ -1,6 +1,6 @@
 /** Schemas for the lookups that agents and gateways report, and for the consumers that the leader derives from them. */
 
-import { bool, choice, float, int, listOf, type Static, struct, text } from './schema.ts';
+import { bool, choice, float, int, listOf, optional, type Static, struct, text } from './schema.ts';
 
 export const CONSUMER_REPORT_PATH = '/v1/internal/proconsul/consumers';
 /** Per list in a report. */
@@ -36,6 +36,15 @@ const ReportedLookup = struct('The lookups of one name by one client.', {
 });
 export type ReportedLookup = Static<typeof ReportedLookup>;
 
+const ReportedCaller = struct('The requests of one token from one address.', {
+  address: short("The client's address. Empty if unknown."),
+  accessor: short("The accessor ID of the client's token. Empty if unknown."),
+  requests: count('HTTP requests and DNS queries.'),
+  bytes: count('HTTP request and response bodies.'),
+  delayed: count('The requests that waited for more than 100 ms.'),
+  watchers: count('The blocking queries and streams that are open.'),
+});
+
 export const ConsumerReport = struct('The lookups that an agent or gateway has counted.', {
   name: short('The name of the agent or gateway.'),
   intervalMs: int('The time between its reports.', REPORT_INTERVAL_MS),
@@ -43,6 +52,16 @@ export const ConsumerReport = struct('The lookups that an agent or gateway has c
   hasDropped: bool('Some lookups did not fit in its table.'),
   gateways: listOf(short(''), 'The names, or else the addresses, of those that have used the agent.'),
   lookups: listOf(ReportedLookup, `At most ${MAX_REPORTED}.`),
+  callers: optional(
+    struct(
+      'The busiest callers, for all operations.',
+      {
+        periodMs: count('The time that their counts cover.'),
+        busiest: listOf(ReportedCaller, `At most ${MAX_REPORTED}.`),
+      },
+      { level: 6 },
+    ),
+  ),
 });
 export type ConsumerReport = Static<typeof ConsumerReport>;
 

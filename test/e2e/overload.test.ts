@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../launch/local-cluster.ts';
+import type { ClusterLoad } from '../../shared/model/load.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 
 let cluster: LocalCluster;
@@ -34,6 +35,61 @@ async function reloadLimits(request_limits: object): Promise<void> {
 
 const statusOf = async (member: { url: string }, path: string, method = 'PUT', body?: object) =>
   (await cluster.fetch(member, path, { method, body: JSON.stringify(body) })).status;
+
+const as = (token: string) => ({ headers: { 'X-Consul-Token': token, 'Accept-Encoding': 'identity' } });
+
+test('the operator finds a caller at every entrance, and stops it', async () => {
+  const gateway = cluster.firstGateway;
+  const members = [...cluster.agents, gateway];
+  const { AccessorID, SecretID } = await createToken('batch', 'key_prefix "jobs/" { policy = "write" }');
+  const send = async (member: { url: string }, path: string, init = {}) => {
+    const response = await cluster.fetch(member, `kv/jobs/${path}`, { ...as(SecretID), ...init });
+    await response.arrayBuffer();
+    return response.status;
+  };
+  // Far more than a new lane runs at once.
+  const puts = members.flatMap((member) =>
+    Array.from({ length: 20 }, (_, i) =>
+      send(member, `big/${10 + i}`, { method: 'PUT', body: 'x'.repeat(99_989) }),
+    ),
+  );
+  expect(new Set(await Promise.all(puts))).toEqual(new Set([200]));
+  await cluster.call(gateway, 'kv/public/a', 1);
+
+  const usage = async () =>
+    (await cluster.call<ClusterLoad>(gateway, 'operator/load')).Tokens.find(
+      ({ Accessor }) => Accessor === AccessorID,
+    );
+  const watchers = members.map((member) => send(member, 'idle?index=999999'));
+  for (const member of members) {
+    await eventually(async () => {
+      const found = await usage();
+      return found?.Watchers === members.length && found.RequestsPerSecond === 0;
+    }, 'each watcher to be counted once');
+    await eventually(async () => {
+      const found = await usage();
+      await send(member, '?recurse');
+      return found.BytesPerSecond > 1e6 * found.RequestsPerSecond;
+    }, `streamed responses of ${member.name} to be counted`);
+  }
+  const { output } = await cluster.cli(gateway, ['doctor', '-load']);
+  expect(output).toMatch(new RegExp(`^${AccessorID} +\\S+ +\\S+ +3 .*127.0.0.1 +batch$`, 'm'));
+  expect(output).toMatch(/^jobs\/big\/ +20 +2000.0$/m);
+
+  expect((await cluster.fetch(gateway, 'operator/load', as(SecretID))).status).toBe(403);
+  const viewer = await createToken('viewer', 'operator = "read" key_prefix "public/" { policy = "read" }');
+  expect(await (await cluster.fetch(gateway, 'operator/load', as(viewer.SecretID))).json()).toMatchObject({
+    Tokens: [],
+    Prefixes: [{ Prefix: 'public/', Keys: 1, Bytes: 9 }],
+    Gaps: expect.arrayContaining([
+      "Listing tokens needs 'acl:read'.",
+      'Keys that the token cannot list are not counted.',
+    ]),
+  });
+
+  expect((await cluster.cli(gateway, ['acl', 'token', 'delete', '-accessor-id', AccessorID])).code).toBe(0);
+  expect(await Promise.all(watchers)).toEqual([403, 403, 403]);
+});
 
 test('reloaded request limits spare renewals, heartbeats and the deletion of a token', async () => {
   const [server] = cluster.servers;

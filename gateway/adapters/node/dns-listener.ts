@@ -1,17 +1,19 @@
 /** DNS over UDP and TCP, with the resolver that DNS over HTTPS uses. */
 
 import { lookup } from 'node:dns/promises';
+import { fairDns } from '../../../shared/callers/fair-dns.ts';
 import { RCODE_REFUSED, RCODE_SERVFAIL } from '../../../shared/dns/record-types.ts';
 import { declineQuery } from '../../../shared/dns/request.ts';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import { type DnsServer, startDnsServer } from '../../../shared/node/dns/dns-server.ts';
 import { createRecursor } from '../../../shared/node/dns/recursor.ts';
 import { credentials } from '../../http/message.ts';
+import { hasRoom } from '../../middleware/caller-visit.ts';
 import type { Services } from '../../services.ts';
 
 /** @returns undefined if no DNS listener is configured @throws ConsulError if the address cannot be bound */
 export async function openDnsListener(services: Services): Promise<DnsServer | undefined> {
-  const { settings, resolvers, env, logger } = services;
+  const { settings, callers, resolvers, env, logger } = services;
   const { dnsListen, dnsRecursors, dnsToken } = settings;
   if (dnsListen === 'none') return undefined;
   const log = logger.named('dns');
@@ -22,11 +24,12 @@ export async function openDnsListener(services: Services): Promise<DnsServer | u
       ? resolver.then((ready) => ready.answer(...query))
       : resolver.answer(...query);
   };
+  const limited = admitted(answer, services);
   const { address } = await lookup(dnsListen.host);
   const server = await startDnsServer({
     addresses: [address],
     port: dnsListen.port,
-    resolver: { answer: admitted(answer, services) },
+    resolver: { answer: callers === undefined ? limited : fairDns(limited, callers, () => dnsToken) },
     env,
     log,
   });
@@ -37,11 +40,12 @@ export async function openDnsListener(services: Services): Promise<DnsServer | u
 /** Applies the HTTP listener's limits: SERVFAIL stands for its 503, and REFUSED for its 429. */
 function admitted(
   answer: DnsResolver['answer'],
-  { settings, inFlight, poller, checkLimits }: Services,
+  { settings, callers, inFlight, poller, checkLimits }: Services,
 ): DnsResolver['answer'] {
   const headers = credentials(settings.dnsToken);
   return async (query, transport, clientAddress, clientPort) => {
-    if (inFlight.total() >= settings.maxInFlight) return declineQuery(query, RCODE_SERVFAIL);
+    const caller = callers?.of(settings.dnsToken, clientAddress);
+    if (!hasRoom(inFlight.total(), settings.maxInFlight, caller)) return declineQuery(query, RCODE_SERVFAIL);
     const share = inFlight.open();
     share.add(1);
     try {

@@ -34,6 +34,8 @@ export class Http1Exchange implements Exchange, FastExchange {
   readonly prefix = '';
   body: RequestBody = NO_BODY;
   responseBytes: number | undefined;
+  streamedBytes = 0;
+  isBacklogged = false;
   streamEnd: Cancellation | undefined;
   readonly gone = new Cancellation();
   closesAfter = false;
@@ -159,6 +161,7 @@ export class Http1Exchange implements Exchange, FastExchange {
     try {
       socket.write(output.end().text(), 'latin1');
       await copyBody(body, socket, (part) => {
+        this.streamedBytes += part.length;
         leftBytes -= part.length;
         if (!isChunked && leftBytes < 0) throw new Error('body exceeds Content-Length');
         return writePart(socket, part, isChunked);

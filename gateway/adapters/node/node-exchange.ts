@@ -28,7 +28,7 @@ export function createRequestListener(fetch: Fetch): RequestListener {
       try {
         const response = await fetch(request, { [EXCHANGE]: exchange });
         if (!isLazy(response)) return response;
-        await send(outgoing, partsOf(response));
+        await send(outgoing, partsOf(response), exchange);
         return RESPONSE_ALREADY_SENT;
       } finally {
         exchange?.streamEnd?.cancel();
@@ -52,7 +52,8 @@ export function createRequestListener(fetch: Fetch): RequestListener {
  * Whether a request ends when its client closes the sending side. That does not cancel a request (RFC 9112 §9.6), but a
  * client that has gone looks the same, and a request that waits would not notice for minutes.
  */
-export function endsOnHalfClose({ method, target }: Exchange): boolean {
+export function endsOnHalfClose({ method, target, isBacklogged }: Exchange): boolean {
+  if (isBacklogged && method === 'GET') return true;
   return isEndless(target) || kindOf(method, target).blocking !== undefined;
 }
 
@@ -100,7 +101,11 @@ function headersOf(incoming: AnyRequest): HeaderList {
   return headers;
 }
 
-function send(outgoing: AnyResponse, response: UpstreamResponse): Promise<void> | undefined {
+function send(
+  outgoing: AnyResponse,
+  response: UpstreamResponse,
+  exchange?: Exchange,
+): Promise<void> | undefined {
   if (isGone(outgoing)) return response.body instanceof Uint8Array ? undefined : response.body.cancel();
   if (response.body instanceof Uint8Array) {
     const hasLength = outgoing.req.method !== 'HEAD' && response.status !== 204 && response.status !== 304;
@@ -115,7 +120,7 @@ function send(outgoing: AnyResponse, response: UpstreamResponse): Promise<void> 
   }
   writeHead(outgoing, response.status, response.headers);
   if (!isHttp2(outgoing)) outgoing.flushHeaders();
-  return pump(response.body, outgoing);
+  return pump(response.body, outgoing, exchange);
 }
 
 function writeHead(outgoing: AnyResponse, status: number, headers: readonly string[]): void {
@@ -188,10 +193,15 @@ export async function copyBody(
 }
 
 /** An upstream failure destroys the response so that the client detects truncation. */
-async function pump(body: ReadableStream<Uint8Array>, outgoing: AnyResponse): Promise<void> {
+async function pump(
+  body: ReadableStream<Uint8Array>,
+  outgoing: AnyResponse,
+  exchange?: Exchange,
+): Promise<void> {
   outgoing.on('drain', () => outgoing.setTimeout(0));
   try {
     await copyBody(body, outgoing, (part) => {
+      if (exchange !== undefined) exchange.streamedBytes = (exchange.streamedBytes ?? 0) + part.length;
       const isReady = isHttp2(outgoing) ? outgoing.write(part) : outgoing.write(part);
       if (!isReady) guardAgainstStall(outgoing);
       return isReady;

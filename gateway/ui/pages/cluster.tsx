@@ -1,4 +1,4 @@
-/** The cluster page: server health and replication, gossip members and certificate expiry. */
+/** The cluster page: server health and replication, gossip members, certificate expiry and load. */
 
 import { explain, parseJson } from '../api.ts';
 import {
@@ -13,10 +13,13 @@ import {
 import { Copy } from '../copy.tsx';
 import { FilteredList } from '../filtered-list.tsx';
 import { hostPort, numbers, span } from '../format.ts';
+import { onDemand } from '../on-demand.tsx';
 import { Ago, Loaded, PageHead, StatusIcon } from '../parts.tsx';
 import { useRoundTrips } from '../round-trips.ts';
 import { useLive, useScope } from '../scope.ts';
 import { type Column, Table } from '../table.tsx';
+
+const Load = onDemand('ClusterLoadLists', false);
 
 /** Replication progress is polled more often than other non-blocking endpoints. */
 const POLL_INTERVAL_MS = 2000;
@@ -53,6 +56,8 @@ export function Cluster() {
       )}
       <h2>Members</h2>
       <Members leader={leader?.name ?? ''} />
+      <h2>Load</h2>
+      <Load ifDenied={<PermissionHint subject="the busiest callers" resource="operator" />} />
     </>
   );
 }

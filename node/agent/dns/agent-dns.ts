@@ -1,5 +1,7 @@
 /** Starts and reloads the agent's DNS server. */
 
+import { CallerTable } from '../../../shared/callers/caller-table.ts';
+import { fairDns } from '../../../shared/callers/fair-dns.ts';
 import type { LookupCounter } from '../../../shared/consumers/lookup-counter.ts';
 import type { DnsConfig } from '../../../shared/dns/config.ts';
 import { missingLocalityWarning } from '../../../shared/dns/locality.ts';
@@ -49,6 +51,7 @@ export async function startAgentDns(
   log: Logger,
   threads?: { readonly count: number; readonly cacheValidity: CacheValidity },
   counter?: LookupCounter,
+  callers = new CallerTable(env.clock),
 ): Promise<AgentDns | undefined> {
   if (config.ports.dns <= 0) return undefined;
   const labels = { node: config.nodeName };
@@ -71,7 +74,7 @@ export async function startAgentDns(
   const server = await startDnsServer({
     addresses: [...config.dnsAddresses],
     port: config.ports.dns,
-    resolver,
+    resolver: { answer: fairDns(resolver.answer, callers, token) },
     log: options.log,
     env,
   });
@@ -82,7 +85,13 @@ export async function startAgentDns(
     await server.closeUdp();
     const { addresses } = server;
     try {
-      workers = await openDnsThreads(dnsConfigOf(config), { ...options, ...threads, addresses, resolver });
+      workers = await openDnsThreads(dnsConfigOf(config), {
+        ...options,
+        ...threads,
+        addresses,
+        resolver,
+        callers,
+      });
     } catch (error) {
       await server.close();
       throw error;

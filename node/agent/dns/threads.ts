@@ -1,5 +1,6 @@
 /** Runs the DNS workers and serves their reads on the main thread. */
 
+import type { CallerTable } from '../../../shared/callers/caller-table.ts';
 import type { DnsConfig } from '../../../shared/dns/config.ts';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import { repeat } from '../../../shared/env.ts';
@@ -30,6 +31,7 @@ const READS = new Map(
 
 export interface DnsThreadsOptions extends AgentResolverOptions {
   readonly backend: Backend;
+  readonly callers?: CallerTable;
   readonly cacheValidity: CacheValidity;
   readonly addresses: DnsServer['addresses'];
   readonly count: number;
@@ -83,8 +85,10 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
           );
           break;
         case 'lookups':
-          for (const tally of message.tallies)
+          for (const tally of message.tallies) {
             counter?.add(tally, { ...tally, token: options.token() }, tally.count);
+            options.callers?.count(options.token(), tally.address, tally.count, 0);
+          }
           if (counter !== undefined) counter.hasDropped ||= message.hasDropped;
           break;
         case 'log':

@@ -1,15 +1,16 @@
 /** `/v1/consumers`, and the route on which gateways report their lookups. */
 
 import { ConsumerReport } from '../../../shared/model/consumers.ts';
-import { checkArguments } from '../../rpc/endpoint.ts';
+import { checkArguments, type ReadEndpoint } from '../../rpc/endpoint.ts';
 import { consumersList, consumersReport } from '../../rpc/endpoints.ts';
 import { EMPTY_OK, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { callOptions, decodeBody, requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 
 export const consumerHandlers = withoutNamespaces({
-  consumersAll: (request) => list(request, ''),
-  consumersOfService: (request) => list(request, requiredPathParameter(request, 'Missing service name')),
+  consumersAll: (request) => leaderList(request, consumersList, { service: '' }),
+  consumersOfService: (request) =>
+    leaderList(request, consumersList, { service: requiredPathParameter(request, 'Missing service name') }),
 });
 
 export async function reportConsumers(request: HttpRequest): Promise<Reply> {
@@ -21,12 +22,16 @@ export async function reportConsumers(request: HttpRequest): Promise<Reply> {
 }
 
 /** Only the leader has the list, so there are no stale reads. */
-async function list(request: HttpRequest, service: string): Promise<Reply> {
+export async function leaderList<Args>(
+  request: HttpRequest,
+  endpoint: ReadEndpoint<Args, unknown>,
+  args: Args,
+): Promise<Reply> {
   const { backend } = request.context.dependencies;
-  const { value } = await backend.read(
-    consumersList,
-    { service },
-    { ...callOptions(request), consistency: 'default', requester: request },
-  );
+  const { value } = await backend.read(endpoint, args, {
+    ...callOptions(request),
+    consistency: 'default',
+    requester: request,
+  });
   return jsonReply(value, request.isPretty);
 }

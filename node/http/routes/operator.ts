@@ -4,6 +4,7 @@ import { NS_PER_MS } from '../../../shared/durations.ts';
 import { badRequest } from '../../../shared/errors.ts';
 import type { OPERATOR_OPERATIONS } from '../../../shared/model/api/operator-operations.ts';
 import {
+  operatorLoad,
   operatorRaftConfiguration,
   operatorRaftRemovePeer,
   operatorTransferLeader,
@@ -16,12 +17,14 @@ import { EMPTY_OK, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { autopilotHandlers } from './autopilot.ts';
+import { leaderList } from './consumers.ts';
 import { debugHandlers } from './debug.ts';
 import { keyringHandlers } from './keyring.ts';
 import { write } from './parts.ts';
 import { snapshotHandlers } from './snapshot.ts';
 
 export const operatorHandlers: Handlers<keyof typeof OPERATOR_OPERATIONS> = {
+  operatorLoad: (request) => leaderList(request, operatorLoad, {}),
   operatorUsage: (request) =>
     serveValue(request, operatorUsage, {}, DISCOVERY, (usage, headers, meta) => {
       const { query, context } = request;

@@ -36,7 +36,11 @@ export interface CacheHits {
   /** Total over all hits. */
   tookMs: number;
   /** For each set of request headers, the hits by client address. Empty unless lookups are counted. */
-  readonly clients: { readonly rawHeaders: readonly string[]; readonly times: Map<string, number> }[];
+  readonly clients: {
+    readonly rawHeaders: readonly string[];
+    readonly bodyBytes: number;
+    readonly times: Map<string, number>;
+  }[];
 }
 
 export type ToHttpWorker =

@@ -69,7 +69,11 @@ export class ResponseCache {
     if (address === undefined) return true;
     if (entry.clients?.served !== served) {
       entry.clients = { served, times: new Map() };
-      served.clients.push({ rawHeaders: request.split('\n').slice(2), times: entry.clients.times });
+      served.clients.push({
+        rawHeaders: request.split('\n').slice(2),
+        bodyBytes: entry.bytes,
+        times: entry.clients.times,
+      });
     }
     entry.clients.times.set(address, (entry.clients.times.get(address) ?? 0) + 1);
     return true;

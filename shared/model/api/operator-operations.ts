@@ -2,6 +2,7 @@
 
 import { KeyringEntry, KeyringRequest, RaftConfiguration } from '../agent.ts';
 import { AutopilotConfiguration, AutopilotHealth, AutopilotSettings } from '../autopilot.ts';
+import { ClusterLoad, LOAD_PATH } from '../load.ts';
 import { anything, bool, int, listOf, mapOf, struct, text, uint64 } from '../schema.ts';
 import { get, PLAIN_TEXT, post, put, READ, remove } from './operation.ts';
 
@@ -96,6 +97,9 @@ export const Usage = struct(
 );
 
 export const OPERATOR_OPERATIONS = {
+  operatorLoad: get(LOAD_PATH, 'no-store', 'The busiest callers and the largest key prefixes.', ClusterLoad, [
+    'dc',
+  ]),
   operatorUsage: get(
     '/v1/operator/usage',
     'storable',

@@ -20,8 +20,8 @@ export interface Instrumentation {
 const BYPASS: readonly Edit[] = [
   {
     file: 'node/http/dispatch.ts',
-    find: '    serve(incoming, response, target, match);',
-    replace: `    instruments.uncached.run(incoming.rawHeaders.some((name) => name.toLowerCase() === '${UNCACHED_HEADER}'), () => serve(incoming, response, target, match));`,
+    find: '    serve(incoming, response, target, match, callers);',
+    replace: `    instruments.uncached.run(incoming.rawHeaders.some((name) => name.toLowerCase() === '${UNCACHED_HEADER}'), () => serve(incoming, response, target, match, callers));`,
   },
   // A copy of the tables also bypasses the indexes that are cached by their identity.
   {

@@ -23,6 +23,7 @@ import { createClientBackend } from '../../../node/rpc/client-backend.ts';
 import type { Server } from '../../../node/server/options.ts';
 import { createServer } from '../../../node/server/server.ts';
 import { newBuiltInCa } from '../../../node/tls/authority.ts';
+import { CallerTable } from '../../../shared/callers/caller-table.ts';
 import { DEFAULT_DNS_CONFIG } from '../../../shared/dns/config.ts';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import type { Env } from '../../../shared/env.ts';
@@ -80,7 +81,12 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
   const shared = { waits: new BlockingQueryTracker(), cache: new AgentCache<JsonReply>(env) };
   around.http.listen(
     host,
-    createDispatcher(ROUTER, { ...core, agent, tokens, env, log }, { ...config, isTracing: false }, shared),
+    createDispatcher(
+      ROUTER,
+      { ...core, agent, tokens, env, log, callerTable: new CallerTable(env.clock) },
+      { ...config, isTracing: false },
+      shared,
+    ),
   );
   const dns = createAgentResolver(DEFAULT_DNS_CONFIG, {
     backend: core.backend,

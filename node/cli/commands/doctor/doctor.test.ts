@@ -320,6 +320,7 @@ describe('doctor', () => {
       'GET /v1/internal/proconsul/broken-links': { body: [] },
       'GET /v1/internal/proconsul/migration': { body: NO_MIGRATION },
       'GET /v1/consumers': { body: consumerList() },
+      'GET /v1/operator/load': { status: 404, body: '' },
       'GET /v1/status/leader': { body: '"10.0.0.1:8300"' },
       'GET /v1/operator/autopilot/state': { body: HEALTHY.autopilot },
       'GET /v1/operator/autopilot/configuration': { body: { CleanupDeadServers: true, MinQuorum: 3 } },
@@ -396,6 +397,26 @@ describe('doctor', () => {
       'Warning: unknown-service: "paymnets" is not registered (the closest name is "payments"), but is looked up by web',
       'Warning: unknown-service: "xyz" is not registered, but is looked up by unidentified clients',
     ]);
+  });
+
+  test('lists the load on request or when a caller is delayed, and says when it cannot', async () => {
+    const withDelayed = (Delayed: number) => {
+      const Addresses = [
+        { Address: '10.0.0.9', RequestsPerSecond: 900, BytesPerSecond: 0, Watchers: 0, Delayed },
+      ];
+      return start(server('n1'), [], {
+        'GET /v1/operator/load': { body: { Tokens: [], Addresses, Prefixes: [], Gaps: [] } },
+      });
+    };
+    const quiet = await withDelayed(3);
+    expect((await runCli(['doctor'], quiet)).out).toBe('All is well with n1.\n');
+    expect((await runCli(['doctor', '-load'], quiet)).out).toMatch(/^10.0.0.9 +900.0 /m);
+    const { code, out } = await runCli(['doctor'], await withDelayed(500));
+    expect([code, out]).toEqual([0, expect.stringMatching(/caller-overload: 10.0.0.9 .*Busiest addresses/s)]);
+    const old = await start(server('n1'));
+    expect((await runCli(['doctor', '-load'], old)).out).toMatch(
+      /Not checked: the busiest callers .*0\.6\.0/,
+    );
   });
 
   test('exits with 0 when healthy and with 1 when the agent is unreachable', async () => {

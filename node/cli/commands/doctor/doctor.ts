@@ -6,7 +6,7 @@ import { renderJson } from '../../../../shared/json.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
 import { AMBIGUOUS_WRITES_PATH } from '../../../../shared/model/ambiguous-writes.ts';
 import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
-import { type CliIo, command as defineCommand, text } from '../../command.ts';
+import { bool, type CliIo, command as defineCommand, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
 import { importerState } from '../migration/importer-state.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
@@ -14,10 +14,13 @@ import { readFailingLookups } from './consumers.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { FINDINGS, type FindingKind, WARNINGS } from './findings.ts';
 import { readLargeServices } from './large-services.ts';
+import { CALLER_OVERLOAD, loadReport, readLoad } from './load.ts';
 import type { RaftServer } from './voters.ts';
 
 /** Keeps an unreachable server from blocking the report. */
 const TIMEOUT_MS = 5000;
+/** The findings that the lists of callers and prefixes explain. */
+const LOAD_FINDINGS = [CALLER_OVERLOAD.name, 'storage-quota'];
 
 interface Finding {
   readonly Name: string;
@@ -50,25 +53,44 @@ export const command = defineCommand({
   Exits with 0 if there are no findings, and with 1 if there are findings or
   the agent could not be queried. Warnings do not change the exit status.
   With ACLs the token needs 'agent:read', 'node:read' and 'operator:read', and
-  'service:read' for the warnings about services.
+  'service:read' for the warnings about services. Listing the busiest tokens
+  needs 'acl:read', and key prefixes 'key:read'.
 
       $ proconsul doctor -http-addr=https://10.0.0.1:8501 -token-file=management.token`,
-  flags: { format: text('Output format: "pretty" or "json".', 'pretty'), ...CLIENT_FLAGS },
+  flags: {
+    format: text('Output format: "pretty" or "json".', 'pretty'),
+    load: bool(
+      'Lists the busiest tokens and addresses and the largest key prefixes, even if nothing is overloaded.',
+    ),
+    ...CLIENT_FLAGS,
+  },
   maxArgs: 0,
   async run({ flags, io, isGiven }) {
-    const { format, ...clientFlags } = flags;
+    const { format, load: wantsLoad, ...clientFlags } = flags;
     if (format !== 'pretty' && format !== 'json') throw new Error(`Unknown format: ${format}`);
     const given = new Map(Object.entries(clientFlags).filter(([name]) => isGiven(name)));
     const clientAt = (address: string) => createApiClient(new Map([...given, ['http-addr', address]]), io);
-    const { facts, unseen } = await collectFacts(await createApiClient(given, io), clientAt, io);
+    const { facts, unseen } = await collectFacts(await createApiClient(given, io), clientAt, io, wantsLoad);
     const findings = findingsOf(FINDINGS, facts);
     const warnings = findingsOf(WARNINGS, facts);
     const isHealthy = findings.length === 0;
+    const isLoaded = [...findings, ...warnings].some(({ Name }) => LOAD_FINDINGS.includes(Name));
+    const load = wantsLoad || isLoaded ? facts.load : undefined;
+    if (wantsLoad && facts.leader === '') unseen.push('the busiest callers (no leader)');
     if (format === 'json')
       io.out(
-        renderJson({ Healthy: isHealthy, Findings: findings, Warnings: warnings, Unseen: unseen }, true),
+        renderJson(
+          {
+            Healthy: isHealthy,
+            Findings: findings,
+            Warnings: warnings,
+            Unseen: unseen,
+            ...(load && { Load: load }),
+          },
+          true,
+        ),
       );
-    else io.out(report(findings, warnings, unseen, facts));
+    else io.out(report(findings, warnings, unseen, facts) + (load === undefined ? '' : loadReport(load)));
     return isHealthy ? 0 : 1;
   },
 });
@@ -105,6 +127,7 @@ async function collectFacts(
   client: ApiClient,
   clientAt: (address: string) => Promise<ApiClient>,
   io: CliIo,
+  wantsLoad: boolean,
 ): Promise<{ facts: ClusterFacts; unseen: string[] }> {
   const unseen: string[] = [];
   const orSkipped: OrSkipped = (what, work) =>
@@ -154,6 +177,8 @@ async function collectFacts(
           orSkipped('lookups of services', readFailingLookups(client)),
         ]);
   const quorum = await quorumFacts(client, leader, orSkipped);
+  const load =
+    leader === '' ? undefined : await orSkipped('the busiest callers', readLoad(client, wantsLoad));
   if (large?.isFiltered) unseen.push('DNS answer sizes of the services that the token cannot read');
   const [ambiguousWrites] =
     leader === ''
@@ -178,6 +203,7 @@ async function collectFacts(
       largeServices: large?.messages,
       importer,
       failingLookups,
+      load,
       syncRefused,
     },
     unseen: unseen.sort(),

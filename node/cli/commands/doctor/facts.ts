@@ -3,6 +3,7 @@
 import type { Member } from '../../../../shared/model/agent.ts';
 import type { AmbiguousWrite } from '../../../../shared/model/ambiguous-writes.ts';
 import type { HostBoundService, LinkFinding } from '../../../../shared/model/floating.ts';
+import type { ClusterLoad } from '../../../../shared/model/load.ts';
 import type { MetricsReport } from '../../../lib/metrics.ts';
 import type { ImporterState } from '../migration/importer-state.ts';
 import type { FailingLookups } from './consumers.ts';
@@ -71,6 +72,7 @@ export interface ClusterFacts {
   readonly largeServices?: readonly string[] | undefined;
   readonly failingLookups?: FailingLookups | undefined;
   readonly ambiguousWrites?: readonly AmbiguousWrite[] | undefined;
+  readonly load?: ClusterLoad | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;
   readonly brokenLinks?: readonly LinkFinding[] | undefined;
   readonly importer?: ImporterState | undefined;

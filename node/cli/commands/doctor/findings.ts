@@ -9,6 +9,7 @@ import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { LARGE_SERVICES } from './large-services.ts';
+import { CALLER_OVERLOAD } from './load.ts';
 import { AMBIGUOUS_WRITES, ambiguousWriteText } from './registrations.ts';
 import { describeMissingVoters } from './voters.ts';
 
@@ -420,6 +421,7 @@ export const FINDINGS: readonly FindingKind[] = [
 
 /** They concern services or recommend a setting, and do not change the exit status. */
 export const WARNINGS: readonly FindingKind[] = [
+  CALLER_OVERLOAD,
   { ...CONSUMERS_DOWN, find: ({ failingLookups }) => failingLookups?.down ?? [] },
   { ...UNKNOWN_NAME, find: ({ failingLookups }) => failingLookups?.unknown ?? [] },
   { ...AMBIGUOUS_WRITES, find: ({ ambiguousWrites = [] }) => ambiguousWrites.map(ambiguousWriteText) },

@@ -330,3 +330,22 @@ test.each([1, 2, 3])(
     expect(Gaps).toEqual([expect.stringContaining('table was full')]);
   },
 );
+
+test('the load adds up current reports, and names an agent that reports no callers', async () => {
+  const { consumers, env, lan, report } = leader();
+  lan.set(fakeMember('old', clientTags('old')));
+  const caller = { accessor: 'a1', requests: 600, bytes: 3000, watchers: 2, delayed: 1 };
+  const from = (address: string) => ({ periodMs: INTERVAL_MS, busiest: [{ ...caller, address }] });
+  await report([], { callers: from('10.9.0.1') });
+  await report([], { name: 'n1', callers: from('127.0.0.1') }, 'agent');
+  await report([], { name: 'old' }, 'agent');
+  expect(await consumers.load(TRUSTED)).toMatchObject({
+    Tokens: [
+      { Addresses: ['10.0.0.1', '10.9.0.1'], RequestsPerSecond: 40, BytesPerSecond: 200, Watchers: 4 },
+    ],
+    Addresses: [{ RequestsPerSecond: 20 }, { RequestsPerSecond: 20 }],
+    Gaps: ['Callers at 1 agent (old) may be missing: no recent report.'],
+  });
+  await env.clock.advanceAsync(3 * INTERVAL_MS);
+  expect(await consumers.load(TRUSTED)).toMatchObject({ Tokens: [], Addresses: [] });
+});

@@ -6,6 +6,7 @@ import { makeRoom } from '../../../../shared/consumers/steady-table.ts';
 import { badRequest, permissionDenied } from '../../../../shared/errors.ts';
 import { plainAddress } from '../../../../shared/ip.ts';
 import { type ConsumerList, type ConsumerReport, MAX_REPORTED } from '../../../../shared/model/consumers.ts';
+import type { ClusterLoad } from '../../../../shared/model/load.ts';
 import { AclFilter, type Caller } from '../../../acl/caller.ts';
 import type { Steps } from '../../../lib/steps.ts';
 import { keysUnder, nameKey } from '../../../state/byte-text.ts';
@@ -15,6 +16,7 @@ import { TimeSlicer } from '../../reads/time-slicer.ts';
 import type { LeaderContext } from '../leader-context.ts';
 import { addressIndexer, addressOnNode, callersOf } from './callers.ts';
 import { type ConsumerRecord, decay, listConsumers } from './listing.ts';
+import { Load } from './load.ts';
 import { Reporters, type Source } from './reporters.ts';
 
 /** About 600 bytes each. */
@@ -27,6 +29,7 @@ export class Consumers {
   /** Lookups of names that had no instance, apart from the others so that random names evict none of those. */
   readonly #missing = new Map<string, ConsumerRecord>();
   readonly #reporters = new Reporters();
+  readonly #load: Load;
   readonly #slices: TimeSlicer;
   readonly #indexAddresses: ReturnType<typeof addressIndexer>;
   readonly #startMs: number;
@@ -38,6 +41,7 @@ export class Consumers {
     const { clock } = context.env;
     this.#context = context;
     this.#capacity = capacity;
+    this.#load = new Load(context);
     this.#slices = new TimeSlicer(clock);
     this.#indexAddresses = addressIndexer(clock);
     this.#startMs = clock.monotonicMs();
@@ -47,9 +51,13 @@ export class Consumers {
   async report(source: Source, report: ConsumerReport): Promise<true> {
     // An error would only fill the logs of every sender.
     if (this.#context.consumerReportIntervalMs === 0) return true;
-    if (Math.max(report.lookups.length, report.gateways.length) > MAX_REPORTED)
-      throw badRequest(`a report holds at most ${MAX_REPORTED} lookups, and as many gateways`);
+    if (
+      Math.max(report.lookups.length, report.gateways.length, report.callers?.busiest.length ?? 0) >
+      MAX_REPORTED
+    )
+      throw badRequest(`a report holds at most ${MAX_REPORTED} lookups, and as many gateways and callers`);
     const nowMs = this.#context.env.clock.monotonicMs();
+    this.#load.record(source, report, nowMs);
     if (report.lookups.length > 0) await this.#slices.run(this.#record(source, report, nowMs));
     if (report.hasDropped) this.#droppedMs = nowMs;
     this.#reporters.heard(source, report, nowMs);
@@ -77,6 +85,13 @@ export class Consumers {
     );
     if (omitted > 0) Gaps.push(`${omitted} entries are omitted.`);
     return { ...list, Since: timeOf(Math.max(this.#startMs, oldestMs)), Gaps };
+  }
+
+  /** @throws ConsulError */
+  load({ authorizer }: Caller): Promise<ClusterLoad> {
+    const access = this.#context.acl.enableKeyListPolicy ? 'list' : 'read';
+    const mayList = (key: string) => authorizer.allows('key', access, key);
+    return this.#slices.run(this.#load.list(new AclFilter(authorizer), mayList));
   }
 
   *#record(source: Source, report: ConsumerReport, nowMs: number): Steps<void> {

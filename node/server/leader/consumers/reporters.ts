@@ -17,6 +17,12 @@ export class Reporters {
   /** By source and name. */
   readonly #untilMs = new LruCache<string, number>(MAX_REPORTERS);
   readonly #gateways = new LruCache<string, { seenMs: number; untilMs: number }>(MAX_GATEWAYS);
+  readonly #what: string;
+
+  /** @param what the subject of the sentences about gaps */
+  constructor(what = 'Lookups') {
+    this.#what = what;
+  }
 
   heard(source: Source, { name, intervalMs, gateways }: ConsumerReport, nowMs: number): void {
     const untilMs = nowMs + CURRENT_INTERVALS * intervalMs;
@@ -29,19 +35,19 @@ export class Reporters {
     // A failed agent may only be cut off, and still serve from its caches.
     const members = lan.members().filter(({ status }) => status === 'alive' || status === 'failed');
     const agents = members.map(({ name }) => name).filter((name) => isSilent(`agent ${name}`, nowMs));
-    yield* unreported('agent', agents, (name) => filter.canRead('node', name));
+    yield* unreported(this.#what, 'agent', agents, (name) => filter.canRead('node', name));
     // A gateway that has stopped was still reporting when it was last seen. Its processes share the name before `#`.
     const gateways = [...this.#gateways]
       .filter(([name, { seenMs, untilMs }]) => untilMs >= nowMs && isSilent(`gateway ${name}`, seenMs))
       .map(([name]) => name.replace(/#.*/, ''));
-    yield* unreported('gateway', [...new Set(gateways)], () => filter.canRead('operator', ''));
+    yield* unreported(this.#what, 'gateway', [...new Set(gateways)], () => filter.canRead('operator', ''));
     if (wan?.members().some(({ status, tags }) => status === 'alive' && tags.dc !== datacenter))
-      yield 'Lookups from other datacenters are not counted.';
+      yield `${this.#what} from other datacenters are not counted.`;
   }
 }
 
-function* unreported(source: Source, names: string[], isVisible: (name: string) => boolean) {
+function* unreported(what: string, source: Source, names: string[], isVisible: (name: string) => boolean) {
   const visible = someOf(names.filter(isVisible).sort());
   const who = `${names.length} ${source}${names.length === 1 ? '' : 's'}${visible && ` (${visible})`}`;
-  if (names.length > 0) yield `Lookups at ${who} may be missing: no recent report.`;
+  if (names.length > 0) yield `${what} at ${who} may be missing: no recent report.`;
 }

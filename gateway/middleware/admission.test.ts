@@ -1,0 +1,50 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { eventually } from '../../shared/testing/eventually.ts';
+import { FakePool } from '../testing/fake-pool.ts';
+import { openTestApp } from '../testing/harness.ts';
+
+/** The agent holds the requests for keys under `held/` until `release`. */
+async function open(changes = {}) {
+  const pool = await FakePool.start(['s1']);
+  const { promise: released, resolve: release } = Promise.withResolvers<void>();
+  const arrived: string[] = [];
+  pool.override = (_, { url }, response) => {
+    if (!url.startsWith('/v1/kv/')) return false;
+    arrived.push(url);
+    void Promise.resolve(url.includes('held/') && released).then(() => response.end('[]'));
+    return true;
+  };
+  const gateway = await openTestApp(pool, changes);
+  onTestFinished(async () => {
+    release();
+    await gateway.stop();
+    await pool.stop();
+  });
+  const get = async (token: string, key: string, signal?: AbortSignal) =>
+    gateway.app.request(`/v1/kv/${key}`, { headers: { 'X-Consul-Token': token }, signal });
+  return { gateway, get, arrived, release };
+}
+
+test("a request passes another caller's queue, and queued requests of clients that left are never sent", async () => {
+  const { gateway, get, arrived, release } = await open();
+  await get('a', 'first');
+  const leaving = new AbortController();
+  const kept = Array.from({ length: 200 }, (_, i) => get('b', `held/${i}?recurse`));
+  const left = get('b', 'left?recurse', leaving.signal);
+  expect((await get('a', 'second?recurse')).status).toBe(200);
+  leaving.abort();
+  await left;
+  release();
+  expect(new Set((await Promise.all(kept)).map(({ status }) => status))).toEqual(new Set([200]));
+  expect(arrived.filter((url) => !url.includes('held/'))).toEqual(['/v1/kv/first', '/v1/kv/second?recurse']);
+  expect(gateway.inFlight.total()).toBe(0);
+});
+
+test('a full gateway refuses the caller that filled it, and admits another', async () => {
+  const { get, arrived } = await open({ maxInFlight: 20 });
+  for (let i = 0; i < 20; i++) void get('b', `held/${i}?index=9`);
+  await eventually(async () => arrived.length === 20, 'the watchers');
+  const refused = await get('b', 'more');
+  expect([refused.status, refused.headers.get('Retry-After')]).toEqual([503, '1']);
+  expect((await get('a', 'key')).status).toBe(200);
+});

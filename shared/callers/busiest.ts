@@ -1,0 +1,71 @@
+/** Selects the busiest callers, and puts them into tables for the CLI and the web UI. */
+
+import { messageOf } from '../errors.ts';
+import type { ClusterLoad, Usage } from '../model/load.ts';
+import { UPGRADE_REQUIRED } from '../wire/protocol-level.ts';
+
+export interface LoadTable {
+  readonly title: string;
+  readonly head: readonly string[];
+  readonly rows: readonly (readonly string[])[];
+}
+
+/** The first `count` by each measure, apart from those at 0, in the order of the measures. */
+export function busiest<Measure extends string, Row extends Record<Measure, number>>(
+  rows: readonly Row[],
+  measures: readonly Measure[],
+  count: number,
+): Row[] {
+  const firstBy = (by: Measure) =>
+    rows
+      .filter((row) => row[by] > 0)
+      .sort((a, b) => b[by] - a[by])
+      .slice(0, count);
+  return [...new Set(measures.flatMap(firstBy))];
+}
+
+/** Omits empty tables. */
+export function loadTables({ Tokens, Addresses, Prefixes }: ClusterLoad): LoadTable[] {
+  const measures = ['Requests/s', 'kB/s', 'Watchers', 'Delayed'];
+  const kilo = (bytes: number) => (bytes / 1000).toFixed(1);
+  const cells = (row: Usage) => [
+    row.RequestsPerSecond.toFixed(1),
+    kilo(row.BytesPerSecond),
+    `${row.Watchers}`,
+    `${row.Delayed}`,
+  ];
+  return [
+    {
+      title: 'Busiest tokens',
+      head: ['Accessor', ...measures, 'From', 'Description'],
+      rows: Tokens.map((row) => [
+        row.Accessor || '(no valid token)',
+        ...cells(row),
+        row.Addresses.join(', '),
+        row.Description || '-',
+      ]),
+    },
+    {
+      title: 'Busiest addresses',
+      head: ['Address', ...measures],
+      rows: Addresses.map((row) => [row.Address || '(unknown)', ...cells(row)]),
+    },
+    {
+      title: 'Largest key prefixes',
+      head: ['Prefix', 'Keys', 'kB'],
+      rows: Prefixes.map((row) => [row.Prefix || '(no prefix)', `${row.Keys}`, kilo(row.Bytes)]),
+    },
+  ].filter(({ rows }) => rows.length > 0);
+}
+
+export const LOAD_NEEDS_UPGRADE = 'this needs Proconsul 0.6.0 or later on the agent and on every server';
+
+/** An older agent lacks the route, and an older server the RPC. */
+export function isLoadUnsupported(error: unknown): boolean {
+  const message = messageOf(error);
+  return (
+    Object(error).status === 404 ||
+    message.includes("can't find method") ||
+    message.includes(UPGRADE_REQUIRED)
+  );
+}

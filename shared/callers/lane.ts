@@ -1,0 +1,213 @@
+/** One caller's queue for one operation, with a concurrency window that follows the latency, as in TCP Vegas. */
+
+import type { Clock, Timer } from '../env.ts';
+
+export interface LaneLimits {
+  /** The smallest window, ≥ 1. A new lane has twice as much. */
+  readonly minWindow: number;
+  /** The requests stay open by design. They count only until the next timer, whose lateness is their latency. */
+  readonly isOpenEnded?: boolean;
+  /** Replaces `STALL_MS` for requests that take long by themselves. */
+  readonly stallMs?: number;
+}
+
+/** `failed` is an error of the cluster, not of the request. */
+export type Outcome = 'done' | 'failed' | 'abandoned';
+
+/** Latency up to twice the unloaded one, plus this, shows that there is capacity. */
+const TOLERANCE_MS = 5;
+/** Without a response for this long, the requests wait for something else than capacity, such as a leader. */
+const STALL_MS = 250;
+/** An abandoned request counts for as long as it would have taken, up to this, so that a short timeout buys no turns. */
+const MAX_HOLD_MS = 50;
+
+/** A request's place in a lane. */
+export class Ticket {
+  /** Set if the request must wait. Resolves to false if it leaves before its turn. */
+  turn: Promise<boolean> | undefined;
+  state: 'waiting' | 'running' | 'left' = 'waiting';
+  /** When it entered its current state. */
+  sinceMs: number;
+  /** Set while it waits. */
+  resume: ((hasTurn: boolean) => void) | undefined;
+  older: Ticket | undefined;
+  newer: Ticket | undefined;
+  readonly #lane: Lane;
+
+  constructor(lane: Lane, nowMs: number) {
+    this.#lane = lane;
+    this.sinceMs = nowMs;
+  }
+
+  /** Call when the request ends, in any state. Idempotent. */
+  leave(outcome: Outcome): void {
+    this.#lane.leave(this, outcome);
+  }
+}
+
+/**
+ * The window changes once per *round*, which ends when a window's worth of the requests that started in it have ended.
+ * The fastest of its second half decides, because only a standing queue delays them all.
+ *
+ * Invariant: requests wait only while `#running` fills the window, and `#stallTimer` is set meanwhile.
+ */
+export class Lane {
+  usedMs = 0;
+  readonly #limits: LaneLimits;
+  readonly #clock: Clock;
+  readonly #onWaited: (waitedMs: number) => void;
+  #oldest: Ticket | undefined;
+  #newest: Ticket | undefined;
+  /** Set when a request is abandoned. The oldest is then about to be, and strict order could leave all unserved. */
+  #prefersNewest = false;
+  #openEnded: Ticket[] = [];
+  #running = 0;
+  #window: number;
+  #isSlowStart = true;
+  #unloadedMs = Number.POSITIVE_INFINITY;
+  /** The first latency of the current slow start. */
+  #basisMs: number | undefined;
+  #roundStartMs = Number.NEGATIVE_INFINITY;
+  #roundMinMs = Number.POSITIVE_INFINITY;
+  #roundSamples = 0;
+  #hasQueued = false;
+  #hasProgress = false;
+  #stallTimer: Timer | undefined;
+
+  constructor(limits: LaneLimits, clock: Clock, onWaited: (waitedMs: number) => void) {
+    this.#limits = limits;
+    this.#clock = clock;
+    this.#onWaited = onWaited;
+    this.#window = 2 * limits.minWindow;
+  }
+
+  get isIdle(): boolean {
+    return this.#running === 0;
+  }
+
+  enter(nowMs: number): Ticket {
+    const ticket = new Ticket(this, nowMs);
+    this.usedMs = nowMs;
+    if (this.#running < this.#window) this.#start(ticket, nowMs);
+    else {
+      this.#enqueue(ticket);
+      this.#hasQueued = true;
+      this.#stallTimer ??= this.#watchForStall();
+    }
+    return ticket;
+  }
+
+  leave(ticket: Ticket, outcome: Outcome): void {
+    const { state, sinceMs } = ticket;
+    if (state === 'left') return;
+    ticket.state = 'left';
+    const nowMs = this.#clock.monotonicMs();
+    this.#prefersNewest ||= outcome === 'abandoned' && this.#oldest !== undefined;
+    if (state === 'waiting') {
+      this.#dequeue(ticket, false, nowMs);
+      return;
+    }
+    const isOutage = outcome === 'failed' && nowMs - sinceMs > STALL_MS;
+    this.#hasProgress ||= !isOutage;
+    if (outcome === 'abandoned') {
+      this.#clock.setTimer(Math.min(this.#unloadedMs, MAX_HOLD_MS), () =>
+        this.#release(this.#clock.monotonicMs()),
+      );
+      return;
+    }
+    if (!isOutage) this.#measure(sinceMs, nowMs);
+    this.#release(nowMs);
+  }
+
+  #enqueue(ticket: Ticket): void {
+    ticket.turn = new Promise((resolve) => {
+      ticket.resume = resolve;
+    });
+    ticket.older = this.#newest;
+    if (this.#newest === undefined) this.#oldest = ticket;
+    else this.#newest.newer = ticket;
+    this.#newest = ticket;
+  }
+
+  #dequeue(ticket: Ticket, hasTurn: boolean, nowMs: number): void {
+    const { older, newer } = ticket;
+    if (older === undefined) this.#oldest = newer;
+    else older.newer = newer;
+    if (newer === undefined) this.#newest = older;
+    else newer.older = older;
+    this.#onWaited(nowMs - ticket.sinceMs);
+    ticket.resume?.(hasTurn);
+    ticket.older = ticket.newer = ticket.resume = undefined;
+  }
+
+  #start(ticket: Ticket, nowMs: number): void {
+    ticket.state = 'running';
+    ticket.sinceMs = nowMs;
+    this.#running++;
+    if (!this.#limits.isOpenEnded || this.#openEnded.push(ticket) > 1) return;
+    this.#clock.setTimer(1, () => {
+      for (const started of this.#openEnded.splice(0)) {
+        // The last one to start has waited for none of the others.
+        started.sinceMs = nowMs;
+        started.leave('done');
+      }
+    });
+  }
+
+  #release(nowMs: number): void {
+    this.#running--;
+    this.#fill(nowMs);
+  }
+
+  #fill(nowMs: number): void {
+    while (this.#running < this.#window) {
+      const ticket = this.#prefersNewest ? this.#newest : this.#oldest;
+      this.#prefersNewest = false;
+      if (ticket === undefined) return;
+      this.#dequeue(ticket, true, nowMs);
+      this.#start(ticket, nowMs);
+    }
+  }
+
+  #measure(startMs: number, nowMs: number): void {
+    this.#unloadedMs = Math.min(this.#unloadedMs, nowMs - startMs);
+    if (startMs < this.#roundStartMs) return;
+    this.#basisMs ??= this.#unloadedMs;
+    const window = this.#window;
+    if (++this.#roundSamples > window / 2) this.#roundMinMs = Math.min(this.#roundMinMs, nowMs - startMs);
+    if (this.#roundSamples < window) return;
+    const headroom = (2 * this.#unloadedMs + TOLERANCE_MS) / this.#roundMinMs;
+    if (this.#basisMs > 2 * this.#unloadedMs + TOLERANCE_MS) {
+      // The window grew behind a backlog that has cleared, and would now hide the unloaded latency.
+      this.#basisMs = undefined;
+      this.#isSlowStart = true;
+      this.#resize(0);
+    } else if (headroom >= 1) {
+      if (this.#hasQueued) this.#resize(window + (this.#isSlowStart ? window : Math.ceil(window / 8)));
+    } else if (window > this.#limits.minWindow) {
+      this.#isSlowStart = false;
+      this.#resize(Math.floor(window * Math.max(0.5, headroom)));
+    } else {
+      // So few requests do not queue behind each other: the operation has become slower.
+      this.#unloadedMs = this.#basisMs = this.#roundMinMs;
+      this.#isSlowStart = true;
+    }
+    this.#roundStartMs = nowMs;
+    this.#roundMinMs = Number.POSITIVE_INFINITY;
+    this.#roundSamples = 0;
+    this.#hasQueued = this.#oldest !== undefined;
+  }
+
+  #resize(window: number): void {
+    this.#window = Math.max(this.#limits.minWindow, window);
+  }
+
+  #watchForStall(): Timer {
+    this.#hasProgress = false;
+    return this.#clock.setTimer(this.#limits.stallMs ?? STALL_MS, () => {
+      if (!this.#hasProgress && this.#oldest !== undefined) this.#resize(2 * this.#window);
+      this.#fill(this.#clock.monotonicMs());
+      this.#stallTimer = this.#oldest === undefined ? undefined : this.#watchForStall();
+    });
+  }
+}

@@ -1,0 +1,35 @@
+/** Schemas for the busiest callers and the largest key prefixes. */
+
+import { float, int, listOf, type Static, struct, text } from './schema.ts';
+
+export const LOAD_PATH = '/v1/operator/load';
+
+const usage = {
+  RequestsPerSecond: float('HTTP requests and DNS queries, including refused ones.'),
+  BytesPerSecond: float('HTTP request and response bodies.'),
+  Watchers: int('The open blocking queries and streams.'),
+  Delayed: int("The requests that waited for more than 100 ms in the caller's own queue where they entered."),
+};
+
+const TokenLoad = struct('', {
+  Accessor: text('Empty without ACLs, and for tokens that do not exist.'),
+  Description: text(),
+  Addresses: listOf(text(), 'Up to three, the busiest first.'),
+  ...usage,
+});
+
+export const ClusterLoad = struct(
+  'Who uses the cluster most, according to the last report of each agent and gateway.',
+  {
+    Tokens: listOf(TokenLoad, 'The first five by each measure. Empty without `acl:read`.'),
+    Addresses: listOf(struct('', { Address: text(), ...usage }), 'The first five by each measure.'),
+    Prefixes: listOf(
+      struct('', { Prefix: text(), Keys: int(), Bytes: int('Of the keys and their current values.') }),
+      'The ten largest of one or two path segments, among the keys that the token may list. An empty prefix stands for the keys without a slash.',
+    ),
+    Gaps: listOf(text(), 'One sentence for each known reason why entries may be missing.'),
+  },
+  { name: 'ClusterLoad' },
+);
+export type ClusterLoad = Static<typeof ClusterLoad>;
+export type Usage = Omit<ClusterLoad['Addresses'][number], 'Address'>;
