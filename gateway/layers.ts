@@ -54,6 +54,7 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
     // Views refresh through this stack, so the caches are created after it.
     conditionalReads(() => caches.retained),
     coalescer.layer,
+    upstream.awaited.layer,
   );
 
   // Responses from memory.

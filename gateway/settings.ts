@@ -92,6 +92,10 @@ const SETTINGS = {
     type: flag,
     default: 'true',
   }),
+  clusterId: setting('GATEWAY_CLUSTER_ID', {
+    help: 'Use only the cluster with this ID. Default: the cluster of the first -nodes entry that responds, and later its successor.',
+    type: ['be a cluster ID of 16 hexadecimal digits', matching(/^(?:[0-9a-f]{16})?$/)],
+  }),
   nodesCaPath: setting('GATEWAY_NODES_CA', {
     help: 'PEM file with the CAs that verify agents, instead of the system CAs. Reloaded on SIGHUP.',
     type: text,

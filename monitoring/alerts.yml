@@ -173,6 +173,14 @@ groups:
           summary: '{{ $labels.instance }} is running, but no server responds to it.'
           description: Restart the servers or repair the network. Stored DNS answers expire; see docs/gateway/outages.md.
 
+      - alert: ProconsulGatewaySeesAnotherCluster
+        expr: proconsul_gateway_foreign_agents > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} ignores agents of another cluster.'
+          description: Its log names them. Correct GATEWAY_NODES; see docs/operate/cluster-identity.md.
+
       - alert: ProconsulGatewayCannotReachAgent
         expr: proconsul_gateway_unreachable_agent > 0
         for: 2m

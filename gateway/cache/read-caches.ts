@@ -58,6 +58,7 @@ export function createReadCaches(
     ttlMs: settings.aclCacheTtlMs,
     outage,
     store: durableState,
+    awaited: upstream.awaited,
     isLongRunning,
     clock,
   });

@@ -15,6 +15,7 @@ import {
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
 import { withoutQuery } from '../http/target.ts';
+import { IncompleteCatalog } from '../upstream/awaited-services.ts';
 import { LASTING_OUTAGE_MS, type OutageState, settlesWithin } from '../upstream/outage.ts';
 import type { Dispatch, Layer, PoolRequest } from '../upstream/request.ts';
 import { isLeadershipLost } from '../upstream/retry-rules.ts';
@@ -143,6 +144,8 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
       return { isUsable: true, response };
     } catch (error) {
       if (!(error instanceof ConsulError)) throw error;
+      if (error instanceof IncompleteCatalog && error.partial && tokens.aclsEnabled() && !storesWithAcls)
+        return { isUsable: false, response: error.partial };
       return { isUsable: false, error };
     }
   };

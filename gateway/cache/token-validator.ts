@@ -23,6 +23,7 @@ import {
   type UpstreamResponse,
 } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
+import type { AwaitedServices } from '../upstream/awaited-services.ts';
 import { type OutageState, outageEnds, settlesWithin } from '../upstream/outage.ts';
 import { type Dispatch, internalRead, kindOf } from '../upstream/request.ts';
 import { createSavedValidations, type Validation } from './saved-validations.ts';
@@ -76,6 +77,7 @@ export interface TokenValidatorOptions {
   /** How long a validation stays usable while no agent responds. */
   readonly ttlMs: number;
   readonly outage: OutageState;
+  readonly awaited?: Pick<AwaitedServices, 'isFrom'>;
   /** Keeps validations across restarts. Write access to it allows impersonating any token. */
   readonly store?: SharedState | undefined;
   /** False where a request must not await another request's work (Workers). */
@@ -139,7 +141,15 @@ export function createTokenValidator(options: TokenValidatorOptions): TokenValid
     const previous = validations.get(token);
     // Concurrent validations can finish out of order.
     if (!aclsEnabled || (previous !== undefined && previous.sentMs > sentMs)) return;
-    const epoch = nextEpoch(previous?.epoch, fingerprintOf(response), clock.monotonicMs());
+    const fingerprint = fingerprintOf(response);
+    // A successor creates the configured tokens anew, which must not cost them the lost cluster's stored responses.
+    const isRecreated =
+      fingerprint !== undefined &&
+      previous?.epoch.fingerprint !== undefined &&
+      options.awaited?.isFrom(previous.sentMs);
+    const epoch = isRecreated
+      ? { ...previous.epoch, fingerprint }
+      : nextEpoch(previous?.epoch, fingerprint, clock.monotonicMs());
     const { isOperator, savedMs } = (epoch === previous?.epoch && previous) || {};
     const unchangedSinceMs = unchangedSince(previous, epoch);
     const validation = {

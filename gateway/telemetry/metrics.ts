@@ -12,6 +12,7 @@ export interface MetricSources {
   readonly inFlight: Pick<Gauge, 'total'>;
   readonly pool: Pick<NodePool, 'nodes' | 'usable' | 'dead' | 'leader' | 'unreachable'>;
   readonly poller: Pick<OutageState, 'isOutage'>;
+  readonly cluster: { foreignAgents(): number };
   readonly views: Pick<Views, 'size'>;
   readonly retained: Pick<Views, 'size'>;
   readonly holds: { size(): number };
@@ -20,7 +21,7 @@ export interface MetricSources {
 
 /** Collects the current value of every metric. */
 export function metricFamilies(
-  { counters, inFlight, pool, poller, views, retained, changes, holds }: MetricSources,
+  { cluster, counters, inFlight, pool, poller, views, retained, changes, holds }: MetricSources,
   redis: { isDegraded(): boolean } | undefined,
   nowMs: number,
 ): MetricFamily[] {
@@ -57,6 +58,15 @@ export function metricFamilies(
         {
           '': poller.isOutage() ? 1 : 0,
         },
+      ),
+      isCommon: true,
+    },
+    {
+      ...gauge(
+        'foreign_agents',
+        'agents',
+        'Agents that the gateway ignores, because they belong to another cluster or were dropped in a recovery.',
+        { '': cluster.foreignAgents() },
       ),
       isCommon: true,
     },

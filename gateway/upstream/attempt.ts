@@ -7,6 +7,8 @@ import type { Counters } from '../counters.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { onStreamEnd } from '../http/streams.ts';
 import type { GatewaySettings } from '../settings.ts';
+import type { AwaitedServices } from './awaited-services.ts';
+import type { ClusterChoice } from './cluster-choice.ts';
 import { type RecentLatencies, SlowAgents } from './latencies.ts';
 import { type AbandonReason, isMovable, type NodePool, type PoolNode } from './node-pool.ts';
 import { awaitsServers } from './outage.ts';
@@ -21,6 +23,8 @@ export interface Upstream extends Env {
   readonly transport: Transport;
   readonly pool: NodePool;
   readonly poller: PoolPoller;
+  readonly cluster: ClusterChoice;
+  readonly awaited: AwaitedServices;
   /** Latencies of the reads that `isQuickRead` selects. */
   readonly latencies: RecentLatencies;
   /**

@@ -291,7 +291,7 @@ function isFull(
 }
 
 /** Also aborts in-flight reads so that they can be retried elsewhere. */
-function markDead(node: PoolNode): void {
+export function markDead(node: PoolNode): void {
   const wasAlive = node.isAlive;
   node.isAlive = false;
   node.isLeader = false;

@@ -1,6 +1,7 @@
 /** Fetches pool membership from Proconsul's pool endpoint, or from standard endpoints on Consul. */
 
-import { type HeaderList, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
+import { CLUSTER_HEADER, type ClusterReport, parseReport } from '../../shared/cluster-identity.ts';
+import { type HeaderList, headerOf, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
 import { inParallel } from '../in-parallel.ts';
 import { UpstreamError } from './transport.ts';
 
@@ -18,6 +19,10 @@ export interface ListedAgent {
   readonly canRelay?: boolean;
   /** Its release honours `CLAIM_HEADER`. */
   readonly supportsClaims?: boolean;
+  /** The ID of its cluster. */
+  readonly cluster?: string;
+  /** A filter of the names of the floating services that it keeps from a lost cluster. */
+  readonly orphans?: string;
 }
 
 export interface PoolListing {
@@ -29,6 +34,8 @@ export interface PoolListing {
   /** The gateway's token cannot read the pool, so it is treated like Consul. */
   readonly isHidden?: boolean;
   readonly supportsRegistrationKeys?: boolean;
+  /** The sender's cluster. Consul and releases before 0.6.0 report none. */
+  readonly cluster?: ClusterReport | undefined;
   /** The name of the agent that sent the listing. */
   readonly selfName?: string | undefined;
   /** The headers that agents put on every API response. */
@@ -62,9 +69,11 @@ export async function listPool(
   // Never downgrade from HTTPS to HTTP.
   const isSecure = seeds.some((seed) => seed.startsWith('https:'));
   const listing = response.status === 200 ? parsePool(jsonOf(response), isSecure) : undefined;
+  const cluster = parseReport(headerOf(response.headers, CLUSTER_HEADER));
   // An agent always lists itself, so an empty listing was filtered by ACLs.
-  if (listing?.agents.length === 0) return { ...(await listPlainConsul(seeds, get, width)), isHidden: true };
-  return listing && { ...listing, commonHeaders: commonHeadersOf(response) };
+  if (listing?.agents.length === 0)
+    return { ...(await listPlainConsul(seeds, get, width)), isHidden: true, cluster };
+  return listing && { ...listing, cluster, commonHeaders: commonHeadersOf(response) };
 }
 
 /**
@@ -85,6 +94,8 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
     const url = address?.protocol === (isSecure ? 'https:' : 'http:') ? address.origin : '';
     const version = String(entry.version ?? '');
     const traits = {
+      ...(typeof entry.cluster === 'string' && { cluster: entry.cluster }),
+      ...(typeof entry.orphans === 'string' && { orphans: entry.orphans }),
       ...(entry.isDraining === true && { isDraining: true }),
       ...(!/^$|^0\.[1-3]\./.test(version) && { canRelay: true }),
       ...(!/^$|^0\.[1-4]\./.test(version) && { supportsClaims: true }),

@@ -7,14 +7,16 @@ import { IGNORED, LOOKUP_HEADER } from '../../shared/consumers/header.ts';
 import { type Clock, type Random, randomUuid, repeat, type Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { credentials, type HeaderList, NO_BODY } from '../http/message.ts';
+import type { AwaitedServices } from './awaited-services.ts';
 import { admits } from './circuit-breaker.ts';
+import { type ClusterChoice, SURVEY_MS } from './cluster-choice.ts';
 import { type RestrictListing, restrictToConfigured } from './configured-agents.ts';
 import { fanOutWidth } from './connection-limits.ts';
-import { abandonRequests, isUsable, type NodePool, type PoolNode } from './node-pool.ts';
+import { abandonRequests, isUsable, markDead, type NodePool, type PoolNode } from './node-pool.ts';
 import { awaitsServers, createOutageDetector, type OutageDetector, type OutageState } from './outage.ts';
 import { type Get, listPool, type PoolListing } from './pool-listing.ts';
 import { Presence } from './presence.ts';
-import { createSavedPool, type PoolStore } from './saved-pool.ts';
+import { createSavedCluster, createSavedPool, type PoolStore } from './saved-pool.ts';
 import { isOverLimit, type Transport, UpstreamError } from './transport.ts';
 
 export interface PoolPoller extends OutageState {
@@ -54,6 +56,9 @@ export interface PoolPollerOptions {
   /** False restricts the pool to the seeds. Default: true. */
   readonly discovery?: boolean;
   readonly pollMs: number;
+  /** Without it, a listing of any cluster is used. */
+  readonly cluster?: ClusterChoice;
+  readonly awaited?: AwaitedServices;
   /** Keeps the listing across restarts. */
   readonly store?: PoolStore | undefined;
   /** Identifies this process to the leader. Default: a random name. */
@@ -95,6 +100,8 @@ interface Polling extends PoolPollerOptions {
   readonly restrict: RestrictListing;
   readonly isStopped: () => boolean;
   readonly outage: OutageDetector;
+  /** The listings of other clusters that this round of polls has received. */
+  readonly refused: Map<PoolNode, PoolListing>;
   /** Undefined on Workers, which do not poll in the background. */
   readonly presence: Presence | undefined;
 }
@@ -104,8 +111,10 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     given.store && given.discovery !== false
       ? createSavedPool(given.store, given.seeds, given.clock)
       : undefined;
+  const savedCluster = given.store && createSavedCluster(given.store, given.seeds, given.clock);
   const options: Polling = {
     ...given,
+    refused: new Map(),
     isStopped: () => isStopped,
     presence: given.isLongRunning
       ? new Presence(given.name ?? randomUuid(given.random), given.pollMs)
@@ -118,7 +127,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     ),
     outage: createOutageDetector({ ...given, saved, get: getter(given) }),
   };
-  const { pool, transport, clock, random, logger, outage, presence } = options;
+  const { pool, transport, clock, random, logger, outage, presence, cluster, awaited } = options;
+  let surveyedMs = Number.NEGATIVE_INFINITY;
   /** Whether the pool holds a listing from the pool endpoint, possibly from before a restart. */
   let hasListed = false;
   let wasDenied = false;
@@ -159,6 +169,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
 
   const poll = async (): Promise<void> => {
     startedAtMs = clock.monotonicMs();
+    if (savedCluster !== undefined && latest === undefined) cluster?.resume(await savedCluster.load());
     const listing =
       (isLeaderDoubted && (await askFollower())) ||
       (await pollAgents(options, options.isLongRunning ? open : new Map()));
@@ -173,6 +184,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     wasReachable = true;
     hasLeader = listing.hasLeader;
     if (hasLeader) outage.clear();
+    savedCluster?.save(cluster?.known);
+    if (hasLeader) awaited?.listed(listing.agents, cluster?.known?.identity.id);
     const isDenied = listing.isHidden === true && (hasLeader || !hasListed);
     presence?.listed(listing.isHidden ? !isDenied : !listing.isPlain, clock.monotonicMs());
     if (isDenied && !wasDenied) logger.warn(HIDDEN);
@@ -192,6 +205,15 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       for (const node of pool.dueForTrial(clock.monotonicMs())) void probe(node, options);
     noteLeader(pool.lastKnownLeader());
     noteUnreachable(new Set(pool.unreachable()));
+    if (options.isLongRunning && cluster?.known !== undefined) survey();
+  };
+  /** Finds the configured agents that belong to another cluster. */
+  const survey = (): void => {
+    if (clock.monotonicMs() - surveyedMs < SURVEY_MS) return;
+    surveyedMs = clock.monotonicMs();
+    for (const { name, url } of pool.nodes())
+      if (name === '')
+        void listQuietly(url, options).then((listing) => listing && cluster?.accepts(url, listing));
   };
   const noteUnreachable = (now: ReadonlySet<PoolNode>): void => {
     for (const { name, url } of now.difference(unreachable))
@@ -309,6 +331,7 @@ async function pollAgents(options: Polling, open: PendingPolls): Promise<PoolLis
   let fallback: PoolListing | undefined;
   const tried = new Set<PoolNode>();
   let clients = 0;
+  let hasServer = false;
   for (;;) {
     const node = pool.pick({ kind: 'leader' }, tried, clock.monotonicMs(), Number.POSITIVE_INFINITY);
     if (node === undefined) break;
@@ -316,17 +339,56 @@ async function pollAgents(options: Polling, open: PendingPolls): Promise<PoolLis
     if (open.has(node)) continue;
     const polled = startPoll(node, options, open);
     const listing = await (options.isLongRunning ? withTimeout(polled, HEDGE_AFTER_MS, clock) : polled);
-    if (listing?.hasLeader) return listing;
+    if (listing?.hasLeader) {
+      options.refused.clear();
+      return listing;
+    }
+    hasServer ||= listing !== undefined && node.role === 'server' && listing.cluster !== undefined;
     options.outage.suspect();
     if (listing !== undefined && (fallback?.isHidden ?? true)) fallback = listing;
     if (listing !== undefined && node.role === 'client' && ++clients >= MAX_POLLED_CLIENTS) break;
   }
+  const refused = [...options.refused.values()];
+  options.refused.clear();
+  if (!hasServer && followsSuccessor(refused, options)) return pollAgents(options, open);
   for (const polled of fallback === undefined ? [...open.values()] : []) {
     const listing = await polled;
     if (listing?.hasLeader) return listing;
     fallback ??= listing;
   }
   return fallback;
+}
+
+function followsSuccessor(refused: readonly PoolListing[], { awaited, cluster, pool }: Polling): boolean {
+  if (!refused.some((listing) => cluster?.follows(listing))) return false;
+  awaited?.replaced(
+    pool.nodes().flatMap(({ isAlive, name, role }) => (isAlive && role === 'client' ? name : [])),
+  );
+  return true;
+}
+
+/** Lets the order of the seeds decide between clusters, so that all gateways and their processes choose alike. */
+async function preferEarlierSeeds(url: string, { agents }: PoolListing, options: Polling): Promise<void> {
+  const { clock, cluster, seeds } = options;
+  const first = seeds.findIndex((seed) => seed === url || agents.some((agent) => agent.url === seed));
+  const earlier = seeds.slice(0, Math.max(0, first));
+  const listings = await Promise.all(
+    earlier
+      .map((seed) => listQuietly(seed, options))
+      .map((polled) => withTimeout(polled, POLL_TIMEOUT_MS / 2, clock)),
+  );
+  for (const [i, listing] of listings.entries())
+    if (listing !== undefined) cluster?.accepts(earlier[i] ?? '', listing);
+}
+
+/** Leaves the agent's health unchanged. @returns undefined if it does not respond */
+async function listQuietly(url: string, options: Polling): Promise<PoolListing | undefined> {
+  try {
+    return await listPool(url, [], getter(options, NOT_A_POLL), 1);
+  } catch (error) {
+    if (!(error instanceof UpstreamError)) throw error;
+    return undefined;
+  }
 }
 
 function startPoll(node: PoolNode, options: Polling, open: PendingPolls): Promise<PoolListing | undefined> {
@@ -344,13 +406,21 @@ function withTimeout<T>(work: Promise<T>, limitMs: number, clock: Clock): Promis
 }
 
 async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing | undefined> {
-  const { pool, seeds, clock, logger } = options;
+  const { pool, seeds, clock, cluster, logger } = options;
   const startMs = clock.monotonicMs();
   if (admits(node.circuit, startMs) === 'trial') pool.note(node, 'trial', startMs);
   try {
     const get = getter(options, options.presence?.report(startMs));
     const listing = await listPool(node.url, seeds, get, fanOutWidth(options.transport));
     pool.note(node, 'answered', clock.monotonicMs());
+    if (typeof listing?.cluster === 'object' && cluster?.known === undefined && options.isLongRunning)
+      await preferEarlierSeeds(node.url, listing, options);
+    if (listing !== undefined && cluster?.accepts(node.url, listing) === false) {
+      options.refused.set(node, listing);
+      // A client agent may only be ahead of or behind this gateway in following a successor.
+      if (node.role === 'server') markDead(node);
+      return undefined;
+    }
     if (listing === undefined || listing.isPlain) return listing;
     // Behind a TLS tunnel, agents that serve plain HTTP advertise no usable address.
     const isDiscoverable = options.discovery !== false && listing.agents.some(({ url }) => url !== '');

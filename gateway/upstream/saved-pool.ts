@@ -1,5 +1,11 @@
 /** Keeps the pool's state across restarts, so that a gateway can serve requests while no seed responds. */
 
+import {
+  formatIdentity,
+  type KnownCluster,
+  parseStoredCluster,
+  storedCluster,
+} from '../../shared/cluster-identity.ts';
 import type { Clock } from '../../shared/env.ts';
 import { REVALIDATE_MS } from '../../shared/permission-epoch.ts';
 import { isRecord, parseJson } from '../http/message.ts';
@@ -62,4 +68,24 @@ function agentOf(entry: unknown): ListedAgent[] {
   const { name, role, url } = entry;
   if (typeof name !== 'string' || typeof url !== 'string' || !URL.canParse(url)) return [];
   return role === 'server' || role === 'client' ? [{ name, role, url, isAlive: true, isLeader: false }] : [];
+}
+
+export interface SavedCluster {
+  load(): Promise<KnownCluster | undefined>;
+  save(known: KnownCluster | undefined): void;
+}
+
+export function createSavedCluster(store: PoolStore, seeds: readonly string[], clock: Clock): SavedCluster {
+  const key = `cluster:${seeds.toSorted().join(',')}`;
+  let last = { text: '', atMs: 0 };
+  return {
+    load: async () => parseStoredCluster(parseJson(new TextDecoder().decode(await store.get(key)))),
+    save: (known) => {
+      if (known === undefined) return;
+      const text = formatIdentity(known.identity);
+      if (text === last.text && clock.monotonicMs() - last.atMs < REWRITE_MS) return;
+      last = { text, atMs: clock.monotonicMs() };
+      void store.set(key, new TextEncoder().encode(JSON.stringify(storedCluster(known))), TTL_MS);
+    },
+  };
 }

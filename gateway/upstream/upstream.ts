@@ -7,6 +7,8 @@ import type { Logger } from '../../shared/log.ts';
 import { TokenBucket } from '../../shared/token-bucket.ts';
 import { createCounters } from '../counters.ts';
 import type { Upstream } from './attempt.ts';
+import { AwaitedServices } from './awaited-services.ts';
+import { ClusterChoice } from './cluster-choice.ts';
 import { RecentLatencies } from './latencies.ts';
 import { startLeaderProbes } from './leader-contact.ts';
 import { NodePool } from './node-pool.ts';
@@ -34,11 +36,20 @@ export function createUpstream({
   durableState: store,
 }: UpstreamOptions): Upstream {
   const { nodes: seeds, discovery, pollMs, token, maxBlockingQueries } = settings;
-  const transport = isLongRunning ? given : relaying(given);
+  const log = logger.named('pool');
+  const cluster = new ClusterChoice(settings.clusterId || undefined, env.clock, log);
+  const awaited = new AwaitedServices(settings.staleIfErrorMs, env.clock);
+  const transport = cluster.fence(isLongRunning ? given : relaying(given));
   // Workers provide no randomness in the global scope, and need no name.
   const name = givenName ?? (isLongRunning ? randomUuid(env.random) : '');
-  const common = { ...env, transport, isLongRunning, pool: new NodePool(seeds, env.random) };
-  const log = logger.named('pool');
+  const common = {
+    ...env,
+    transport,
+    isLongRunning,
+    cluster,
+    awaited,
+    pool: new NodePool(seeds, env.random),
+  };
   const poller = createPoolPoller({ ...common, seeds, discovery, pollMs, token, name, store, logger: log });
   const get = getter({ token, transport });
   let probes: Timer | undefined;

@@ -12,9 +12,11 @@ import type { Metrics } from '../lib/metrics.ts';
 import { prometheusText } from '../lib/prometheus-text.ts';
 import { statusLeader } from '../rpc/endpoints.ts';
 import {
+  CLUSTER_TAG,
   DRAIN_TAG,
   HTTP_ADDRESS_TAG,
   HTTPS_ADDRESS_TAG,
+  ORPHANS_TAG,
   SYNC_REFUSED_TAG,
   SYNC_STALLED_TAG,
   VERSION_TAG,
@@ -73,7 +75,10 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
         Version: CONSUL_API_VERSION,
         BuildDate: BUILD_DATE,
       },
-      DebugConfig: debugConfig(parts.effectiveConfig(), nodeId),
+      DebugConfig: {
+        ...debugConfig(parts.effectiveConfig(), nodeId),
+        ClusterRefusal: pools.cluster?.recentRefusal,
+      },
       Coord: config.disableCoordinates ? null : pools.lan.coordinate(),
       Member: toApiMember(pools.lan.localMember()),
       Stats: stats(),
@@ -83,6 +88,8 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
       if (!wan) return pools.lan.members().map(toApiMember);
       return pools.wan === undefined ? null : pools.wan.members().map(toApiMember);
     },
+    cluster: pools.cluster,
+    reclaimOrphans: (token) => local.reclaimOrphans(token),
     async pool() {
       const leader = await leaderAddress(core);
       return pools.lan.members().map((member) => ({
@@ -170,6 +177,8 @@ function poolAgent(member: GossipMember, isSuspect: boolean, leader: string): Po
     ...(SYNC_REFUSED_TAG in member.tags && { isSyncRefused: true }),
     ...(SYNC_STALLED_TAG in member.tags && { isSyncStalled: true }),
     ...(DRAIN_TAG in member.tags && { isDraining: true }),
+    cluster: member.tags[CLUSTER_TAG]?.split('.')[0],
+    orphans: member.tags[ORPHANS_TAG],
     version: member.tags[VERSION_TAG] ?? '',
     httpAddress: http === undefined ? '' : `http://${http}`,
     httpsAddress: https === undefined ? '' : `https://${https}`,

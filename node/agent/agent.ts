@@ -10,7 +10,13 @@ import type { Config } from '../config/config.ts';
 import { keysNeedingRestart, withReloaded } from '../config/reloadable.ts';
 import type { HttpServer } from '../http/http-server.ts';
 import { metricsDump } from '../lib/metrics.ts';
-import { DRAIN_TAG, ISOLATED_TAG, SYNC_REFUSED_TAG, SYNC_STALLED_TAG } from '../rpc/server-members.ts';
+import {
+  DRAIN_TAG,
+  ISOLATED_TAG,
+  ORPHANS_TAG,
+  SYNC_REFUSED_TAG,
+  SYNC_STALLED_TAG,
+} from '../rpc/server-members.ts';
 import { AgentTls } from '../tls/agent-tls.ts';
 import { createAgentApi } from './agent-api.ts';
 import {
@@ -28,6 +34,8 @@ import { ensureDataDir, startFailure } from './data-dir.ts';
 import { DataDirInUseError, type DataDirLock, lockDataDir } from './data-dir-lock.ts';
 import { type AgentDns, startAgentDns } from './dns/agent-dns.ts';
 import { createEventLog } from './events/event-log.ts';
+import { setTag } from './gossip-tags.ts';
+import { gossipCluster } from './identity/cluster-gossip.ts';
 import { createJoiner } from './joining.ts';
 import { createLocalAgent } from './local/local-agent.ts';
 import type { LocalAgent, LocalAgentOptions } from './local/types.ts';
@@ -155,7 +163,9 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       }
       stops.push(startTelemetrySinks(config.telemetry, metrics, env.clock, log));
       try {
+        await pools.cluster.load();
         await pools.lan.start();
+        stops.push(gossipCluster(pools.cluster, pools.lan, env, () => joiners[0]?.rejoin()));
         await pools.wan?.start();
         warnIfUnauthenticated(config, security, log);
         if (autoEncrypt !== undefined) {
@@ -232,6 +242,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       await core.stop();
       await pools.lan.shutdown();
       await pools.wan?.shutdown();
+      await pools.cluster.close();
       await dns?.close();
       await endLastSeen?.();
       await lock?.release();
@@ -335,10 +346,7 @@ export function createLocal(
 ): LocalAgent {
   const { config, env, log } = options;
   const aliveMembers = () => pools.lan.members().filter((member) => member.status === 'alive').length;
-  const setFlag = (tag: string, isSet: boolean) => {
-    const { [tag]: previous, ...tags } = pools.lan.localMember().tags;
-    if (isSet !== (previous !== undefined)) pools.lan.setTags(isSet ? { ...tags, [tag]: '1' } : tags);
-  };
+  const setFlag = (tag: string, isSet: boolean) => setTag(pools.lan, tag, isSet ? '1' : undefined);
   const local = createLocalAgent({
     ...config,
     nodeId,
@@ -355,9 +363,12 @@ export function createLocal(
     onSyncRefused: (isRefused) => setFlag(SYNC_REFUSED_TAG, isRefused),
     onSyncStalled: (isStalled) => setFlag(SYNC_STALLED_TAG, isStalled),
     onIsolated: (isIsolated) => setFlag(ISOLATED_TAG, isIsolated),
+    // The cluster can be replaced while gossip is processing a message.
+    onOrphans: (names) => queueMicrotask(() => setTag(pools.lan, ORPHANS_TAG, names)),
     onDraining: (isDraining) => setFlag(DRAIN_TAG, isDraining),
     coordinate: config.disableCoordinates ? undefined : () => pools.lan.coordinate(),
   });
+  pools.cluster?.subscribe((change) => change === 'replaced' && local.clusterReplaced());
   tokens.subscribe(() => {
     // Resuming triggers a full sync.
     local.pauseSync();

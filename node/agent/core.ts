@@ -16,6 +16,7 @@ import { raftTiming } from '../raft/driver/options.ts';
 import type { Backend } from '../rpc/backend.ts';
 import { createClientBackend } from '../rpc/client-backend.ts';
 import { aclTokenResolve } from '../rpc/endpoints.ts';
+import { ServerCluster } from '../rpc/identity/server-cluster.ts';
 import type { RateLimit } from '../rpc/rate-limiter.ts';
 import { type RpcSecurity, secureNetwork } from '../rpc/secure-network.ts';
 import type { SnapshotAccess } from '../rpc/snapshots.ts';
@@ -82,6 +83,7 @@ export async function createServerCore(
     raftTiming: raftTiming(config.raftMultiplier),
     lan: pools.lan,
     wan: pools.wan,
+    cluster: pools.cluster instanceof ServerCluster ? pools.cluster : undefined,
     security,
     env,
     log: log.named('server'),
@@ -125,6 +127,7 @@ export function createClientCore(
 ): Core {
   const client = createClientBackend({
     datacenter: config.datacenter,
+    cluster: pools.cluster,
     lan: pools.lan,
     env,
     log: log.named('client'),

@@ -5,12 +5,15 @@ import { joinHostPort } from '../../shared/go-errors.ts';
 import { CONSUL_API_VERSION } from '../../shared/model/agent.ts';
 import { SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { Config } from '../config/config.ts';
+import type { GossipPool } from '../gossip/types.ts';
 import {
+  CLUSTER_TAG,
   DRAIN_TAG,
   HTTP_ADDRESS_TAG,
   HTTPS_ADDRESS_TAG,
   ISOLATED_TAG,
   LEVEL_TAG,
+  ORPHANS_TAG,
   SCRIPTS_TAG,
   SYNC_REFUSED_TAG,
   SYNC_STALLED_TAG,
@@ -54,6 +57,12 @@ export function wanTags(config: Config, nodeId: string): Record<string, string> 
   return visibleTags(tags);
 }
 
+/** Announces a tag's value unless it is unchanged. Undefined removes the tag. */
+export function setTag(pool: GossipPool, tag: string, value: string | undefined): void {
+  const { [tag]: previous, ...tags } = pool.localMember().tags;
+  if (value !== previous) pool.setTags(value === undefined ? tags : { ...tags, [tag]: value });
+}
+
 /** Tags as `/v1/agent/members` shows them. */
 export function visibleTags(tags: Readonly<Record<string, string>>): Record<string, string> {
   const {
@@ -66,6 +75,8 @@ export function visibleTags(tags: Readonly<Record<string, string>>): Record<stri
     [DRAIN_TAG]: _drain,
     [SCRIPTS_TAG]: _scripts,
     [ISOLATED_TAG]: _isolated,
+    [CLUSTER_TAG]: _cluster,
+    [ORPHANS_TAG]: _orphans,
     ...visible
   } = tags;
   return visible;

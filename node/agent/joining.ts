@@ -10,6 +10,8 @@ import type { GossipPool } from '../gossip/types.ts';
 export interface Joiner {
   /** Returns at once. `exhausted` is called when `retry_max` attempts failed. */
   startRetrying(exhausted: (error: Error) => void): void;
+  /** Joins once more in the background, unless the last attempt began less than `retry_interval` ago. */
+  rejoin(): void;
   stop(): void;
 }
 
@@ -21,6 +23,7 @@ export function createJoiner(
   log: Logger,
 ): Joiner {
   let isStopped = false;
+  let attemptedMs = clock.monotonicMs();
   let timer: { cancel(): void } | undefined;
 
   const wanted = [...settings.startJoin, ...settings.retryJoin];
@@ -47,6 +50,7 @@ export function createJoiner(
   }
 
   async function joinOnce(): Promise<number> {
+    attemptedMs = clock.monotonicMs();
     const addresses = await addressesOf(wanted);
     if (addresses.length === 0) throw new Error('No servers to join');
     const key = name === 'LAN' ? 'lan_addresses' : 'wan_addresses';
@@ -83,6 +87,13 @@ export function createJoiner(
       if (wanted.length === 0) return;
       log.info('Joining cluster...', { cluster: name });
       void attempt(1, exhausted);
+    },
+    rejoin() {
+      if (isStopped || wanted.length === 0 || clock.monotonicMs() - attemptedMs < settings.retryIntervalMs)
+        return;
+      joinOnce().catch((error: unknown) =>
+        log.warn('Join cluster failed', { cluster: name, error: messageOf(error) }),
+      );
     },
     stop() {
       isStopped = true;

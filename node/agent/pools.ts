@@ -16,27 +16,42 @@ import {
   WAN_TIMERS,
 } from '../gossip/types.ts';
 import type { Metrics } from '../lib/metrics.ts';
+import { ClientCluster } from '../rpc/identity/client-cluster.ts';
+import type { OwnCluster } from '../rpc/identity/own-cluster.ts';
+import { ServerCluster } from '../rpc/identity/server-cluster.ts';
 import { countingTransport } from './counting-transport.ts';
 import { lanTags, wanTags } from './gossip-tags.ts';
+import { identityFile } from './identity/identity-file.ts';
 
 export interface Pools {
   readonly lan: GossipPool;
   /** undefined on clients and where `ports.serf_wan` is off. */
   readonly wan: GossipPool | undefined;
+  /** The cluster that the LAN pool belongs to. */
+  readonly cluster?: OwnCluster;
 }
 
 /** @param log `agent.server` or `agent.client` */
-export function createPools(config: Config, nodeId: string, env: Env, metrics: Metrics, log: Logger): Pools {
+export function createPools(
+  config: Config,
+  nodeId: string,
+  env: Env,
+  metrics: Metrics,
+  log: Logger,
+): Required<Pools> {
   const transport = () => countingTransport(createSocketTransport(env.clock), metrics);
   const create = (pool: GossipConfig) =>
     createGossipPool(pool, { env, log, metrics, transport: transport() });
-  const lan = create(lanConfig(config, nodeId));
+  const { clock } = env;
+  const options = { ...config, store: identityFile(config, clock), members: () => lan.members(), clock, log };
+  const cluster = config.isServer ? new ServerCluster(options) : new ClientCluster(options);
+  const lan: GossipPool = create(lanConfig(config, nodeId, cluster));
   const hasWan = config.isServer && config.ports.serfWan > 0;
   const wan = hasWan ? create(wanConfig(config, nodeId)) : undefined;
-  return { lan, wan };
+  return { lan, wan, cluster };
 }
 
-function lanConfig(config: Config, nodeId: string): GossipConfig {
+export function lanConfig(config: Config, nodeId: string, cluster: OwnCluster): GossipConfig {
   const self = { nodeName: config.nodeName, nodeId, datacenter: config.datacenter };
   return {
     ...commonConfig(config),
@@ -50,7 +65,7 @@ function lanConfig(config: Config, nodeId: string): GossipConfig {
     timers: tuned(LAN_TIMERS, config.gossipLan, config.reconnectTimeoutMs),
     snapshotPath: dataFile(config, 'local.snapshot'),
     keyringPath: keyringFile(config, 'local.keyring'),
-    mergeCheck: (members) => lanMergeProblem(self, members),
+    mergeCheck: (members) => lanMergeProblem(self, members) ?? cluster.gossipProblem(members),
     isAllowedAddress: allowed(config.serfLanAllowedCidrs),
   };
 }

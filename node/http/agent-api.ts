@@ -10,6 +10,7 @@ import type { Caller } from '../acl/caller.ts';
 import type { CallOptions } from '../rpc/backend.ts';
 import type { KeyringArgs, KeyringResult } from '../rpc/endpoints.ts';
 import type { GatewayReport, HeartbeatSource, HoldEvent } from '../rpc/floating-messages.ts';
+import type { OwnCluster } from '../rpc/identity/own-cluster.ts';
 import type { SavedSnapshot, SnapshotOptions } from '../rpc/snapshots.ts';
 
 /** One agent of the pool as the gateway sees it. */
@@ -25,6 +26,10 @@ export interface PoolAgent {
   readonly isSyncStalled?: boolean;
   /** Present while the agent takes no floating services. */
   readonly isDraining?: boolean;
+  /** The ID of the agent's cluster, once it has one. */
+  readonly cluster?: string | undefined;
+  /** See `ORPHANS_TAG`. */
+  readonly orphans?: string | undefined;
   /** The Proconsul version, or '' if not advertised. */
   readonly version: string;
   /** Base URL of its HTTP API, '' when it did not announce one. */
@@ -46,6 +51,9 @@ export interface AgentApi {
   /** LAN or WAN members, order undefined. A client agent has no WAN members (null). */
   members(wan: boolean): readonly Member[] | null;
   pool(): Promise<readonly PoolAgent[]>;
+  readonly cluster?: Pick<OwnCluster, 'greeting' | 'requestProblem'> | undefined;
+  /** Registers the floating services of a lost cluster with this token. */
+  reclaimOrphans(token: string): Promise<void>;
   /** Joins one address. @throws the gossip error text as 500 */
   join(address: string, wan: boolean): Promise<void>;
   /** Leaves the cluster. Resolves once the ports and the data directory are released. */

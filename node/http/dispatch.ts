@@ -1,6 +1,7 @@
 /** The request pipeline: decode, normalize the path, route, authorize, handle, respond, log. */
 
 import type { CallerTable } from '../../shared/callers/caller-table.ts';
+import { CLUSTER_HEADER, WRONG_CLUSTER_STATUS } from '../../shared/cluster-identity.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
 import { HeldRequests } from '../../shared/held-requests.ts';
 import { endsInId } from '../../shared/id-paths.ts';
@@ -168,7 +169,10 @@ export function createDispatcher(
       const reply =
         visit?.turn?.then((hasTurn) => (hasTurn ? run(request, match, rules) : CLIENT_GONE)) ??
         run(request, match, rules);
-      if (reply instanceof Promise) reply.then(respond, (error: unknown) => respond(failureReply(error)));
+      // While a client agent holds a read, another cluster can replace its own.
+      const finish = (late: Reply | StreamReply) =>
+        respond((request.method === 'GET' && !isStream(late) && misdirected(request)) || late);
+      if (reply instanceof Promise) reply.then(finish, (error: unknown) => respond(failureReply(error)));
       else respond(reply);
     } catch (error) {
       respond(failureReply(error));
@@ -222,12 +226,21 @@ function sendersOf(request: HttpRequest): readonly string[] {
   return client === undefined ? [request.remoteAddress] : [request.remoteAddress, client];
 }
 
+/** Refuses a gateway's request that is meant for another cluster. */
+function misdirected(request: HttpRequest): Reply | undefined {
+  const wanted = request.header(CLUSTER_HEADER);
+  const problem = wanted && request.context.dependencies.agent.cluster?.requestProblem(wanted);
+  return problem ? textReply(WRONG_CLUSTER_STATUS, problem) : undefined;
+}
+
 /** Runs the checks that precede the handler, in the same order as Consul. */
 function handle(
   request: HttpRequest,
   match: Route,
   rules: AccessRules,
 ): Reply | StreamReply | Promise<Reply | StreamReply> {
+  const refusal = misdirected(request);
+  if (refusal !== undefined) return refusal;
   if (request.rawQuery !== '') request.query;
   if (rules.isBlocked(request.path))
     throw new ConsulError('permission-denied', 403, 'Endpoint is blocked by agent configuration');

@@ -60,6 +60,8 @@ export const HTTP_PERMISSIONS = {
   agentMaintenance: { needs: (node: string) => [writing('node', node)] },
   agentReload: AGENT_WRITE,
   agentJoin: AGENT_WRITE,
+  // The servers also require `service:write` for each service.
+  agentReclaim: AGENT_WRITE,
   agentLeave: AGENT_WRITE,
   agentToken: AGENT_WRITE,
   agentForceLeave: { needs: () => [writing('operator')] },

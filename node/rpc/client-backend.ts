@@ -71,6 +71,7 @@ class RemoteBackend implements ClientBackend {
   constructor(options: ClientBackendOptions) {
     this.#options = options;
     this.#pool = new ConnectionPool(options.env, options.network, options.lan, () => this.#backlogMs());
+    this.#pool.keepTo(options.cluster);
     this.#servers = new ServerRotation(options.env);
     this.#holdMs = options.rpcHoldTimeoutMs ?? DEFAULT_HOLD_MS;
     const metrics = options.metrics ?? new Metrics();

@@ -5,6 +5,7 @@ import type { Logger } from '../../shared/log.ts';
 import type { CallerResolver } from '../acl/caller-resolver.ts';
 import type { Metrics } from '../lib/metrics.ts';
 import type { Backend } from './backend.ts';
+import type { OwnCluster } from './identity/own-cluster.ts';
 import type { RpcNetwork } from './network.ts';
 import type { RateLimit } from './rate-limiter.ts';
 import type { MemberView } from './server-members.ts';
@@ -14,6 +15,8 @@ export interface ClientBackendOptions {
   readonly datacenter: string;
   /** The LAN pool; a `GossipPool` fits. */
   readonly lan: MemberView;
+  /** Without it, servers of any cluster are used. */
+  readonly cluster?: OwnCluster | undefined;
   /** The number of agents that may reconnect at the same time. Defaults to the members of `lan`. */
   readonly clusterSize?: () => number;
   readonly env: Env;

@@ -4,10 +4,11 @@ import { type Body, collect } from '../../shared/body.ts';
 import type { Env } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { dialError, splitHostPort, systemText } from '../../shared/go-errors.ts';
-import { Connection } from '../../shared/wire/connection.ts';
+import { Connection, type Hello } from '../../shared/wire/connection.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 import { levelOfCall, upgradeRequired } from './call-level.ts';
 import { bodyFrom } from './chunked-body.ts';
+import type { OwnCluster } from './identity/own-cluster.ts';
 import {
   jsonReply,
   MAX_REQUEST_BYTES,
@@ -46,6 +47,8 @@ export class ConnectionPool {
   /** Whether a dial has timed out since the last handshake. */
   #hasTimedOut = false;
   #isClosed = false;
+  #cluster: OwnCluster | undefined;
+  readonly #hellos = new WeakMap<Connection, Hello>();
 
   /**
    * @param lan supplies server names for error messages
@@ -58,6 +61,21 @@ export class ConnectionPool {
     this.#lan = lan;
     this.#env = env;
     this.#network = network;
+  }
+
+  /** Refuses the local datacenter's servers unless they belong to this cluster. */
+  keepTo(cluster: OwnCluster | undefined): void {
+    this.#cluster = cluster;
+    cluster?.subscribe(() => {
+      for (const [address, peer] of [...this.#peers]) {
+        if (!(peer instanceof Connection)) continue;
+        const hello = this.#hellos.get(peer);
+        // The servers of a new cluster were empty when they said hello.
+        const problem =
+          hello?.cluster === 'empty' ? undefined : hello && cluster.serverProblem(address, hello);
+        if (problem !== undefined) peer.close(new Error(problem));
+      }
+    });
   }
 
   /** Calls an endpoint at `address` (`host:port`). Rejects as `request` does. */
@@ -100,7 +118,8 @@ export class ConnectionPool {
         stream.cancel();
       };
       const listener: StreamListener = {
-        answered(status, text, responseBody) {
+        answered: (status, text, responseBody) => {
+          this.#cluster?.heard();
           if (status === 100) onContinue?.(stream);
           else if (status === 200) resolve({ head: text, body: responseBody });
           else if (responseBody instanceof Uint8Array) reject(readError(status, text, responseBody));
@@ -164,6 +183,12 @@ export class ConnectionPool {
     const connection: Connection = new Connection({
       clock,
       hello: { service: 'rpc' },
+      verify: (hello) => {
+        this.#cluster?.greeted(address, hello);
+        const problem = this.#cluster?.serverProblem(address, hello);
+        if (problem !== undefined) throw new Error(problem);
+        this.#hellos.set(connection, hello);
+      },
       helloLimitMs: delayMs + DIAL_TIMEOUT_MS + backlogMs,
       established: () => {
         this.#hasTimedOut = false;
@@ -174,6 +199,7 @@ export class ConnectionPool {
         if (connection.isOverdue && this.#standbys.has(connection) && !this.#isClosed)
           clock.setTimer(this.#backlogMs() * random.next(), () => this.connect(address));
         if (connection.isHandshakeComplete || this.#isClosed) return;
+        this.#cluster?.missed(address);
         if (error.message === 'i/o timeout') this.#hasTimedOut = true;
         const failure = unreachable(dialError('tcp', target.host, target.port, error), error);
         this.#peers.set(address, failure);

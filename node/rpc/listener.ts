@@ -22,6 +22,8 @@ export interface RpcListenerOptions {
   readonly log: Logger;
   /** Selects the service for a peer from its hello and credentials. Throws to reject it. */
   readonly admit: (peer: Hello, connection: Connection, proof: PeerCredentials) => Service;
+  /** Added to this side's hello. */
+  readonly greeting?: () => Partial<Hello> | undefined;
   /** Called after each read from a connection. */
   readonly afterRead?: () => void;
   /** Per source address; default 100 (limits.rpc_max_conns_per_client). */
@@ -85,7 +87,7 @@ export async function listenForRpc(options: RpcListenerOptions): Promise<RpcList
     const from = socket.remoteAddress && plainAddress(socket.remoteAddress);
     const connection: Connection = new Connection({
       clock: env.clock,
-      hello: { service: 'rpc' },
+      hello: { service: 'rpc', ...options.greeting?.() },
       helloLimitMs: options.handshakeTimeoutMs ?? 5000,
       windowBytes: RPC_WINDOW_BYTES,
       admit: (peer) => admit(peer, connection, proof),

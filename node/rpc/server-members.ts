@@ -14,6 +14,10 @@ export const HTTPS_ADDRESS_TAG = 'pc_https';
 export const VERSION_TAG = 'pc_version';
 /** The highest protocol level that the agent supports. */
 export const LEVEL_TAG = 'pc_level';
+/** The agent's `ClusterIdentity`, once it has one. */
+export const CLUSTER_TAG = 'pc_cluster';
+/** A filter of the names of the floating services that the agent keeps from a lost cluster. */
+export const ORPHANS_TAG = 'pc_orphans';
 /** Present while the servers refuse the agent's catalog updates. Gossip needs no token, so it can still report this. */
 export const SYNC_REFUSED_TAG = 'pc_refused';
 /** Present while the agent has a catalog update that reaches no server. */
@@ -70,6 +74,8 @@ export interface ServerMember {
   readonly version: string;
   readonly protocolLevel: number;
   readonly isNonVoter: boolean;
+  /** Present once it belongs to a cluster. */
+  readonly hasIdentity?: true;
 }
 
 /** Returns undefined if the member is not a server or has invalid tags. */
@@ -95,6 +101,7 @@ export function serverMember(member: PoolMember): ServerMember | undefined {
     version: tags[VERSION_TAG] ?? '',
     protocolLevel: memberLevel(member),
     isNonVoter: tags.nonvoter === '1' || tags.read_replica === '1',
+    ...(CLUSTER_TAG in tags && { hasIdentity: true }),
   };
 }
 

@@ -14,6 +14,7 @@ import type { CoreTiming } from '../raft/core/options.ts';
 import type { RaftNodeOptions } from '../raft/driver/options.ts';
 import type { RaftNode } from '../raft/types.ts';
 import type { Backend } from '../rpc/backend.ts';
+import type { ServerCluster } from '../rpc/identity/server-cluster.ts';
 import type { RpcNetwork } from '../rpc/network.ts';
 import type { RpcSecurity } from '../rpc/secure-network.ts';
 import type { SnapshotAccess } from '../rpc/snapshots.ts';
@@ -37,6 +38,8 @@ export interface ServerOptions extends Config {
   /** Created by the agent, started and joined by the agent; the server only listens and fires events. */
   readonly lan: GossipPool;
   readonly wan: GossipPool | undefined;
+  /** Without it, the cluster gets no identity and peers are not checked for one. */
+  readonly cluster?: ServerCluster | undefined;
   readonly env: Env;
   /** `agent.server`. */
   readonly log: Logger;

@@ -3,6 +3,7 @@
  * blocking by large responses.
  */
 
+import { formatIdentity } from '../../shared/cluster-identity.ts';
 import type { Env } from '../../shared/env.ts';
 import { joinHostPort, splitHostPort } from '../../shared/go-errors.ts';
 import { ipText, parseIp } from '../../shared/ip.ts';
@@ -10,6 +11,7 @@ import { Connection, type Hello, type Service } from '../../shared/wire/connecti
 import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
 import { duplicateIdText } from '../raft/driver/errors.ts';
 import type { NodeId, PeerNetwork } from '../raft/types.ts';
+import type { ServerCluster } from '../rpc/identity/server-cluster.ts';
 import { PeerRefused } from '../rpc/listener.ts';
 import { type RpcNetwork, tcpNetwork } from '../rpc/network.ts';
 
@@ -35,6 +37,7 @@ export interface RaftNetworkOptions {
   readonly silenceMs: number;
   /** Why a server of this protocol level must neither vote nor receive entries; undefined when it may. */
   readonly refusalOf?: (id: string, level: number) => string | undefined;
+  readonly cluster?: ServerCluster | undefined;
   /** Defaults to TCP. */
   readonly network?: RpcNetwork | undefined;
 }
@@ -56,10 +59,11 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
       const live = addressOf(peer.id);
       const address = live !== undefined && unreachable.get(peer.id) !== live ? live : peer.address;
       const [self] = joined ?? [];
+      const identity = options.cluster?.raftIdentity;
       const connection: Connection = new Connection({
         clock: env.clock,
-        hello: { service: 'raft', to: peer.id, ...self },
-        verifyLevel: (level) => verifyLevel(peer.id, level),
+        hello: { service: 'raft', to: peer.id, ...self, cluster: identity && formatIdentity(identity) },
+        verify: ({ level = BASE_LEVEL }) => verifyLevel(peer.id, level),
         helloLimitMs: silenceMs,
         silenceMs,
         closed() {
@@ -74,7 +78,7 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
       );
       return { send: (...parts) => connection.message(...parts), close: () => connection.close() };
     },
-    admit({ address, from, level = BASE_LEVEL, to }, connection) {
+    admit({ address, cluster, from, level = BASE_LEVEL, to }, connection) {
       if (joined === undefined) throw new Error('raft is not open yet');
       const [self, accept] = joined;
       if (to !== self.from) throw new Error(`message for server ${to} reached ${self.from}`);
@@ -86,6 +90,8 @@ export function createRaftNetwork(options: RaftNetworkOptions): RaftNetwork {
       const known = [live, options.configuredAddressOf?.(from)];
       if (live !== undefined && !known.some((each) => each === address || each === canonical(address)))
         throw new PeerRefused(duplicateIdText(from, live, address));
+      const problem = options.cluster?.raftProblem(from, cluster);
+      if (problem !== undefined) throw new PeerRefused(problem);
       return accept({ id: from as NodeId, address, close: () => connection.close() });
     },
   };

@@ -14,7 +14,9 @@ import { autoEncryptSign } from '../rpc/endpoints.ts';
 import { requestOf } from '../rpc/messages.ts';
 import { tokenLookup } from '../rpc/token-lookup.ts';
 import { autopilotConfig } from '../state/autopilot.ts';
+import { clusterIdentity } from '../state/cluster-identity.ts';
 import { Store } from '../state/store.ts';
+import { topic } from '../state/topics.ts';
 import { Guard } from './access/guard.ts';
 import { PERMISSION_TOPICS, StoredTokens } from './access/stored-tokens.ts';
 import { aclOperations } from './acl-operations.ts';
@@ -198,6 +200,10 @@ export class ServerCore {
     const standby = repeat(env.clock, STANDBY_CONNECT_MS, () => this.#connectToVoters());
     this.#unsubscribe = [
       () => standby.cancel(),
+      store.watches.watch([topic.identity], () => {
+        const identity = clusterIdentity(store.tables);
+        if (identity !== undefined) options.cluster?.applied(identity);
+      }),
       raft.subscribe((event) => this.#onRaft(event)),
       lan.subscribe((event) => this.#departed.onGossip(event)),
     ];

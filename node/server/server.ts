@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 import { CallerTable } from '../../shared/callers/caller-table.ts';
+import { sleep } from '../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
 import { silentLogger } from '../../shared/log.ts';
@@ -68,6 +69,9 @@ class RunningServer implements Server {
   #bootstrap: ExpectBootstrap | undefined;
   #flood: WanFlood | undefined;
   #unsubscribe: (() => void) | undefined;
+  #rejoining: Promise<void> | undefined;
+  #isStopping = false;
+  #reloadedQuota: number | undefined;
 
   constructor(options: ServerOptions) {
     this.#options = options;
@@ -76,7 +80,9 @@ class RunningServer implements Server {
     const { platform, security } = options;
     this.#network = platform?.network ?? (security ? secureNetwork(security) : tcpNetwork);
     this.#pool = new ConnectionPool(options.env, this.#network, options.lan);
+    this.#pool.keepTo(options.cluster);
     this.#peers = createClientBackend({
+      cluster: options.cluster,
       datacenter: options.datacenter,
       lan: {
         members: () => options.lan.members().filter(({ name }) => name !== options.nodeName),
@@ -97,8 +103,19 @@ class RunningServer implements Server {
   }
 
   async start(): Promise<void> {
-    const { advertiseAddress, bindAddress, env, lan, log, ports, security } = this.#options;
+    try {
+      await this.#open();
+      this.#peers.start();
+    } catch (error) {
+      await this.stop();
+      throw error;
+    }
+  }
+
+  async #open(): Promise<void> {
+    const { advertiseAddress, bindAddress, cluster, env, lan, log, ports, security } = this.#options;
     const network = createRaftNetwork({
+      cluster,
       env,
       refusalOf: (id, level) => this.#running?.core.levels.refusalOf(id, level),
       addressOf: (id) => liveAddress(lan, id, this.#configuredAddressOf(id)),
@@ -117,6 +134,7 @@ class RunningServer implements Server {
       handshakeTimeoutMs: this.#options.rpcHandshakeTimeoutMs,
       // Under load, one turn reads from every agent's connection, which can outlast the election timeout.
       afterRead: () => this.#running?.core.raft.sendOverdueHeartbeats(),
+      greeting: () => cluster?.greeting(),
       admit: createAdmission({
         config: this.#options,
         security,
@@ -142,30 +160,46 @@ class RunningServer implements Server {
       );
     const services = { server: serve('server'), client: serve('client'), newcomer: serve('newcomer') };
     this.#running = { core, listener, address, services };
-    try {
-      await core.raft.start();
-      this.#followMembers();
-      this.#peers.start();
-      await this.#startBootstrap(core.raft, address);
-    } catch (error) {
-      await this.stop();
-      throw error;
-    }
+    await core.raft.start();
+    this.#followMembers();
+    const mayBootstrap = cluster?.opened(core.raft.hasState(), () => {
+      this.#rejoining = this.#rejoin().catch(this.#options.onFatal);
+    });
+    if (mayBootstrap !== false) await this.#startBootstrap(core.raft, address);
   }
 
   async stop(): Promise<void> {
+    this.#isStopping = true;
+    if (this.#rejoining !== undefined) await this.#rejoining;
     await this.#handOver();
+    await this.#close();
+  }
+
+  /** A recovery has dropped this server, whose log may therefore contradict the cluster's. */
+  async #rejoin(): Promise<void> {
+    const { cacheValidity, cluster, env } = this.#options;
+    // The news arrives within a handshake, a gossip message or the start.
+    await sleep(env.clock, 0);
+    if (this.#isStopping) return;
+    await this.#close();
+    cacheValidity?.invalidateAll();
+    await cluster?.setAside();
+    await this.#open();
+    if (this.#reloadedQuota !== undefined) this.setStorageQuota(this.#reloadedQuota);
+  }
+
+  async #close(): Promise<void> {
     const running = this.#running;
     if (running === undefined) return;
     this.#running = undefined;
     this.#unsubscribe?.();
     this.#bootstrap?.stop();
     this.#flood?.stop();
-    this.#peers.stop();
+    if (this.#isStopping) this.#peers.stop();
     running.core.close();
     await running.listener.leave();
     await running.core.raft.stop();
-    this.#pool.close();
+    if (this.#isStopping) this.#pool.close();
     await running.listener.stop();
   }
 
@@ -303,6 +337,7 @@ class RunningServer implements Server {
   }
 
   setStorageQuota(maxBytes: number): void {
+    this.#reloadedQuota = maxBytes;
     this.#core().quota.setLimit(maxBytes);
   }
 
@@ -350,6 +385,7 @@ class RunningServer implements Server {
       trailingLogs: config.raftTrailingLogs,
       ...(dataDir === undefined && { snapshotThresholdBytes: MEMORY_LOG_BYTES }),
       replication: replicationMetrics(metrics, env.clock),
+      onRecovery: async (survivorIds) => config.cluster?.recover(survivorIds),
       onHandOver: () => this.#options.cacheValidity?.setLease(0),
     };
     return platform?.createRaft(options) ?? new RaftDriver(options);

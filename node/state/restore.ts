@@ -12,6 +12,7 @@ import { inflateRawSync } from 'node:zlib';
 import { messageOf } from '../../shared/errors.ts';
 import type { Steps } from '../lib/steps.ts';
 import { Refusal } from './change.ts';
+import { keepIdentity } from './cluster-identity.ts';
 import { clusterLevel, raiseClusterLevel } from './cluster-level.ts';
 import { keepHistory } from './history.ts';
 import { SnapshotReader } from './snapshot.ts';
@@ -87,6 +88,7 @@ export class Restore {
     restored.restorePieces.clear();
     keepWriteSessions(tables, restored);
     keepHistory(tables, restored);
+    keepIdentity(tables, restored);
     raiseClusterLevel(restored, clusterLevel(tables));
     this.#follow('');
     return restored;

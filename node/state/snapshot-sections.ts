@@ -18,6 +18,7 @@ import { nodeOf } from './catalog-queries.ts';
 import { restoredCheck, restoredNode, restoredService, withoutEmptyFields } from './catalog-records.ts';
 import { storeNode } from './catalog-writes.ts';
 import { indexCheck } from './checks.ts';
+import { storeIdentity } from './cluster-identity.ts';
 import { raiseClusterLevel } from './cluster-level.ts';
 import { storeConfigEntry, withHash } from './config-entries.ts';
 import { indexFloating } from './floating-records.ts';
@@ -258,6 +259,12 @@ export const SECTIONS: readonly Section[] = [
     rows: (tables) => entriesOf(tables.autopilot.snapshot()),
     load: (tables, [key, config]: readonly [string, AutopilotConfig]) =>
       void tables.autopilot.set(byteCopy(key), internDeep(config)),
+  },
+  {
+    name: 'identity',
+    level: 6,
+    rows: (tables) => valuesOf(tables.identity.snapshot(), (identity) => identity),
+    load: storeIdentity,
   },
   {
     name: 'migration',

@@ -1,5 +1,6 @@
 /** All tables of the replicated state with their secondary indexes. */
 
+import type { ClusterIdentity } from '../../shared/cluster-identity.ts';
 import type { AclPolicy, AclRole, AclToken, AuthMethod, BindingRule } from '../../shared/model/acl.ts';
 import type { AutopilotConfig } from '../../shared/model/autopilot.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
@@ -44,6 +45,8 @@ import type {
 export class Tables {
   /** One record, see `cluster-level`. Empty at the base level. */
   readonly protocol = new OrderedMap<number>();
+  /** At most one record, see `cluster-identity`. */
+  readonly identity = new OrderedMap<ClusterIdentity>();
 
   /** (node) */
   readonly nodes = new OrderedMap<NodeRecord>(({ node }, key) => catalogSize(node, key));

@@ -36,6 +36,8 @@ export const topic = {
   reaped: 'reaped',
   /** KV versions changed without a write to their key: by eviction, purge or configuration. */
   kvVersions: 'kv-versions',
+  /** The cluster's identity. */
+  identity: 'identity',
   /** The leader changed. */
   leader: 'leader',
   /** History changes that no other topic covers: evictions and recursive deletes. */

@@ -33,6 +33,10 @@ export interface Hello {
   readonly address?: string;
   /** The sender's protocol level, filled in by `Connection`. 0.2.0 neither sends nor reads it. */
   readonly level?: number;
+  /** The sender's `ClusterIdentity` when it opens a Raft connection, and a server's `ClusterReport` when it accepts any. */
+  readonly cluster?: string | undefined;
+  /** The datacenter of that report. */
+  readonly datacenter?: string;
 }
 
 /** The handlers available to a peer. Traffic without a handler is rejected. */
@@ -71,8 +75,8 @@ export interface ConnectionOptions {
    * its hello and the socket's credentials. Throw to reject the peer; the reason is not sent to it.
    */
   readonly admit?: (peer: Hello, connection: Connection) => Service;
-  /** Called with the peer's protocol level before any message is exchanged. Throws to refuse the peer. */
-  readonly verifyLevel?: (level: number) => void;
+  /** Called with the peer's hello before any message is exchanged. Throws to refuse the peer. */
+  readonly verify?: (peer: Hello) => void;
   /** The handshake timeout. */
   readonly helloLimitMs: number;
   /** Called when the handshake is complete. */
@@ -354,7 +358,7 @@ export class Connection implements StreamHost {
     const { admit } = this.#options;
     const peer = readHello(payload);
     this.peerLevel = peer.level ?? BASE_LEVEL;
-    this.#options.verifyLevel?.(this.peerLevel);
+    this.#options.verify?.(peer);
     const service = admit?.(peer, this) ?? {};
     if (this.#isClosed || this.#socket === undefined) return;
     if (admit !== undefined) this.#sendHello(this.#socket);
@@ -443,14 +447,16 @@ const SERVICES: readonly unknown[] = ['http', 'rpc', 'raft'] satisfies Hello['se
 
 /** @throws Error if the hello is malformed */
 function readHello(payload: Buffer): Hello {
-  const { address, from, level, service, to } = JSON.parse(payload.toString()) as Record<
+  const { address, cluster, datacenter, from, level, service, to } = JSON.parse(payload.toString()) as Record<
     keyof Hello,
     unknown
   >;
-  const isText = [address, from, to].every((value) => value === undefined || typeof value === 'string');
+  const isText = [address, cluster, datacenter, from, to].every(
+    (value) => value === undefined || typeof value === 'string',
+  );
   const isLevel = level === undefined || Number.isSafeInteger(level);
   if (!isText || !isLevel || !SERVICES.includes(service)) throw violation('a malformed hello');
-  return { address, from, level, service, to } as Hello;
+  return { address, cluster, datacenter, from, level, service, to } as Hello;
 }
 
 function resetError(reason: number): WireError {

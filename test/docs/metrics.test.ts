@@ -115,6 +115,7 @@ function gatewayFamilies() {
     counters: createCounters(),
     inFlight: { total: () => 0 },
     pool,
+    cluster: { foreignAgents: () => 0 },
     poller: { isOutage: () => false },
     views: { size: () => nothing },
     retained: { size: () => nothing },

@@ -67,6 +67,7 @@ const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>,
     { 'consul_floating_broken_link{instance="n1",kind="checks-disagree",node="c1"}': '4x60' },
     'node="c1"',
   ],
+  ProconsulGatewaySeesAnotherCluster: [{ [`proconsul_gateway_foreign_agents{${gateway}}`]: '1x60' }, gateway],
   ProconsulGatewayCannotReachAgent: [
     { [`proconsul_gateway_unreachable_agent{node="c1",${gateway}}`]: '1x60' },
     `node="c1",${gateway}`,

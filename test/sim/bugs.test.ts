@@ -3,11 +3,12 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { BUGS } from './bugs.ts';
+import { BUGS as IDENTITY_BUGS } from './identity/bugs.ts';
 import { BUGS as REACHABILITY_BUGS } from './reachability/bugs.ts';
 import { BUGS as REPLICA_BUGS } from './replicas/bugs.ts';
 import { REVERTS } from './secured/reverts.ts';
 
-test.each([...BUGS, ...REACHABILITY_BUGS, ...REPLICA_BUGS, ...REVERTS])(
+test.each([...BUGS, ...IDENTITY_BUGS, ...REACHABILITY_BUGS, ...REPLICA_BUGS, ...REVERTS])(
   'the edits of $name match the source',
   ({ edits }) => {
     for (const { file, find } of edits) {

@@ -70,7 +70,13 @@ const MAX_LOOKUP_MS = 30_000;
 
 /** Asks the servers, and the agents themselves in front of Consul or while the servers cannot tell. */
 export function createOwnerLookup(
-  { pool, poller, transport, clock }: Pick<Upstream, 'pool' | 'poller' | 'transport' | 'clock'>,
+  {
+    awaited,
+    pool,
+    poller,
+    transport,
+    clock,
+  }: Pick<Upstream, 'awaited' | 'pool' | 'poller' | 'transport' | 'clock'>,
   dispatch: Dispatch,
   sendTo: SendToAgent,
 ): FindOwner {
@@ -81,6 +87,19 @@ export function createOwnerLookup(
     if (poller.isPlainConsul()) return findOwnerViaAgents(liveAgents(pool, nowMs()), sendTo, width, query);
     const lookup = poller.isOutage() ? undefined : viaServers(query);
     const found = lookup && (await settlesWithin(lookup, MAX_LOOKUP_MS, poller)) ? await lookup : undefined;
+    if (
+      found?.knowsPlacements &&
+      found.agents.length === 0 &&
+      !found.assignedAgentState &&
+      !found.isForbidden
+    ) {
+      // The servers do not know the services that agents keep from a lost cluster.
+      const holders = awaited.holders().flatMap((name) => pool.byName(name) ?? []);
+      if (holders.length > 0) {
+        const { agents, isIncomplete = false } = await findOwnerViaAgents(holders, sendTo, width, query);
+        return { ...found, agents, isIncomplete };
+      }
+    }
     if (found !== undefined) return found;
     // A client agent may have been ejected only because it was waiting for the servers.
     const nodes = pool

@@ -20,6 +20,16 @@ export interface PlacementOptions {
 }
 
 /**
+ * The generation of an orphan, a floating service of a lost cluster. No placement has this index, so the servers accept
+ * no update for an orphan, and every placement supersedes it.
+ */
+export const ORPHANED = 1;
+
+export function isOrphan(placement: LocalPlacement | undefined): boolean {
+  return placement?.generation === ORPHANED;
+}
+
+/**
  * Adds or updates a floating service. A newly placed check starts with its catalog status. A check that has
  * run here without interruption keeps its local status, which is more recent.
  */
@@ -91,6 +101,7 @@ function applyCheck(
   const record: CheckRecord = {
     check: wanted,
     definition: runs,
+    ...(problem !== undefined && { forbidden: current }),
     token: runs?.Token || token,
     source: 'api',
     criticalSinceMs: before?.criticalSinceMs,

@@ -39,11 +39,20 @@ import {
 } from '../anti-entropy/messages.ts';
 import type { LocalState, ServiceRecord } from '../local/local-state.ts';
 import { maintenanceCheck } from '../local/maintenance.ts';
-import { applyPlacement, type PlacementOptions, removePlacement } from './apply-placement.ts';
+import {
+  applyPlacement,
+  isOrphan,
+  ORPHANED,
+  type PlacementOptions,
+  removePlacement,
+} from './apply-placement.ts';
+import { orphanFile } from './orphan-file.ts';
+import { Orphans, type OrphansOptions } from './orphans.ts';
 import { PlacementCache } from './placement-cache.ts';
 import { type Listing, PlacementReader } from './placement-reader.ts';
 
-export interface PlacementReconcilerOptions extends PlacementOptions {
+export interface PlacementReconcilerOptions extends PlacementOptions, Pick<OrphansOptions, 'onOrphans'> {
+  readonly dataDir?: string | undefined;
   readonly env: Env;
   readonly log: Logger;
   readonly backend: Backend;
@@ -76,6 +85,7 @@ const REVIVAL_PAUSE_MS = 250;
  * nor a late response can resurrect one.
  */
 export class PlacementReconciler {
+  readonly orphans: Orphans;
   readonly #options: PlacementReconcilerOptions;
   readonly #controller = new AbortController();
   readonly #placements = new PlacementCache();
@@ -92,6 +102,21 @@ export class PlacementReconciler {
     this.#options = options;
     this.#reader = new PlacementReader(options.backend, options.env.clock, options.registry.state);
     this.#claims = new OptionalCall(options.env.clock);
+    this.orphans = new Orphans({
+      ...options,
+      store: orphanFile(options.dataDir),
+      offer: (parts, token) => this.register(parts, true, { token }, { cas: 0 }),
+      carrierOf: (id) => this.#carrierOf(id, options.agentToken()),
+    });
+  }
+
+  /** Keeps the floating services, and forgets the indexes of the lost cluster. */
+  clusterReplaced(): void {
+    this.orphans.keepAll();
+    this.#placements.list([], 0);
+    this.#reader.invalidate();
+    this.#isWatchFailing = true;
+    this.reconnect();
   }
 
   start(): void {
@@ -126,6 +151,7 @@ export class PlacementReconciler {
   }
 
   stop(): void {
+    this.orphans.stop();
     this.#watch.abort();
     this.#controller.abort();
   }
@@ -194,14 +220,18 @@ export class PlacementReconciler {
     caller: Credentials,
   ): Promise<boolean> {
     const { backend } = this.#options;
-    const options: ReadOptions = { ...this.#call(caller.token), consistency: 'default' };
-    const { Carrier: node } = (await backend.read(catalogHolders, { kind: 'service', id }, options)).value;
+    const node = await this.#carrierOf(id, caller.token);
     if (node === null) return false;
     // The servers fill in the service's name and tags.
     const check = maintenanceCheck(node, { ID: id, Service: '', Tags: [] }, reason);
     const set = enable ? [{ check, definition: null }] : [];
     await backend.write(floatingChecks, { id, node, set, remove: [check.CheckID] }, this.#callFor(caller));
     return true;
+  }
+
+  async #carrierOf(id: string, token: string): Promise<string | null> {
+    const options: ReadOptions = { ...this.#call(token), consistency: 'default' };
+    return (await this.#options.backend.read(catalogHolders, { kind: 'service', id }, options)).value.Carrier;
   }
 
   /** Rejects with ConsulError 409 unless the placement has this generation. */
@@ -220,6 +250,8 @@ export class PlacementReconciler {
    * @param registeredWith the fallback for 0.2.0 servers, which do not accept the agent's token
    */
   async reap(id: string, generation: number, registeredWith: string): Promise<void> {
+    // An orphan may be critical only because the new cluster rejects the token of its heartbeats.
+    if (generation === ORPHANED) return;
     await withAnyToken([this.#options.agentToken(), registeredWith], (token) =>
       this.#deregister(id, generation, false, { token }),
     );
@@ -258,14 +290,24 @@ export class PlacementReconciler {
   async #deregister(id: string, generation: number, release: boolean, caller: Credentials): Promise<boolean> {
     const request = { id, generation, release };
     const index = await this.#options.backend.write(floatingDeregister, request, this.#callFor(caller));
-    if (index === 0) return false;
+    const floating = this.#options.registry.state.service(id)?.floating;
+    if (isOrphan(floating) && !release && generation === 0) {
+      this.#remove(id);
+      await this.orphans.settle();
+    }
+    if (index === 0) return isOrphan(floating) && generation === 0;
     this.#writes++;
     // The caller of a release either drops the service or registers it locally.
     if (!this.#placements.removed(id, index) || release) return true;
+    this.#remove(id);
+    return true;
+  }
+
+  /** Removes a service with its sidecar, or only a sidecar. */
+  #remove(id: string): void {
     const floating = this.#options.registry.state.service(id)?.floating;
     if (floating?.id === id) removePlacement(this.#options.registry, id);
     else if (floating !== undefined) this.#options.registry.removeFloatingService(id);
-    return true;
   }
 
   /**
@@ -389,7 +431,9 @@ function planReconciliation(
   { places, totals }: Listing,
 ): Plan {
   const held = totals ? places.flatMap(({ id }) => state.placement(id) ?? []) : [...state.placements()];
-  const current = new Map(held.map(({ id, generation }) => [id, generation]));
+  const current = new Map(
+    held.filter((each) => !isOrphan(each)).map(({ id, generation }) => [id, generation]),
+  );
   const wanted = new Map(places.map(({ id, generation }) => [id, generation]));
   return {
     fetch: places.filter(({ id, generation }) => current.get(id) !== generation),

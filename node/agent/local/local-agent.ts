@@ -91,6 +91,7 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
       const persisted = await registry.persistence.load();
       registry.replaceFileDefinitions(definitions, persisted.ttlStates);
       registry.restore(persisted);
+      await reconciler.orphans.load();
       sync.start();
       reconciler.start();
       health.start();
@@ -145,6 +146,12 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
       reconciler.reconnect();
       health.reconnect();
     },
+    clusterReplaced() {
+      reconciler.clusterReplaced();
+      sync.serverJoined();
+      health.reconnect();
+    },
+    reclaimOrphans: (token) => reconciler.orphans.reclaim(token),
     serverJoined() {
       sync.serverJoined();
       reconciler.reconnect();

@@ -37,6 +37,8 @@ export interface CheckRecord {
   readonly check: HealthCheck;
   /** Undefined for maintenance checks, which are never run. */
   readonly definition: CheckDefinition | undefined;
+  /** The definition of a floating check that this agent may not run. */
+  readonly forbidden?: CheckDefinition | undefined;
   readonly token: string;
   /** Token of the last TTL update, which may outlive the registering token. Not persisted. */
   readonly updateToken?: string;

@@ -34,6 +34,8 @@ export interface LocalAgentOptions extends Config {
   readonly onDraining?: ((isDraining: boolean) => void) | undefined;
   /** Called when the agent has had floating services and no leader for some seconds, and when that ends. */
   readonly onIsolated?: ((isIsolated: boolean) => void) | undefined;
+  /** See `OrphansOptions`. */
+  readonly onOrphans?: ((names: string | undefined) => void) | undefined;
   /** Replaces the network in simulations. */
   readonly createProbe?: ((definition: CheckDefinition) => CheckProbe) | undefined;
   /** Checks that may run at the same time; default 256. */
@@ -189,6 +191,10 @@ export interface LocalAgent {
   resumeSync(): void;
   /** A server joined or a leader was elected: a full sync follows within seconds. */
   serverJoined(): void;
+  /** Another cluster has replaced the agent's, and knows none of its services. */
+  clusterReplaced(): void;
+  /** Registers the floating services of a lost cluster with this token. Rejects with a ConsulError. */
+  reclaimOrphans(token: string): Promise<void>;
 
   stats(): LocalAgentStats;
 }

@@ -2,10 +2,14 @@
 
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { describeCluster } from '../../../shared/cluster-identity.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { readTextFile } from '../../../shared/node/text-file.ts';
 import { readKeyringFile } from '../../gossip/keyring.ts';
 import { isSnapshotLine } from '../../gossip/serf/snapshot-lines.ts';
 import type { Defect, FileReport } from '../../raft/inspect-report.ts';
+import { decodeRecord } from '../../rpc/identity/identity-store.ts';
+import { decodeOrphans } from '../floating/orphan-file.ts';
 import { decodeCheck, decodeService, decodeTtlState } from '../local/persisted-form.ts';
 import { isNodeId } from '../node-id.ts';
 
@@ -55,13 +59,23 @@ const KINDS: readonly Kind[] = [
   {
     kind: 'half-written file',
     matches:
-      /^(?:(?:services|checks|checks\/state)\/.*\.tmp|serf\/.*\.(?:compact|new)|raft\/peers\.json\.tmp)$/,
+      /^(?:(?:services|checks|checks\/state)\/.*\.tmp|serf\/.*\.(?:compact|new)|raft\/peers\.json\.tmp|(?:(?:raft|serf)\/cluster\.json|orphaned-services)\.tmp)$/,
     inspect: async () => {
       throw new Error('temporary file left by an interrupted write; the original file is intact');
     },
     repair: 'it is removed or ignored at the next start',
   },
   { kind: 'node id', matches: /^node-id$/, inspect: async (path) => inspectNodeId(await text(path)) },
+  {
+    kind: 'cluster identity',
+    matches: /^(?:raft|serf)\/cluster\.json$/,
+    inspect: async (path) => describeCluster(decodeRecord(readTextFile(path)).identity),
+  },
+  {
+    kind: 'orphaned services',
+    matches: /^orphaned-services$/,
+    inspect: async (path) => `${decodeOrphans(readTextFile(path)).length} services`,
+  },
   {
     kind: 'gossip snapshot',
     matches: /^serf\/(?:local|remote)\.snapshot$/,

@@ -10,6 +10,7 @@ import { agentWriter, NODE_FLAG } from '../agent-writes.ts';
 import { clientCommand } from '../client-command.ts';
 import { type Call, type CommandGroup, int, list, pairs, text, withErrorPrefix } from '../command.ts';
 import { NO_MESH } from './mesh.ts';
+import { reclaim } from './services-reclaim.ts';
 
 const REGISTER_FLAGS = {
   address: text("Address of the service. Default: the node's address."),
@@ -97,7 +98,7 @@ export const command: CommandGroup = {
 
   Changes the services of one agent. To list the services of the whole
   datacenter, run "proconsul catalog services".`,
-  commands: { deregister, export: exportService, register },
+  commands: { deregister, export: exportService, reclaim, register },
 };
 
 /**

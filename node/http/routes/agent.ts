@@ -31,6 +31,7 @@ export const agentHandlers: Handlers<keyof typeof AGENT_OPERATIONS> = {
     const keys = await agentOf(request).reload();
     return { status: 200, headers: keys.length === 0 ? [] : [RESTART_HEADER, keys.join(', ')], body: '' };
   },
+  agentReclaim: (request) => done(agentOf(request).reclaimOrphans(request.token())),
   agentJoin: (request) => done(agentOf(request).join(request.rest, request.query.text('wan') !== '')),
   agentLeave: (request) => done(agentOf(request).leave()),
   agentForceLeave: (request) => {

@@ -1,5 +1,6 @@
 /** Routes for gateways, the web UI and tooling: `/v1/internal/*` and `/openapi.json`. */
 
+import { CLUSTER_HEADER } from '../../../shared/cluster-identity.ts';
 import { renderJson } from '../../../shared/json.ts';
 import { AmbiguousWrite } from '../../../shared/model/ambiguous-writes.ts';
 import { openApiDocument } from '../../../shared/model/api/openapi.ts';
@@ -73,7 +74,12 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
     if (lookups !== undefined) noteGateway(lookups, request, report?.name);
     const pool = await agent.pool();
     const { headers, items } = await filterByAcl(request, 'internalPool', pool);
-    return jsonReply(items, request.isPretty, headers);
+    const cluster = agent.cluster?.greeting().cluster;
+    return jsonReply(
+      items,
+      request.isPretty,
+      cluster === undefined ? headers : [...headers, CLUSTER_HEADER, cluster],
+    );
   },
   internalFloatingService: (request) => floatingPlacement(request, 'service'),
   internalFloatingCheck: (request) => floatingPlacement(request, 'check'),

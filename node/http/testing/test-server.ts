@@ -101,6 +101,7 @@ export class FakeBackend implements Backend {
 
 /** A minimal in-memory agent. Calls that store nothing are recorded in `journal`. */
 export class FakeAgent implements AgentApi {
+  readonly reclaimOrphans = async (): Promise<void> => {};
   readonly journal: string[] = [];
   readonly serviceTable = new Map<string, Service>();
   readonly checkTable = new Map<string, HealthCheck>();

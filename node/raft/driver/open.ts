@@ -50,7 +50,7 @@ export async function openStorage(options: ResolvedOptions): Promise<OpenedStora
   let restored = restoreState(stored, newest?.meta);
   if (restored.needsReset && newest !== undefined)
     await storage.append([{ kind: 'reset', index: newest.meta.index, term: newest.meta.term }]);
-  restored = await recover(disk, directory, storage, restored, log);
+  restored = await recover(disk, directory, storage, restored, options);
   const diverged = createSnapshotStore({ disk, directory: `${directory}/diverged`, nowMs, retain: 1 });
   return { storage, snapshots, diverged, restored };
 }
@@ -84,7 +84,7 @@ async function recover(
   directory: string,
   storage: LogStorage,
   restored: Restored,
-  log: Logger,
+  { log, onRecovery }: ResolvedOptions,
 ): Promise<Restored> {
   const text = await findPeersFile(disk, directory, log);
   if (text === undefined) return restored;
@@ -94,6 +94,7 @@ async function recover(
       'refused to recover cluster with no initial state, this is probably an operator error',
     );
   const peers = parsePeersFile(text, restored.configurations.current.peers);
+  await onRecovery?.(peers.map(({ id }) => id));
   const configuration = { index: asIndex(lastIndex), peers };
   await storage.append([{ kind: 'recovery', configuration }]);
   restored.configurations.reset(configuration);

@@ -67,6 +67,8 @@ export interface RaftNodeOptions {
   readonly replication?: ReplicationObserver;
   /** Called before TimeoutNow is sent, which invalidates all previously reported leases. */
   readonly onHandOver?: () => void;
+  /** Awaited before `peers.json` takes effect, with the IDs in it. A crash can repeat the call. */
+  readonly onRecovery?: ((survivorIds: readonly string[]) => Promise<void>) | undefined;
 }
 
 /** Receives disk and replication timings for telemetry. */

@@ -75,6 +75,8 @@ export class ExpectBootstrap {
     const servers = this.#candidates();
     if (servers === undefined || servers.length < expect) return;
     if (!(await this.#areAllNew(servers))) return;
+    // Gossip still shows the node ID that a wiped server had before.
+    if (servers.some(({ hasIdentity }) => hasIdentity)) return;
     // Raft state may have arrived while the peers were queried.
     if (this.#isDone || raft.hasState()) return;
     log.info('Found expected number of peers, attempting bootstrap', {

@@ -1,6 +1,6 @@
 /** The leader's background tasks, including member reconciliation, session TTLs and tombstone reaping. */
 
-import { sleep } from '../../../shared/env.ts';
+import { repeat, sleep, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import type { ReplicationStatus } from '../../../shared/model/acl.ts';
 import type { ServerHealthReport } from '../../../shared/model/autopilot.ts';
@@ -28,6 +28,7 @@ import { type AmbiguousWrites, createAmbiguousWrites } from './ambiguous-writes.
 import { Consumers } from './consumers/consumers.ts';
 import { DeadServers } from './dead-servers.ts';
 import { FloatingCoordinator } from './floating/coordinator.ts';
+import { commitIdentity } from './identity.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { BARRIER_TIME, startTiming } from './leader-metrics.ts';
 import { recordLeadership } from './leader-record.ts';
@@ -41,6 +42,8 @@ import { TokenReaper } from './token-reaper.ts';
 import { TombstoneReaper } from './tombstone-reaper.ts';
 
 const BARRIER_RETRY_MS = 500;
+/** An upgraded cluster gets its identity when its protocol level rises. */
+const IDENTITY_CHECK_MS = 1000;
 /** Agents compare with a follower's state, which may be this old. */
 const RESYNC_DELAY_MS = 2000;
 /** Every agent receives this event and logs the new leader. */
@@ -80,6 +83,7 @@ export class LeaderDuties {
   readonly #deadServers: DeadServers;
   readonly #snapshots: ScheduledSnapshots;
   #replication: AclReplication | undefined;
+  #identityTimer: Timer | undefined;
   #isStopped = false;
 
   /** @param settle finishes an earlier leader's work, such as missing settings or an interrupted restore */
@@ -119,6 +123,12 @@ export class LeaderDuties {
     this.#deadServers.start();
     await this.#membership.raiseLevel();
     await initializeAcls(this.#options);
+    // Clients and gateways follow a new cluster once it has an identity, and their tokens must exist by then.
+    await commitIdentity(this.#options);
+    if (!this.#isStopped && this.#options.cluster !== undefined)
+      this.#identityTimer = repeat(this.#options.env.clock, IDENTITY_CHECK_MS, () =>
+        commitIdentity(this.#options),
+      );
     if (this.#isStopped) return;
     void recordLeadership(this.#options, () => this.#isStopped);
     this.floating.start();
@@ -141,6 +151,7 @@ export class LeaderDuties {
     if (this.#isStopped) return;
     this.#isStopped = true;
     this.#members.stop();
+    this.#identityTimer?.cancel();
     this.#replication?.stop();
     this.#sessions.stop();
     this.#tombstones.stop();

@@ -11,6 +11,7 @@ import type { Store } from '../../state/store.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { CA_COMMANDS } from '../endpoints/connect.ts';
 import { leaderRecorded, nodeNoted } from '../endpoints/history.ts';
+import { identified } from '../leader/identity.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
 import { levelRaised } from '../level-gate.ts';
 import { type Checkpoints, checkpointCompared, checkpointTaken } from '../replicas/checkpoints.ts';
@@ -23,6 +24,7 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
   [
     ...WRITE_HANDLERS.flatMap(({ logs }) => logs),
     ...RESTORE_COMMANDS,
+    identified,
     leaderRecorded,
     nodeNoted,
     ...CA_COMMANDS,

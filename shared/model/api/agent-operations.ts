@@ -71,6 +71,11 @@ export const AGENT_OPERATIONS = {
     'no-key',
     'Reloads the configuration files. The response header `X-Proconsul-Restart-Required` lists the changed keys that need a restart.',
   ),
+  agentReclaim: put(
+    ['/v1/agent/reclaim', 'every-agent'],
+    'no-key',
+    "Registers the floating services that the agent keeps from a lost cluster, with the caller's permissions.",
+  ),
   agentJoin: put(
     ['/v1/agent/join/{address}', 'any-agent'],
     'no-key',

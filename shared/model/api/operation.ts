@@ -74,6 +74,8 @@ export interface Operation {
   readonly isFollowable?: true;
   /** What the path parameter names, if callers count as consumers of that service, or of that query's service. */
   readonly looksUp?: 'service' | 'query';
+  /** Discovery finds all services through it, and drops those that it omits. */
+  readonly listsServices?: true;
 }
 
 /** Operations by name. The first word of a name is its group. */
@@ -101,7 +103,10 @@ type Details = readonly [
   summary: string,
   response?: Content | undefined,
   query?: readonly QueryParameter[],
-  extra?: Pick<Operation, 'body' | 'otherwise' | 'isEndless' | 'isNested' | 'isFollowable' | 'looksUp'>,
+  extra?: Pick<
+    Operation,
+    'body' | 'otherwise' | 'isEndless' | 'isNested' | 'isFollowable' | 'looksUp' | 'listsServices'
+  >,
 ];
 
 type AgentPath = `/v1/agent/${string}`;

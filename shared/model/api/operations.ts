@@ -72,6 +72,10 @@ export const INTERNAL_OPERATIONS = {
         isSyncRefused: optional(bool("The servers refuse the agent's catalog updates.")),
         isSyncStalled: optional(bool("The agent's catalog updates reach no server.")),
         isDraining: optional(bool('The agent takes no floating services.')),
+        cluster: optional(text("The ID of the agent's cluster.")),
+        orphans: optional(
+          text('A Bloom filter of the names of the floating services that it keeps from a lost cluster.'),
+        ),
         version: text(),
         httpAddress: text(),
         httpsAddress: text(),

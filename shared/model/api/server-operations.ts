@@ -77,7 +77,7 @@ export const SERVER_OPERATIONS = {
     'Names of all services with their tags.',
     mapOf(texts),
     [...DISCOVERY, 'cached', 'node-meta'],
-    FOLLOWABLE,
+    { ...FOLLOWABLE, listsServices: true },
   ),
   catalogService: get(
     '/v1/catalog/service/{service}',

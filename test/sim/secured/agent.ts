@@ -1,7 +1,7 @@
 /** One agent of the secured simulation: the real server or client, local services, HTTP routes and DNS resolver. */
 
 import { AgentTokens } from '../../../node/acl/agent-tokens.ts';
-import type { CallerResolver } from '../../../node/acl/caller-resolver.ts';
+import { ALLOW_ALL_RESOLVER, type CallerResolver } from '../../../node/acl/caller-resolver.ts';
 import { createLocal } from '../../../node/agent/agent.ts';
 import { type AgentApiParts, createAgentApi } from '../../../node/agent/agent-api.ts';
 import { type Core, clientCallers } from '../../../node/agent/core.ts';
@@ -20,6 +20,8 @@ import type { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts
 import type { StateMachine } from '../../../node/raft/types.ts';
 import type { JsonReply } from '../../../node/rpc/backend.ts';
 import { createClientBackend } from '../../../node/rpc/client-backend.ts';
+import type { OwnCluster } from '../../../node/rpc/identity/own-cluster.ts';
+import { ServerCluster } from '../../../node/rpc/identity/server-cluster.ts';
 import type { Server } from '../../../node/server/options.ts';
 import { createServer } from '../../../node/server/server.ts';
 import { newBuiltInCa } from '../../../node/tls/authority.ts';
@@ -54,6 +56,7 @@ interface Machine {
   readonly host: Host;
   readonly env: Env;
   readonly lan: GossipPool;
+  readonly cluster?: OwnCluster;
   readonly config: Config;
   readonly disk: SimulatedDisk;
   readonly createProbe: LocalAgentOptions['createProbe'];
@@ -73,7 +76,7 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
   const core = server
     ? { backend: server, callers: (secret: string) => server.callers(secret) }
     : startClient(machine, tokens, log);
-  const pools = { lan, wan: undefined };
+  const pools = { lan, wan: undefined, ...(machine.cluster && { cluster: machine.cluster }) };
   const local = createLocal({ config, env, log, createProbe }, nodeId, pools, core, tokens, { checks: {} });
   await local.start({ services: [], checks: [] });
   // Events, metrics, reload and leave are never requested.
@@ -100,7 +103,7 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
 }
 
 async function startServer(
-  { around, config, disk, env, hasCa, host, lan }: Machine,
+  { around, cluster, config, disk, env, hasCa, host, lan }: Machine,
   log: Logger,
   replica: Replica,
 ): Promise<Server> {
@@ -110,6 +113,7 @@ async function startServer(
     raftTiming: raftTiming(5),
     lan,
     wan: undefined,
+    cluster: cluster instanceof ServerCluster ? cluster : undefined,
     env,
     log,
     metrics: new Metrics(),
@@ -141,20 +145,23 @@ async function startServer(
 }
 
 function startClient(
-  { around, config, env, host, lan }: Machine,
+  { around, cluster, config, env, host, lan }: Machine,
   tokens: AgentTokens,
   log: Logger,
 ): Pick<Core, 'backend' | 'callers'> {
   const network = around.sockets.of(host);
   const backend = createClientBackend({
     datacenter: 'dc1',
+    cluster,
     lan,
     env,
     log,
     network,
     callers: (secret) => callers(secret),
   });
-  const callers: CallerResolver = clientCallers(config, backend, tokens, env, log);
+  const callers: CallerResolver = config.acl.enabled
+    ? clientCallers(config, backend, tokens, env, log)
+    : ALLOW_ALL_RESOLVER;
   backend.start();
   return { backend, callers };
 }

@@ -209,6 +209,8 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { 'readable-tokens': 'n2: tokens are sent unencrypted to port 8500' },
   ],
   [{ syncRefused: ['c1'] }, { 'sync-refused': 'c1: the servers refuse its catalog updates' }],
+  [{ orphanHolders: ['c1'] }, { 'orphaned-services': 'c1 keeps floating services of a lost cluster' }],
+  [second({ settings: { ClusterRefusal: 'the reason' } }), { 'foreign-cluster': 'n2: the reason' }],
   [
     { brokenLinks: [{ Node: 'c1', Kind: 'checks-disagree', Checks: 3, Example: 'service:a' }] },
     { 'checks-disagree': 'c1: checks fail on this agent that pass on others (service:a and 2 more)' },

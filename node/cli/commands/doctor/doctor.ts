@@ -38,6 +38,7 @@ interface PoolAgent {
   readonly status: string;
   readonly version?: string;
   readonly isSyncRefused?: boolean;
+  readonly orphans?: string;
   readonly httpAddress: string;
   readonly httpsAddress: string;
 }
@@ -205,6 +206,7 @@ async function collectFacts(
       failingLookups,
       load,
       syncRefused,
+      orphanHolders: alive.filter(({ orphans }) => orphans !== undefined).map(({ node }) => node),
     },
     unseen: unseen.sort(),
   };

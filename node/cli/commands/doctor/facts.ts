@@ -38,6 +38,8 @@ interface Settings extends DnsDebugConfig {
   readonly ACLsEnabled: boolean;
   readonly AllowWriteHTTPFrom: readonly string[];
   readonly Bootstrap: boolean;
+  /** Why the agent has recently refused a member of another cluster. */
+  readonly ClusterRefusal?: string;
   readonly DevMode: boolean;
   readonly EnableRemoteScriptChecks: boolean;
   readonly HTTPAddrs: readonly string[];
@@ -68,6 +70,8 @@ export interface ClusterFacts {
   readonly catalogDrift?: readonly string[] | undefined;
   /** Names of the agents whose catalog updates are refused. */
   readonly syncRefused?: readonly string[] | undefined;
+  /** Names of the agents that keep floating services of a lost cluster. */
+  readonly orphanHolders?: readonly string[] | undefined;
   /** Services that do not fit in a default DNS answer. */
   readonly largeServices?: readonly string[] | undefined;
   readonly failingLookups?: FailingLookups | undefined;

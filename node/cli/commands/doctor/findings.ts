@@ -8,6 +8,7 @@ import {
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
+import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
 import { LARGE_SERVICES } from './large-services.ts';
 import { CALLER_OVERLOAD } from './load.ts';
 import { AMBIGUOUS_WRITES, ambiguousWriteText } from './registrations.ts';
@@ -181,6 +182,8 @@ export const FINDINGS: readonly FindingKind[] = [
     remedy: "Check the route from the agent to the servers' RPC port, 8300 by default.",
     find: (facts) => brokenLinks(facts, 'leader-unreachable'),
   },
+  ORPHANED_SERVICES,
+  FOREIGN_CLUSTER,
   {
     name: 'catalog-mismatch',
     when: "A node's ID, address or liveness in the catalog disagrees with gossip.",

@@ -1,0 +1,164 @@
+/** Keeps the floating services of a lost cluster running, and offers them to the cluster that replaced it. */
+
+import { type Env, repeat, type Timer } from '../../../shared/env.ts';
+import { messageOf, SERVICE_MODIFIED } from '../../../shared/errors.ts';
+import type { FloatingPart } from '../../../shared/model/floating.ts';
+import { nameFilter } from '../../../shared/name-filter.ts';
+import { isDenied } from '../anti-entropy/messages.ts';
+import {
+  applyPlacement,
+  isOrphan,
+  ORPHANED,
+  type PlacementOptions,
+  removePlacement,
+} from './apply-placement.ts';
+import type { OrphanStore } from './orphan-file.ts';
+
+export interface OrphansOptions extends PlacementOptions {
+  readonly env: Env;
+  readonly store: OrphanStore;
+  /** Registers the service unless its ID is placed. Rejects with a ConsulError. */
+  readonly offer: (parts: FloatingPart[], token: string) => Promise<void>;
+  /** The node on which the cluster has placed the ID, or null. Rejects with a ConsulError. */
+  readonly carrierOf: (id: string) => Promise<string | null>;
+  /** Called with a filter of the orphans' service names, or undefined once there are none. */
+  readonly onOrphans?: ((names: string | undefined) => void) | undefined;
+}
+
+const OFFER_INTERVAL_MS = 2000;
+const PARALLEL_OFFERS = 32;
+/** Bounds the load of services that wait for a restore. The others get their turn in later rounds. */
+const MAX_FAILURES_PER_ROUND = 64;
+
+/** Invariant: `#queue` holds every orphan in the registry, in the order of their next offers. */
+export class Orphans {
+  readonly #options: OrphansOptions;
+  readonly #queue = new Set<string>();
+  #timer: Timer | undefined;
+  #isSaved = true;
+  #isStopped = false;
+  #hasWarned = false;
+
+  constructor(options: OrphansOptions) {
+    this.#options = options;
+  }
+
+  /** Resumes the orphans from before a restart. @throws Error if their file is damaged */
+  async load(): Promise<void> {
+    const { nodeName: node, registry, store } = this.#options;
+    for (const parts of await store.load()) {
+      const id = parts[0]?.service.ID ?? '';
+      this.#queue.add(id);
+      if (parts.every(({ service }) => registry.state.service(service.ID) === undefined))
+        applyPlacement(this.#options, { id, node, generation: ORPHANED, since: ORPHANED, parts });
+    }
+    if (this.#queue.size > 0) await this.settle();
+  }
+
+  /** Makes an orphan of every floating service on this agent. */
+  keepAll(): void {
+    const { registry } = this.#options;
+    for (const { id } of [...registry.state.placements()]) {
+      this.#queue.add(id);
+      const floating = { id, generation: ORPHANED, since: ORPHANED };
+      for (const record of this.#recordsOf(id)) registry.setFloatingService({ ...record, floating });
+    }
+    if (this.#queue.size === 0) return;
+    this.#isSaved = false;
+    this.#hasWarned = false;
+    void this.settle();
+  }
+
+  /** Offers every orphan with an operator's token. Rejects with the first failure, after trying all. */
+  async reclaim(token: string): Promise<void> {
+    const [failure] = await this.#offerAll(token, Number.POSITIVE_INFINITY);
+    if (failure !== undefined) throw failure;
+  }
+
+  /** Saves and announces the remaining orphans. Call after removing one. Never rejects. */
+  async settle(): Promise<void> {
+    const { env, log, onOrphans, store } = this.#options;
+    if (this.#isStopped) return;
+    for (const id of this.#queue) if (!this.#has(id) && this.#queue.delete(id)) this.#isSaved = false;
+    const ids = [...this.#queue];
+    const names = new Set(ids.flatMap((id) => this.#recordsOf(id).map(({ service }) => service.Service)));
+    onOrphans?.(ids.length === 0 ? undefined : nameFilter(names));
+    this.#timer ??= repeat(env.clock, OFFER_INTERVAL_MS, () => this.#round(), 0);
+    if (this.#isSaved) return;
+    this.#isSaved = true;
+    await store.save(ids.map((id) => this.#partsOf(id))).catch((error: unknown) => {
+      this.#isSaved = false;
+      log.error('failed to save orphaned floating services', { error: messageOf(error) });
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
+
+  async #round(): Promise<void> {
+    if (this.#queue.size === 0 && this.#isSaved) return;
+    const denial = (await this.#offerAll(undefined, MAX_FAILURES_PER_ROUND)).find(isDenied);
+    if (denial === undefined || this.#hasWarned) return;
+    this.#hasWarned = true;
+    this.#options.log.warn(
+      'the new cluster refuses floating services of the lost one: restore a snapshot, or run "proconsul services reclaim"',
+      { services: this.#queue.size, error: messageOf(denial) },
+    );
+  }
+
+  /** @param token undefined offers each service with the token that registered it @returns the failures */
+  async #offerAll(token: string | undefined, maxFailures: number): Promise<unknown[]> {
+    const failures: unknown[] = [];
+    const ids = [...this.#queue].values();
+    const work = async (): Promise<void> => {
+      for (const id of ids) {
+        if (failures.length >= maxFailures || this.#isStopped) return;
+        if (this.#queue.delete(id)) this.#queue.add(id);
+        await this.#offer(id, token).catch((error: unknown) => failures.push(error));
+      }
+    };
+    await Promise.all(Array.from({ length: PARALLEL_OFFERS }, work));
+    await this.settle();
+    return failures;
+  }
+
+  /** A placement from a restore or a later registration wins. */
+  async #offer(id: string, token: string | undefined): Promise<void> {
+    const { carrierOf, nodeName, offer, registry } = this.#options;
+    if (!this.#has(id)) return;
+    const parts = this.#partsOf(id);
+    try {
+      await offer(parts, token ?? parts[0]?.token ?? '');
+    } catch (error) {
+      const mayExist = isDenied(error) || messageOf(error).endsWith(SERVICE_MODIFIED);
+      const carrier = mayExist ? await carrierOf(id) : null;
+      if (carrier === null) throw error;
+      if (carrier.toLowerCase() !== nodeName.toLowerCase() && this.#has(id)) removePlacement(registry, id);
+    }
+  }
+
+  #has(id: string): boolean {
+    return isOrphan(this.#options.registry.state.placement(id));
+  }
+
+  /** The service, then its sidecar. */
+  #recordsOf(id: string) {
+    const { state } = this.#options.registry;
+    const records = [...state.placedIds(id)].flatMap((serviceId) => state.service(serviceId) ?? []);
+    return records.sort((a, b) => Number(a.isSidecar) - Number(b.isSidecar));
+  }
+
+  #partsOf(id: string): FloatingPart[] {
+    const { state } = this.#options.registry;
+    return this.#recordsOf(id).map(({ service, token, isSidecar }) => {
+      const records = [...state.checkIdsOf(service.ID)].flatMap((checkId) => state.check(checkId) ?? []);
+      const checks = records.map(({ check, definition, forbidden }) => ({
+        check,
+        definition: definition ?? forbidden ?? null,
+      }));
+      return { service, token, isSidecar, checks };
+    });
+  }
+}

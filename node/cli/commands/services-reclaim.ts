@@ -1,0 +1,73 @@
+/** `services reclaim`: registers the floating services that agents keep from a lost cluster. */
+
+import { messageOf } from '../../../shared/errors.ts';
+import type { ApiClient } from '../api-client.ts';
+import { clientCommand } from '../client-command.ts';
+
+interface PoolAgent {
+  readonly id: string;
+  readonly node: string;
+  readonly status: string;
+  readonly orphans?: string;
+  readonly httpAddress: string;
+  readonly httpsAddress: string;
+}
+
+export const reclaim = clientCommand({
+  synopsis: 'Registers the floating services of a lost cluster again',
+  usage: `Usage: proconsul services reclaim [options]
+
+  After all servers have lost their data, agents keep their floating services,
+  but the tokens that registered them no longer exist. This command makes every
+  agent register them with your token's permissions. The token is not stored.
+  It needs 'node:read', 'agent:write', and 'service:write' for those services.`,
+  isLocal: true,
+  flags: {},
+  maxArgs: 0,
+  async run({ client, io }) {
+    const pool = await client.get<PoolAgent[]>('/v1/internal/proconsul/pool');
+    if (pool.length === 0) throw new Error("Cannot list the agents: the token needs 'node:read'.");
+    const holders = pool.filter(({ orphans, status }) => orphans !== undefined && status === 'alive');
+    let failures = 0;
+    for (const agent of holders) {
+      try {
+        await send(await routeTo(agent, client), agent, 'PUT', '/v1/agent/reclaim');
+        io.out(`Reclaimed the services of ${agent.node}.\n`);
+      } catch (error) {
+        failures++;
+        io.err(`Error reclaiming the services of ${agent.node}: ${messageOf(error)}\n`);
+      }
+    }
+    if (failures > 0) throw new Error(`Services remain on ${failures} of ${holders.length} agents.`);
+    return holders.length === 0 ? 'No live agent keeps services of a lost cluster.\n' : '';
+  },
+});
+
+/** A gateway reaches every agent. Otherwise the agent's own address is used, but never HTTP in place of HTTPS. */
+async function routeTo(agent: PoolAgent, client: ApiClient): Promise<ApiClient> {
+  const reaches = async (route: ApiClient): Promise<boolean> =>
+    JSON.parse(await send(route, agent, 'GET', '/v1/agent/self')).Config.NodeID === agent.id;
+  if (await reaches(client)) return client;
+  const addresses = [agent.httpsAddress, client.origin?.startsWith('https:') ? '' : agent.httpAddress];
+  const reasons: string[] = [];
+  for (const address of addresses.filter(Boolean)) {
+    try {
+      const direct = await client.with({ 'http-addr': address });
+      if (await reaches(direct)) return direct;
+      reasons.push(`${address} reaches a different agent`);
+    } catch (error) {
+      reasons.push(messageOf(error));
+    }
+  }
+  throw new Error([...reasons, 'run this command against a gateway or that agent'].join('; '));
+}
+
+async function send(
+  client: ApiClient,
+  { node }: PoolAgent,
+  method: 'GET' | 'PUT',
+  path: string,
+): Promise<string> {
+  const response = await client.open({ method, path, headers: { 'X-Proconsul-Node': node } });
+  return Buffer.concat(await response.toArray()).toString();
+}

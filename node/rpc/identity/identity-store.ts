@@ -1,0 +1,46 @@
+/** What an agent stores about its cluster. */
+
+import {
+  type ClusterIdentity,
+  formatIdentity,
+  type KnownCluster,
+  parseIdentity,
+  parseStoredCluster,
+  storedCluster,
+} from '../../../shared/cluster-identity.ts';
+import { parseJsonFile } from '../../../shared/json-file.ts';
+
+export interface IdentityRecord extends KnownCluster {
+  /** A server's identity after a recovery that no leader has committed yet. */
+  readonly recovering?: ClusterIdentity | undefined;
+  /** The server has set its data aside. It waits for its cluster instead of bootstrapping another. */
+  readonly wasDropped?: boolean | undefined;
+}
+
+export interface IdentityStore {
+  /** @throws Error with the path and a remedy if the record is damaged */
+  load(): Promise<IdentityRecord | undefined>;
+  /** Durable once it resolves. Undefined removes the record. */
+  save(record: IdentityRecord | undefined): Promise<void>;
+  /** Moves a stopped server's Raft data out of the way. @returns its new path */
+  setAside(): Promise<string>;
+}
+
+export function encodeRecord(record: IdentityRecord): string {
+  const { recovering, wasDropped } = record;
+  return JSON.stringify({
+    ...storedCluster(record),
+    recovering: recovering && formatIdentity(recovering),
+    wasDropped,
+  });
+}
+
+/** @throws Error */
+export function decodeRecord(text: string): IdentityRecord {
+  const stored: Record<string, unknown> = Object(parseJsonFile(text, 'cluster.json'));
+  const known = parseStoredCluster(stored);
+  const recovering = parseIdentity(stored.recovering);
+  if (known === undefined || (recovering === undefined && stored.recovering !== undefined))
+    throw new Error('does not hold a cluster identity');
+  return { ...known, recovering, wasDropped: stored.wasDropped === true };
+}

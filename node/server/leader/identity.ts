@@ -1,0 +1,36 @@
+/** Commits the identity of a new, upgraded or recovered cluster. */
+
+import type { ClusterIdentity } from '../../../shared/cluster-identity.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { clusterIdentity, storeIdentity } from '../../state/cluster-identity.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
+import { topic } from '../../state/topics.ts';
+import { logCommand } from '../writes/commands.ts';
+import type { LeaderContext } from './leader-context.ts';
+
+export const identified = logCommand(
+  'cluster-identity',
+  6,
+  ({ tables, watches }, { identity }: { identity: ClusterIdentity }) => {
+    storeIdentity(tables, identity);
+    watches.touch(topic.identity);
+  },
+);
+
+/** Proposes nothing if the state is current. Never rejects. */
+export async function commitIdentity({ cluster, env, log, propose, tables }: LeaderContext): Promise<void> {
+  if (cluster === undefined || clusterLevel(tables()) < identified.level) return;
+  const [stored, own] = [clusterIdentity(tables()), cluster.raftIdentity];
+  if (stored !== undefined && stored.recoveries >= (own?.recoveries ?? 0)) return;
+  const identity = own ?? {
+    id: Buffer.from(env.random.bytes(8)).toString('hex'),
+    createdMs: Math.floor(env.clock.nowMs()),
+    recoveries: 0,
+    survivors: 0,
+  };
+  try {
+    await propose(identified({ identity }));
+  } catch (error) {
+    log.error('failed to commit the identity of the cluster', { error: messageOf(error) });
+  }
+}
