@@ -28,7 +28,15 @@ export function describeHistoryEntry(entry: HistoryEntry): HistoryDescription {
           change: 'moved',
           detail: joined(arrow(From, To), Detail && `(${Detail} changed)`),
         };
-      return { subject: ServiceID, change: REGISTERED[Action], detail: joined(Detail, `on ${Node}`) };
+      return {
+        subject: ServiceID,
+        change: REGISTERED[Action],
+        detail: joined(
+          Detail,
+          entry.FromAddress ? `(${arrow(entry.FromAddress, entry.ToAddress)})` : '',
+          `on ${Node}`,
+        ),
+      };
     case 'node':
       return { subject: Node, change: REGISTERED[Action], detail: Detail };
     case 'session':

@@ -21,6 +21,7 @@ export interface InstancesProps {
   readonly changes: HealthChanges | undefined;
   /** Renders an instance's title: its node on the service page, its service on the node page. */
   readonly title: (instance: AssessedInstance) => ComponentChildren;
+  readonly note?: (instance: AssessedInstance) => ComponentChildren;
 }
 
 /** The history that tells since when these checks have not been passing. */
@@ -31,7 +32,7 @@ export function useCheckChanges(checks: readonly AssessedCheck[]): HealthChanges
   );
 }
 
-export function Instances({ instances, changes, title }: InstancesProps) {
+export function Instances({ instances, changes, title, note }: InstancesProps) {
   const syncProblemOf = useSyncProblems();
   return (
     <FilteredList
@@ -54,6 +55,7 @@ export function Instances({ instances, changes, title }: InstancesProps) {
               key={`${instance.node} ${instance.id}`}
               instance={instance}
               changes={changes}
+              note={note?.(instance)}
               syncProblem={instance.hasAgent ? syncProblemOf(instance.node) : undefined}
             >
               {title(instance)}
@@ -70,10 +72,11 @@ interface InstanceRowProps {
   readonly instance: AssessedInstance;
   readonly changes: HealthChanges | undefined;
   readonly syncProblem: SyncProblem | undefined;
+  readonly note: ComponentChildren;
   readonly children: ComponentChildren;
 }
 
-function InstanceRow({ instance, changes, syncProblem, children }: InstanceRowProps) {
+function InstanceRow({ instance, changes, syncProblem, note, children }: InstanceRowProps) {
   const [isOpen, setOpen] = useState(false);
   const { address, port, tags, meta, checks, state } = instance;
   const failing = checks.filter((check) => check.state !== 'passing');
@@ -104,6 +107,7 @@ function InstanceRow({ instance, changes, syncProblem, children }: InstanceRowPr
             {syncProblem.status === 'warning' && <span class="quiet">{syncProblem.reason}</span>}
           </div>
         )}
+        {note}
         <Checks checks={isOpen ? [...failing, ...passing] : failing} of={instance.id} changes={changes} />
         {isOpen && <Facts facts={meta} class="meta" />}
       </div>

@@ -10,7 +10,7 @@ import { type CliIo, text } from './command.ts';
 export const NODE_FLAG = { node: text('Through a gateway, the `name` of the agent to address.') };
 
 /** Prints the response's warnings to standard error. @throws RequestError */
-export type AgentWrite = (path: string, query?: Query, body?: object) => Promise<void>;
+export type AgentWrite = (path: string, query?: Query, body?: string) => Promise<void>;
 
 const NODE_HEADER = 'X-Proconsul-Node';
 /** The failures that can come with a warning. */
@@ -35,7 +35,7 @@ export async function agentWriter(client: ApiClient, node: string, io: CliIo): P
       query,
       headers: node === '' ? {} : { [NODE_HEADER]: node },
       accept: EXPLAINED,
-      ...(body && { body: JSON.stringify(body) }),
+      ...(body && { body }),
     });
     const reason = await readText(response);
     for (const warning of response.headersDistinct[WARNING_HEADER.toLowerCase()] ?? [])

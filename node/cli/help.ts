@@ -5,6 +5,8 @@ import { type Command, type CommandGroup, loadCommand } from './command.ts';
 
 const LINE_WIDTH = 80;
 const FLAG_INDENT = '     ';
+/** In a flag's description, these words name its value. Other backquoted text is code. */
+const VALUE_NAME = /`(address|name|key:value)`/;
 
 export async function helpOf(entry: Command | CommandGroup): Promise<string> {
   if (entry.kind === 'group') {
@@ -29,8 +31,7 @@ export function flagList(flags: readonly FlagSpec[]): string {
   return flags
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
     .map(({ kind, name, usage }) => {
-      // As in Go, a word in backquotes is the name of the value.
-      const named = /`([^`]+)`/.exec(usage)?.[1] ?? (kind === 'strings' || kind === 'pairs' ? 'value' : kind);
+      const named = VALUE_NAME.exec(usage)?.[1] ?? (kind === 'strings' || kind === 'pairs' ? 'value' : kind);
       return `  -${name}${kind === 'bool' ? '' : `=<${named}>`}\n${wrapped(usage.replaceAll('`', ''))}\n`;
     })
     .join('\n');

@@ -248,7 +248,11 @@ function handle(
   const handler = match.handlers.get(method) ?? match.anyMethod;
   if (handler === undefined) {
     if (method === 'OPTIONS') return { status: 200, headers: ['Allow', match.allow], body: '' };
-    const error = new ConsulError('method-not-allowed', 405, `method ${method} not allowed`);
+    // This path would otherwise name the service `register/…`.
+    const hint = request.path.startsWith('/v1/agent/service/register/')
+      ? '\nTo register a service, use /v1/agent/service/register without a trailing slash or ID.'
+      : '';
+    const error = new ConsulError('method-not-allowed', 405, `method ${method} not allowed${hint}`);
     return errorReply(error, ['Allow', match.allow]);
   }
   const isWrite = method !== 'GET' && method !== 'OPTIONS' && method !== 'HEAD';

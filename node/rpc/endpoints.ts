@@ -428,7 +428,7 @@ export const floatingHostBound = readEndpoint('Floating.HostBound', {}, listOf(H
 /** Instances with their definitions. An empty `id` or `name` matches all. */
 export const catalogDefinitions = readEndpoint(
   'Catalog.Definitions',
-  { id: text(), name: text() },
+  { id: text(), name: text(), isMistaken: optional(bool('Only those with mistakes.', { level: 6 })) },
   listOf(InstanceDefinition),
   3,
 );

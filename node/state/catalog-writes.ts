@@ -38,6 +38,7 @@ import { raiseInstance } from './instance-changes.ts';
 import { removeInstance, storeInstance, touchInstance } from './instances.ts';
 import { isSameData } from './interning.ts';
 import type { NodeRecord } from './records.ts';
+import { replacementFields } from './replacements.ts';
 import {
   CLUSTER,
   invalidateSession,
@@ -305,6 +306,7 @@ export function ensureService(change: Change, nodeName: string, registration: Se
     Service: service.Service,
     ServiceID: service.ID,
     Detail: changedFields(existing?.service, service),
+    ...replacementFields(change, existing?.service, service),
   });
 }
 

@@ -15,6 +15,8 @@ export interface Change {
   readonly by: string;
   /** The keys of service IDs that are changing nodes. The mover records their history. */
   readonly moving?: ReadonlySet<string>;
+  /** The caller has read the instance that it replaces. */
+  readonly isEdit?: boolean;
 }
 
 /** A deterministic rejection of a command. `message` is returned to the caller. */

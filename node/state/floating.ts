@@ -31,6 +31,7 @@ import {
 import { changedFields, record as recordHistory } from './history.ts';
 import { intern, internDeep, internLike } from './interning.ts';
 import type { FloatingRecord, InstanceRecord } from './records.ts';
+import { replacementFields } from './replacements.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
 
@@ -65,7 +66,7 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
     since: isSameNode ? before.since : index,
     parts: before === undefined ? parts : mergedParts(tables, before, parts, registration),
   };
-  place(change, record, before);
+  place(registration.cas ? { ...change, isEdit: true } : change, record, before);
   if (before !== undefined || !registration.isClaim) return placedService(tables, record);
   return { id, node, generation: index, since: index, parts: [] };
 }
@@ -207,7 +208,15 @@ function recordMove(
 ): void {
   const Detail = changedFields({ ...before.service, CreateIndex: service.CreateIndex }, service);
   const { ID: ServiceID, Service } = service;
-  recordHistory(change, 'service', 'changed', { Node, Service, ServiceID, From, To: Node, Detail });
+  recordHistory(change, 'service', 'changed', {
+    Node,
+    Service,
+    ServiceID,
+    From,
+    To: Node,
+    Detail,
+    ...replacementFields(change, before.service, service),
+  });
   const gone = new Map(before.checks.map((check) => [nameKey(check.CheckID), { ...check, Node }]));
   for (const check of checks) {
     recordStatusChange(change, gone.get(nameKey(check.CheckID)), check);

@@ -92,6 +92,7 @@ export function record(
     Count: fields.Count ?? 0,
     Accessor: by,
     By: fields.By ?? (by === '' ? '' : authorOf(tables, by)),
+    ...(fields.FromAddress && { FromAddress: fields.FromAddress, ToAddress: fields.ToAddress ?? '' }),
   };
   const before = tables.history.get(kind) ?? { ...EMPTY_HISTORY, recent: [] };
   before.recent[before.count] = entry;
@@ -149,9 +150,19 @@ function recentLimit(tables: Tables): number {
   return Math.min(MAX_RECENT_BYTES, historyLimit(tables) / (2 * HISTORY_KINDS.length));
 }
 
-function bytesOf({ By, CheckID, Detail, Key, Node, Service, ServiceID }: StoredHistoryEntry): number {
+function bytesOf({
+  By,
+  CheckID,
+  Detail,
+  FromAddress = '',
+  Key,
+  Node,
+  Service,
+  ServiceID,
+  ToAddress = '',
+}: StoredHistoryEntry): number {
   const names = Key.length + Node.length + Service.length + ServiceID.length + CheckID.length;
-  return ENTRY_BYTES + names + Detail.length + By.length;
+  return ENTRY_BYTES + names + Detail.length + By.length + FromAddress.length + ToAddress.length;
 }
 
 /** Makes a chunk of the recent entries, unless merging them is enough. */
@@ -277,6 +288,8 @@ const FIELDS = {
   Detail: '',
   Count: 0,
   FirstTimeMs: 0,
+  FromAddress: '',
+  ToAddress: '',
   Accessor: '',
   By: '',
 } as const satisfies StoredHistoryEntry;

@@ -133,7 +133,11 @@ export interface StoredWriteResult {
 }
 
 /** A stored history entry. '' and 0 mean that a field is absent. */
-export interface StoredHistoryEntry extends Required<Omit<HistoryEntry, 'FirstTime' | 'Kind' | 'Time'>> {
+export interface StoredHistoryEntry
+  extends Required<Omit<HistoryEntry, 'FirstTime' | 'FromAddress' | 'Kind' | 'Time' | 'ToAddress'>> {
+  /** Stored from protocol level 6, and only for a replacement. */
+  readonly FromAddress?: string;
+  readonly ToAddress?: string;
   readonly TimeMs: number;
   /** The time of the first change in a merged entry. Stored from protocol level 4. */
   readonly FirstTimeMs?: number;

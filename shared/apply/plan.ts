@@ -8,12 +8,12 @@ import {
   ownerOf,
   withOwner,
 } from '../instances/canonical-definition.ts';
+import { mistakesOf, RULES } from '../instances/mistakes.ts';
+import { hidePasswords, isCredentialName, quoted } from '../instances/passwords.ts';
 import { publicUrl } from '../instances/redaction.ts';
 import { definitionProblem } from '../instances/validation.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
-import { EXPECTED_ADDRESS, isHost } from './address.ts';
 import type { ServiceInput } from './input.ts';
-import { hidePasswords, isCredentialName, quoted } from './passwords.ts';
 import {
   deregister,
   idKey,
@@ -45,6 +45,8 @@ export interface ServiceStep extends Step {
   readonly before?: RegisteredInstance | undefined;
   /** The service name that it registers. */
   readonly service?: string;
+  /** Probable mistakes that do not prevent the write. */
+  readonly warnings?: readonly string[];
   readonly write: (send: Send) => Promise<unknown>;
 }
 
@@ -219,6 +221,7 @@ function planService(
       details,
       before: present,
       service: definition.Name,
+      warnings: mistakesOf(definition).map(({ Text }) => `service ${quoted(name)}: ${Text}`),
       write: (send) => register(send, definition, present),
     }
   );
@@ -266,10 +269,8 @@ function checkOutline(check: CheckDefinition): string {
 
 /** A registered address is accepted, because the HTTP API allows any text. */
 function addressProblem(
-  { Address = '' }: ServiceDefinition,
+  definition: ServiceDefinition,
   base: ServiceDefinition | undefined,
 ): string | undefined {
-  const isValid =
-    Address === '' || Address === base?.Address || Address.startsWith('unix://') || isHost(Address);
-  return isValid ? undefined : `the address ${quoted(Address)} is not ${EXPECTED_ADDRESS}`;
+  return definition.Address === base?.Address ? undefined : RULES.address(definition);
 }

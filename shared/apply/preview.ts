@@ -28,7 +28,8 @@ export function previewOf(
     ...input.keys.slice(0, 1).map(({ location }) => `${location}: import keys with "proconsul apply"`),
     ...planned.problems,
   ];
-  return { plan: { ...planned, problems }, warnings: withoutFlags(input.warnings), skipped: input.skipped };
+  const warnings = [...withoutFlags(input.warnings), ...planned.steps.flatMap((step) => step.warnings ?? [])];
+  return { plan: { ...planned, problems }, warnings, skipped: input.skipped };
 }
 
 /** The page has selectors instead of flags. Drops hints, and advice of the form `; to …, add -flag`. */

@@ -1,9 +1,9 @@
 /** The IDs and the scrape tag of instances that are imported from Prometheus targets. */
 
+import { hidePasswords } from '../instances/passwords.ts';
 import { PROBE_TARGET_KEY } from '../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { ServiceInput } from './input.ts';
-import { hidePasswords } from './passwords.ts';
 import { idPart } from './row.ts';
 
 /** The tag that the documented scrape job selects. */

@@ -2,17 +2,19 @@
 
 import { metadataProblem } from '../metadata.ts';
 import { checksOf, type ServiceDefinition } from '../model/definitions.ts';
-import { MAX_PORT, portsProblem } from '../service-ports.ts';
+import { portsProblem } from '../service-ports.ts';
 import { weightsProblem } from '../weights.ts';
 import { idOf } from './canonical-definition.ts';
+import { RULES } from './mistakes.ts';
 
 export function definitionProblem(definition: ServiceDefinition): string | undefined {
-  const { Name, Address = '', Port = 0, Meta = {}, Weights } = definition;
+  const { Name, Address = '', Meta = {}, Weights } = definition;
   if (Name === '') return 'a name is required';
   if (['.', '..'].includes(idOf(definition))) return 'an ID cannot be "." or ".."';
   if (idOf(definition).toLowerCase() === 'consul') return 'the ID "consul" is reserved for the servers';
   if (['0.0.0.0', '::', '[::]'].includes(Address)) return `${Address} is not a valid service address`;
-  if (Port < 0 || Port > MAX_PORT) return `${Port} is not a port from 1 to ${MAX_PORT}`;
+  const portProblem = RULES.port(definition);
+  if (portProblem !== undefined) return portProblem;
   if (
     checksOf(definition).some(
       (check) => !(check.Interval || check.TTL || check.AliasNode || check.AliasService),

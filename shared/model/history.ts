@@ -42,6 +42,10 @@ export const HistoryEntry = struct(
         'The first line of a check’s output, the reason for maintenance, or a short description. At most 200 characters.',
       ),
     ),
+    FromAddress: optional(
+      text('The address of the instance that a registration from another address replaced.'),
+    ),
+    ToAddress: optional(text()),
     Count: optional(
       int('The number of changes to the key within one minute that this entry combines, if more than one.'),
     ),

@@ -2,7 +2,14 @@
 
 import { ServiceDefinition } from './definitions.ts';
 import { INSTANCE_STATES } from './instance-state.ts';
-import { bool, choice, int, optional, type Static, struct, text } from './schema.ts';
+import { bool, choice, int, listOf, optional, type Static, struct, text } from './schema.ts';
+
+export const Mistake = struct('A probable mistake in a registration.', {
+  Rule: text('`replaced`, `address`, `port` or `duration`.'),
+  Text: text(),
+  UntilMs: optional(int('The Unix time in milliseconds after which it no longer applies.')),
+});
+export type Mistake = Static<typeof Mistake>;
 
 export const InstanceDefinition = struct(
   'A service instance with its definition and origin.',
@@ -24,9 +31,14 @@ export const InstanceDefinition = struct(
       text("The first output line of the worst failing check, or else that check's name."),
     ),
     NodeMaintenance: optional(text("The reason for the node's maintenance mode.")),
+    Mistakes: optional(listOf(Mistake)),
     IsRedacted: bool('Check secrets were removed, because the token lacks `service:write`.'),
     Definition: ServiceDefinition,
   },
   { name: 'InstanceDefinition' },
 );
 export type InstanceDefinition = Static<typeof InstanceDefinition>;
+
+export function currentMistakes({ Mistakes = [] }: InstanceDefinition, nowMs: number): string[] {
+  return Mistakes.flatMap(({ Text, UntilMs = nowMs }) => (nowMs <= UntilMs ? Text : []));
+}

@@ -1,5 +1,7 @@
 /** Ambiguous and mistaken agent writes on a cluster from `init`, through a gateway that refuses and one that warns. */
 
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LocalCluster } from '../../launch/local-cluster.ts';
 import type { Member } from '../../launch/member.ts';
@@ -46,13 +48,13 @@ async function tokenWith(Name: string, Rules: string): Promise<string> {
 }
 
 describe('an ID on several agents', () => {
-  beforeAll(() => onEachClient((i) => ({ Name: 'ne', Address: `192.0.2.${i}`, Port: 9100, Check })));
+  beforeAll(() => onEachClient((i) => ({ Name: 'ne', Address: `198.51.100.${i}`, Port: 9100, Check })));
 
   test.each([
     ['service/deregister/ne'],
     ['service/maintenance/ne?enable=true'],
     ['service/recheck/ne'],
-    ['service/register', { Name: 'ne', Address: '192.0.2.9' }],
+    ['service/register', { Name: 'ne', Address: '198.51.100.9' }],
     ['check/register', { Name: 'more', ServiceID: 'ne', TTL: '1h' }],
     ['check/fail/service:ne'],
     ['check/deregister/service:ne'],
@@ -60,7 +62,7 @@ describe('an ID on several agents', () => {
     await cluster.call(strict, 'agent/service/ne');
     const { status, text } = await put(strict, path, body);
     expect(status).toBe(400);
-    expect(text).toMatch(/X-Proconsul-Node.*client1: service "ne" at "192.0.2.0:9100"\n {2}client2: /s);
+    expect(text).toMatch(/X-Proconsul-Node.*client1: service "ne" at "198.51.100.0:9100"\n {2}client2: /s);
     expect(await healthyOn('ne')).toEqual(['client1', 'client2']);
   });
 
@@ -82,7 +84,7 @@ describe('an ID on several agents', () => {
   });
 
   test('copies of one instance are removed together', async () => {
-    await onEachClient(() => ({ Name: 'copy', Address: '192.0.2.1', Port: 80 }));
+    await onEachClient(() => ({ Name: 'copy', Address: '198.51.100.1', Port: 80 }));
     expect(await put(strict, 'service/deregister/copy')).toEqual(OK);
     expect(await healthyOn('copy')).toEqual([]);
   });
@@ -130,6 +132,70 @@ test("an alias check follows another agent's own service, without permission to 
   await expect.poll(() => healthyOn('app')).toHaveLength(1);
   await put(strict, 'check/fail/service:db');
   await expect.poll(() => healthyOn('app')).toHaveLength(0);
+});
+
+describe('mistakes', () => {
+  const slow = { TCP: '127.0.0.1:1', Interval: '1h', Timeout: 5 };
+  const fileWith = (content: object) => {
+    const path = join(cluster.folder, 'service.json');
+    writeFileSync(path, JSON.stringify(content));
+    return path;
+  };
+
+  test.each([
+    [{ Address: '198.51.100.3:9100' }, 'the address "198.51.100.3:9100" is not a host name'],
+    [{ Address: 'http://198.51.100.3' }, 'the address "http://198.51.100.3" is not a host name'],
+    [{ Port: 91_000 }, '91000 is not a port'],
+    [{ Check: slow }, "a check's Timeout is 5 nanoseconds"],
+  ])('%j gets the same words from the API, doctor and apply', async (fields, text) => {
+    const accepted = { ...OK, warning: expect.stringContaining(text) };
+    expect(await put(strict, 'service/register', { Name: 'floats', ...fields })).toEqual(accepted);
+    expect(await put(cluster.clients[0], 'service/register', { Name: 'own', ...fields })).toEqual(accepted);
+    const report = await doctor();
+    for (const subject of ['"floats"', '"own" on client1']) expect(report).toContain(`${subject}: ${text}`);
+    // A file's durations must have a unit.
+    const file = fileWith({
+      Name: 'applied',
+      ...fields,
+      ...('Check' in fields && { Check: { ...slow, Timeout: '5ns' } }),
+    });
+    expect((await cluster.cli(strict, ['apply', '-check', '-owner=a', '-f', file])).output).toContain(text);
+  });
+
+  test('a host that replaces another is reported until both have their own ID', async () => {
+    const register = (Address: string, ID?: string) =>
+      put(strict, 'service/register', { ID, Name: 'hosts', Address });
+    const text = '"198.51.100.2" replaced "198.51.100.1"';
+    expect([await register('198.51.100.1'), await register('198.51.100.1')]).toEqual([OK, OK]);
+    expect((await register('198.51.100.2')).warning).toContain(text);
+    expect(await doctor()).toContain(text);
+    expect((await cluster.cli(strict, ['history', 'hosts'])).output).toContain('198.51.100.1 → 198.51.100.2');
+    await register('198.51.100.1', 'first');
+    expect(await doctor()).not.toContain(text);
+  });
+
+  test("the CLI registers the API's JSON, and lists the IDs behind a name", async () => {
+    const file = fileWith({ ID: 'api-1', Name: 'api', Check });
+    expect(await cluster.cli(strict, ['services', 'register', file])).toEqual({
+      code: 0,
+      output: 'Registered service: api\n',
+    });
+    await put(cluster.servers[0], 'service/register', { ID: 'api-2', Name: 'api' });
+    expect((await cluster.cli(strict, ['services', 'deregister', '-id=api'])).output).toMatch(
+      /Its IDs are "api-1", "api-2"\.\nError deregistering service "api": .*404 \(Unknown service ID .* name\.\)\n$/,
+    );
+    expect(await put(strict, 'service/deregister/api', '', '')).toMatchObject({ warning: null });
+  });
+
+  test("hints follow Consul's error texts", async () => {
+    expect((await put(strict, 'service/register', 'n1.json')).text).toMatch(
+      /^Request decode failed: invalid character '1'.*\n.*--data @/,
+    );
+    expect((await put(strict, 'service/register/', {})).text).toMatch(
+      /^method PUT not allowed\n.*trailing slash/,
+    );
+    expect((await cluster.cli(strict, ['init', '-help'])).output).toMatch(/-ca=<string>.*-primary=<string>/s);
+  });
 });
 
 test("removing a dead host's instance spares the live one", async () => {

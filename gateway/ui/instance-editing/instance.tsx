@@ -5,6 +5,7 @@ import { type RegisteredInstance, readOnlyReason } from '../../../shared/apply/r
 import { fileForm, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import { LastChanges } from '../changes.tsx';
 import { RemovalWarning } from '../consumers/views.tsx';
+import { Mistakes } from '../mistakes.tsx';
 import { EmptyState, Loaded, Note, PageHead } from '../parts.tsx';
 import { useScope } from '../scope.ts';
 import { Scroll } from '../scroll.tsx';
@@ -83,6 +84,7 @@ function Details({ instance, isClone }: { instance: RegisteredInstance; isClone:
           {syncProblem.reason}
         </Note>
       )}
+      <Mistakes of={instance} />
       {maintenanceOf(instance) !== '' && <MaintenanceNote instance={instance} />}
       {owner !== '' && (
         <Note status="none" title={`Owner: ${owner}`}>

@@ -7,6 +7,7 @@ import { failureReason } from '../../../shared/output-summary.ts';
 import type { Searchable } from '../filter.ts';
 import { FilteredList } from '../filtered-list.tsx';
 import { pluralize } from '../format.ts';
+import { Mistakes } from '../mistakes.tsx';
 import { onDemand } from '../on-demand.tsx';
 import { Loaded, PageHead, StatusBadge, StatusIcon, stateName, Tags } from '../parts.tsx';
 import { IfAllowed, writingAny } from '../permissions.tsx';
@@ -176,6 +177,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
       cell: (instance) => (
         <>
           {instance.Source !== 'catalog' && <SyncBadge problem={syncProblemOf(instance.Node)} isFollowed />}
+          <Mistakes of={instance} isBrief />
           <State instance={instance} by={onsetOf(instance)?.by} />
         </>
       ),

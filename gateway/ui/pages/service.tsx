@@ -1,5 +1,6 @@
 /** One service: its instances, failing ones first, with addresses, tags, metadata and checks. */
 
+import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { countStates } from '../../../shared/model/instance-state.ts';
 import { parseJson } from '../api.ts';
 import { LastChanges } from '../changes.tsx';
@@ -10,6 +11,7 @@ import { latestOnsetMs } from '../health-changes.ts';
 import { useCatalogInstances } from '../instance-editing/registry.ts';
 import { Instances, useCheckChanges } from '../instances.tsx';
 import { LastDay, type LastDayProps } from '../last-day.tsx';
+import { Mistakes } from '../mistakes.tsx';
 import { type Instance, readDns, readInstances, withSidecars, worstState } from '../model.ts';
 import { onDemand } from '../on-demand.tsx';
 import { EmptyState, HealthBar, Loaded, OtherStates, PageHead } from '../parts.tsx';
@@ -51,7 +53,12 @@ export function Service({ parts: [name = ''] }: PageProps) {
               No service with this name is registered, or the token cannot read it. Register one:
             </EmptyState>
           ) : (
-            <ServiceBody name={name} found={found} floating={floating} />
+            <ServiceBody
+              name={name}
+              found={found}
+              floating={floating}
+              mistaken={definitions.filter((each) => each.Mistakes)}
+            />
           );
         }}
       </Loaded>
@@ -65,9 +72,10 @@ interface ServiceBodyProps {
   readonly found: readonly Instance[];
   /** `NODE/ID` of each floating instance. */
   readonly floating: ReadonlySet<string>;
+  readonly mistaken: readonly InstanceDefinition[];
 }
 
-function ServiceBody({ name, found, floating }: ServiceBodyProps) {
+function ServiceBody({ name, found, floating, mistaken }: ServiceBodyProps) {
   const { href } = useScope();
   const product = useProduct();
   const instances = found.map((instance) => ({ ...instance, ...healthOf(instance.checks, product) }));
@@ -87,6 +95,9 @@ function ServiceBody({ name, found, floating }: ServiceBodyProps) {
       <Instances
         instances={instances}
         changes={changes}
+        note={({ node, id }) => (
+          <Mistakes of={mistaken.find(({ Node, Definition }) => Node === node && Definition.ID === id)} />
+        )}
         title={({ node, id, checks }) =>
           floating.has(`${node}/${id}`) ? (
             <>

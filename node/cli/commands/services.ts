@@ -1,9 +1,11 @@
 /** `services`: registrations with the local agent. */
 
+import { withoutComments } from '../../../shared/json-file.ts';
 import type { ServiceAddress } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { fromTree } from '../../../shared/model/read-tree.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
+import { readTextFile } from '../../../shared/node/text-file.ts';
 import { readConfigPath } from '../../config/load.ts';
 import { SETTINGS } from '../../config/settings.ts';
 import { agentWriter, NODE_FLAG } from '../agent-writes.ts';
@@ -11,6 +13,13 @@ import { clientCommand } from '../client-command.ts';
 import { type Call, type CommandGroup, int, list, pairs, text, withErrorPrefix } from '../command.ts';
 import { NO_MESH } from './mesh.ts';
 import { reclaim } from './services-reclaim.ts';
+
+interface Registration {
+  readonly id: string;
+  readonly name: string;
+  /** The request body. */
+  readonly json: string;
+}
 
 const REGISTER_FLAGS = {
   address: text("Address of the service. Default: the node's address."),
@@ -31,7 +40,7 @@ const register = clientCommand({
 
   Adds services to the agent, from flags or from HCL or JSON definition files.
   They stay registered after the command exits; remove them with "proconsul
-  services deregister".
+  services deregister". A JSON file may also be a request body of the HTTP API.
 
       $ proconsul services register web.json
       $ proconsul services register -name=web -port=80`,
@@ -42,12 +51,14 @@ const register = clientCommand({
       throw new Error('Service registration requires at least one argument or flags.');
     if (hasFiles && (flags.id !== '' || flags.name !== ''))
       throw new Error('Service registration requires arguments or -id, not both.');
-    const services = hasFiles ? await withErrorPrefix('Error', servicesFromFiles(args)) : [serviceOf(flags)];
+    const services = hasFiles
+      ? await withErrorPrefix('Error', servicesFromFiles(args))
+      : [registrationOf(serviceOf(flags))];
     const write = await agentWriter(client, flags.node, io);
     for (const service of services) {
-      const registered = write('/v1/agent/service/register', {}, service);
-      await withErrorPrefix(`Error registering service ${JSON.stringify(service.Name)}`, registered);
-      io.out(`Registered service: ${service.Name}\n`);
+      const registered = write('/v1/agent/service/register', {}, service.json);
+      await withErrorPrefix(`Error registering service ${JSON.stringify(service.name)}`, registered);
+      io.out(`Registered service: ${service.name}\n`);
     }
     return 0;
   },
@@ -69,7 +80,7 @@ const deregister = clientCommand({
       throw new Error('Service deregistration requires at least one argument or -id.');
     const services = await withErrorPrefix('Error', servicesFromFiles(args));
     const write = await agentWriter(client, node, io);
-    for (const each of id === '' ? services.map((service) => service.ID ?? service.Name) : [id]) {
+    for (const each of id === '' ? services.map((service) => service.id) : [id]) {
       const removed = write(`/v1/agent/service/deregister/${encodeURIComponent(each)}`);
       await withErrorPrefix(`Error deregistering service ${JSON.stringify(each)}`, removed);
       io.out(`Deregistered service: ${each}\n`);
@@ -105,9 +116,33 @@ export const command: CommandGroup = {
  * Every service of the files, in order. Other keys of the files are ignored.
  * @throws ConfigError, ShapeError
  */
-async function servicesFromFiles(paths: readonly string[]): Promise<ServiceDefinition[]> {
-  const sources = paths.flatMap((path) => readConfigPath(path, undefined, []));
-  return sources.flatMap(({ tree }) => fromTree(SETTINGS.fields.services, tree.services));
+async function servicesFromFiles(paths: readonly string[]): Promise<Registration[]> {
+  return paths.flatMap(
+    (path) =>
+      requestBodyIn(path) ??
+      readConfigPath(path, undefined, []).flatMap(({ tree }) =>
+        fromTree(SETTINGS.fields.services, tree.services).map(registrationOf),
+      ),
+  );
+}
+
+/** Reads a file in the format of the HTTP API, which unlike a configuration file has a top-level `Name`. The agent validates it. */
+function requestBodyIn(path: string): Registration | undefined {
+  try {
+    const json = /\.json$/i.test(path) ? withoutComments(readTextFile(path)) : '{}';
+    const fields = new Map(
+      Object.entries(JSON.parse(json)).map(([key, value]) => [key.toLowerCase(), value]),
+    );
+    const name = fields.get('name');
+    return typeof name === 'string' ? { id: String(fields.get('id') || name), name, json } : undefined;
+  } catch {
+    // The reader of configuration files reports the problem, with its position.
+    return undefined;
+  }
+}
+
+function registrationOf(service: ServiceDefinition): Registration {
+  return { id: service.ID ?? service.Name, name: service.Name, json: JSON.stringify(service) };
 }
 
 function serviceOf(flags: Call<typeof REGISTER_FLAGS>['flags']): ServiceDefinition {

@@ -2,6 +2,7 @@
 
 import { badRequest } from '../../../shared/errors.ts';
 import { requireAddressable } from '../../../shared/id-paths.ts';
+import { checkMistakes } from '../../../shared/instances/mistakes.ts';
 import { type CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import { CheckRegistration, CheckUpdate } from '../../../shared/model/definitions.ts';
 import { unknownNomadId } from '../../../shared/nomad.ts';
@@ -53,7 +54,7 @@ async function register(request: HttpRequest): Promise<Reply> {
   const caller = await permitWrite(request, 'agentCheckRegister', () => [
     services.get(definition.ServiceID ?? '')?.Service ?? '',
   ]);
-  return done(agentOf(request).registerCheck(caller, withToken(check, request)));
+  return done(agentOf(request).registerCheck(caller, withToken(check, request)), checkMistakes(check));
 }
 
 async function deregister(request: HttpRequest): Promise<Reply> {

@@ -2,20 +2,23 @@
 
 import { hash } from 'node:crypto';
 import { until } from '../../../shared/env.ts';
-import { badRequest, messageOf, notFound } from '../../../shared/errors.ts';
+import { badRequest, messageOf, notFound, toConsulError } from '../../../shared/errors.ts';
 import { requireAddressable } from '../../../shared/id-paths.ts';
+import { mistakesOf } from '../../../shared/instances/mistakes.ts';
 import { renderJson } from '../../../shared/json.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
+import { warningHeaders } from '../../../shared/warning-header.ts';
 import { AclFilter } from '../../acl/caller.ts';
 import { compileFilter } from '../../lib/filter/apply.ts';
+import { catalogServiceNodes } from '../../rpc/endpoints.ts';
 import { visibleDefinition } from '../../rpc/visible.ts';
 import { agentService, sortedByKey } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permit, permitWrite } from '../authorize.ts';
 import { boundedWaitMs, durationOr } from '../read-options.ts';
-import { EMPTY_OK, jsonReply, type Reply, textReply } from '../reply.ts';
+import { EMPTY_OK, errorReply, jsonReply, type Reply, textReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import {
   agentOf,
@@ -122,6 +125,8 @@ async function register(request: HttpRequest): Promise<Reply> {
   const caller = await permitWrite(request, 'agentServiceRegister', () => [definition.Name ?? '']);
   const isFloating = isFloatingRequest(request);
   const cas = casOf(request);
+  // A caller that sends `cas` has read the instance that it replaces.
+  const former = cas === undefined ? agent.services().get(definition.ID ?? definition.Name) : undefined;
   return done(
     agent.registerService(caller, withToken(definition, request), {
       replaceExistingChecks,
@@ -132,6 +137,7 @@ async function register(request: HttpRequest): Promise<Reply> {
       cas,
       ...(cas !== undefined && definition.Token === undefined && { isEdit: true }),
     }),
+    mistakesOf(definition, former?.Address).map(({ Text }) => Text),
   ).catch((error: unknown) => {
     // A response instead of an error, which would be logged.
     if (messageOf(error).endsWith(CLAIM_REFUSED.text))
@@ -164,7 +170,34 @@ async function deregister(request: HttpRequest): Promise<Reply> {
       isFloating: isFloatingRequest(request),
       cas: casOf(request),
     }),
-  );
+  ).catch(async (error: unknown) => {
+    // The hint is optional, so a failure to find it leaves the original error.
+    const ids = toConsulError(error).code === 'not-found' ? await idsNamed(request, id).catch(() => []) : [];
+    if (ids.length === 0) throw error;
+    const listed = ids.slice(0, MAX_LISTED_IDS).map((each) => JSON.stringify(each));
+    const more = ids.length > listed.length ? ` and ${ids.length - listed.length} more` : '';
+    return errorReply(
+      error,
+      warningHeaders([`${JSON.stringify(id)} is a service's name. Its IDs are ${listed.join(', ')}${more}.`]),
+    );
+  });
+}
+
+const MAX_LISTED_IDS = 10;
+
+/** The readable IDs of a service: this agent's, or the cluster's for a gateway. None if the name is also an ID. */
+async function idsNamed(request: HttpRequest, service: string): Promise<string[]> {
+  const local = [...agentOf(request).services().values()].filter(({ Service: name }) => name === service);
+  const ids = new Set((await filterByAcl(request, 'agentServices', local)).items.map(({ ID }) => ID));
+  if (isFloatingRequest(request) && service !== '') {
+    const { value } = await request.context.dependencies.backend.read(
+      catalogServiceNodes,
+      { service, kind: 'service', tags: [], nodeMeta: {}, filter: '', near: '' },
+      { datacenter: request.datacenter(), token: request.token(), consistency: 'stale' },
+    );
+    for (const { ServiceID } of value) ids.add(ServiceID);
+  }
+  return ids.has(service) ? [] : [...ids].sort();
 }
 
 async function maintenance(request: HttpRequest): Promise<Reply> {

@@ -105,7 +105,11 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
     );
   },
   internalDefinitions: (request) => {
-    const args = { id: request.query.text('service-id'), name: request.query.text('service-name') };
+    const args = {
+      id: request.query.text('service-id'),
+      name: request.query.text('service-name'),
+      ...(request.query.has('mistaken') && { isMistaken: true }),
+    };
     return serveRead(request, catalogDefinitions, args, PLAIN_READ);
   },
   internalServiceHolders: (request) => holders(request, 'service'),

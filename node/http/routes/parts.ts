@@ -6,6 +6,7 @@ import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
 import { plainAddress } from '../../../shared/ip.ts';
 import type { Schema, Uint64 } from '../../../shared/model/schema.ts';
 import { GATEWAY_HEADER, REQUEST_ID_HEADER } from '../../../shared/request-id.ts';
+import { warningHeaders } from '../../../shared/warning-header.ts';
 import { asUint64, GoJsonError } from '../../lib/go-json.ts';
 import { parseBool } from '../../lib/parse-bool.ts';
 import type { CallOptions } from '../../rpc/backend.ts';
@@ -64,9 +65,9 @@ export function agentOf(request: HttpRequest): AgentApi {
   return request.context.dependencies.agent;
 }
 
-export async function done(work: Promise<void>): Promise<Reply> {
+export async function done(work: Promise<void>, warnings: readonly string[] = []): Promise<Reply> {
   await work;
-  return EMPTY_OK;
+  return warnings.length === 0 ? EMPTY_OK : { ...EMPTY_OK, headers: warningHeaders(warnings) };
 }
 
 /**
@@ -136,8 +137,14 @@ export function decodeBytes<T>(body: Uint8Array, shape: Schema<T>, failure = 'Re
   try {
     return readJsonBody(body, shape);
   } catch (error) {
-    throw error instanceof GoJsonError ? badRequest(failure + error.message) : error;
+    throw error instanceof GoJsonError ? badRequest(failure + error.message + fileNameHint(body)) : error;
   }
+}
+
+/** Follows Consul's text on a line of its own. */
+function fileNameHint(body: Uint8Array): string {
+  const isFileName = body.length < 256 && /^[^{["\n]+\.json$/i.test(Buffer.from(body).toString());
+  return isFileName ? "\nThe body is a file's name. To send the file with curl, write --data @FILE." : '';
 }
 
 /** Like `decodeBody`, with Consul's hint for a `Namespace` field. */

@@ -1,7 +1,7 @@
 /** Finds the services, keys and `file_sd` targets in parsed YAML, JSON or HCL documents. */
 
+import { quoted } from '../../instances/passwords.ts';
 import { LimitError, MAX_ENTRIES, TOO_MANY } from '../input.ts';
-import { quoted } from '../passwords.ts';
 import { type DocumentFile, type Entry, problemAt } from './entry.ts';
 import { isTargetGroup, targetEntries } from './file-sd.ts';
 import { exportedKeyEntry, keyEntries } from './keys.ts';

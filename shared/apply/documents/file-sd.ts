@@ -1,11 +1,11 @@
 /** Reads Prometheus `file_sd` groups. Prometheus accepts any text as a target, and so does this reader. */
 
+import { hostAndPort, isHost, isIp } from '../../instances/address.ts';
+import { quoted } from '../../instances/passwords.ts';
 import { ADDRESS_LABEL, storedLabels, targetText } from '../../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../../model/definitions.ts';
 import { MAX_PORT } from '../../service-ports.ts';
-import { hostAndPort, isHost, isIp } from '../address.ts';
 import { nameOfFile } from '../input.ts';
-import { quoted } from '../passwords.ts';
 import { idPart } from '../row.ts';
 import { targetId } from '../scrape-target.ts';
 import { type DocumentFile, type Entry, locationOf, problemAt } from './entry.ts';

@@ -1,7 +1,7 @@
 /** Reads keys from a `keys` section, where nested maps become paths, and from the output of `kv export`. */
 
 import { badBase64At } from '../../base64.ts';
-import { quoted } from '../passwords.ts';
+import { quoted } from '../../instances/passwords.ts';
 import { type DocumentFile, type Entry, locationOf, problemAt } from './entry.ts';
 import { isCollection, type Node } from './node.ts';
 

@@ -1,7 +1,7 @@
 /** The syntax tree that YAML, JSON and HCL share. Scalars keep their spelling, so `1.10` and `007` survive. */
 
+import { quoted } from '../../instances/passwords.ts';
 import { LimitError, MAX_ENTRIES, TOO_MANY } from '../input.ts';
-import { quoted } from '../passwords.ts';
 
 export interface Node {
   /** `binary` is YAML's `!!binary`, with base64 text. */

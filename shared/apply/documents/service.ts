@@ -2,10 +2,10 @@
 
 import { parseDurationNs } from '../../durations.ts';
 import { messageOf } from '../../errors.ts';
+import { quoted } from '../../instances/passwords.ts';
 import { ServiceDefinition } from '../../model/definitions.ts';
 import { fromTree, keyOf, type Tree, type TreeValue } from '../../model/read-tree.ts';
 import { isList, isMap, isStruct, type Schema, type StructSchema } from '../../model/schema.ts';
-import { quoted } from '../passwords.ts';
 import { type DocumentFile, type Entry, locationOf } from './entry.ts';
 import { isCollection, type Node, repeatedName } from './node.ts';
 

@@ -1,7 +1,7 @@
 /** Recognizes what cells hold, whatever their column is called. */
 
-import { halfWidth, hostAndPort, isHost, isIp } from '../address.ts';
-import { hidePasswords, isCredentialName } from '../passwords.ts';
+import { halfWidth, hostAndPort, isHost, isIp } from '../../instances/address.ts';
+import { hidePasswords, isCredentialName } from '../../instances/passwords.ts';
 import { parsePort } from '../row.ts';
 import { fieldOfTitle } from './headers.ts';
 

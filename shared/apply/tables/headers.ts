@@ -1,6 +1,6 @@
 /** Recognizes column titles, in English and Chinese. */
 
-import { wordsOf } from '../passwords.ts';
+import { wordsOf } from '../../instances/passwords.ts';
 import { COLUMNS } from '../row.ts';
 
 export const META = 'meta.';

@@ -1,6 +1,6 @@
 /** Decides which field each column of a table fills, by its title and its content. */
 
-import { halfWidth, hostAndPort, isHost } from '../address.ts';
+import { halfWidth, hostAndPort, isHost } from '../../instances/address.ts';
 import { cellText, type Table } from './cells.ts';
 import {
   holdsCredentials,

@@ -1,8 +1,8 @@
 /** Explains what is wrong or uncertain about a table's columns, and works out the flags of `apply` that settle it. */
 
-import { isHost } from '../address.ts';
+import { isHost } from '../../instances/address.ts';
+import { quoted } from '../../instances/passwords.ts';
 import { nameOfFile } from '../input.ts';
-import { quoted } from '../passwords.ts';
 import { type Table, uncalculatedCell } from './cells.ts';
 import { looksLikeAddress, looksLikeHost, looksLikeUrl, mostly } from './content.ts';
 import { IGNORE, META, namesOtherAddress } from './headers.ts';

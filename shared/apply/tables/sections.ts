@@ -1,6 +1,6 @@
 /** Finds the headers of a file, and assigns every row to one of them or sets it aside with a reason. */
 
-import { isCredentialName } from '../passwords.ts';
+import { isCredentialName } from '../../instances/passwords.ts';
 import { cellText, firstCell, isComment, type Table, type TableRow } from './cells.ts';
 import {
   looksLikeAddress,

@@ -3,10 +3,10 @@
  * `planServices` validates the cells.
  */
 
+import { halfWidth, hostAndPort } from '../../instances/address.ts';
+import { hidePasswords, quoted } from '../../instances/passwords.ts';
 import { PROBE_TARGET_KEY, targetText } from '../../instances/prometheus-target.ts';
-import { halfWidth, hostAndPort } from '../address.ts';
 import { emptyInput, FLAGS_HINT, type Input, type InputBuilder } from '../input.ts';
-import { hidePasswords, quoted } from '../passwords.ts';
 import { COLUMNS, EMPTY_ROW, parsePort, type Row } from '../row.ts';
 import { cellText, FORMULA_ERROR, firstCell, type Table, type TableRow, uncalculatedCell } from './cells.ts';
 import { looksLikeHost, looksLikePort, looksLikeTotal, looksLikeUrl } from './content.ts';

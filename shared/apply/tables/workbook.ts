@@ -5,8 +5,8 @@
 
 import { strToU8, Unzip, UnzipInflate, zipSync } from 'fflate';
 import { readSheet } from 'read-excel-file/universal';
+import { quoted } from '../../instances/passwords.ts';
 import { LimitError } from '../input.ts';
-import { quoted } from '../passwords.ts';
 import { MAX_COLUMNS, requireFewRows, type Table, type TableRow } from './cells.ts';
 import { columnNumber, plainXml, withFormulaFailures, withReferences } from './sheet-xml.ts';
 

@@ -164,7 +164,7 @@ export const INTERNAL_OPERATIONS = {
     'no-store',
     'All instances, with the complete definitions of floating services.',
     listOf(InstanceDefinition),
-    [...READ, 'service-id', 'service-name'],
+    [...READ, 'service-id', 'service-name', 'mistaken'],
   ),
   internalServiceHolders: get(
     '/v1/internal/proconsul/holders/service/{serviceId}',

@@ -105,6 +105,7 @@ export const QUERY_PARAMETERS = {
   separator: text('With `keys`, truncates each key after the first separator that follows the prefix.'),
   service: text('Targets only agents with a service whose name matches this regular expression.'),
   'service-id': text('Returns only instances with this ID.'),
+  mistaken: presence('Returns only instances whose registration is probably a mistake.'),
   'service-name': text('Returns only instances of this service.'),
   servicename: text('Filters by service identity.'),
   source: text('A service name.'),

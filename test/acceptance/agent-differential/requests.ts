@@ -51,7 +51,7 @@ export function stepGenerator(random: Random, targets: Targets): (ttls: Readonly
     const body = {
       ID,
       Name: nameOf(ID),
-      Address: '192.0.2.1',
+      Address: '198.51.100.1',
       Port: pick(80, 80, 81),
       Tags: pick([], ['blue']),
       Checks:

@@ -3,7 +3,6 @@
 import { setFlagsFromString } from 'node:v8';
 import { type BulkFailure, writeAll } from '../../../../shared/apply/bulk.ts';
 import { emptiedServices } from '../../../../shared/apply/emptied.ts';
-import { hidePasswords } from '../../../../shared/apply/passwords.ts';
 import {
   type Action,
   type Plan,
@@ -17,6 +16,7 @@ import { removalWarnings } from '../../../../shared/consumers/describe.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { requireAddressable } from '../../../../shared/id-paths.ts';
 import { ownerOf } from '../../../../shared/instances/canonical-definition.ts';
+import { hidePasswords } from '../../../../shared/instances/passwords.ts';
 import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import { validateApiService, validateTaggedAddresses } from '../../../agent/local/service-validation.ts';
 import type { ApiClient } from '../../api-client.ts';
@@ -116,7 +116,7 @@ export const command = clientCommand({
     );
     const ownInstances = instances.filter(({ Definition }) => ownerOf(Definition) === owner).length;
     // Warnings follow the plan, where a long one cannot push them off the screen.
-    warn(io, input.warnings);
+    warn(io, [...input.warnings, ...services.steps.flatMap((step) => step.warnings ?? [])]);
     warn(io, [
       ...pruneWarning(
         services.steps.filter(({ action }) => action === 'remove').length,

@@ -2,8 +2,8 @@
 
 import { isUtf8 } from 'node:buffer';
 import { structuredPatch } from 'diff';
-import { hidePasswords } from '../../../../shared/apply/passwords.ts';
 import type { Step } from '../../../../shared/apply/plan.ts';
+import { hidePasswords } from '../../../../shared/instances/passwords.ts';
 
 const MAX_DIFF_LINES = 200;
 const MAX_LINE_LENGTH = 1000;

@@ -15,6 +15,7 @@ import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { FINDINGS, type FindingKind, WARNINGS } from './findings.ts';
 import { readLargeServices } from './large-services.ts';
 import { CALLER_OVERLOAD, loadReport, readLoad } from './load.ts';
+import { readMistakes } from './registrations.ts';
 import type { RaftServer } from './voters.ts';
 
 /** Keeps an unreachable server from blocking the report. */
@@ -181,11 +182,12 @@ async function collectFacts(
   const load =
     leader === '' ? undefined : await orSkipped('the busiest callers', readLoad(client, wantsLoad));
   if (large?.isFiltered) unseen.push('DNS answer sizes of the services that the token cannot read');
-  const [ambiguousWrites] =
+  const [ambiguousWrites, mistakes] =
     leader === ''
       ? []
       : await Promise.all([
           orSkipped('ambiguous writes', client.get<ClusterFacts['ambiguousWrites']>(AMBIGUOUS_WRITES_PATH)),
+          orSkipped('registrations', readMistakes(client, io.clock.nowMs())),
         ]);
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
   const agents = [target, ...servers.filter((server) => server !== undefined)];
@@ -199,6 +201,7 @@ async function collectFacts(
       autopilot,
       catalogDrift,
       ambiguousWrites,
+      mistakes,
       hostBound,
       brokenLinks,
       largeServices: large?.messages,

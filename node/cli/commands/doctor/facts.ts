@@ -77,6 +77,7 @@ export interface ClusterFacts {
   readonly failingLookups?: FailingLookups | undefined;
   readonly ambiguousWrites?: readonly AmbiguousWrite[] | undefined;
   readonly load?: ClusterLoad | undefined;
+  readonly mistakes?: readonly string[] | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;
   readonly brokenLinks?: readonly LinkFinding[] | undefined;
   readonly importer?: ImporterState | undefined;

@@ -11,7 +11,7 @@ import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
 import { LARGE_SERVICES } from './large-services.ts';
 import { CALLER_OVERLOAD } from './load.ts';
-import { AMBIGUOUS_WRITES, ambiguousWriteText } from './registrations.ts';
+import { AMBIGUOUS_WRITES, ambiguousWriteText, REGISTRATION_MISTAKE } from './registrations.ts';
 import { describeMissingVoters } from './voters.ts';
 
 const DAY_S = 86_400;
@@ -428,6 +428,7 @@ export const WARNINGS: readonly FindingKind[] = [
   { ...CONSUMERS_DOWN, find: ({ failingLookups }) => failingLookups?.down ?? [] },
   { ...UNKNOWN_NAME, find: ({ failingLookups }) => failingLookups?.unknown ?? [] },
   { ...AMBIGUOUS_WRITES, find: ({ ambiguousWrites = [] }) => ambiguousWrites.map(ambiguousWriteText) },
+  { ...REGISTRATION_MISTAKE, find: ({ mistakes = [] }) => capped(mistakes) },
   { ...LARGE_SERVICES, find: ({ largeServices = [] }) => largeServices },
   {
     name: 'min-quorum',

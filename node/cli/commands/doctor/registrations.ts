@@ -1,6 +1,8 @@
 /** Finds the registrations and other agent writes that were accepted, but are probably mistakes. */
 
 import type { AmbiguousWrite } from '../../../../shared/model/ambiguous-writes.ts';
+import { currentMistakes, type InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
+import type { ApiClient } from '../../api-client.ts';
 import { printable } from '../../table.ts';
 
 const WRITES: Readonly<Record<AmbiguousWrite['Kind'], string>> = {
@@ -18,4 +20,21 @@ export const AMBIGUOUS_WRITES = {
 
 export function ambiguousWriteText({ Gateway, Kind }: AmbiguousWrite): string {
   return printable(`gateway ${JSON.stringify(Gateway)} passed on ${WRITES[Kind]}`);
+}
+
+export const REGISTRATION_MISTAKE = {
+  name: 'registration-mistake',
+  when: 'An instance has a malformed address or port or a duration without a unit, or replaced another host in the last hour.',
+  remedy: 'Correct the definition and register it again.',
+};
+
+export async function readMistakes(client: ApiClient, nowMs: number): Promise<string[]> {
+  const instances = await client.get<InstanceDefinition[]>('/v1/internal/proconsul/definitions', {
+    mistaken: true,
+  });
+  return instances.flatMap((instance) => {
+    const { Definition, Node, Source } = instance;
+    const subject = `${JSON.stringify(Definition.ID)}${Source === 'floating' ? '' : ` on ${Node}`}`;
+    return currentMistakes(instance, nowMs).map((text) => printable(`${subject}: ${text}`));
+  });
 }

@@ -1,0 +1,52 @@
+/**
+ * The rules for registrations that the API accepts, as Consul does, but that cannot be what was meant. Response headers,
+ * the web UI, `doctor` and `apply` all use them.
+ */
+
+import { NS_PER_MS } from '../durations.ts';
+import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
+import type { Mistake } from '../model/instance-definition.ts';
+import { MAX_PORT } from '../service-ports.ts';
+import { EXPECTED_ADDRESS, isHost } from './address.ts';
+import { quoted } from './passwords.ts';
+
+/** @param former the address that the ID had before, if it is known */
+type Rule = (definition: ServiceDefinition, former: string) => string | undefined;
+
+export const RULES = {
+  replaced: ({ Address = '' }, former) =>
+    isOtherHost(former, Address)
+      ? `${quoted(Address)} replaced ${quoted(former)} under the same ID; if these are two hosts, give each its own ID`
+      : undefined,
+  address: ({ Address = '' }) =>
+    Address === '' || Address.startsWith('unix://') || isHost(Address)
+      ? undefined
+      : `the address ${quoted(Address)} is not ${EXPECTED_ADDRESS}`,
+  port: ({ Port = 0 }) =>
+    Port < 0 || Port > MAX_PORT ? `${Port} is not a port from 1 to ${MAX_PORT}` : undefined,
+  duration: (definition) => checksOf(definition).flatMap(checkMistakes)[0],
+} satisfies Record<string, Rule>;
+
+const ENTRIES = Object.entries<Rule>(RULES);
+const DURATIONS = ['Interval', 'Timeout', 'TTL', 'DeregisterCriticalServiceAfter'] as const;
+
+export function mistakesOf(definition: ServiceDefinition, formerAddress = ''): Mistake[] {
+  return ENTRIES.flatMap(([Rule, find]) => {
+    const Text = find(definition, formerAddress);
+    return Text === undefined ? [] : { Rule, Text };
+  });
+}
+
+export function checkMistakes(check: CheckDefinition): string[] {
+  return DURATIONS.flatMap((field) => {
+    const ns = check[field] ?? 0;
+    return ns > 0 && ns < NS_PER_MS
+      ? `a check's ${field} is ${ns} nanoseconds; write it with a unit, such as "5s"`
+      : [];
+  });
+}
+
+/** Correcting a malformed address replaces no host. */
+export function isOtherHost(former: string, address: string): boolean {
+  return former !== '' && former.toLowerCase() !== address.toLowerCase() && isHost(former) && isHost(address);
+}
