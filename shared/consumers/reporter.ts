@@ -80,13 +80,18 @@ async function sendDue(
     await options
       .send(unsent === undefined ? report : { ...report, callers: unsent })
       .catch((error: unknown) => {
-        if (unsent === undefined || !messageOf(error).includes(UPGRADE_REQUIRED)) throw error;
+        if (unsent === undefined || !isFromOlderRelease(error)) throw error;
         return options.send(report);
       });
     unsent = undefined;
     if (hasDropped) counter.hasDropped = false;
     for (const { tally, as } of sent) counter.reported(tally, as.count, as.watchers);
   } while (due.length > 0);
+}
+
+/** A server before 0.6.0 refuses the RPC with `callers`, and such an agent a gateway's request body. */
+function isFromOlderRelease(error: unknown): boolean {
+  return [UPGRADE_REQUIRED, 'unknown field "callers"'].some((text) => messageOf(error).includes(text));
 }
 
 interface TokenUser {
