@@ -6,7 +6,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type LocalCluster, startCluster } from '../launch/local-cluster.ts';
 import type { AgentMember, Build } from '../launch/member.ts';
-import { quantileOf, WatcherGroup } from './watcher-group.ts';
+import { cpuUs } from './process-usage.ts';
+import { quantileOf, WatcherGroup, waitingAtGateway } from './watcher-group.ts';
 
 const KEYS_PER_TRANSACTION = 64;
 const SETTLE_MS = 3000;
@@ -53,17 +54,23 @@ async function measure(cluster: LocalCluster, watchers: number, replace: Replace
   using cleanup = new DisposableStack();
   cleanup.defer(() => group.close());
   await group.open();
+  await waitingAtGateway(new URL(cluster.firstGateway.url), watchers, cluster.token);
   await sleep(SETTLE_MS);
   const old = await cluster.leader();
   const replaced = replace(cluster, old);
   const leader = await successor(cluster, old);
+  const spentMs = [cluster.firstGateway, leader].map(({ process: { pid } }) => {
+    const startUs = cpuUs([pid]);
+    return () => ((cpuUs([pid]) - startUs) / 1000).toFixed(0);
+  });
   const woken = group.wake(async () => {
     await cluster.fetch(leader, 'kv/watched/?recurse', { method: 'DELETE' });
   });
   const [{ tookMs }, lookupsMs] = await Promise.all([woken, lookUpUntil(cluster, woken), replaced]);
   const summary = (ms: Float64Array) =>
     `p50 ${quantileOf(ms, 0.5).toFixed(0)}, max ${quantileOf(ms, 1).toFixed(0)}`;
-  return `none failed; current after ${summary(tookMs)}; ${lookupsMs.length} lookups, ${summary(lookupsMs)}`;
+  const cpu = `CPU time of the gateway and the leader ${spentMs.map((read) => read()).join(' and ')}`;
+  return `none failed; current after ${summary(tookMs)}; ${lookupsMs.length} lookups, ${summary(lookupsMs)}; ${cpu}`;
 }
 
 /** The bystander's key comes last, so that its index suits every watcher. */

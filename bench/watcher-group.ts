@@ -161,3 +161,16 @@ const received = Buffer.allocUnsafeSlow(64 * 1024);
 export function quantileOf(ascending: Float64Array, q: number): number {
   return ascending[Math.ceil(ascending.length * q) - 1] ?? Number.NaN;
 }
+
+/** Resolves once a gateway has this many requests in progress. */
+export async function waitingAtGateway(base: URL, count: number, token = ''): Promise<void> {
+  const until = performance.now() + 60_000;
+  for (let waiting = 0; waiting < count; ) {
+    if (performance.now() > until) throw new Error(`only ${waiting} of ${count} are waiting`);
+    await new Promise((resolve) => setTimeout(resolve, 200));
+    const metrics = await (
+      await fetch(new URL('/metrics', base), { headers: { 'X-Consul-Token': token } })
+    ).text();
+    waiting = Number(/proconsul_gateway_in_flight (\d+)/.exec(metrics)?.[1]);
+  }
+}

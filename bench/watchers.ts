@@ -29,7 +29,7 @@ import { baselineBuild } from '../test/releases.ts';
 import { isNginxInstalled, startNginx } from './nginx.ts';
 import { childrenOf, cpuUs, residentKib } from './process-usage.ts';
 import { measureFailover } from './watcher-failover.ts';
-import { maxWatchers, quantileOf, WatcherGroup } from './watcher-group.ts';
+import { maxWatchers, quantileOf, WatcherGroup, waitingAtGateway } from './watcher-group.ts';
 import { measureStreams } from './watcher-streams.ts';
 import { changeWatched, WATCHED_PATH } from './workloads.ts';
 
@@ -147,16 +147,6 @@ async function wakeAll(name: string, url: URL, pid: number, settled: () => Promi
     }
   } finally {
     group.close();
-  }
-}
-
-async function waitingAtGateway(base: URL, count: number): Promise<void> {
-  const until = performance.now() + 60_000;
-  for (let waiting = 0; waiting < count; ) {
-    if (performance.now() > until) throw new Error(`only ${waiting} of ${count} are waiting`);
-    await new Promise((resolve) => setTimeout(resolve, 200));
-    const metrics = await (await fetch(new URL('/metrics', base))).text();
-    waiting = Number(/proconsul_gateway_in_flight (\d+)/.exec(metrics)?.[1]);
   }
 }
 
