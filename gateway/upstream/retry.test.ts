@@ -10,6 +10,7 @@ import { parseSettings } from '../settings.ts';
 import { overTransport, type Upstream } from './attempt.ts';
 import { hedging } from './hedge.ts';
 import { RecentLatencies } from './latencies.ts';
+import { LEADER_PROBE_TARGET } from './leader-contact.ts';
 import { NodePool } from './node-pool.ts';
 import { PROBE_TARGET } from './outage.ts';
 import { POOL_PATH } from './pool-listing.ts';
@@ -371,7 +372,10 @@ test('a retried blocking query uses the remaining wait', async () => {
 
 describe('2,000 interrupted blocking queries', () => {
   /** @returns the time of each resend */
-  async function interrupt(afterwards: Script): Promise<{ send: Dispatch; resentMs: number[] }> {
+  async function interrupt(
+    afterwards: Script,
+    probed = Promise.resolve(reply(200)),
+  ): Promise<{ send: Dispatch; resentMs: number[] }> {
     const send = await setUp('10000');
     const connection = Promise.withResolvers<UpstreamResponse>();
     script = () => connection.promise;
@@ -379,7 +383,7 @@ describe('2,000 interrupted blocking queries', () => {
     const resentMs: number[] = [];
     script = (url, sent) => {
       if (sent.isBlockingQuery) resentMs.push(env.clock.monotonicMs());
-      return afterwards(url, sent);
+      return sent.target === LEADER_PROBE_TARGET ? probed : afterwards(url, sent);
     };
     leader = 'http://s2';
     connection.reject(new UpstreamError('broken', 'closed'));
@@ -391,6 +395,18 @@ describe('2,000 interrupted blocking queries', () => {
     for (let i = 0; i < 100; i++) await env.clock.advanceAsync(10);
     expect(resentMs).toHaveLength(2000);
     for (const batch of Map.groupBy(resentMs, Math.round).values()) expect(batch.length).toBeLessThan(200);
+  });
+
+  test('do not pile up at a leader that reads them slowly', async () => {
+    const caughtUp = Promise.withResolvers<UpstreamResponse>();
+    const { resentMs } = await interrupt(() => reply(200), caughtUp.promise);
+    pool.byName('s2').isLeader = true;
+    pool.byName('s1').isLeader = false;
+    for (let i = 0; i < 100; i++) await env.clock.advanceAsync(10);
+    expect(resentMs.length).toBeLessThan(500);
+    caughtUp.resolve(reply(200));
+    for (let i = 0; i < 100; i++) await env.clock.advanceAsync(10);
+    expect(resentMs).toHaveLength(2000);
   });
 
   test('cause no retry storm if they keep failing, and leave the budget to other requests', async () => {

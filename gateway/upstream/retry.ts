@@ -42,7 +42,7 @@ const NONE_TRIED: ReadonlySet<PoolNode> = new Set();
 export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispatch {
   const { pool, poller, budget, clock, random, counters, settings } = upstream;
   const maxAttempts = upstream.isLongRunning ? Number.POSITIVE_INFINITY : MAX_WORKERS_ATTEMPTS;
-  const resumptions = new Resumptions(clock);
+  const resumptions = new Resumptions(upstream);
 
   const pause = async (pauses: number, deadlineMs: number): Promise<void> => {
     const fullMs = backoffMs(BACKOFF, pauses, random.next());
