@@ -215,6 +215,8 @@ export class RaftMembership {
         server?.status === 'alive' &&
         !server.isNonVoter &&
         progress !== undefined &&
+        // A learner that has never responded counts as contacted when it was added.
+        progress.matchIndex > 0 &&
         progress.matchIndex + MaxTrailingLogs >= status.lastLogIndex &&
         progress.lastContactMs <= MAX_SILENCE_MS;
       if (!isCaughtUp) {

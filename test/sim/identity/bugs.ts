@@ -120,4 +120,12 @@ export const BUGS: readonly IdentityBug[] = [
     ', predecessor: known.identity',
     '',
   ),
+  bug(
+    'dead-server-is-promoted',
+    'dropped-server',
+    /gets no vote|the survivor leads/,
+    'node/server/leader/raft-membership.ts',
+    'progress.matchIndex > 0 &&',
+    '',
+  ),
 ];

@@ -78,9 +78,12 @@ async function returningDroppedServers(site: Site, seed: number): Promise<void> 
   const peers = [{ id: survivor.data.nodeId, address: `${survivor.host.ip}:8300` }];
   survivor.data.disk.plant('data/raft/peers.json', Buffer.from(JSON.stringify(peers)));
   await site.start(survivor);
-  await site.until('the survivor leads', () => site.json(gateway, 'kv/state', 'recovered'));
+  // The clients still list the other servers as alive.
   for (const client of clients) await site.json(client, `agent/join/${survivor.host.ip}`, '');
-  await site.sleep(2000);
+  await site.until('the survivor leads', () => site.json(gateway, 'kv/state', 'recovered'));
+  await site.sleep(3000);
+  const voters = survivor.agent?.server?.raft.status().peers.filter(({ isVoter }) => isVoter);
+  check(voters?.length === 1, 'a dead server gets no vote');
 
   site.kill(survivor);
   if (seed % 2 === 1) site.splitGossip(...dropped);
