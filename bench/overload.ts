@@ -15,6 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { type ClusterOptions, type LocalCluster, startCluster } from '../launch/local-cluster.ts';
+import { ACTIVE_MS } from '../shared/callers/caller-table.ts';
 import { eventually } from '../shared/testing/eventually.ts';
 import { freePorts } from '../shared/testing/ports.ts';
 import { baselineBuild } from '../test/releases.ts';
@@ -87,6 +88,8 @@ async function compareThroughput(): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const subjects: Subject[] = [];
   for (const [name, options] of products) subjects.push(await startSubject(name, options, cleanup));
+  // Until then the requests of the setup count as another caller.
+  await sleep(ACTIVE_MS);
   printHead(['Load', 'Through', ...subjects.map(({ name }) => `${name}, served/s (range)`)]);
   for (const [load, via] of cases) {
     const rates = new Map(subjects.map((subject) => [subject, [] as number[]]));

@@ -1,7 +1,7 @@
 /** Serves endpoint calls and snapshot transfers on the RPC port. */
 
 import { type Body, collect } from '../../shared/body.ts';
-import { BULK_BYTES, CallerTable, type LaneKind } from '../../shared/callers/caller-table.ts';
+import { BULK_BYTES, CallerTable, type LaneKind, RPC_PEER } from '../../shared/callers/caller-table.ts';
 import type { Ticket } from '../../shared/callers/lane.ts';
 import type { Clock } from '../../shared/env.ts';
 import { asRemoteError, badRequest, ConsulError, toConsulError } from '../../shared/errors.ts';
@@ -67,7 +67,7 @@ export function serveRpc(
       }
     },
   });
-  return () => serviceOf(entering(callers, `RPC ${connections++}`));
+  return () => serviceOf(entering(callers, RPC_PEER + connections++));
 }
 
 function entering(callers: CallerTable, address: string): Enter {

@@ -61,7 +61,7 @@ test('a caller that is alone is not queued, until another arrives', async () => 
   expect(waiting(enter(1000))).toBe(0);
   flood(500);
   expect(await probe(2)).toBeGreaterThan(100);
-  expect(await probe(1)).toBeLessThan(20);
+  expect(await probe(1)).toBeLessThan(40);
 });
 
 test("a caller's renewals pass its own puts", async () => {
@@ -69,6 +69,16 @@ test("a caller's renewals pass its own puts", async () => {
   await probe(1);
   flood(1000);
   expect(await probe(1, 'hog', { operation: 'renew' })).toBeLessThan(40);
+});
+
+test('a caller with a few requests is never queued, even after they have been slow', async () => {
+  const server = { costMs: 1, delayMs: 1 };
+  const { probe, enter } = model(server);
+  await probe(1);
+  await probe(1, 'hog');
+  server.delayMs = 90;
+  await probe(2, 'hog');
+  expect(waiting(enter(8))).toBe(0);
 });
 
 test('throughput recovers when the network becomes slower', async () => {
@@ -88,7 +98,7 @@ test('a caller whose timeout is shorter than its queue is still served, and dela
   const { clock, flood, probe, served } = model({ costMs: 5, delayMs: 1 });
   await probe(1);
   for (let i = 0; i < 200; i++) clock.setTimer(i, () => flood(1, { timeoutMs: 200 }));
-  expect(await probe(2)).toBeLessThan(60);
+  expect(await probe(2)).toBeLessThan(100);
   expect(served.hog).toBeGreaterThan(250);
 });
 

@@ -4,20 +4,22 @@ import { makeRoom } from '../consumers/steady-table.ts';
 import type { Clock } from '../env.ts';
 import { MAX_FIELD_LENGTH } from '../model/consumers.ts';
 import { busiest } from './busiest.ts';
-import { Lane, type LaneLimits, type Ticket } from './lane.ts';
+import { Lane, type LaneLimits, type Pressure, type Ticket } from './lane.ts';
 
 /** Requests for one operation that differ in cost, or in what they wait for, have separate lanes. */
 const LANES = {
-  plain: { minWindow: 2 },
-  stale: { minWindow: 2 },
-  remote: { minWindow: 2 },
-  bulk: { minWindow: 1, stallMs: 2000 },
-  watch: { minWindow: 8, isOpenEnded: true },
-  dns: { minWindow: 16 },
+  plain: { minWindow: 2, lightRequests: 8 },
+  stale: { minWindow: 2, lightRequests: 8 },
+  remote: { minWindow: 2, lightRequests: 8 },
+  bulk: { minWindow: 1, lightRequests: 1, stallMs: 2000 },
+  watch: { minWindow: 8, lightRequests: 32, isOpenEnded: true },
+  dns: { minWindow: 4, lightRequests: 64 },
 } satisfies Record<string, LaneLimits>;
 
 export type LaneKind = keyof typeof LANES;
 
+/** Starts the address of a caller behind another agent. */
+export const RPC_PEER = 'RPC ';
 /** A longer request body is `bulk`. */
 export const BULK_BYTES = 64 * 1024;
 /** A caller is alone if no other has sent a request for this long. An idle lane starts over after it. */
@@ -62,6 +64,7 @@ export class CallerTable {
   /** The time of the last request by another caller than `#latest`. */
   #otherMs = Number.NEGATIVE_INFINITY;
   #sweptMs = 0;
+  readonly #pressure: Pressure = { untilMs: 0 };
 
   /** @param onDelayed called for each request that has waited for more than 100 ms */
   constructor(clock: Clock, onDelayed: () => void = () => undefined) {
@@ -109,7 +112,9 @@ export class CallerTable {
    */
   enter(caller: CallerState, operation: unknown, kind: LaneKind, isBackground = false): Ticket | undefined {
     const nowMs = this.#clock.monotonicMs();
-    const otherMs = caller === this.#latest ? this.#otherMs : (this.#latest?.seenMs ?? this.#otherMs);
+    const otherMs = isSameProgram(caller, this.#latest)
+      ? this.#otherMs
+      : (this.#latest?.seenMs ?? this.#otherMs);
     if (!isBackground) {
       caller.seenMs = nowMs;
       this.#latest = caller;
@@ -129,7 +134,7 @@ export class CallerTable {
     if (lanes.size >= MAX_OPERATIONS)
       for (const [key, each] of lanes)
         if (Object.values(each).every(({ isIdle }) => isIdle)) lanes.delete(key);
-    const lane = new Lane(LANES[kind], this.#clock, (waitedMs) => {
+    const lane = new Lane(LANES[kind], this.#clock, this.#pressure, (waitedMs) => {
       if (waitedMs <= NOTABLE_WAIT_MS) return;
       caller.delayed++;
       this.#onDelayed();
@@ -164,6 +169,16 @@ export class CallerTable {
     for (const [key, caller] of this.#callers)
       if (nowMs - caller.seenMs > MAX_IDLE_MS && !isBusy(caller)) this.#callers.delete(key);
   }
+}
+
+/** The requests of one program reach a server through several agents, which hide its address. */
+function isSameProgram(a: CallerState, b: CallerState | undefined): boolean {
+  if (a === b) return true;
+  return (
+    a.token !== '' &&
+    a.token === b?.token &&
+    (a.address.startsWith(RPC_PEER) || b.address.startsWith(RPC_PEER))
+  );
 }
 
 const isBusy = ({ open, watchers }: CallerState): boolean => open > 0 || watchers > 0;

@@ -3,19 +3,31 @@
 import type { Clock, Timer } from '../env.ts';
 
 export interface LaneLimits {
-  /** The smallest window, ≥ 1. A new lane has twice as much. */
+  /** The smallest window, ≥ 1. */
   readonly minWindow: number;
+  /** The first window. A lane with no more requests than this is *light*: it queues none, however slow they are. */
+  readonly lightRequests: number;
   /** The requests stay open by design. They count only until the next timer, whose lateness is their latency. */
   readonly isOpenEnded?: boolean;
   /** Replaces `STALL_MS` for requests that take long by themselves. */
   readonly stallMs?: number;
 }
 
+/** Shared by all lanes of a process. */
+export interface Pressure {
+  /** Until then the other lanes yield, because a light one has been slow. Monotonic. */
+  untilMs: number;
+}
+
 /** `failed` is an error of the cluster, not of the request. */
 export type Outcome = 'done' | 'failed' | 'abandoned';
 
-/** Latency up to twice the unloaded one, plus this, shows that there is capacity. */
-const TOLERANCE_MS = 5;
+/** Up to this latency there is capacity. Under pressure a lane gives up some batching for the sake of others. */
+function toleratedMs(unloadedMs: number, isPressed = false): number {
+  return isPressed ? 1.5 * unloadedMs + 3 : 2 * unloadedMs + 25;
+}
+
+const PRESSURE_MS = 2000;
 /** Without a response for this long, the requests wait for something else than capacity, such as a leader. */
 const STALL_MS = 250;
 /** An abandoned request counts for as long as it would have taken, up to this, so that a short timeout buys no turns. */
@@ -49,12 +61,13 @@ export class Ticket {
  * The window changes once per *round*, which ends when a window's worth of the requests that started in it have ended.
  * The fastest of its second half decides, because only a standing queue delays them all.
  *
- * Invariant: requests wait only while `#running` fills the window, and `#stallTimer` is set meanwhile.
+ * Invariant: requests wait only while `#running` fills the window of a lane that is not light, and `#stallTimer` is set meanwhile.
  */
 export class Lane {
   usedMs = 0;
   readonly #limits: LaneLimits;
   readonly #clock: Clock;
+  readonly #pressure: Pressure;
   readonly #onWaited: (waitedMs: number) => void;
   #oldest: Ticket | undefined;
   #newest: Ticket | undefined;
@@ -62,10 +75,10 @@ export class Lane {
   #prefersNewest = false;
   #openEnded: Ticket[] = [];
   #running = 0;
+  #waiting = 0;
   #window: number;
-  #isSlowStart = true;
   #unloadedMs = Number.POSITIVE_INFINITY;
-  /** The first latency of the current slow start. */
+  /** The unloaded latency when the window began to grow. */
   #basisMs: number | undefined;
   #roundStartMs = Number.NEGATIVE_INFINITY;
   #roundMinMs = Number.POSITIVE_INFINITY;
@@ -74,11 +87,12 @@ export class Lane {
   #hasProgress = false;
   #stallTimer: Timer | undefined;
 
-  constructor(limits: LaneLimits, clock: Clock, onWaited: (waitedMs: number) => void) {
+  constructor(limits: LaneLimits, clock: Clock, pressure: Pressure, onWaited: (waitedMs: number) => void) {
     this.#limits = limits;
     this.#clock = clock;
     this.#onWaited = onWaited;
-    this.#window = 2 * limits.minWindow;
+    this.#pressure = pressure;
+    this.#window = limits.lightRequests;
   }
 
   get isIdle(): boolean {
@@ -88,7 +102,7 @@ export class Lane {
   enter(nowMs: number): Ticket {
     const ticket = new Ticket(this, nowMs);
     this.usedMs = nowMs;
-    if (this.#running < this.#window) this.#start(ticket, nowMs);
+    if (this.#running < this.#window || this.#isLight(1)) this.#start(ticket, nowMs);
     else {
       this.#enqueue(ticket);
       this.#hasQueued = true;
@@ -119,7 +133,12 @@ export class Lane {
     this.#release(nowMs);
   }
 
+  #isLight(more = 0): boolean {
+    return this.#running + this.#waiting + more <= this.#limits.lightRequests;
+  }
+
   #enqueue(ticket: Ticket): void {
+    this.#waiting++;
     ticket.turn = new Promise((resolve) => {
       ticket.resume = resolve;
     });
@@ -131,6 +150,7 @@ export class Lane {
 
   #dequeue(ticket: Ticket, hasTurn: boolean, nowMs: number): void {
     const { older, newer } = ticket;
+    this.#waiting--;
     if (older === undefined) this.#oldest = newer;
     else older.newer = newer;
     if (newer === undefined) this.#newest = older;
@@ -160,7 +180,7 @@ export class Lane {
   }
 
   #fill(nowMs: number): void {
-    while (this.#running < this.#window) {
+    while (this.#running < this.#window || this.#isLight()) {
       const ticket = this.#prefersNewest ? this.#newest : this.#oldest;
       this.#prefersNewest = false;
       if (ticket === undefined) return;
@@ -171,26 +191,27 @@ export class Lane {
 
   #measure(startMs: number, nowMs: number): void {
     this.#unloadedMs = Math.min(this.#unloadedMs, nowMs - startMs);
+    if (this.#isLight()) {
+      if (nowMs - startMs > toleratedMs(this.#unloadedMs)) this.#pressure.untilMs = nowMs + PRESSURE_MS;
+      return;
+    }
     if (startMs < this.#roundStartMs) return;
     this.#basisMs ??= this.#unloadedMs;
     const window = this.#window;
     if (++this.#roundSamples > window / 2) this.#roundMinMs = Math.min(this.#roundMinMs, nowMs - startMs);
     if (this.#roundSamples < window) return;
-    const headroom = (2 * this.#unloadedMs + TOLERANCE_MS) / this.#roundMinMs;
-    if (this.#basisMs > 2 * this.#unloadedMs + TOLERANCE_MS) {
+    const headroom = toleratedMs(this.#unloadedMs, nowMs < this.#pressure.untilMs) / this.#roundMinMs;
+    if (this.#basisMs > toleratedMs(this.#unloadedMs)) {
       // The window grew behind a backlog that has cleared, and would now hide the unloaded latency.
       this.#basisMs = undefined;
-      this.#isSlowStart = true;
       this.#resize(0);
     } else if (headroom >= 1) {
-      if (this.#hasQueued) this.#resize(window + (this.#isSlowStart ? window : Math.ceil(window / 8)));
+      if (this.#hasQueued) this.#resize(Math.ceil(window * Math.min(2, headroom)));
     } else if (window > this.#limits.minWindow) {
-      this.#isSlowStart = false;
       this.#resize(Math.floor(window * Math.max(0.5, headroom)));
     } else {
       // So few requests do not queue behind each other: the operation has become slower.
       this.#unloadedMs = this.#basisMs = this.#roundMinMs;
-      this.#isSlowStart = true;
     }
     this.#roundStartMs = nowMs;
     this.#roundMinMs = Number.POSITIVE_INFINITY;
