@@ -4,6 +4,9 @@ import { textHash } from './text-hash.ts';
 
 const DIGITS = 96;
 
+/** The filter that matches every name. */
+export const EVERY_NAME = '*';
+
 /** @returns hexadecimal digits */
 export function nameFilter(names: Iterable<string>): string {
   const bits = new Set([...names].flatMap(bitsOf));
@@ -14,6 +17,7 @@ export function nameFilter(names: Iterable<string>): string {
 
 /** Ignores case, like the catalog. */
 export function mayHaveName(filter: string, name: string): boolean {
+  if (filter === EVERY_NAME) return true;
   return bitsOf(name).every((bit) => (Number.parseInt(filter.charAt(bit >> 2), 16) & (1 << (bit % 4))) !== 0);
 }
 

@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest';
+import { mayHaveName, nameFilter } from '../../shared/name-filter.ts';
 import { buildConfig } from '../config/config.ts';
 import { parseFlags } from '../config/flags.ts';
 import { AGENT_FLAGS, loadConfig } from '../config/load.ts';
+import { decodeTags, encodeTags } from '../gossip/codec/serf-messages.ts';
 import type { GossipMember } from '../gossip/types.ts';
-import { lanTags, visibleTags, wanTags } from './gossip-tags.ts';
+import { lanTags, setTag, visibleTags, wanTags } from './gossip-tags.ts';
 import { lanMergeProblem, wanMergeProblem } from './pools.ts';
 import { PRODUCT_VERSION } from './product-version.ts';
 
@@ -86,4 +88,16 @@ test.each([
 test('only servers join the WAN pool', () => {
   expect(wanMergeProblem([member('a', { role: 'consul' })])).toBeUndefined();
   expect(wanMergeProblem([member('a', {})])).toBe("Member 'a' is not a server");
+});
+
+test('orphans whose filter does not fit beside the other tags are still announced', () => {
+  let meta = encodeTags({ dc: 'x'.repeat(420) });
+  const pool = {
+    localMember: () => ({ tags: decodeTags(meta) }),
+    setTags(tags) {
+      meta = encodeTags(tags);
+    },
+  };
+  setTag(pool, 'pc_orphans', nameFilter(['web']));
+  expect(mayHaveName(decodeTags(meta).pc_orphans, 'web')).toBe(true);
 });

@@ -3,6 +3,7 @@
 import { formatDurationMs } from '../../shared/durations.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
 import { CONSUL_API_VERSION } from '../../shared/model/agent.ts';
+import { EVERY_NAME } from '../../shared/name-filter.ts';
 import { SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { Config } from '../config/config.ts';
 import type { GossipPool } from '../gossip/types.ts';
@@ -60,7 +61,15 @@ export function wanTags(config: Config, nodeId: string): Record<string, string> 
 /** Announces a tag's value unless it is unchanged. Undefined removes the tag. */
 export function setTag(pool: GossipPool, tag: string, value: string | undefined): void {
   const { [tag]: previous, ...tags } = pool.localMember().tags;
-  if (value !== previous) pool.setTags(value === undefined ? tags : { ...tags, [tag]: value });
+  if (value === previous) return;
+  const next = value === undefined ? tags : { ...tags, [tag]: value };
+  try {
+    pool.setTags(next);
+  } catch (error) {
+    if (!(ORPHANS_TAG in next)) throw error;
+    // Beside IPv6 addresses and a long datacenter name, the filter can exceed gossip's 512 bytes.
+    pool.setTags({ ...next, [ORPHANS_TAG]: EVERY_NAME });
+  }
 }
 
 /** Tags as `/v1/agent/members` shows them. */
