@@ -32,7 +32,7 @@ import { EMPTY_OK, jsonReply, NOT_FOUND, type Reply, rawJsonReply, textReply } f
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
 import { batch } from './batch.ts';
-import { reportConsumers } from './consumers.ts';
+import { leaderList, reportConsumers } from './consumers.ts';
 import { floatingPlacement } from './floating-placement.ts';
 import {
   decodeBody,
@@ -85,7 +85,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   internalFloatingCheck: (request) => floatingPlacement(request, 'check'),
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
   internalBrokenLinks: (request) => serveRead(request, floatingFindings, {}, PLAIN_READ),
-  internalAmbiguousWrites: (request) => serveRead(request, ambiguousWritesList, {}, PLAIN_READ),
+  internalAmbiguousWrites: (request) => leaderList(request, ambiguousWritesList, {}),
   internalAmbiguousWriteReport: async (request) => {
     const args = await decodeBody(request, AmbiguousWrite);
     // A server checks only the arguments that reach it over RPC.

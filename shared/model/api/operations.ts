@@ -119,7 +119,7 @@ export const INTERNAL_OPERATIONS = {
     'no-store',
     'Lists the kinds of ambiguous writes that gateways have accepted in the last day.',
     listOf(AmbiguousWrite),
-    READ,
+    ['dc'],
   ),
   internalAmbiguousWriteReport: put(
     AMBIGUOUS_WRITES_PATH,
