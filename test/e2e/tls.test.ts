@@ -212,7 +212,7 @@ async function acceptsRaft(address: string, own: CertifiedKey, id: string): Prom
   let isClosed = false;
   const connection = new Connection({
     clock: realEnv.clock,
-    hello: { service: 'raft', from: id, to: id, address: '127.0.0.1:1' },
+    hello: { service: 'raft', from: id, to: id, address },
     helloLimitMs: 60_000,
     closed: () => {
       isClosed = true;
