@@ -33,6 +33,7 @@ import { WanFlood } from './leader/wan-flood.ts';
 import type { Server, ServerOptions, ServerStats } from './options.ts';
 import { replicationMetrics } from './raft-metrics.ts';
 import { createRaftNetwork, type RaftNetwork } from './raft-network.ts';
+import { requireLostLeader } from './recovery-check.ts';
 import { type CountCall, createRequestLimits } from './request-limits.ts';
 import { createRpcService } from './rpc-service.ts';
 import { ServerCore } from './server-core.ts';
@@ -385,7 +386,16 @@ class RunningServer implements Server {
       trailingLogs: config.raftTrailingLogs,
       ...(dataDir === undefined && { snapshotThresholdBytes: MEMORY_LOG_BYTES }),
       replication: replicationMetrics(metrics, env.clock),
-      onRecovery: async (survivorIds) => config.cluster?.recover(survivorIds),
+      onRecovery: async (survivors, dropped) => {
+        if (config.cluster?.identity === undefined) return;
+        await requireLostLeader(
+          dropped,
+          survivors.filter(({ id }) => id !== nodeId),
+          this.#pool,
+          env.clock,
+        );
+        await config.cluster.recover(survivors.map(({ id }) => id));
+      },
       onHandOver: () => this.#options.cacheValidity?.setLease(0),
     };
     return platform?.createRaft(options) ?? new RaftDriver(options);

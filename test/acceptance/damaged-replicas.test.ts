@@ -129,6 +129,24 @@ describe.skipIf(program === undefined)('a secured cluster', () => {
     await cluster.agents.pop().crash();
   });
 
+  test('refuses to recover a copy of a disk beside the working cluster', async () => {
+    const [leader] = await roles();
+    const copy = await cluster.agent('drill', { node_name: leader.name }, leader.name);
+    copyDisk(leader, copy.dataDir);
+    const recover = [
+      'operator',
+      'raft',
+      'recover',
+      `-data-dir=${copy.dataDir}`,
+      `-address=${copy.rpcAddress}`,
+    ];
+    expect(await cluster.cli(copy, recover)).toMatchObject({ code: 0 });
+    copy.start();
+    await eventually(() => /refused to recover|leadership acquired/.test(copy.process.output()));
+    await cluster.agents.pop().crash();
+    expect(copy.process.output()).toContain(`still has a leader at ${leader.rpcAddress}`);
+  });
+
   test('repairs a server whose snapshot has an altered row, and keeps that state', async () => {
     const [leader, follower] = await roles();
     await cluster.call(leader, 'kv/row', 'right-value');

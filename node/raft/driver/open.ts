@@ -94,7 +94,10 @@ async function recover(
       'refused to recover cluster with no initial state, this is probably an operator error',
     );
   const peers = parsePeersFile(text, restored.configurations.current.peers);
-  await onRecovery?.(peers.map(({ id }) => id));
+  const dropped = restored.configurations.current.peers.filter(
+    ({ id }) => !peers.some((peer) => peer.id === id),
+  );
+  await onRecovery?.(peers, dropped);
   const configuration = { index: asIndex(lastIndex), peers };
   await storage.append([{ kind: 'recovery', configuration }]);
   restored.configurations.reset(configuration);

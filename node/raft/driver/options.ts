@@ -3,7 +3,7 @@
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { CoreLimits, CoreTiming } from '../core/options.ts';
-import type { NodeId, PeerNetwork, StateMachine } from '../types.ts';
+import type { NodeId, PeerNetwork, RaftPeer, StateMachine } from '../types.ts';
 import type { Disk } from '../wal/disk.ts';
 
 /** Below this value, ordinary process pauses would cause elections even on a fast network. */
@@ -67,8 +67,10 @@ export interface RaftNodeOptions {
   readonly replication?: ReplicationObserver;
   /** Called before TimeoutNow is sent, which invalidates all previously reported leases. */
   readonly onHandOver?: () => void;
-  /** Awaited before `peers.json` takes effect, with the IDs in it. A crash can repeat the call. */
-  readonly onRecovery?: ((survivorIds: readonly string[]) => Promise<void>) | undefined;
+  /** Awaited before `peers.json` takes effect, which a rejection prevents. A crash can repeat the call. */
+  readonly onRecovery?:
+    | ((survivors: readonly RaftPeer[], dropped: readonly RaftPeer[]) => Promise<void>)
+    | undefined;
 }
 
 /** Receives disk and replication timings for telemetry. */
