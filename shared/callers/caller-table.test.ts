@@ -149,6 +149,7 @@ test.each([
   ['PUT', '/v1/kv/a?index=7', 0, 'plain'],
   ['GET', '/v1/kv/a?recurse', 0, 'bulk'],
   ['PUT', '/v1/kv/a', 100_000, 'bulk'],
+  ['GET', '/v1/catalog/nodes?filter=x', 0, 'filtered'],
   ['GET', '/v1/kv/a?stale=', 0, 'stale'],
   ['GET', '/v1/kv/a?dc=dc2', 0, 'remote'],
 ])('%s %s with %d bytes is %s', (method, target, bytes, kind) => {

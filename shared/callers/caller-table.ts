@@ -12,6 +12,7 @@ const LANES = {
   stale: { minWindow: 2, lightRequests: 8 },
   remote: { minWindow: 2, lightRequests: 8 },
   bulk: { minWindow: 1, lightRequests: 1, stallMs: 2000 },
+  filtered: { minWindow: 1, lightRequests: 2, stallMs: 1000 },
   watch: { minWindow: 8, lightRequests: 32, isOpenEnded: true },
   dns: { minWindow: 4, lightRequests: 64 },
 } satisfies Record<string, LaneLimits>;
@@ -186,6 +187,7 @@ const isBusy = ({ open, watchers }: CallerState): boolean => open > 0 || watcher
 const BLOCKS = /[?&](?:index=0*[1-9]|hash=[^&])/;
 const IS_REMOTE = /[?&](?:dc|datacenter)=[^&]/;
 const IS_BULK = /[?&](?:recurse|keys)(?:[=&]|$)/;
+const IS_FILTERED = /[?&]filter=[^&]/;
 const IS_STALE = /[?&](?:stale|max_stale|cached)(?:[=&]|$)/;
 
 /** @param target the path and query as they were sent */
@@ -194,6 +196,7 @@ export function httpLaneKind(method: string, target: string, bodyBytes: number):
   if (!target.includes('?')) return 'plain';
   if (method === 'GET' && BLOCKS.test(target)) return 'watch';
   if (IS_BULK.test(target)) return 'bulk';
+  if (IS_FILTERED.test(target)) return 'filtered';
   if (IS_STALE.test(target)) return 'stale';
   return IS_REMOTE.test(target) ? 'remote' : 'plain';
 }

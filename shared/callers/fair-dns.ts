@@ -1,5 +1,6 @@
 /** Counts DNS queries by caller, and makes them take turns. */
 
+import { RCODE_SERVFAIL } from '../dns/record-types.ts';
 import type { DnsResolver } from '../dns/resolver.ts';
 import type { CallerTable } from './caller-table.ts';
 
@@ -23,12 +24,12 @@ export function fairDns(
       return reply;
     }
     caller.questions++;
-    const end = () => {
+    const end = (message?: Uint8Array) => {
       caller.questions--;
-      // The outcome matters only for a slow answer, which has waited for a leader or a recursor.
-      ticket?.leave('failed');
+      const rcode = (message?.[3] ?? RCODE_SERVFAIL) & 0x0f;
+      ticket?.leave(rcode === RCODE_SERVFAIL ? 'failed' : 'done');
     };
-    reply.then(end, end);
+    reply.then(end, () => end());
     return reply;
   };
 }

@@ -30,6 +30,7 @@ function toleratedMs(unloadedMs: number, isPressed = false): number {
 const PRESSURE_MS = 2000;
 /** Without a response for this long, the requests wait for something else than capacity, such as a leader. */
 const STALL_MS = 250;
+const PRESSED_STALL_MS = 1000;
 /** An abandoned request counts for as long as it would have taken, up to this, so that a short timeout buys no turns. */
 const MAX_HOLD_MS = 50;
 
@@ -225,7 +226,9 @@ export class Lane {
 
   #watchForStall(): Timer {
     this.#hasProgress = false;
-    return this.#clock.setTimer(this.#limits.stallMs ?? STALL_MS, () => {
+    // Slow responses to others show that the cluster works, and that more requests would only slow it further.
+    const isPressed = this.#clock.monotonicMs() < this.#pressure.untilMs;
+    return this.#clock.setTimer(this.#limits.stallMs ?? (isPressed ? PRESSED_STALL_MS : STALL_MS), () => {
       if (!this.#hasProgress && this.#oldest !== undefined) this.#resize(2 * this.#window);
       this.#fill(this.#clock.monotonicMs());
       this.#stallTimer = this.#oldest === undefined ? undefined : this.#watchForStall();
