@@ -129,6 +129,18 @@ services:
       retries: 12
       start_period: 10s
 
+  monitoring-token:
+    <<: *program
+    profiles: [prometheus]
+    command: ["monitoring-token"]
+    environment:
+      PROCONSUL_ACLS: ${PROCONSUL_ACLS:-true}
+      CONSUL_HTTP_ADDR: gateway:8500
+      CONSUL_HTTP_TOKEN_FILE: /consul/cluster/management.token
+    volumes: ["server1-secrets:/consul/cluster:ro", "prometheus-secrets:/consul/secrets/prometheus:ro"]
+    tmpfs: [/consul/data]
+    depends_on: [gateway]
+
   prometheus:
     image: prom/prometheus:v2.53.0@sha256:075b1ba2c4ebb04bc3a6ab86c06ec8d8099f8fda1c96ef6d104d9bb1def1d8bc
     profiles: [prometheus]
@@ -138,12 +150,14 @@ services:
     command: ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/data"]
     volumes:
       - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ./monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro
       - ./monitoring/service-alerts.yml:/etc/prometheus/service-alerts.yml:ro
       - prometheus-secrets:/consul/cluster:ro
       - prometheus-data:/data
     ports:
       - "127.0.0.1:9090:9090"
-    depends_on: [gateway]
+    depends_on:
+      monitoring-token: { condition: service_completed_successfully }
 
   redis:
     image: redis:7-alpine@sha256:4783bb5c3ecd5a93ce0a779ed2c44d5472043bb2cb7251f5390700748c62e62b

@@ -139,8 +139,8 @@ export async function put(base: URL, path: string, body: unknown): Promise<void>
 const TURN_MS = 250;
 
 /**
- * Runs one workload on all targets and prints the medians of their turns. Ratios are computed per round,
- * relative to the first peer or else the first target.
+ * Runs one workload on all targets and prints the medians of their turns. Ratios compare those rates
+ * to the first peer or else the first target.
  *
  * @returns requests per second by target
  */
@@ -164,16 +164,14 @@ export async function compare(
   for (const target of targets) {
     const own = turns.get(target) ?? [];
     const of = (key: keyof LoadResult) => median(own.map((result) => result[key]));
-    const ratios = own.map(
-      ({ perSecond }, round) => perSecond / (turns.get(base ?? target)?.[round]?.perSecond ?? 0),
-    );
+    const baseRate = median((turns.get(base ?? target) ?? []).map(({ perSecond }) => perSecond));
     const cells = [
       workload.name,
       target.name,
       of('perSecond').toFixed(0),
       of('p50').toFixed(2),
       of('p99').toFixed(2),
-      `${median(ratios).toFixed(2)} × ${base?.name}`,
+      `${(of('perSecond') / baseRate).toFixed(2)} × ${base?.name}`,
     ];
     console.log(tableRow(cells));
     rates.set(target.name, of('perSecond'));

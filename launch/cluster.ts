@@ -8,6 +8,7 @@ import { type AgentPorts, requirePorts } from './programs.ts';
 const BASE_PORT = 8500;
 const GATEWAY_PORT = 8500;
 const DNS_PORT = 8600;
+const TEMPORARY = 'The data is temporary; to keep it, start with: npm run cluster -- -data-dir=./data';
 
 const [argument, ...others] = process.argv.slice(2);
 const [, given] = /^--?data-dir=(.+)$/.exec(argument ?? '') ?? [];
@@ -80,13 +81,15 @@ function table({ agents, firstGateway }: LocalCluster): string {
 
 function hints(url: string): string {
   return `
+Web UI: ${url}/ui/
+
 Try:
   curl ${url}/v1/catalog/nodes?pretty
   curl -X PUT --data '{"Name":"web","Port":80}' ${url}/v1/agent/service/register
   dig @127.0.0.1 -p ${DNS_PORT} web.service.consul SRV
   npx proconsul members
 
-Ctrl-C stops everything.
+Ctrl-C stops everything.${given === undefined ? ` ${TEMPORARY}` : ''}
 `;
 }
 

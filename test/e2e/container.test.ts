@@ -154,10 +154,10 @@ test.each(['new', 'existing'])(
     const servers = ['server1', 'server2', 'server3'];
     expect(secrets.map((secret) => containersThatCanRead(root, secret))).toEqual([
       [],
-      servers,
+      [...servers, 'monitoring-token'],
       ['server2'],
       ['client1', 'client2'],
-      [...servers, ...(kind === 'new' ? ['gateway'] : []), 'prometheus'],
+      [...servers, ...(kind === 'new' ? ['gateway'] : []), 'monitoring-token', 'prometheus'],
     ]);
     for (const [name, service] of services) {
       const { command = [], environment = {} } = service;

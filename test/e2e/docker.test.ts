@@ -42,6 +42,8 @@ const [restart, down] = restartAndDown.split('\n');
 const [walkThrough = ''] = documentedCommands('start/walk-through.md');
 const register = walkThrough.replace(/\{.*\}/s, (json) => json.replaceAll('127.0.0.1', 'gateway'));
 
+const [readmeUp, ...readmeSteps] = documentedCommands('../README.md', 'Register and discover services');
+
 const FUNCTIONS = `
 exec 3>&1 >&2
 trap '[ $? = 0 ] || docker compose --profile "*" logs --tail 10' EXIT
@@ -53,16 +55,29 @@ endpoints() { docker network inspect -f '{{len .Containers}}' pool; }
 service() { dig +short @127.0.0.1 -p 8600 front.service.consul SRV | cut -d ' ' -f 3; }
 `;
 
+/** Runs without the `curl` function, which would supply a token that the README had forgotten. */
+const README_STEPS = `(
+unset -f curl
+${readmeUp}
+{ ${readmeSteps.join('')} } >readme.out
+say "README lookup: $(head -1 readme.out | cut -d ' ' -f 3), benchmark rows of the gateway: $(grep -c '^[a-z-]* *gateway ' readme.out)"
+say "README left: $(curl -sS -H "$AUTH" $API/catalog/services)"
+${PROMETHEUS} --web.listen-address=127.0.0.1:9090 --storage.tsdb.path=tsdb 3>&- &
+trap "kill $!; wait" EXIT
+await 'curl -s "http://127.0.0.1:9090/api/v1/targets?state=active" | grep -q http://127.0.0.1:9090/metrics'
+)`;
+
 /** The manual's steps. The test asserts every line of output. */
 const FIRST_STEPS = `
 docker network create pool
+${README_STEPS}
+say "token hints: $(docker compose logs init | grep -c 'export CONSUL_HTTP_TOKEN')"
 ${cluster}
 say "users: $(docker compose exec -T client1 id -u) $(docker compose exec -T gateway id -u)"
 ${register}
 await '[ -n "$(service)" ]'
 say "by DNS: port $(service)"
 say "checks of localhost: $(proconsul doctor | grep -c localhost)"
-say "token hints: $(docker compose logs init | grep -c 'export CONSUL_HTTP_TOKEN')"
 for name in server2 client1 gateway; do say "$name sees:" $(docker compose exec -T $name ls -A /consul/cluster); done
 
 ${profiles}
@@ -72,9 +87,13 @@ await_profiles() {
   await 'docker compose exec -T redis redis-cli client list | grep -qv addr=127.0.0.1'
 }
 await_profiles
+# Five agents, the gateway, service health, and the examples of the README and the walk-through.
+await 'curl -G --data-urlencode "query=sum(up) == 9 and min(up) == 1" http://127.0.0.1:9090/api/v1/query | grep -q value'
+say "cluster alerts: $(curl http://127.0.0.1:9090/api/v1/rules | grep -c ProconsulNoSpareServer)"
 ${restart}
 await_profiles
 await '[ $(docker ps -q --filter health=healthy | wc -l) = 6 ]'
+await '[ -z "$(docker ps -q --filter name=monitoring-token)" ]'
 say "restarts after failures:" $(docker inspect -f '{{.RestartCount}}' $(docker ps -q))
 say "endpoints: $(endpoints)"
 
@@ -160,6 +179,11 @@ describe.runIf(canRun)('Docker', () => {
     };
     writeFileSync(join(folder.path, 'stand-ins.yml'), JSON.stringify({ services }));
     writeFileSync(join(folder.path, 'network.yml'), 'networks: { pool: { external: true } }');
+    // The build is stubbed out, because it would replace the files that other tests are running.
+    const scripts = { build: 'true', bench: `${manifest.scripts.bench} --seconds 0.05 --connections 2` };
+    writeFileSync(join(folder.path, 'package.json'), JSON.stringify({ scripts }));
+    writeFileSync(join(folder.path, '.npmrc'), 'update-notifier=false');
+    for (const name of ['bench', 'node_modules']) symlinkSync(join(ROOT, name), join(folder.path, name));
     await restoreCachedImages();
     await daemon.start(network.hub);
   });
@@ -231,20 +255,23 @@ describe.runIf(canRun)('Docker', () => {
       containers: (await list('ps', '--all')).length,
       networks: (await list('network', 'ls', '--filter=name=proconsul')).length,
     });
-    expect(await counts()).toEqual({ containers: 9, networks: 1 });
+    expect(await counts()).toEqual({ containers: 10, networks: 1 });
     await run('sh', ['-c', `${down}`], { env });
     expect(await counts()).toEqual({ containers: 0, networks: 0 });
   });
 
   test('the containers form a cluster', { timeout: 900_000 }, async () => {
     expect(await shell(FIRST_STEPS)).toMatchInlineSnapshot(`
-      "users: 1000 1000
+      "README lookup: 8080, benchmark rows of the gateway: 6
+      README left: {"consul":[],"prom":["metrics"]}
+      token hints: 1
+      users: 1000 1000
       by DNS: port 8500
       checks of localhost: 0
-      token hints: 1
       server2 sees: consul-agent-ca.pem management.token server2
       client1 sees: client
       gateway sees: gateway
+      cluster alerts: 1
       restarts after failures: 0 0 0 0 0 0 0 0
       endpoints: 8
       written without the leader: true

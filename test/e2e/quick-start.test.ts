@@ -42,7 +42,7 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network na
   test('the README example and the walk-through work, and a second start reports the port conflict', async () => {
     const first = launch('start');
     await eventually(() => first.output().includes('Proconsul is running'), 'the start');
-    const [example = ''] = documentedCommands('../README.md', 'Example');
+    const [, example = ''] = documentedCommands('../README.md', 'Register and discover services');
     expect(shell(example)).toMatch(/^1 1 8080 /);
     await followWalkThrough();
     for (const port of [8500, 8501]) {
@@ -82,6 +82,7 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network na
     const cluster = launch('cluster');
     try {
       await eventually(() => cluster.output().includes('Ctrl-C stops everything'), 'the start');
+      expect(cluster.output()).toMatch(/Web UI: http:\/\/127.0.0.1:8500\/ui\/.*data is temporary/s);
       await followWalkThrough();
     } finally {
       await cluster.stop('SIGINT', 120_000);
