@@ -45,7 +45,7 @@ export async function agentWriter(client: ApiClient, node: string, io: CliIo): P
 }
 
 /** Only a gateway rejects an unknown agent's name. This needs no permission. */
-async function isGateway(client: ApiClient): Promise<boolean> {
+export async function isGateway(client: ApiClient): Promise<boolean> {
   const probe = {
     method: 'GET',
     path: '/v1/agent/version',

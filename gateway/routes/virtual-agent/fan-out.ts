@@ -1,5 +1,6 @@
 /** Fans requests out to all agents: merges listings and broadcasts commands. */
 
+import { RESTART_HEADER } from '../../../shared/restart-header.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import {
   headerOf,
@@ -99,11 +100,24 @@ export function createFanOut(
         return reframed(found[0], status, text, ['X-Consul-Reason', reason]);
       }),
     // Include agents that appear to be down, because a missed command is never replayed.
-    broadcast: (request) => {
-      const refusal = (responses: readonly UpstreamResponse[]) =>
-        responses.find(({ status }) => status !== 200);
-      return sendToAll(request, refusal, allAgents(pool));
-    },
+    broadcast: (request) =>
+      sendToAll(
+        request,
+        (responses) => responses.find(({ status }) => status !== 200) ?? mergeRestarts(responses),
+        allAgents(pool),
+      ),
+  };
+}
+
+/** Lists the settings that any agent could not reload. @returns undefined if there are none */
+function mergeRestarts(responses: readonly UpstreamResponse[]): UpstreamResponse | undefined {
+  const name = RESTART_HEADER.toLowerCase();
+  const keys = new Set(responses.flatMap(({ headers }) => headerOf(headers, name)?.split(', ') ?? []));
+  const [first] = responses;
+  if (first === undefined || keys.size === 0) return undefined;
+  return {
+    ...first,
+    headers: [...withoutHeaders(first.headers, new Set([name])), RESTART_HEADER, [...keys].sort().join(', ')],
   };
 }
 

@@ -1,7 +1,8 @@
 /** `maint`: maintenance mode of the node or of one service. */
 
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
-import { agentWriter, NODE_FLAG } from '../agent-writes.ts';
+import { agentWriter, isGateway, NODE_FLAG } from '../agent-writes.ts';
+import type { ApiClient } from '../api-client.ts';
 import { clientCommand, ownNode } from '../client-command.ts';
 import { bool, text, withErrorPrefix } from '../command.ts';
 
@@ -24,12 +25,7 @@ export const command = clientCommand({
     if (node !== '' && !enable && !disable) throw new Error('Node requires either -enable or -disable');
     await ownNode(client);
     const write = await agentWriter(client, node, io);
-    if (!enable && !disable) {
-      const checks = client.get<Record<string, HealthCheck>>('/v1/agent/checks');
-      return Object.values(await withErrorPrefix('Error getting checks', checks))
-        .map(maintenanceText)
-        .join('');
-    }
+    if (!enable && !disable) return withErrorPrefix('Error getting checks', listMaintenance(client));
     const [subject, path, suffix] =
       service === ''
         ? ['Node', '/v1/agent/maintenance', '']
@@ -45,6 +41,18 @@ export const command = clientCommand({
     return `${subject} maintenance is now ${enable ? 'enabled' : 'disabled'}${suffix}\n`;
   },
 });
+
+async function listMaintenance(client: ApiClient): Promise<string> {
+  const own = await client.get<Record<string, HealthCheck>>('/v1/agent/checks');
+  const listed = own._node_maintenance;
+  // A gateway merges the agents' checks by ID, which leaves one node.
+  const critical =
+    listed && (await isGateway(client))
+      ? await client.get<HealthCheck[]>('/v1/health/state/critical', { stale: true })
+      : [];
+  const others = critical.filter(({ CheckID, Node }) => CheckID === listed?.CheckID && Node !== listed.Node);
+  return [...Object.values(own), ...others].map(maintenanceText).join('');
+}
 
 /** Formats a maintenance check, identified by its reserved ID. Returns '' for other checks. */
 function maintenanceText({ CheckID, Node, Notes }: HealthCheck): string {
