@@ -306,7 +306,7 @@ export function ensureService(change: Change, nodeName: string, registration: Se
     Service: service.Service,
     ServiceID: service.ID,
     Detail: changedFields(existing?.service, service),
-    ...replacementFields(change, existing?.service, service),
+    ...replacementFields(change, existing?.service, service, node.node.Address),
   });
 }
 

@@ -3,6 +3,7 @@
 import { isOtherHost } from '../../shared/instances/mistakes.ts';
 import type { Service } from '../../shared/model/catalog.ts';
 import { mapInChunks, type Steps } from '../lib/steps.ts';
+import { nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
 import { clusterLevel } from './cluster-level.ts';
 import { entriesOf, firstLineOf, type HistoryFields, recentEntries } from './history.ts';
@@ -18,19 +19,22 @@ export interface Replacement {
   readonly untilMs: number;
 }
 
-/** Omits an address of another service name, which the entry's readers may not be allowed to see. */
+/**
+ * Omits an address of another service name, which the entry's readers may not be allowed to see.
+ *
+ * @param nodeAddress the address of an instance that has none of its own
+ */
 export function replacementFields(
   { isEdit, tables }: Change,
   before: Service | undefined,
   after: Service,
+  nodeAddress = '',
 ): HistoryFields {
-  const isReplaced =
-    before?.Service === after.Service &&
-    before.Address !== after.Address &&
-    before.Address !== '' &&
-    after.Address !== '';
-  return isReplaced && !isEdit && clusterLevel(tables) >= 6
-    ? { FromAddress: firstLineOf(before.Address), ToAddress: firstLineOf(after.Address) }
+  if (before?.Service !== after.Service || isEdit || clusterLevel(tables) < 6) return {};
+  // A floating service's node is not its host.
+  const former = before.Address || (tables.floatingByService.get(nameKey(before.ID)) ? '' : nodeAddress);
+  return former !== after.Address && former !== '' && after.Address !== ''
+    ? { FromAddress: firstLineOf(former), ToAddress: firstLineOf(after.Address) }
     : {};
 }
 

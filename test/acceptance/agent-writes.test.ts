@@ -118,11 +118,22 @@ test('node maintenance needs a node', async () => {
   expect(await marked()).toEqual([]);
   await cluster.cli(strict, ['maint', '-enable', '-node=client2']);
   expect(await marked()).toEqual(['client2']);
+  await cluster.cli(strict, ['maint', '-enable', '-node=client1']);
+  expect((await cluster.cli(strict, ['maint'])).output).toMatch(/client1.*client2/s);
   expect(await cluster.cli(lax, ['maint', '-disable'])).toEqual({
     code: 0,
     output: expect.stringContaining('Warning: Ambiguous write'),
   });
   expect(await marked()).toEqual([]);
+});
+
+test('a reload through the gateway names the changes that any agent cannot apply', async () => {
+  const [, client] = cluster.clients;
+  writeFileSync(
+    join(cluster.folder, `${client.name}.json`),
+    JSON.stringify({ ...client.settings, domain: 'other' }),
+  );
+  expect((await cluster.cli(strict, ['reload'])).output).toContain('only after a restart: domain');
 });
 
 test("an alias check follows another agent's own service, without permission to read it", async () => {
@@ -172,6 +183,18 @@ describe('mistakes', () => {
     expect((await cluster.cli(strict, ['history', 'hosts'])).output).toContain('198.51.100.1 → 198.51.100.2');
     await register('198.51.100.1', 'first');
     expect(await doctor()).not.toContain(text);
+  });
+
+  test("an agent's own instance without an address is that agent's host", async () => {
+    const text = '"198.51.100.7" replaced "127.0.0.1"';
+    await put(cluster.clients[0], 'service/register', { Name: 'local' });
+    await put(strict, 'service/register', { Name: 'corrected' });
+    const register = (Name: string) => put(strict, 'service/register', { Name, Address: '198.51.100.7' });
+    expect((await register('local')).warning).toContain(text);
+    expect(await register('corrected')).toEqual(OK);
+    expect((await doctor()).split('\n').filter((line) => line.includes(text))).toEqual([
+      expect.stringContaining('"local"'),
+    ]);
   });
 
   test("the CLI registers the API's JSON, and lists the IDs behind a name", async () => {

@@ -127,6 +127,7 @@ async function register(request: HttpRequest): Promise<Reply> {
   const cas = casOf(request);
   // A caller that sends `cas` has read the instance that it replaces.
   const former = cas === undefined ? agent.services().get(definition.ID ?? definition.Name) : undefined;
+  const leavesNode = former?.Address === '' && definition.Address && !agent.isFloating(former.ID);
   return done(
     agent.registerService(caller, withToken(definition, request), {
       replaceExistingChecks,
@@ -137,7 +138,7 @@ async function register(request: HttpRequest): Promise<Reply> {
       cas,
       ...(cas !== undefined && definition.Token === undefined && { isEdit: true }),
     }),
-    mistakesOf(definition, former?.Address).map(({ Text }) => Text),
+    mistakesOf(definition, leavesNode ? agent.self().Member.Addr : former?.Address).map(({ Text }) => Text),
   ).catch((error: unknown) => {
     // A response instead of an error, which would be logged.
     if (messageOf(error).endsWith(CLAIM_REFUSED.text))
