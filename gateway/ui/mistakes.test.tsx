@@ -11,6 +11,6 @@ test('the service page explains a mistake beside its instance, until it expires'
   await page.respond(CATALOG_DEFINITIONS_PATH, [
     { Node: 'n1', Source: 'agent', Mistakes, Definition: { ID: 'b', Name: 'web' } },
   ]);
-  expect(page.find('.row').textContent).not.toContain('Check registration');
-  expect(page.find('.row + .row p').textContent).toBe('Check registration <b>bad</b> port');
+  expect(page.find('.row').textContent).not.toContain('Likely mistake');
+  expect(page.find('.row + .row p').textContent).toBe('Likely mistake <b>bad</b> port');
 });

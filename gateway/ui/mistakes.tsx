@@ -9,7 +9,7 @@ export function Mistakes({ of, isBrief }: { of: InstanceDefinition | undefined; 
   const { clock } = useScope();
   const text = of && currentMistakes(of, clock.nowMs()).join('; ');
   if (!text) return null;
-  const badge = <StatusBadge status="warning">Check registration</StatusBadge>;
+  const badge = <StatusBadge status="warning">Likely mistake</StatusBadge>;
   return isBrief ? (
     <span title={text}>{badge} </span>
   ) : (

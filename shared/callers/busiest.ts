@@ -24,9 +24,11 @@ export function busiest<Measure extends string, Row extends Record<Measure, numb
   return [...new Set(measures.flatMap(firstBy))];
 }
 
+export const LOAD_DELAY = 'Callers are as of the last report, by default up to 30 s ago.';
+
 /** Omits empty tables. */
 export function loadTables({ Tokens, Addresses, Prefixes }: ClusterLoad): LoadTable[] {
-  const measures = ['Requests/s', 'kB/s', 'Watchers', 'Delayed'];
+  const measures = ['Requests/s', 'kB/s', 'Watchers', 'Delayed requests'];
   const kilo = (bytes: number) => (bytes / 1000).toFixed(1);
   const cells = (row: Usage) => [
     row.RequestsPerSecond.toFixed(1),

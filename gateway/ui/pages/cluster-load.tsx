@@ -3,6 +3,7 @@
 import type { VNode } from 'preact';
 import {
   isLoadUnsupported,
+  LOAD_DELAY,
   LOAD_NEEDS_UPGRADE,
   type LoadTable,
   loadTables,
@@ -29,12 +30,12 @@ export function ClusterLoadLists({ ifDenied }: { ifDenied: VNode }) {
   }
   if (value === undefined) return <p class="quiet loading">Loading…</p>;
   return (
-    <section class="consumers">
+    <section class="consumers load">
       {value.Addresses.length === 0 && <p>No caller has been reported.</p>}
       {loadTables(value).map((each) => (
         <List key={each.title} {...each} />
       ))}
-      {value.Gaps.map((gap) => (
+      {[LOAD_DELAY, ...value.Gaps].map((gap) => (
         <p key={gap} class="quiet">
           {gap}
         </p>

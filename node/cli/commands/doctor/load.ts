@@ -1,6 +1,11 @@
 /** Reads and prints the busiest callers and the largest key prefixes. */
 
-import { isLoadUnsupported, LOAD_NEEDS_UPGRADE, loadTables } from '../../../../shared/callers/busiest.ts';
+import {
+  isLoadUnsupported,
+  LOAD_DELAY,
+  LOAD_NEEDS_UPGRADE,
+  loadTables,
+} from '../../../../shared/callers/busiest.ts';
 import { type ClusterLoad, LOAD_PATH } from '../../../../shared/model/load.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { printable, table } from '../../table.ts';
@@ -33,5 +38,5 @@ export function readLoad(client: ApiClient, isRequired: boolean): Promise<Cluste
 
 export function loadReport(load: ClusterLoad): string {
   const tables = loadTables(load).map(({ title, head, rows }) => `\n${title}:\n${table(head, ...rows)}`);
-  return [...tables, ...load.Gaps.map((gap) => `\n${printable(gap)}\n`)].join('');
+  return [...tables, ...[LOAD_DELAY, ...load.Gaps].map((gap) => `\n${printable(gap)}\n`)].join('');
 }

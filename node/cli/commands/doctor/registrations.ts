@@ -13,13 +13,13 @@ const WRITES: Readonly<Record<AmbiguousWrite['Kind'], string>> = {
 
 export const AMBIGUOUS_WRITES = {
   name: 'ambiguous-writes',
-  when: 'In the last day, and since the last election, a gateway passed on a write that could be meant for several hosts.',
+  when: 'In the last day, and since the last election, a gateway accepted a write that could be meant for several hosts.',
   remedy:
     "The gateway's log names the client. Make it use unique IDs or `X-Proconsul-Node`, then set `GATEWAY_AMBIGUOUS_WRITES=refuse`.",
 };
 
 export function ambiguousWriteText({ Gateway, Kind }: AmbiguousWrite): string {
-  return printable(`gateway ${JSON.stringify(Gateway)} passed on ${WRITES[Kind]}`);
+  return printable(`gateway ${JSON.stringify(Gateway)} accepted ${WRITES[Kind]}`);
 }
 
 export const REGISTRATION_MISTAKE = {
