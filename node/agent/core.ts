@@ -16,6 +16,8 @@ import { raftTiming } from '../raft/driver/options.ts';
 import type { Backend } from '../rpc/backend.ts';
 import { createClientBackend } from '../rpc/client-backend.ts';
 import { aclTokenResolve } from '../rpc/endpoints.ts';
+import { ClientCluster } from '../rpc/identity/client-cluster.ts';
+import { contactFormerServers } from '../rpc/identity/former-servers.ts';
 import { ServerCluster } from '../rpc/identity/server-cluster.ts';
 import type { RateLimit } from '../rpc/rate-limiter.ts';
 import { type RpcSecurity, secureNetwork } from '../rpc/secure-network.ts';
@@ -145,7 +147,11 @@ export function createClientCore(
     callerTable: createCallerTable(env, metrics),
     snapshots: client,
     callers,
-    start: async () => client.start(),
+    async start() {
+      if (pools.cluster instanceof ClientCluster)
+        await contactFormerServers(pools.cluster, env, secureNetwork(security));
+      client.start();
+    },
     leave: () => pools.lan.leave(),
     stop: async () => client.stop(),
     stats: () => ({

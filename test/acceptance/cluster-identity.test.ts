@@ -1,7 +1,7 @@
 /** A wrong join, returning dropped servers and lost disks, while Prometheus discovers services that curl has registered. */
 
 import { execFile } from 'node:child_process';
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
@@ -213,4 +213,29 @@ describe.skipIf(program === undefined)('cluster identity', () => {
     await expect.poll(doctor).not.toContain('orphaned-services');
     await targets.expectKept(cluster);
   });
+});
+
+test('a stopped client takes a newer cluster for a successor only if its own servers are gone', async () => {
+  await using production = await startCluster({ servers: 1, clients: 1, hasGateway: false });
+  const [client] = production.clients;
+  const ownId = await idOf(production, client);
+  await client.process.stop('SIGTERM', 60_000);
+  writeFileSync(
+    join(production.folder, 'client1.json'),
+    JSON.stringify({ ...client.settings, retry_join: [] }),
+  );
+  await using staging = await startCluster({ servers: 1, hasGateway: false });
+  await idOf(staging, staging.servers[0]);
+  client.start([`-retry-join=${staging.servers[0].gossipAddress}`]);
+  await eventually(() => /has replaced|but this agent belongs/.test(client.process.output()));
+  expect(client.process.output()).toContain(`but this agent belongs to cluster ${ownId}`);
+
+  await client.crash();
+  await wipeServers(production);
+  const [server] = production.servers;
+  const newId = await idOf(production, server);
+  client.start([`-retry-join=${server.gossipAddress}`]);
+  await production.waitUntilReady();
+  expect(await idOf(production, client)).toBe(newId);
+  expect((await production.cli(server, ['doctor'])).output).not.toContain('foreign-cluster');
 });

@@ -20,7 +20,8 @@ export const reclaim = clientCommand({
   After all servers have lost their data, agents keep their floating services,
   but the tokens that registered them no longer exist. This command makes every
   agent register them with your token's permissions. The token is not stored.
-  It needs 'node:read', 'agent:write', and 'service:write' for those services.`,
+  It needs 'node:read', 'agent:write', and 'service:write' for those services.
+  It reaches only running agents, so repeat it after starting another.`,
   isLocal: true,
   flags: {},
   maxArgs: 0,

@@ -13,6 +13,7 @@ import { type PoolMember, serverMember } from '../server-members.ts';
 import { identitiesOf, OwnCluster } from './own-cluster.ts';
 
 const SAVE_INTERVAL_MS = 60_000;
+const MAX_STORED_SERVERS = 5;
 const MAX_ADDRESSES = 64;
 
 export class ClientCluster extends OwnCluster {
@@ -25,6 +26,10 @@ export class ClientCluster extends OwnCluster {
   report(): ClusterReport | undefined {
     const { record } = this;
     return record && { identity: record.identity, aliveMs: this.#aliveMs ?? record.aliveMs };
+  }
+
+  get formerServers(): readonly string[] {
+    return this.record?.servers ?? [];
   }
 
   /** Whether gossip shows a live server of this agent's cluster. */
@@ -110,7 +115,15 @@ export class ClientCluster extends OwnCluster {
   }
 
   #save(): void {
-    if (this.record !== undefined && this.#aliveMs !== undefined)
-      this.update({ ...this.record, aliveMs: this.#aliveMs });
+    const { record } = this;
+    if (record === undefined || this.#aliveMs === undefined) return;
+    const live = this.options
+      .members()
+      .flatMap((member) => (member.status === 'alive' && serverMember(member)?.address) || []);
+    this.update({
+      ...record,
+      aliveMs: this.#aliveMs,
+      servers: live.length > 0 ? live.slice(0, MAX_STORED_SERVERS) : record.servers,
+    });
   }
 }

@@ -13,6 +13,8 @@ import { parseJsonFile } from '../../../shared/json-file.ts';
 export interface IdentityRecord extends KnownCluster {
   /** A server's identity after a recovery that no leader has committed yet. */
   readonly recovering?: ClusterIdentity | undefined;
+  /** The RPC addresses of a client agent's servers. Gossip forgets them when the agent leaves. */
+  readonly servers?: readonly string[] | undefined;
   /** The server has set its data aside. It waits for its cluster instead of bootstrapping another. */
   readonly wasDropped?: boolean | undefined;
 }
@@ -27,10 +29,11 @@ export interface IdentityStore {
 }
 
 export function encodeRecord(record: IdentityRecord): string {
-  const { recovering, wasDropped } = record;
+  const { recovering, servers, wasDropped } = record;
   return JSON.stringify({
     ...storedCluster(record),
     recovering: recovering && formatIdentity(recovering),
+    servers,
     wasDropped,
   });
 }
@@ -42,5 +45,6 @@ export function decodeRecord(text: string): IdentityRecord {
   const recovering = parseIdentity(stored.recovering);
   if (known === undefined || (recovering === undefined && stored.recovering !== undefined))
     throw new Error('does not hold a cluster identity');
-  return { ...known, recovering, wasDropped: stored.wasDropped === true };
+  const servers = Array.isArray(stored.servers) ? stored.servers.map(String) : undefined;
+  return { ...known, recovering, servers, wasDropped: stored.wasDropped === true };
 }

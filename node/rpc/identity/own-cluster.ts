@@ -44,6 +44,8 @@ export abstract class OwnCluster {
   #text: string | undefined;
   #saved: Promise<void> = Promise.resolve();
   #refusal: { readonly text: string; readonly identity: ClusterIdentity; readonly atMs: number } | undefined;
+  /** The node IDs in the refused gossip message. */
+  #refusedIds: ReadonlySet<string | undefined> | undefined;
 
   constructor(options: OwnClusterOptions) {
     this.options = options;
@@ -62,6 +64,14 @@ export abstract class OwnCluster {
   get recentRefusal(): string | undefined {
     const refusal = this.#refusal;
     if (refusal === undefined || !this.isForeign(refusal.identity)) return undefined;
+    // A lost cluster's client agent is refused once before it follows this one.
+    const members = identitiesOf(this.options.members());
+    if (
+      members.some(
+        ({ identity, member }) => this.#refusedIds?.has(member.tags.id) && !this.isForeign(identity),
+      )
+    )
+      return undefined;
     return this.options.clock.monotonicMs() - refusal.atMs < REFUSAL_MS ? refusal.text : undefined;
   }
 
@@ -110,7 +120,9 @@ export abstract class OwnCluster {
     const known = identitiesOf(members);
     const first = known.find(({ member }) => member.tags.role === 'consul') ?? known[0];
     if (first === undefined || known.some(({ identity }) => !this.isForeign(identity))) return undefined;
-    return this.refuse(`Member '${first.member.name}'`, first.identity);
+    const text = this.refuse(`Member '${first.member.name}'`, first.identity);
+    this.#refusedIds = new Set(members.map(({ tags }) => tags.id));
+    return text;
   }
 
   /** Learns from the handshake of a server that this agent has dialled. */
@@ -169,6 +181,7 @@ export abstract class OwnCluster {
 
   protected refuse(who: string, identity: ClusterIdentity, own = this.identity): string {
     const text = `${who} belongs to ${describeCluster(identity)}, but this agent belongs to ${own ? describeCluster(own) : 'none'}`;
+    this.#refusedIds = undefined;
     this.#refusal = { text, identity, atMs: this.options.clock.monotonicMs() };
     return text;
   }
