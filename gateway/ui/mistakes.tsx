@@ -1,6 +1,7 @@
 /** The note beside an instance whose registration is probably a mistake. */
 
-import { currentMistakes, type InstanceDefinition } from '../../shared/model/instance-definition.ts';
+import { currentMistakes } from '../../shared/model/current-mistakes.ts';
+import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { StatusBadge } from './parts.tsx';
 import { useScope } from './scope.ts';
 

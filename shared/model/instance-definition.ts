@@ -38,7 +38,3 @@ export const InstanceDefinition = struct(
   { name: 'InstanceDefinition' },
 );
 export type InstanceDefinition = Static<typeof InstanceDefinition>;
-
-export function currentMistakes({ Mistakes = [] }: InstanceDefinition, nowMs: number): string[] {
-  return Mistakes.flatMap(({ Text, UntilMs = nowMs }) => (nowMs <= UntilMs ? Text : []));
-}

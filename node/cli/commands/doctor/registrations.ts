@@ -1,7 +1,8 @@
 /** Finds the registrations and other agent writes that were accepted, but are probably mistakes. */
 
 import type { AmbiguousWrite } from '../../../../shared/model/ambiguous-writes.ts';
-import { currentMistakes, type InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
+import { currentMistakes } from '../../../../shared/model/current-mistakes.ts';
+import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { printable } from '../../table.ts';
 
