@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { silentLogger } from '../../../shared/log.ts';
 import { Metrics } from '../../lib/metrics.ts';
 import { createServerMetrics } from '../server-metrics.ts';
@@ -69,7 +69,7 @@ function leading() {
     await clock.advanceAsync(ms);
     return logged.filter((type) => type === 'checkpoint').length;
   };
-  return { checkpointsAfter, propose, repairs, servers };
+  return { checkpoints, checkpointsAfter, propose, repairs, servers };
 }
 
 test('replicas are compared after the start, every ten minutes, and after an unexpected error', async () => {
@@ -81,6 +81,17 @@ test('replicas are compared after the start, every ten minutes, and after an une
   });
   expect(await checkpointsAfter(5000)).toBe(3);
   expect(await checkpointsAfter(60_000)).toBe(3);
+});
+
+test.each([
+  [7000, 1_400_000],
+  [600_000, 3_600_000],
+])('a hash that takes %i ms is repeated after %i ms', async (costMs, intervalMs) => {
+  const { checkpoints, checkpointsAfter } = leading();
+  expect(await checkpointsAfter(20_000)).toBe(1);
+  vi.spyOn(checkpoints, 'costMs', 'get').mockReturnValue(costMs);
+  expect(await checkpointsAfter(intervalMs - 20_000)).toBe(1);
+  expect(await checkpointsAfter(20_000)).toBe(2);
 });
 
 test('nothing is compared during an upgrade', async () => {

@@ -11,9 +11,12 @@ import { type Checkpoints, checkpointCompared, checkpointTaken, type Verdict } f
 
 export const CHECKPOINT_INTERVAL_MS = 600_000;
 const POLL_MS = 2000;
-/** An early checkpoint waits this long, and at least `COST_FACTOR` times the cost of the last: 0.5 % of a core. */
+/** An early checkpoint waits this long. */
 const MIN_INTERVAL_MS = 10_000;
+/** Every checkpoint waits this many times the cost of the last: 0.5 % of a core. */
 const COST_FACTOR = 200;
+/** Bounds that wait, because a paused process overstates the cost. */
+const MAX_INTERVAL_MS = 3_600_000;
 
 export interface ReplicaAccess {
   readonly checkpoints: Checkpoints;
@@ -89,11 +92,12 @@ export class ReplicaMonitor {
 
   #isCheckpointDue(): boolean {
     const { ageMs, costMs } = this.#access.checkpoints;
+    if (ageMs < Math.min(MAX_INTERVAL_MS, COST_FACTOR * costMs)) return false;
     if (ageMs >= (this.#options.platform?.checkpointIntervalMs ?? CHECKPOINT_INTERVAL_MS)) return true;
     const reports = [...this.#reports.values()].filter(({ condition }) => condition === 'ok');
     const isHashing = reports.some(({ checkpoint, hash }) => checkpoint > 0 && hash === '');
     const isNeeded = reports.some(({ needsCheckpoint }) => needsCheckpoint);
-    return isNeeded && !isHashing && ageMs >= Math.max(MIN_INTERVAL_MS, COST_FACTOR * costMs);
+    return isNeeded && !isHashing && ageMs >= MIN_INTERVAL_MS;
   }
 
   /** @returns undefined during an upgrade */
