@@ -48,12 +48,18 @@ export const DELIBERATE_KINDS = ['service', 'node', 'key', 'leader', 'config', '
 const FIRST_PAGE = 200;
 const MAX_OLDER_PAGES = 15;
 
-/** Returns the last deliberate changes up to a time, newest first. Reads on past a bulk write. */
-export function usePrecedingChanges({ untilMs, sinceMs, count, select }: PrecedingOptions): ChangeRow[] {
+/** Returns the last deliberate changes up to a time, newest first, or undefined while they load. Reads on past a bulk write. */
+export function usePrecedingChanges({
+  untilMs,
+  sinceMs,
+  count,
+  select,
+}: PrecedingOptions): ChangeRow[] | undefined {
   const { call, dc } = useScope();
   const [since, until] = [sinceMs, untilMs].map((ms) => (ms === undefined ? ms : new Date(ms).toISOString()));
   const query = { dc, since, until, kind: DELIBERATE_KINDS, limit: until ? FIRST_PAGE : HISTORY_LIMIT };
-  const newest = useLive({ path: '/v1/history', query }, readChanges).value ?? [];
+  const { error, value } = useLive({ path: '/v1/history', query }, readChanges);
+  const newest = value ?? [];
   const [older, setOlder] = useState({ call, until, pages: [] as readonly HistoryEntry[][] });
   const pages = older.call === call && older.until === until ? older.pages : [];
   // Older pages would not adjoin a first page that keeps changing.
@@ -78,7 +84,7 @@ export function usePrecedingChanges({ untilMs, sinceMs, count, select }: Precedi
       .catch(() => undefined);
     return () => controller.abort();
   }, [call, until, next, pages.length]);
-  return rows.slice(0, count);
+  return value === undefined && error === undefined ? undefined : rows.slice(0, count);
 }
 
 /** A key written this many times in a minute is assumed to be written by a program. */

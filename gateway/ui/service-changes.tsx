@@ -19,12 +19,13 @@ export function ChangesBeforeFailure({ service, instances, untilMs }: ChangesBef
   const nodes = new Set(instances.map(({ node }) => node));
   const isRelated = ({ Key = '', Kind, Node = '', Service }: HistoryEntry) =>
     Service === service || Key.includes(service) || Kind === 'leader' || (Kind === 'node' && nodes.has(Node));
-  const related = usePrecedingChanges({
-    untilMs,
-    sinceMs: untilMs - BEFORE_MS,
-    count: MAX_RELATED_CHANGES,
-    select: (changes) => changes.filter(isRelated),
-  });
+  const related =
+    usePrecedingChanges({
+      untilMs,
+      sinceMs: untilMs - BEFORE_MS,
+      count: MAX_RELATED_CHANGES,
+      select: (changes) => changes.filter(isRelated),
+    }) ?? [];
   if (related.length === 0) return null;
   return (
     <section class="changes">

@@ -1,6 +1,6 @@
 /** The home page. It shows, in this order, how bad it is, what is down, why, and what changed. */
 
-import { useEffect, useMemo } from 'preact/hooks';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { parseJson } from '../api.ts';
 import { Causes, ServiceLink } from '../cause-rows.tsx';
 import { causesOf, classify, isDown, suspectHosts, worstServiceFirst } from '../causes.ts';
@@ -113,7 +113,7 @@ function Problems({ checks, isPartial, services }: Checks & { readonly services:
         </Loaded>
       </section>
       <div>
-        <LatestChanges untilMs={latestOnsetMs(failures, changes)} />
+        <LatestChanges onsetMs={latestOnsetMs(failures, changes)} />
         {down.length > 0 && <Dependents down={down} />}
         {maintenance.length > 0 && <Maintenance checks={maintenance} changes={changes} />}
       </div>
@@ -201,14 +201,18 @@ function FailingServices({ services }: { services: readonly ServiceRow[] }) {
 const SHOWN_CHANGES = 6;
 const SHOWN_MAINTENANCE = 12;
 
-/** @param untilMs the start of the most recent failure, if it is known */
-function LatestChanges({ untilMs }: { untilMs: number | undefined }) {
+/** @param onsetMs the start of the most recent failure, if it is known */
+function LatestChanges({ onsetMs }: { onsetMs: number | undefined }) {
   const { href } = useScope();
-  const changes = usePrecedingChanges({
-    untilMs,
+  const loaded = usePrecedingChanges({
+    untilMs: onsetMs,
     count: SHOWN_CHANGES,
     select: (all) => lastOfEachObject(withoutRoutineWrites(all)),
   });
+  // Each new failure reloads the list. The previous one stays meanwhile, so that the page does not jump.
+  const shown = useRef({ changes: loaded ?? [], untilMs: onsetMs });
+  if (loaded !== undefined) shown.current = { changes: loaded, untilMs: onsetMs };
+  const { changes, untilMs } = shown.current;
   if (changes.length === 0) return null;
   const until = untilMs === undefined ? '' : `?until=${new Date(untilMs).toISOString()}`;
   return (

@@ -217,6 +217,9 @@ test('overview: groups failures by cause, largest impact first, with check outpu
   const busy = Array.from({ length: 20 }, (_, i) => [changed('lock'), changed('lock', 30 + i)]).flat();
   await page.respond('/v1/history', [...busy, changed('limits'), changed('limits'), ...registered]);
   expect(page.text()).toMatch(/All changes [\d:]+ limits changed [\d:]+ mail-1 registered/);
+  // The list stays while it is fetched for a later failure.
+  await page.respond('/v1/history', [{ ...registered[0], Time: minutesAgo(1) }]);
+  expect(page.text()).toContain('Preceding changes');
   expect(page.text()).not.toContain('will lose quorum');
   await page.respond('/v1/operator/autopilot/health', { FailureTolerance: 0 });
   expect(page.text()).toContain('another server failure will lose quorum');
