@@ -1,6 +1,6 @@
 /**
- * What a well-behaved caller sees while another overloads a secured cluster. docs/reference/performance.md describes the
- * method. Prints a Markdown table. Linux only.
+ * Measures one caller's latency and errors while another overloads a secured cluster. docs/reference/performance.md
+ * describes the method. Prints a Markdown table. Linux only.
  *
  * npm run bench:overload -- [--consul PROGRAM] [--baseline RELEASE] [--only LOAD] [--via gateway|agent]
  *   [--seconds 7] [--factor 10] [--verbose]

@@ -16,7 +16,7 @@ export const CLUSTER_HEADER = 'x-proconsul-cluster';
 /** Misdirected Request: the agent belongs to another cluster, and has applied nothing. */
 export const WRONG_CLUSTER_STATUS = 421;
 
-/** What an agent says about its cluster. */
+/** The cluster identity that an agent advertises. */
 export type ClusterReport =
   /** `aliveMs` is when a server was last known to run, by the servers' wall clock. */
   | { readonly identity: ClusterIdentity; readonly aliveMs: number }
@@ -39,7 +39,7 @@ export function relationOf(own: ClusterIdentity, other: ClusterIdentity): Relati
   return other.survivors === own.survivors ? 'same' : 'foreign';
 }
 
-/** What a client agent or gateway remembers of its cluster. */
+/** The cluster identity that a client agent or gateway has stored. */
 export interface KnownCluster {
   readonly identity: ClusterIdentity;
   /** See `ClusterReport`. The member's own clock plays no part, so it may be wrong. */

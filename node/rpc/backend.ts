@@ -22,7 +22,7 @@ export interface CallOptions {
 }
 
 /**
- * Whoever waits for a read. The signal aborts when they disconnect. It is created on first use, because most reads end
+ * The caller of a read. The signal aborts when the caller disconnects. It is created on first use, because most reads end
  * before anything could cancel them.
  */
 export interface Requester {

@@ -1,4 +1,4 @@
-/** What an agent stores about its cluster. */
+/** Persists an agent's cluster identity. */
 
 import {
   type ClusterIdentity,

@@ -101,7 +101,7 @@ export abstract class OwnCluster {
     return () => this.#listeners.delete(listener);
   }
 
-  /** What a server adds to its RPC handshake. */
+  /** The identity fields of a server's RPC handshake. */
   greeting(): Pick<Hello, 'cluster' | 'datacenter'> {
     const report = this.report();
     return report === undefined ? {} : { cluster: formatReport(report), datacenter: this.options.datacenter };

@@ -6,7 +6,7 @@ import { fileForm } from '../../../../shared/instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 
-/** What surrounds the keys at the end of a document, and what separates them. */
+/** The delimiters of the keys, which are a document's last section. */
 const JSON_SYNTAX = { start: '{\n  "keys": {\n', end: '\n  }\n}\n', separator: ',\n' };
 /** The end marker follows only a block scalar that keeps its trailing line breaks. */
 const YAML_SYNTAX = { start: 'keys:\n', end: '\n...\n', separator: '\n' };
