@@ -18,7 +18,8 @@ export interface LeaderLinkOptions {
   readonly env: Env;
   readonly send: (request: Omit<ExchangeRequest, 'node'>) => Promise<ExchangeResponse>;
   readonly takeRequests: () => OpinionRequest[];
-  readonly onContact: (contact: Contact, error?: ConsulError) => void;
+  /** Called on every failed exchange, and whenever the leader's epoch changes. */
+  readonly onContact: (before: Contact | undefined, contact: Contact, error?: ConsulError) => void;
   readonly onVerdict: (verdict: Verdict) => void;
   /** Never rejects. */
   readonly run: (task: Task) => Observation | undefined | Promise<Observation | undefined>;
@@ -39,6 +40,7 @@ export class LeaderLink {
   /** Empty without contact, which makes the leader respond at once. */
   #epoch = '';
   #level = 0;
+  #contact: Contact | undefined;
   #newest = 0;
   #isPolling = false;
   #inFlight = 0;
@@ -53,6 +55,11 @@ export class LeaderLink {
   /** The cluster's protocol level in the last response, or 0 if the servers do not tell it. */
   get level(): number {
     return this.#level;
+  }
+
+  /** Undefined until the first exchange has ended. */
+  get contact(): Contact | undefined {
+    return this.#contact;
   }
 
   /** Sends the messages of this event-loop turn together. */
@@ -107,7 +114,7 @@ export class LeaderLink {
     this.#failures = 0;
     if (epoch !== this.#epoch) {
       this.#reset(epoch);
-      this.#options.onContact('established');
+      this.#setContact('established');
     }
     // A relayed heartbeat must come before the verdict on its expiry.
     for (const { id, task } of tasks) void this.#run(id, task);
@@ -120,9 +127,15 @@ export class LeaderLink {
     this.#reset('');
     // Another exchange in flight may be waiting on the same broken path.
     this.#isPolling = false;
-    this.#options.onContact(isRefused ? 'unsupported' : 'lost', error);
+    this.#setContact(isRefused ? 'unsupported' : 'lost', error);
     const backoff = isRefused ? UNSUPPORTED_BACKOFF : BACKOFF;
     this.#schedule(backoffMs(backoff, this.#failures++, this.#options.env.random.next()));
+  }
+
+  #setContact(contact: Contact, error?: ConsulError): void {
+    const before = this.#contact;
+    this.#contact = contact;
+    this.#options.onContact(before, contact, error);
   }
 
   /** The leader ignores the results of an earlier epoch. */

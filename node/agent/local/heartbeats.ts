@@ -28,10 +28,10 @@ export function createHeartbeats(
     if (record === undefined) throw unknownId('check', checkId);
     if (record.definition === undefined || !registry.runner.hasTtl(checkId))
       throw refused(`CheckID ${JSON.stringify(checkId)} does not have associated TTL`);
-    if (health.wasRelayed(checkId, caller.requestId)) return;
-    if (health.isReleased(checkId)) return relayTtl(caller, checkId, status, output, '', source);
+    if (health.heartbeats.wasRelayed(checkId, caller.requestId)) return;
+    if (health.heartbeats.isReleased(checkId)) return relayTtl(caller, checkId, status, output, '', source);
     registry.state.setUpdateToken(checkId, caller.token);
-    health.heartbeat(checkId, { status, output }, source);
+    health.heartbeats.apply(checkId, { status, output }, source);
   }
 
   async function relayTtl(
@@ -43,7 +43,7 @@ export function createHeartbeats(
     source?: HeartbeatSource,
   ): Promise<void> {
     const heartbeat = { check, result: { status, output }, id: caller.requestId ?? '', unreachable };
-    if (!(await health.relay(heartbeat, source, caller.token))) throw unknownId('check', check);
+    if (!(await health.heartbeats.relay(heartbeat, source, caller.token))) throw unknownId('check', check);
   }
 
   function recheck(serviceId: string, hold?: HoldEvent): void {

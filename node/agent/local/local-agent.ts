@@ -46,7 +46,7 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
     log,
     state,
     deregister: (serviceId) => reapService(serviceId),
-    confirm: (checkId) => health.overdue(checkId),
+    confirm: (checkId) => health.failures.overdue(checkId),
   });
   const sync: AntiEntropy = createAntiEntropy({
     env,

@@ -175,6 +175,11 @@ export class LocalState {
     return check === undefined ? undefined : this.#serviceRecords.get(check.ServiceID);
   }
 
+  /** Undefined unless the check belongs to a floating service. */
+  floatingCheck(checkId: string): CheckRecord | undefined {
+    return this.serviceOfCheck(checkId)?.floating === undefined ? undefined : this.check(checkId);
+  }
+
   checkRecords(): Iterable<[string, CheckRecord]> {
     return this.#checkRecords;
   }

@@ -33,7 +33,7 @@ export interface RegistrarOptions extends Pick<LocalAgentOptions, 'log' | 'nodeN
   readonly registry: Registry;
   readonly sync: Pick<AntiEntropy, 'pushed'>;
   readonly reconciler: PlacementReconciler;
-  readonly health: Pick<FloatingHealth, 'isSupported' | 'registered'>;
+  readonly health: Pick<FloatingHealth, 'isSupported' | 'waits'>;
 }
 
 export interface Registrar
@@ -103,7 +103,7 @@ export function createRegistrar({
         stays: options.isRelayed === true && health.isSupported,
         isClaim: options.isClaim === true,
       });
-      return health.registered(mainId, options.gateway ?? '');
+      return health.waits.registered(mainId, options.gateway ?? '');
     }
     // Another agent may have the ID too, and take precedence.
     if (options.isClaim === true) throw refused(CLAIM_REFUSED.text);

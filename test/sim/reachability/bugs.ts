@@ -12,7 +12,8 @@ export interface ReachabilityBug {
 
 const REQUESTS = 'node/agent/floating/opinion-requests.ts';
 const HEALTH = 'node/agent/floating/floating-health.ts';
-const CRASHES = 'node/agent/floating/crash-detector.ts';
+const CRASHES = 'node/agent/crashes/crash-detector.ts';
+const DELIVERY = 'node/agent/floating/heartbeat-delivery.ts';
 const LEADER = 'node/server/leader/floating';
 const PATHS = `${LEADER}/gateway-paths.ts`;
 const FAILOVER = 'node/server/leader/floating/failover.ts';
@@ -135,7 +136,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     'move-without-release',
     2,
     /acknowledged update \S+ \S+ was lost/,
-    HEALTH,
+    DELIVERY,
     'else this.#released.set(task.check, this.#nowMs() + RELEASE_MS);',
     '',
   ),
@@ -219,9 +220,9 @@ export const BUGS: readonly ReachabilityBug[] = [
     'late-heartbeat-restores',
     9,
     /dead \S+ is back|killed \S+ is still/,
-    HEALTH,
-    "if (status !== 'critical') return this.#crashes.admits(checkId, apply, source);",
-    "if (status !== 'critical') return this.#crashes.admits(checkId, apply, source) || true;",
+    DELIVERY,
+    'renew, source))',
+    'renew, source) || true)',
   ),
   bug('hung-gateway-restores', 40, /dead \S+ is back/, CRASHES, 'BURST_MS = 2000', 'BURST_MS = 0'),
   bug(
@@ -277,7 +278,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     'port-unwatched-without-path',
     10,
     /dead crashing\S+ is still/,
-    HEALTH,
+    'node/agent/floating/gateway-waits.ts',
     'this.#crashes.probe(check.ServiceID);',
     '',
   ),

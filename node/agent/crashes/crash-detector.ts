@@ -11,7 +11,7 @@ import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_DETECTION_META } from '../../../shared/model/floating.ts';
 import { type HeartbeatSource, isRefusal, portCheck, type Verdict } from '../../rpc/floating-messages.ts';
 import { checkKind, isProbed, tcpTargetOf } from '../checks/kinds.ts';
-import { critical } from '../checks/types.ts';
+import { type CheckResult, critical } from '../checks/types.ts';
 import type { Registry } from '../local/registry.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
 
@@ -111,12 +111,16 @@ export class CrashDetector {
   }
 
   /**
-   * Takes a result that is not critical.
+   * Whether a result applies now. A pass that may be older than a crash waits for the port.
    *
    * @param source of a heartbeat
    * @returns false if the instance has just crashed. `apply` is then called as soon as its port accepts.
    */
-  admits(checkId: string, apply: () => void, source?: HeartbeatSource): boolean {
+  admits(checkId: string, result: CheckResult, apply: () => void, source?: HeartbeatSource): boolean {
+    if (result.status === 'critical') {
+      this.#portOfCheck(checkId)?.heldPasses.delete(checkId);
+      return true;
+    }
     const service = this.#options.registry().state.serviceOfCheck(checkId)?.service;
     if (service === undefined) return true;
     const mayConnect = this.#mayConnect(service, source);
@@ -133,13 +137,10 @@ export class CrashDetector {
     return true;
   }
 
-  /** A newer failure supersedes a held pass. */
-  failed(checkId: string): void {
-    this.#portOfCheck(checkId)?.heldPasses.delete(checkId);
-  }
-
-  hasCrashed(checkId: string): boolean {
-    return this.#portOfCheck(checkId)?.crashedMs !== undefined;
+  /** Whether the check is critical because of a crash. */
+  hasFailed(checkId: string): boolean {
+    const status = this.#options.registry().state.check(checkId)?.check.Status;
+    return status === 'critical' && this.#portOfCheck(checkId)?.crashedMs !== undefined;
   }
 
   /** Call when a service has been changed or removed. */

@@ -1,0 +1,58 @@
+/** Lets an expired TTL check of a floating service keep its status while its heartbeats have no path. */
+
+import { NS_PER_MS } from '../../../shared/durations.ts';
+import { CRASH_LEVEL, type HeartbeatPath } from '../../rpc/floating-messages.ts';
+import type { CrashDetector } from '../crashes/crash-detector.ts';
+import type { HealthOptions } from './health-options.ts';
+import { HeartbeatRoutes, notCurrentOutput } from './heartbeat-routes.ts';
+import type { LeaderLink } from './leader-link.ts';
+
+export class GatewayWaits {
+  readonly routes = new HeartbeatRoutes();
+  readonly #options: HealthOptions;
+  readonly #link: LeaderLink;
+  readonly #crashes: CrashDetector;
+
+  constructor(options: HealthOptions, link: LeaderLink, crashes: CrashDetector) {
+    this.#options = options;
+    this.#link = link;
+    this.#crashes = crashes;
+  }
+
+  /** A floating service has been registered through this gateway, or directly if the name is empty. */
+  registered(serviceId: string, gateway: string): void {
+    for (const checkId of this.#ttlChecksOf(serviceId)) this.routes.registered(checkId, gateway);
+  }
+
+  /** The instance's held request has ended. */
+  disconnected(serviceId: string): void {
+    const nowMs = this.#options.env.clock.monotonicMs();
+    for (const checkId of this.#ttlChecksOf(serviceId)) this.routes.disconnected(checkId, nowMs);
+  }
+
+  /** @returns undefined unless the check's expiry depends on a gateway, and may wait for it any longer */
+  pathOf(checkId: string, expiredForMs: number): HeartbeatPath | undefined {
+    const { env, floatingHeartbeatWaitMs, registry } = this.#options;
+    const { check, definition } = registry().state.floatingCheck(checkId) ?? {};
+    const ttlMs = (definition?.TTL ?? 0) / NS_PER_MS;
+    const mayWait = this.#link.level >= CRASH_LEVEL && expiredForMs < floatingHeartbeatWaitMs;
+    return ttlMs > 0 && mayWait
+      ? this.routes.pathOf(checkId, ttlMs, check?.Output ?? '', env.clock.monotonicMs())
+      : undefined;
+  }
+
+  /** Marks the status as not current. Only its port can show that the instance has died meanwhile. */
+  wait(checkId: string, gateway: string): void {
+    const { floatingHeartbeatWaitMs, registry } = this.#options;
+    const check = registry().state.floatingCheck(checkId)?.check;
+    if (check === undefined) return;
+    const output = notCurrentOutput(gateway, floatingHeartbeatWaitMs);
+    registry().report(checkId, { status: check.Status === 'passing' ? 'passing' : 'warning', output });
+    this.#crashes.probe(check.ServiceID);
+  }
+
+  #ttlChecksOf(serviceId: string): string[] {
+    const { runner, state } = this.#options.registry();
+    return state.checkIdsOf(serviceId).filter(runner.hasTtl);
+  }
+}

@@ -1,0 +1,12 @@
+/** The dependencies that the parts of `FloatingHealth` share. */
+
+import type { Registry } from '../local/registry.ts';
+import type { LocalAgentOptions } from '../local/types.ts';
+
+export interface HealthOptions extends LocalAgentOptions {
+  readonly registry: () => Registry;
+  /** Removes the service of a check whose failure is confirmed. */
+  readonly remove: (checkId: string) => void;
+  /** Reloads the placements, which may have changed unnoticed. */
+  readonly refresh: () => void;
+}

@@ -1,0 +1,124 @@
+/** Applies each heartbeat once, on the assigned agent, also if it is relayed or its check is moving. */
+
+import { sleep } from '../../../shared/env.ts';
+import { toConsulError } from '../../../shared/errors.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
+import { floatingHeartbeat } from '../../rpc/endpoints.ts';
+import {
+  CRASH_LEVEL,
+  type HeartbeatSource,
+  type Observation,
+  type RelayedHeartbeat,
+  type Task,
+} from '../../rpc/floating-messages.ts';
+import type { CheckResult } from '../checks/types.ts';
+import type { CrashDetector } from '../crashes/crash-detector.ts';
+import type { HealthOptions } from './health-options.ts';
+import type { HeartbeatRoutes } from './heartbeat-routes.ts';
+import type { LeaderLink } from './leader-link.ts';
+
+/** A move that has not happened this long after the release was abandoned. */
+const RELEASE_MS = 10_000;
+/** The new agent of a check needs a moment to learn of its placement. */
+const HANDOVER_ATTEMPTS = 4;
+const HANDOVER_PAUSE_MS = 200;
+/** Only the attempts of a link's first seconds without a route can still arrive. */
+const MAX_RELAYED_IDS = 50_000;
+
+export class HeartbeatDelivery {
+  readonly #options: HealthOptions;
+  readonly #link: LeaderLink;
+  readonly #crashes: CrashDetector;
+  readonly #routes: HeartbeatRoutes;
+  /** TTL checks that may be moving away, with the time at which the move counts as abandoned. */
+  readonly #released = new Map<string, number>();
+  /** The heartbeats that have arrived by relay. */
+  #relayed: LruCache<string, true> | undefined;
+
+  constructor(options: HealthOptions, link: LeaderLink, crashes: CrashDetector, routes: HeartbeatRoutes) {
+    this.#options = options;
+    this.#link = link;
+    this.#crashes = crashes;
+    this.#routes = routes;
+  }
+
+  /** Applies a TTL update to a floating or agent-local check. */
+  apply(checkId: string, result: CheckResult, source: HeartbeatSource | undefined): void {
+    const registry = this.#options.registry();
+    const renew = () => registry.renewTtl(checkId, result);
+    if (registry.state.floatingCheck(checkId) !== undefined)
+      this.#routes.heartbeat(checkId, source?.gateway ?? '', this.#nowMs());
+    if (this.#crashes.admits(checkId, result, renew, source)) renew();
+  }
+
+  /** Whether another attempt to deliver this heartbeat has succeeded. Applying it again could undo a newer one. */
+  wasRelayed(checkId: string, id: string | undefined): boolean {
+    return this.#relayed?.has(`${id} ${checkId}`) ?? false;
+  }
+
+  /** Whether the check may have moved, so that only the leader knows where its heartbeats belong. */
+  isReleased(checkId: string): boolean {
+    const untilMs = this.#released.get(checkId);
+    if (untilMs === undefined) return false;
+    if (this.#link.contact !== 'established' || this.#nowMs() < untilMs) return true;
+    this.#released.delete(checkId);
+    return false;
+  }
+
+  /**
+   * Sends a TTL update to the assigned agent through the leader. Rejects with a ConsulError.
+   *
+   * @returns false if no floating service has the check
+   */
+  async relay(given: RelayedHeartbeat, source: HeartbeatSource | undefined, token: string): Promise<boolean> {
+    const { backend, datacenter, env } = this.#options;
+    const heartbeat = source && this.#link.level >= CRASH_LEVEL ? { ...given, source } : given;
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await backend.write(floatingHeartbeat, heartbeat, { datacenter, token });
+      } catch (error) {
+        // A gateway retries by itself, with a new lookup.
+        if (
+          heartbeat.unreachable !== '' ||
+          attempt === HANDOVER_ATTEMPTS ||
+          toConsulError(error).code !== 'timeout'
+        )
+          throw error;
+      }
+      await sleep(env.clock, HANDOVER_PAUSE_MS);
+    }
+  }
+
+  /** @returns undefined if this agent does not have the TTL check */
+  run(task: Task & { readonly kind: 'heartbeat' | 'release' }): Observation | undefined {
+    const { runner, state } = this.#options.registry();
+    const record = state.floatingCheck(task.check);
+    if (record === undefined || !runner.hasTtl(task.check)) return undefined;
+    if (task.kind === 'heartbeat') this.#applyRelayed(task);
+    else this.#released.set(task.check, this.#nowMs() + RELEASE_MS);
+    const { Status } = record.check;
+    const status = Status === 'passing' || Status === 'warning' ? Status : 'critical';
+    return { status, output: task.kind === 'release' ? this.#routes.gatewayOf(task.check) : '' };
+  }
+
+  /** Released checks may have moved while the leader was unreachable. */
+  reconnected(): void {
+    for (const checkId of this.#released.keys()) this.#released.set(checkId, this.#nowMs() + RELEASE_MS);
+  }
+
+  forget(checkId: string): void {
+    this.#released.delete(checkId);
+    this.#routes.forget(checkId);
+  }
+
+  #applyRelayed({ check: checkId, id, result, source }: Task & { readonly kind: 'heartbeat' }): void {
+    if (this.wasRelayed(checkId, id)) return;
+    this.#relayed ??= new LruCache(MAX_RELAYED_IDS);
+    if (id !== '') this.#relayed.set(`${id} ${checkId}`, true);
+    this.apply(checkId, result, source);
+  }
+
+  #nowMs(): number {
+    return this.#options.env.clock.monotonicMs();
+  }
+}

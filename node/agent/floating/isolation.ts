@@ -1,0 +1,36 @@
+/** Logs the loss of contact with the leader, and announces a lasting one by gossip, which may still reach it. */
+
+import type { Timer } from '../../../shared/env.ts';
+import { type ConsulError, messageOf } from '../../../shared/errors.ts';
+import type { HealthOptions } from './health-options.ts';
+import type { Contact } from './opinion-requests.ts';
+
+/** Longer than switching to another server takes. */
+const ISOLATED_AFTER_MS = 3000;
+
+export class Isolation {
+  readonly #options: HealthOptions;
+  #timer: Timer | undefined;
+
+  constructor(options: HealthOptions) {
+    this.#options = options;
+  }
+
+  contactChanged(before: Contact | undefined, contact: Contact, error: ConsulError | undefined): void {
+    const { env, log, onIsolated, registry } = this.#options;
+    if (contact === 'unsupported')
+      log.info('floating checks run without second opinions', { error: messageOf(error) });
+    if (contact === 'lost' && before === 'established')
+      log.info('contact with the leader was lost; floating checks keep their status', {
+        error: messageOf(error),
+      });
+    this.#timer?.cancel();
+    if (contact !== 'lost') onIsolated?.(false);
+    else
+      this.#timer = env.clock.setTimer(ISOLATED_AFTER_MS, () => onIsolated?.(registry().state.hasPlacements));
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+}
