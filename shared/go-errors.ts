@@ -105,8 +105,7 @@ export function splitHostPort(address: string): HostPort {
  * the text reports a refusal only if all of them refused.
  */
 export function dialError(network: Network, host: string, port: number, cause: unknown): string {
-  const attempts: unknown[] = cause instanceof AggregateError ? cause.errors : [];
-  const error = attempts.findLast((each) => textField(each, 'code') !== 'ECONNREFUSED') ?? singleCause(cause);
+  const error = decisiveAttempt(cause);
   const code = textField(error, 'code');
   if (code === 'ENOTFOUND' || code === 'EAI_NODATA' || code === 'EAI_NONAME')
     return `dial ${network}: lookup ${host}: no such host`;
@@ -119,6 +118,16 @@ export function dialError(network: Network, host: string, port: number, cause: u
   return text === undefined
     ? `dial ${network} ${target}: ${messageOf(error)}`
     : `dial ${network} ${target}: connect: ${text}`;
+}
+
+/** Whether every address of the target refused the connection. */
+export function isConnectionRefused(cause: unknown): boolean {
+  return textField(decisiveAttempt(cause), 'code') === 'ECONNREFUSED';
+}
+
+function decisiveAttempt(cause: unknown): unknown {
+  const attempts: unknown[] = cause instanceof AggregateError ? cause.errors : [];
+  return attempts.findLast((each) => textField(each, 'code') !== 'ECONNREFUSED') ?? singleCause(cause);
 }
 
 /** Formats a connect timeout. */

@@ -33,12 +33,25 @@ export const SECOND_OPINION_MS = 2000;
 
 /** The protocol level of crash detection and heartbeat paths. */
 export const CRASH_LEVEL = 5;
+/** The protocol level of the optional fields of `TaskResult`. */
+export const TYPED_RESULT_LEVEL = 6;
 const PORT_TIMEOUT_MS = 1000;
 
 const status = choice<CheckStatus>('', 'passing', 'warning', 'critical');
 
 export const Observation = struct("One agent's result of a check.", { status, output: text() });
 export type Observation = Static<typeof Observation>;
+
+export const TaskResult = struct("An agent's result of a task.", {
+  ...Observation.fields,
+  isRefused: optional(
+    bool('The target of a TCP probe refused the connection.', { level: TYPED_RESULT_LEVEL }),
+  ),
+  gateway: optional(
+    text("For `release`: the gateway of the check's heartbeats, or empty.", { level: TYPED_RESULT_LEVEL }),
+  ),
+});
+export type TaskResult = Static<typeof TaskResult>;
 
 export const HeartbeatSource = struct('Where a TTL update came from.', {
   gateway: text('The gateway that delivered it, or empty.'),
@@ -124,13 +137,10 @@ export const Task = unionOf(
     service: text(),
     hold: optional(HoldEvent),
   }),
-  struct(
-    'Report the status of a TTL check that is about to move, with its gateway as the output. Relay its further updates.',
-    {
-      kind: choice('', 'release'),
-      check: text(),
-    },
-  ),
+  struct('Report the status and gateway of a TTL check that is about to move. Relay its further updates.', {
+    kind: choice('', 'release'),
+    check: text(),
+  }),
   struct('Reply with a passing result.', { kind: choice('', 'ping') }),
 );
 export type Task = Static<typeof Task>;
@@ -141,7 +151,7 @@ export const ExchangeRequest = struct("An agent's messages. Ends the agent's pre
   doubts: listOf(OpinionRequest, 'Requests for a second opinion.'),
   started: listOf(int(), 'The tasks that the agent has received and not finished.'),
   finished: listOf(
-    struct('', { id: int(), result: orNull({ ...Observation, doc: 'Null if it could not be run.' }) }),
+    struct('', { id: int(), result: orNull({ ...TaskResult, doc: 'Null if it could not be run.' }) }),
   ),
 });
 export type ExchangeRequest = Static<typeof ExchangeRequest>;
@@ -173,11 +183,6 @@ export type RelayedRecheck = Static<typeof RelayedRecheck>;
 export function portCheck(address: string, port: number): CheckDefinition {
   const limit = PORT_TIMEOUT_MS * NS_PER_MS;
   return { TCP: joinHostPort(address, port), Interval: limit, Timeout: limit };
-}
-
-/** Whether the result of a `portCheck` shows a closed port. A timeout or an unreachable host does not. */
-export function isRefusal({ output }: Observation): boolean {
-  return output.endsWith(': connection refused');
 }
 
 /** Keeps a full batch below the RPC size limit, whatever `check_output_max_size` allows. */

@@ -63,5 +63,6 @@ test('fails once every address has refused', async () => {
   expect(await probe({ TCP: `web.test:${port}` }, ['127.0.0.1', '127.0.0.1'])).toEqual({
     status: 'critical',
     output: `dial tcp 127.0.0.1:${port}: connect: connection refused`,
+    isRefused: true,
   });
 });

@@ -73,6 +73,3 @@ export function expiredTtlOutput(lastOutput: string): string {
     ? 'TTL expired'
     : `TTL expired (last output before timeout follows): ${lastOutput}`;
 }
-
-/** Begins the output of a TTL check that has kept its status beyond its TTL. */
-export const NOT_CURRENT = 'This status is not current';

@@ -38,6 +38,7 @@ describe('TCP', () => {
     expect(await run(`127.0.0.1:${port}`)).toEqual({
       status: 'critical',
       output: `dial tcp 127.0.0.1:${port}: connect: connection refused`,
+      isRefused: true,
     });
   });
 

@@ -5,6 +5,7 @@ import type { Socket } from 'node:net';
 import {
   dialError,
   dialTimeout,
+  isConnectionRefused,
   isDialError,
   splitHostPort,
   transportError,
@@ -39,7 +40,8 @@ export function tcpCheck(options: TcpCheckOptions): CheckProbe {
     } catch (error) {
       if (limit.signal.aborted && !isLookupTimeout(error)) return critical(dialTimeout('tcp', host, port));
       const isDial = tls === undefined || isDialError(error);
-      return critical(isDial ? dialError('tcp', host, port, error) : transportError(error));
+      const failure = critical(isDial ? dialError('tcp', host, port, error) : transportError(error));
+      return isConnectionRefused(error) ? { ...failure, isRefused: true } : failure;
     } finally {
       limit.release();
       socket?.destroy();

@@ -6,6 +6,10 @@ export interface CheckResult {
   readonly status: CheckStatus;
   /** Already within the check's output limit. */
   readonly output: string;
+  /** Set by a TCP probe of a closed port, as opposed to a timeout or an unreachable host. */
+  readonly isRefused?: boolean;
+  /** Set if a TTL check keeps its status because this gateway is down. Empty if the gateway is unknown. */
+  readonly awaitedGateway?: string;
 }
 
 /**

@@ -9,7 +9,7 @@ import { until } from '../../../shared/env.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_DETECTION_META } from '../../../shared/model/floating.ts';
-import { type HeartbeatSource, isRefusal, portCheck, type Verdict } from '../../rpc/floating-messages.ts';
+import { type HeartbeatSource, portCheck, type Verdict } from '../../rpc/floating-messages.ts';
 import { checkKind, isProbed, tcpTargetOf } from '../checks/kinds.ts';
 import { type CheckResult, critical } from '../checks/types.ts';
 import type { Registry } from '../local/registry.ts';
@@ -233,7 +233,7 @@ export class CrashDetector {
       this.#connects.add(connect);
       const result = await this.#options.registry().runner.createProbe(port.check)(connect.signal);
       if (result.status === 'passing') return 'accepted';
-      return isRefusal(result) ? 'refused' : 'unknown';
+      return result.isRefused ? 'refused' : 'unknown';
     } finally {
       this.#connects.delete(connect);
       const [next] = this.#waiting;

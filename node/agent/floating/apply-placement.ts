@@ -7,6 +7,7 @@ import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { FloatingCheck, FloatingPart, PlacedService } from '../../../shared/model/floating.ts';
+import { awaitedGatewayOf } from '../../rpc/floating-level-5.ts';
 import type { CheckRecord, LocalPlacement } from '../local/local-state.ts';
 import { requirePermitted } from '../local/prepare.ts';
 import type { Registry } from '../local/registry.ts';
@@ -105,6 +106,7 @@ function applyCheck(
     token: runs?.Token || token,
     source: 'api',
     criticalSinceMs: before?.criticalSinceMs,
+    awaitedGateway: before === undefined ? awaitedGatewayOf(check.Output) : before.awaitedGateway,
   };
   const restarts = before === undefined || !isDeepStrictEqual(before.definition, runs);
   const isKnown = wanted.Status === check.Status && wanted.Output === check.Output;

@@ -4,7 +4,7 @@ import { type ConsulError, messageOf } from '../../../shared/errors.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CallOptions } from '../../rpc/backend.ts';
 import { floatingDrain, floatingExchange } from '../../rpc/endpoints.ts';
-import type { HoldEvent, Observation, Task } from '../../rpc/floating-messages.ts';
+import type { HoldEvent, Task, TaskResult } from '../../rpc/floating-messages.ts';
 import { type CheckResult, passing } from '../checks/types.ts';
 import { CrashDetector } from '../crashes/crash-detector.ts';
 import { HeldConnections } from '../crashes/held-connections.ts';
@@ -128,7 +128,7 @@ export class FloatingHealth implements CheckReview {
     }
   }
 
-  #run(task: Task): Observation | undefined | Promise<Observation | undefined> {
+  #run(task: Task): TaskResult | undefined | Promise<TaskResult | undefined> {
     if (task.kind === 'ping') return passing('');
     if (task.kind === 'probe') return this.#witness.probe(task.definition, task.isUrgent);
     if (task.kind === 'recheck') return this.recheck(task.service, task.hold) ? passing('') : undefined;

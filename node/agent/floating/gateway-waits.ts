@@ -1,10 +1,11 @@
 /** Lets an expired TTL check of a floating service keep its status while its heartbeats have no path. */
 
 import { NS_PER_MS } from '../../../shared/durations.ts';
+import { notCurrentOutput } from '../../rpc/floating-level-5.ts';
 import { CRASH_LEVEL, type HeartbeatPath } from '../../rpc/floating-messages.ts';
 import type { CrashDetector } from '../crashes/crash-detector.ts';
 import type { HealthOptions } from './health-options.ts';
-import { HeartbeatRoutes, notCurrentOutput } from './heartbeat-routes.ts';
+import { HeartbeatRoutes } from './heartbeat-routes.ts';
 import type { LeaderLink } from './leader-link.ts';
 
 export class GatewayWaits {
@@ -33,11 +34,11 @@ export class GatewayWaits {
   /** @returns undefined unless the check's expiry depends on a gateway, and may wait for it any longer */
   pathOf(checkId: string, expiredForMs: number): HeartbeatPath | undefined {
     const { env, floatingHeartbeatWaitMs, registry } = this.#options;
-    const { check, definition } = registry().state.floatingCheck(checkId) ?? {};
+    const { awaitedGateway, definition } = registry().state.floatingCheck(checkId) ?? {};
     const ttlMs = (definition?.TTL ?? 0) / NS_PER_MS;
     const mayWait = this.#link.level >= CRASH_LEVEL && expiredForMs < floatingHeartbeatWaitMs;
     return ttlMs > 0 && mayWait
-      ? this.routes.pathOf(checkId, ttlMs, check?.Output ?? '', env.clock.monotonicMs())
+      ? this.routes.pathOf(checkId, ttlMs, awaitedGateway, env.clock.monotonicMs())
       : undefined;
   }
 
@@ -47,7 +48,8 @@ export class GatewayWaits {
     const check = registry().state.floatingCheck(checkId)?.check;
     if (check === undefined) return;
     const output = notCurrentOutput(gateway, floatingHeartbeatWaitMs);
-    registry().report(checkId, { status: check.Status === 'passing' ? 'passing' : 'warning', output });
+    const status = check.Status === 'passing' ? 'passing' : 'warning';
+    registry().report(checkId, { status, output, awaitedGateway: gateway });
     this.#crashes.probe(check.ServiceID);
   }
 

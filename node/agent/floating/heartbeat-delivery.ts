@@ -7,9 +7,9 @@ import { floatingHeartbeat } from '../../rpc/endpoints.ts';
 import {
   CRASH_LEVEL,
   type HeartbeatSource,
-  type Observation,
   type RelayedHeartbeat,
   type Task,
+  type TaskResult,
 } from '../../rpc/floating-messages.ts';
 import type { CheckResult } from '../checks/types.ts';
 import type { CrashDetector } from '../crashes/crash-detector.ts';
@@ -90,7 +90,7 @@ export class HeartbeatDelivery {
   }
 
   /** @returns undefined if this agent does not have the TTL check */
-  run(task: Task & { readonly kind: 'heartbeat' | 'release' }): Observation | undefined {
+  run(task: Task & { readonly kind: 'heartbeat' | 'release' }): TaskResult | undefined {
     const { runner, state } = this.#options.registry();
     const record = state.floatingCheck(task.check);
     if (record === undefined || !runner.hasTtl(task.check)) return undefined;
@@ -98,7 +98,11 @@ export class HeartbeatDelivery {
     else this.#released.set(task.check, this.#nowMs() + RELEASE_MS);
     const { Status } = record.check;
     const status = Status === 'passing' || Status === 'warning' ? Status : 'critical';
-    return { status, output: task.kind === 'release' ? this.#routes.gatewayOf(task.check) : '' };
+    return {
+      status,
+      output: '',
+      ...(task.kind === 'release' && { gateway: this.#routes.gatewayOf(task.check) }),
+    };
   }
 
   /** Released checks may have moved while the leader was unreachable. */

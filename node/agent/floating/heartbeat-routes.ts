@@ -1,13 +1,9 @@
 /** Remembers the gateway through which each floating TTL check gets its heartbeats. Uses no clock or I/O. */
 
-import { formatDurationMs } from '../../../shared/durations.ts';
 import type { HeartbeatPath } from '../../rpc/floating-messages.ts';
-import { NOT_CURRENT } from '../checks/output-buffer.ts';
 
 /** A heartbeat that arrives this soon after the end of a held request may have been sent before it. */
 const IN_FLIGHT_MS = 1000;
-
-const AWAITED = new RegExp(`^${NOT_CURRENT}: .* the gateway (\\S+)\\. The check waits`);
 
 interface Route {
   /** Empty if the heartbeats come directly, or through a gateway that does not report to the leader. */
@@ -50,19 +46,18 @@ export class HeartbeatRoutes {
     return this.#routes.get(check)?.gateway ?? '';
   }
 
-  /** @param output the check's, which names the gateway if an earlier agent has waited for it */
-  pathOf(check: string, ttlMs: number, output: string, nowMs: number): HeartbeatPath | undefined {
+  /** @param awaited the gateway for which the check waits already, possibly since before a move */
+  pathOf(
+    check: string,
+    ttlMs: number,
+    awaited: string | undefined,
+    nowMs: number,
+  ): HeartbeatPath | undefined {
     const route = this.#routes.get(check);
-    const gateway = route?.gateway ?? AWAITED.exec(output)?.[1];
+    const gateway = route?.gateway ?? (awaited || undefined);
     // A check of unknown route probably shares that of the others.
     if (gateway === '' || (gateway === undefined && nowMs - this.#unnamedMs < ttlMs)) return undefined;
     const wasDisconnected = route?.disconnectedMs !== undefined;
     return { gateway: gateway ?? '', ttlMs: Math.ceil(ttlMs), wasDisconnected };
   }
-}
-
-/** The output of a check that waits for its path. */
-export function notCurrentOutput(gateway: string, maxWaitMs: number): string {
-  const through = gateway === '' ? 'any gateway' : `the gateway ${gateway}`;
-  return `${NOT_CURRENT}: heartbeats have had no path through ${through}. The check waits for up to ${formatDurationMs(maxWaitMs)}.`;
 }

@@ -3,13 +3,14 @@
 import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
 import { type ConsulError, type ErrorCode, toConsulError } from '../../../shared/errors.ts';
+import { resultForLevel } from '../../rpc/floating-level-5.ts';
 import {
   type ExchangeRequest,
   type ExchangeResponse,
   MAX_BATCH,
-  type Observation,
   type OpinionRequest,
   type Task,
+  type TaskResult,
   type Verdict,
 } from '../../rpc/floating-messages.ts';
 import type { Contact } from './opinion-requests.ts';
@@ -22,7 +23,7 @@ export interface LeaderLinkOptions {
   readonly onContact: (before: Contact | undefined, contact: Contact, error?: ConsulError) => void;
   readonly onVerdict: (verdict: Verdict) => void;
   /** Never rejects. */
-  readonly run: (task: Task) => Observation | undefined | Promise<Observation | undefined>;
+  readonly run: (task: Task) => TaskResult | undefined | Promise<TaskResult | undefined>;
 }
 
 const BACKOFF: Backoff = { initialMs: 100, maxMs: 2000, jitter: [0.5, 1.5] };
@@ -151,7 +152,7 @@ export class LeaderLink {
     const result = await this.#options.run(task);
     if (epoch !== this.#epoch) return;
     this.#started.delete(id);
-    this.#finished.push({ id, result: result ?? null });
+    this.#finished.push({ id, result: result === undefined ? null : resultForLevel(result, this.#level) });
     this.flush();
   }
 }

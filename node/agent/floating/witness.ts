@@ -3,7 +3,7 @@
 import { messageOf } from '../../../shared/errors.ts';
 import { upgradedCheck } from '../../../shared/instances/stored-definition.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
-import { clipped, type Observation } from '../../rpc/floating-messages.ts';
+import { clipped, type TaskResult } from '../../rpc/floating-messages.ts';
 import { isProbed, isScript } from '../checks/kinds.ts';
 import { type CheckProbe, critical } from '../checks/types.ts';
 
@@ -22,14 +22,15 @@ export class Witness {
   }
 
   /** Resolves with undefined if this agent cannot run the check now. Never rejects. */
-  async probe(stored: CheckDefinition | null, isUrgent: boolean): Promise<Observation | undefined> {
+  async probe(stored: CheckDefinition | null, isUrgent: boolean): Promise<TaskResult | undefined> {
     const definition = upgradedCheck(stored ?? {});
     if (!isProbed(definition) || (isScript(definition) && !this.#runsScripts)) return undefined;
     if (this.#probes.size >= (isUrgent ? MAX_URGENT_PROBES : MAX_PROBES)) return undefined;
     const controller = new AbortController();
     this.#probes.add(controller);
     try {
-      return clipped(await this.#createProbe(definition)(controller.signal));
+      const result = await this.#createProbe(definition)(controller.signal);
+      return { ...clipped(result), isRefused: result.isRefused ?? false };
     } catch (error) {
       return critical(messageOf(error));
     } finally {

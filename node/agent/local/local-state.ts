@@ -8,7 +8,6 @@ import type { CheckDefinition, DefinitionSource } from '../../../shared/model/de
 import type { PlacementTotals } from '../../../shared/model/floating.ts';
 import { isInterrupted } from '../../../shared/output-summary.ts';
 import { isSameService } from '../anti-entropy/same.ts';
-import { NOT_CURRENT } from '../checks/output-buffer.ts';
 import type { CheckResult } from '../checks/types.ts';
 
 export interface ServiceRecord {
@@ -45,6 +44,8 @@ export interface CheckRecord {
   readonly source: DefinitionSource;
   /** Monotonic time of the report that made it critical; undefined when not critical or never reported. */
   readonly criticalSinceMs: number | undefined;
+  /** See `CheckResult`. */
+  readonly awaitedGateway?: string | undefined;
 }
 
 /**
@@ -286,10 +287,11 @@ export class LocalState {
       return;
     }
     const changed = { ...check, Status: result.status, Output: result.output };
-    this.#replaceCheck({ ...record, check: changed, criticalSinceMs });
+    const { awaitedGateway } = result;
+    this.#replaceCheck({ ...record, check: changed, criticalSinceMs, awaitedGateway });
     // Checks start out critical, so a first failure changes nothing but the output.
     const isFirstFailure = check.Output === '' && result.status !== 'passing';
-    const changesCurrency = check.Output.startsWith(NOT_CURRENT) !== result.output.startsWith(NOT_CURRENT);
+    const changesCurrency = (record.awaitedGateway === undefined) !== (awaitedGateway === undefined);
     // The error of a probe that was in flight when its target stopped would hide the lasting one.
     const isLasting =
       check.Status === 'critical' && isInterrupted(check.Output) && !isInterrupted(result.output);

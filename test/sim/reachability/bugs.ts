@@ -246,7 +246,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     26,
     /healthy \S+ is failing/,
     `${LEADER}/second-opinion.ts`,
-    '|| isRefusal(result)',
+    '|| result.isRefused === true',
     '|| true',
   ),
   bug(

@@ -9,6 +9,7 @@ import { critical, passing } from '../../../node/agent/checks/types.ts';
 import { SecuredCluster } from '../secured/cluster.ts';
 import { createTeams } from '../secured/teams.ts';
 
+const REFUSED = { ...critical('closed'), isRefused: true };
 const APP = { ID: 'app', Name: 'a-app', Address: '192.0.2.1', Port: 80, Check: { TTL: '10s' } };
 
 /** Runs a scenario in which every port accepts until `ports.isOpen` is false. */
@@ -18,7 +19,7 @@ function run(scenario, options = {}) {
     (_, { TCP }) =>
     async () => {
       ports.dialled.push(TCP);
-      return ports.isOpen ? passing('ok') : critical(`dial tcp ${TCP}: connect: connection refused`);
+      return ports.isOpen ? passing('ok') : REFUSED;
     };
   return SecuredCluster.run((cluster) => scenario(cluster, ports), undefined, { ...options, probe });
 }
@@ -200,7 +201,7 @@ test('hints for many instances cause a bounded number of connections, and every 
     most = Math.max(most, open);
     await running.sleep(100);
     open -= own;
-    return isOpen ? passing('ok') : critical('dial tcp: connect: connection refused');
+    return isOpen ? passing('ok') : REFUSED;
   };
   const ids = Array.from({ length: 300 }, (_, n) => `app${n}`);
   const call = { via: 'client1', headers: ['X-Proconsul-Floating', '1'] };

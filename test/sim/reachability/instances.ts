@@ -95,9 +95,7 @@ export class Instance {
       const failure = this.cuts.get(node) ?? this.#failure(random, clock.monotonicMs());
       await sleep(clock, failure === 'dropped' ? timeoutMs : 1 + 20 * random.next());
       if (failure === undefined) return passing('connected');
-      return critical(
-        `dial tcp ${this.id}:80: ${failure === 'refused' ? 'connect: connection refused' : 'i/o timeout'}`,
-      );
+      return { ...critical(failure), isRefused: failure === 'refused' };
     };
   }
 

@@ -124,7 +124,7 @@ export class LiveMover {
           { kind: 'release', check },
           SECOND_OPINION_MS,
         );
-        this.#parts.paths.moved(check, result?.output ?? '');
+        this.#parts.paths.moved(check, result?.gateway ?? '');
         return result?.status === Status;
       });
     if (!(await Promise.all(releases)).every(Boolean)) return false;

@@ -1,12 +1,13 @@
 /** Delivers the leader's tasks and verdicts to agents through their long polls, and collects the results. */
 
 import { type Env, randomUuid, type Timer } from '../../../../shared/env.ts';
+import { upgradedResult } from '../../../rpc/floating-level-5.ts';
 import {
   type ExchangeRequest,
   type ExchangeResponse,
   MAX_BATCH,
-  type Observation,
   type Task,
+  type TaskResult,
   type Verdict,
 } from '../../../rpc/floating-messages.ts';
 import { nameKey } from '../../../state/byte-text.ts';
@@ -22,7 +23,7 @@ const MAX_PENDING = 4096;
 interface PendingTask {
   readonly task: Task;
   readonly onStarted: (() => void) | undefined;
-  readonly finish: (result: Observation | undefined) => void;
+  readonly finish: (result: TaskResult | undefined) => void;
 }
 
 interface Mailbox {
@@ -68,16 +69,16 @@ export class Mailboxes {
   }
 
   /** Resolves with undefined if the agent cannot run the task or has no result within the limit. */
-  ask(node: string, task: Task, limitMs: number, onStarted?: () => void): Promise<Observation | undefined> {
+  ask(node: string, task: Task, limitMs: number, onStarted?: () => void): Promise<TaskResult | undefined> {
     const mailbox = this.#mailboxOf(node);
     if (this.#isStopped || mailbox.tasks.size >= MAX_PENDING) return Promise.resolve(undefined);
-    const { promise, resolve } = Promise.withResolvers<Observation | undefined>();
+    const { promise, resolve } = Promise.withResolvers<TaskResult | undefined>();
     const id = ++this.#lastTask;
-    const finish = (result?: Observation) => {
+    const finish = (result?: TaskResult) => {
       timer.cancel();
       mailbox.tasks.delete(id);
       mailbox.unsent.delete(id);
-      resolve(result);
+      resolve(result && upgradedResult(task, result));
     };
     const timer = this.#env.clock.setTimer(limitMs, () => {
       // A follower that repeats the agent's poll hides the gap, after which TTL checks need a grace period.

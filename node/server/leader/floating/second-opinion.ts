@@ -1,11 +1,11 @@
 /** Decides one request: which witnesses probe the check, and what their results mean. Uses no clock or I/O. */
 
 import {
-  isRefusal,
   isWorse,
   type Observation,
   type OpinionRequest,
   SECOND_OPINION_MS,
+  type TaskResult,
   type Verdict,
 } from '../../../rpc/floating-messages.ts';
 import { REPOLL_MS } from './mailboxes.ts';
@@ -15,7 +15,7 @@ export type OpinionInput =
   /** The witness is running the probe. */
   | { readonly kind: 'started'; readonly witness: string }
   /** `result` is undefined if the witness could not run the probe or never replied. */
-  | { readonly kind: 'finished'; readonly witness: string; readonly result: Observation | undefined };
+  | { readonly kind: 'finished'; readonly witness: string; readonly result: TaskResult | undefined };
 
 export type OpinionEffect =
   | { readonly kind: 'ask'; readonly witness: string }
@@ -75,17 +75,18 @@ export class SecondOpinion {
   }
 
   /** Only a refusal confirms a closed port. A witness with any other failure is replaced. */
-  #isTelling(result: Observation): boolean {
-    return !this.#request.isPortClosed || result.status === 'passing' || isRefusal(result);
+  #isTelling(result: TaskResult): boolean {
+    return !this.#request.isPortClosed || result.status === 'passing' || result.isRefused === true;
   }
 
   #needsWitness(): boolean {
     return this.#unasked.length > 0 && ![...this.#asked.values()].includes(true);
   }
 
-  #judge(witness: string, result: Observation): OpinionEffect[] {
+  #judge(witness: string, { output, status }: Observation): OpinionEffect[] {
     if (this.#verdict === 'overruled') return [];
-    if (isWorse(this.#request.status, result.status)) return this.#decide('overruled', [witness], result);
+    if (isWorse(this.#request.status, status))
+      return this.#decide('overruled', [witness], { status, output });
     return this.#verdict === 'confirmed' ? [] : this.#decide('confirmed', [witness]);
   }
 
