@@ -56,14 +56,6 @@ test.each([
   await running.stop();
 });
 
-test('the poller learns when the first request begins and the last one ends', async () => {
-  const { app, poller } = await open();
-  const setHolding = vi.spyOn(poller, 'setHolding');
-  const responses = [await app.request(HOLD), await app.request(HOLD)];
-  for (const { body } of responses) await body?.cancel();
-  expect(setHolding.mock.calls).toEqual([[true], [false]]);
-});
-
 test('a refusal is passed on', async () => {
   const { app, holds } = await open();
   respondToRecheck = (response) => response.writeHead(403).end('Permission denied');

@@ -32,7 +32,7 @@ const TOO_MANY = textResponse(
 );
 
 export function createHolds(dependencies: AgentCallDependencies & { readonly logger: Logger }): Holds {
-  const { clock, logger, poller, settings, isLongRunning } = dependencies;
+  const { clock, logger, settings, isLongRunning } = dependencies;
   const callAgent = agentCalls(dependencies);
   const shared = new HeldRequests<Stream>(clock);
   /** Callers whose recheck is yet to be sent. They count toward the limit, which therefore bounds this queue. */
@@ -71,13 +71,11 @@ export function createHolds(dependencies: AgentCallDependencies & { readonly log
   const hold = (caller: Exchange): Stream => {
     const stream = openStream('', [], () => {
       shared.delete(stream);
-      if (shared.size === 0) poller.setHolding(false);
       if (isStopped) return;
       disconnected.push(caller);
       if (rechecks < MAX_RECHECKS) void sendQueued();
     });
     shared.add(stream);
-    if (shared.size === 1) poller.setHolding(true);
     return stream;
   };
 

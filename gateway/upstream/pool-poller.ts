@@ -43,8 +43,6 @@ export interface PoolPoller extends OutageState {
   supportsRegistrationKeys(): boolean;
   /** Adds this gateway's name to a heartbeat's headers, so that its check does not expire while the gateway is down. */
   named(headers: HeaderList): HeaderList;
-  /** Call when the first held request begins and when the last one ends. */
-  setHolding(isHolding: boolean): void;
   start(): void;
   stop(): void;
 }
@@ -305,7 +303,6 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     isPlainConsul: () => !hasListed && latest?.isPlain === true,
     supportsRegistrationKeys: () => latest?.supportsRegistrationKeys === true,
     named: (headers) => presence?.named(headers) ?? headers,
-    setHolding: (isHolding) => presence?.setHolding(isHolding, clock.monotonicMs()),
     start: () => {
       isStarted = true;
       void restore();

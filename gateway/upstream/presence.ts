@@ -10,8 +10,6 @@ import type { HeaderList } from '../http/message.ts';
 /** Covers the jitter of the poll interval, and a poll that has to try a second agent. */
 const POLL_JITTER = 1.2;
 const MAX_POLL_MS = 1500;
-/** Clients reopen their held requests within this time after a proxy has reset them. */
-const RECONNECT_MS = 1500;
 
 export class Presence {
   readonly #name: string;
@@ -19,9 +17,6 @@ export class Presence {
   readonly #withName: (headers: HeaderList) => HeaderList;
   #upSinceMs = 0;
   #listedMs = Number.NEGATIVE_INFINITY;
-  #holdingSinceMs = 0;
-  /** Until when it counts as having held requests. */
-  #holdingUntilMs = Number.NEGATIVE_INFINITY;
   #isReporting = false;
 
   /** @param name the same after a restart, if possible */
@@ -34,8 +29,9 @@ export class Presence {
   /** The header of a poll. */
   report(nowMs: number): HeaderList {
     this.#noteGap(nowMs);
-    const holdingMs = nowMs <= this.#holdingUntilMs ? nowMs - this.#holdingSinceMs : 0;
-    return [GATEWAY_HEADER, `${this.#name} ${Math.round(nowMs - this.#upSinceMs)} ${Math.round(holdingMs)}`];
+    const upMs = Math.round(nowMs - this.#upSinceMs);
+    // The last number is `GatewayReport.holdingMs`.
+    return [GATEWAY_HEADER, `${this.#name} ${upMs} ${upMs}`];
   }
 
   /** @param isReporting whether the agents pass this gateway's reports on */
@@ -43,11 +39,6 @@ export class Presence {
     this.#noteGap(nowMs);
     this.#listedMs = nowMs;
     this.#isReporting = isReporting;
-  }
-
-  setHolding(isHolding: boolean, nowMs: number): void {
-    if (nowMs > this.#holdingUntilMs) this.#holdingSinceMs = nowMs;
-    this.#holdingUntilMs = isHolding ? Number.POSITIVE_INFINITY : nowMs + RECONNECT_MS;
   }
 
   /** The headers of a heartbeat or registration. A gateway that the leader cannot hear stays anonymous. */

@@ -65,7 +65,7 @@ export const HeartbeatPath = struct(
   {
     gateway: text('The gateway that delivered the last one. Empty if none has arrived at this agent.'),
     ttlMs: int('', { min: 0 }),
-    wasDisconnected: bool("The instance's held request has ended since then."),
+    wasDisconnected: bool('Only a 0.5.0 leader reads it, and delays the expiry if it is true.'),
   },
   { level: CRASH_LEVEL },
 );
@@ -74,7 +74,7 @@ export type HeartbeatPath = Static<typeof HeartbeatPath>;
 export const GatewayReport = struct('What a gateway says about itself when it lists the pool.', {
   name: text(),
   upMs: int('How long it has run and reached the agents without interruption.', { min: 0 }),
-  holdingMs: int('How long it has had held requests without interruption.', { min: 0 }),
+  holdingMs: int('Only a 0.5.0 leader reads it, and delays expiries if it is below `upMs`.', { min: 0 }),
 });
 export type GatewayReport = Static<typeof GatewayReport>;
 

@@ -121,7 +121,6 @@ async function recheckFromShell({ scenario: { api, sh, until }, token, untilChec
 async function surviveOutages(site: Site): Promise<void> {
   const { gateway } = site.scenario;
   const outages: Record<string, [begin: () => unknown, end: () => unknown]> = {
-    proxy: [site.stopProxy, site.startProxy],
     killed: [() => gateway.crash(), () => gateway.run(CURRENT)],
     stopped: [() => gateway.process.kill('SIGSTOP'), () => gateway.process.kill('SIGCONT')],
     restarted: [() => gateway.process.stop('SIGTERM'), () => gateway.run(CURRENT)],
@@ -136,16 +135,16 @@ async function surviveOutages(site: Site): Promise<void> {
 
   for (const [name, [begin, end]] of Object.entries(outages)) {
     const victim = await site.startApp(name, SHORT_TTL_MS);
-    await site.untilHeld(name === 'proxy' ? 3 : 2);
+    await site.untilHeld(name === 'killed' ? 3 : 2);
     await begin();
-    if (name === 'proxy') hung.kill('SIGSTOP');
+    if (name === 'killed') hung.kill('SIGSTOP');
     await victim.stop('SIGKILL');
     await site.untilCheck(name, 'critical', CRASHED);
     await site.untilCheck('live', 'passing', NOT_CURRENT);
-    if (name === 'proxy') await site.untilCheck('hung', 'passing', NOT_CURRENT);
+    if (name === 'killed') await site.untilCheck('hung', 'passing', NOT_CURRENT);
     await end();
     await site.untilCheck('live', 'passing', /^$/);
-    if (name === 'proxy') await site.untilCheck('hung', 'critical', /^TTL expired/);
+    if (name === 'killed') await site.untilCheck('hung', 'critical', /^TTL expired/);
   }
   assert.deepEqual(await removals.stop(), []);
   await site.scenario.until(async () => (await request(`${gateway.url}/ready`)).status === 200);
@@ -156,7 +155,7 @@ async function openSite(scenario: Scenario) {
   const { api, cluster, gateway, start, until } = scenario;
   const [agent] = cluster.clients;
   assert.ok(agent);
-  const names = ['web', 'udp', 'job', 'live', 'hung', 'proxy', 'killed', 'stopped', 'restarted'];
+  const names = ['web', 'udp', 'job', 'live', 'hung', 'killed', 'stopped', 'restarted'];
   const ServiceIdentities = names.map((ServiceName) => ({ ServiceName }));
   const { SecretID: token } = await api<{ SecretID: string }>('acl/token', { ServiceIdentities });
   await cluster.call(agent, 'agent/token/dns', { Token: token });

@@ -262,10 +262,9 @@ export const BUGS: readonly ReachabilityBug[] = [
     10,
     /healthy \S+ is failing/,
     PATHS,
-    'sinceMs + path.ttlMs - nowMs',
-    'sinceMs - nowMs',
+    'upSinceMs + path.ttlMs - nowMs',
+    'upSinceMs - nowMs',
   ),
-  bug('proxy-outage-unnoticed', 10, /healthy \S+ is failing/, PATHS, 'path.wasDisconnected ?', 'false ?'),
   bug(
     'path-never-returns',
     10,

@@ -12,13 +12,17 @@ export const proxyReset: Fault = async ({ cluster, oracle, proxy, trace }) => {
   await cluster.sleep(1500);
 };
 
-export const proxyOutage: Fault = (world) =>
-  withoutPath(world, 'the proxy is down', async (forMs) => {
-    world.proxy.isUp = false;
-    world.proxy.reset();
-    await world.cluster.sleep(forMs);
-    world.proxy.isUp = true;
-  });
+/** Ends before a TTL does. The registry cannot tell a longer outage from the death of the applications. */
+export const proxyOutage: Fault = async ({ cluster, oracle, proxy, random, trace }) => {
+  const forMs = between(random, 1000, TTL_MS / 2);
+  trace(`the proxy is down for ${Math.round(forMs)} ms`);
+  oracle.unsettle(forMs + 1500);
+  proxy.isUp = false;
+  proxy.reset();
+  await cluster.sleep(forMs);
+  proxy.isUp = true;
+  await cluster.sleep(TTL_MS / 2);
+};
 
 export const gatewayCrash: Fault = (world) => {
   const { cluster, proxy, random } = world;

@@ -17,8 +17,6 @@ interface Gateway {
   readonly processes: string;
   readonly heardMs: number;
   readonly upSinceMs: number;
-  /** Infinite while it has no held request. */
-  readonly holdingSinceMs: number;
 }
 
 export class GatewayPaths {
@@ -27,12 +25,11 @@ export class GatewayPaths {
   /** The gateway of each check that has moved, which its new agent does not know before the next heartbeat. */
   #moved: LruCache<string, string> | undefined;
 
-  heard({ holdingMs, name, upMs }: GatewayReport, nowMs: number): void {
+  heard({ name, upMs }: GatewayReport, nowMs: number): void {
     const { listener, processes } = partsOf(name);
-    const holdingSinceMs = holdingMs > 0 ? nowMs - holdingMs : Number.POSITIVE_INFINITY;
     for (const key of [name, listener]) {
       this.#gateways.delete(key);
-      this.#gateways.set(key, { processes, heardMs: nowMs, upSinceMs: nowMs - upMs, holdingSinceMs });
+      this.#gateways.set(key, { processes, heardMs: nowMs, upSinceMs: nowMs - upMs });
     }
     for (const [oldest, { heardMs }] of this.#gateways) {
       if (this.#gateways.size <= MAX_GATEWAYS && nowMs - heardMs < FORGET_MS) break;
@@ -58,9 +55,7 @@ export class GatewayPaths {
     const marginMs = Math.max(MIN_MARGIN_MS, path.ttlMs * TTL_MARGIN);
     const waits = this.#candidates(this.gatewayOf(check, path)).map((gateway) => {
       if (gateway === undefined || nowMs - gateway.heardMs > marginMs) return marginMs;
-      // A gateway that has lost all its held requests may be behind a proxy that is down.
-      const sinceMs = Math.max(gateway.upSinceMs, path.wasDisconnected ? gateway.holdingSinceMs : -Infinity);
-      return Math.min(marginMs, sinceMs + path.ttlMs - nowMs);
+      return Math.min(marginMs, gateway.upSinceMs + path.ttlMs - nowMs);
     });
     return Math.max(0, Math.ceil(Math.min(MAX_RETRY_MS, ...waits)));
   }
