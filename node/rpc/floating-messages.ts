@@ -4,6 +4,7 @@
  */
 
 import { NS_PER_MS } from '../../shared/durations.ts';
+import { PORT_TIMEOUT_MS } from '../../shared/floating-timing.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
 import type { CheckStatus } from '../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../shared/model/definitions.ts';
@@ -28,14 +29,10 @@ const MAX_OUTPUT_LENGTH = 4608;
 
 export const MAX_GATEWAY_NAME_LENGTH = 1024;
 
-/** How long a failure waits for another agent's pass before it is published. */
-export const SECOND_OPINION_MS = 2000;
-
 /** The protocol level of crash detection and heartbeat paths. */
 export const CRASH_LEVEL = 5;
 /** The protocol level of the optional fields of `TaskResult`. */
 export const TYPED_RESULT_LEVEL = 6;
-const PORT_TIMEOUT_MS = 1000;
 
 const status = choice<CheckStatus>('', 'passing', 'warning', 'critical');
 

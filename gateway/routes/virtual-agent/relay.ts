@@ -2,6 +2,7 @@
 
 import { type Clock, until } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import { RELAY_TIMEOUT_MS } from '../../../shared/floating-timing.ts';
 import { errorText, headerOf, type UpstreamResponse } from '../../http/message.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolPoller } from '../../upstream/pool-poller.ts';
@@ -17,8 +18,6 @@ export interface RelayOptions {
 
 /** An agent waits up to 1 s for silent servers to revalidate a token. Waiting much longer would use up a short TTL. */
 const DIRECT_TIMEOUT_MS = 1500;
-/** The leader waits 2 s for the assigned agent. */
-const RELAY_TIMEOUT_MS = 2500;
 /** The gateway may have lost more than one link, so it does not wait for one relay before it tries the next. */
 const NEXT_RELAY_MS = 400;
 const MAX_RELAYS = 3;

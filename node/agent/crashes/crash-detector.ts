@@ -6,6 +6,14 @@
 import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
 import { isLoopbackHost } from '../../../shared/cross-origin.ts';
 import { until } from '../../../shared/env.ts';
+import {
+  CONFIRM_PAUSE_MS,
+  HINT_DELAYS_MS,
+  MAX_CONFIRM_ATTEMPTS,
+  STALE_BURST_MS,
+  STALE_HOLD_MS,
+  STALE_PASS_MS,
+} from '../../../shared/floating-timing.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_DETECTION_META } from '../../../shared/model/floating.ts';
@@ -25,18 +33,8 @@ export interface CrashDetectorOptions
   readonly confirm: (checkId: string) => Promise<PortVerdict>;
 }
 
-/** A dying process may close other sockets before its listener. */
-const HINT_DELAYS_MS = [0, 50, 250, 1000];
 /** A gateway's crash or a proxy's reset sends a hint for every instance at once. */
 const MAX_CONNECTS = 128;
-const CONFIRM_PAUSE_MS = 500;
-const MAX_CONFIRM_ATTEMPTS = 60;
-/** For this long after a crash, a pass may be older than the crash. Gateways retry a heartbeat for as long. */
-const STALE_PASS_MS = 30_000;
-/** A gateway that has hung delivers older heartbeats still, but all within this time. */
-const BURST_MS = 2000;
-/** A held request of a process that has since died ends within this time. */
-const STALE_HOLD_MS = 200;
 /** Between connections to a port that has never accepted one. */
 const LEARN_BACKOFF: Backoff = { initialMs: 1000, maxMs: 300_000 };
 const MIN_RECHECK_MS = 1000;
@@ -128,7 +126,7 @@ export class CrashDetector {
     if (port === undefined) return true;
     this.#trustIfDue(port);
     if (port.crashedMs !== undefined) {
-      if (this.#nowMs() - port.crashedMs >= STALE_PASS_MS) this.#trustAfter(port, BURST_MS);
+      if (this.#nowMs() - port.crashedMs >= STALE_PASS_MS) this.#trustAfter(port, STALE_BURST_MS);
       port.heldPasses.set(checkId, apply);
       this.#schedule(port, HINT_DELAYS_MS);
       return false;

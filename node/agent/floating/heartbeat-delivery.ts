@@ -2,6 +2,7 @@
 
 import { sleep } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
+import { HANDOVER_ATTEMPTS, HANDOVER_PAUSE_MS, RELEASE_MS } from '../../../shared/floating-timing.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
 import { floatingHeartbeat } from '../../rpc/endpoints.ts';
 import {
@@ -17,11 +18,6 @@ import type { HealthOptions } from './health-options.ts';
 import type { HeartbeatRoutes } from './heartbeat-routes.ts';
 import type { LeaderLink } from './leader-link.ts';
 
-/** A move that has not happened this long after the release was abandoned. */
-const RELEASE_MS = 10_000;
-/** The new agent of a check needs a moment to learn of its placement. */
-const HANDOVER_ATTEMPTS = 4;
-const HANDOVER_PAUSE_MS = 200;
 /** Only the attempts of a link's first seconds without a route can still arrive. */
 const MAX_RELAYED_IDS = 50_000;
 

@@ -2,11 +2,9 @@
 
 import type { Timer } from '../../../shared/env.ts';
 import { type ConsulError, messageOf } from '../../../shared/errors.ts';
+import { ISOLATED_AFTER_MS } from '../../../shared/floating-timing.ts';
 import type { HealthOptions } from './health-options.ts';
 import type { Contact } from './opinion-requests.ts';
-
-/** Longer than switching to another server takes. */
-const ISOLATED_AFTER_MS = 3000;
 
 export class Isolation {
   readonly #options: HealthOptions;

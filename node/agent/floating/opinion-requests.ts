@@ -4,11 +4,11 @@
  */
 
 import { formatDurationMs } from '../../../shared/durations.ts';
+import { SECOND_OPINION_MS, VERDICT_MS } from '../../../shared/floating-timing.ts';
 import {
   type HeartbeatPath,
   MAX_BATCH,
   type OpinionRequest,
-  SECOND_OPINION_MS,
   type Verdict,
 } from '../../rpc/floating-messages.ts';
 import type { CheckResult } from '../checks/types.ts';
@@ -25,8 +25,6 @@ export type OpinionRequestEffect =
   /** An expired TTL check keeps its status, because its heartbeats had no path. */
   | { readonly kind: 'wait'; readonly check: string; readonly gateway: string };
 
-/** A request without a verdict is repeated after this time. */
-const VERDICT_MS = 8000;
 /** A published failure is checked again at doubling intervals up to this one. */
 const MAX_RECHECK_MS = 15_000;
 /** Leaves most of the `MAX_BATCH` open requests to failures that are not published yet. */

@@ -8,6 +8,7 @@ import {
   serviceModified,
   toConsulError,
 } from '../../../shared/errors.ts';
+import { BURST_DEBOUNCE_MS } from '../../../shared/floating-timing.ts';
 import type { Logger } from '../../../shared/log.ts';
 import {
   AGENT_NOT_ALIVE,
@@ -74,7 +75,6 @@ const WAIT_MS = 15_000;
 const DEBOUNCE_MS = 100;
 /** After this many of the agent's own writes between two lists, the next one would mostly repeat its writes. */
 const BURST_WRITES = 8;
-const BURST_DEBOUNCE_MS = 500;
 const FETCH_BATCH_SIZE = 256;
 /** How long a registration waits for the leader to notice that this agent is back. */
 const REVIVAL_MS = 5000;

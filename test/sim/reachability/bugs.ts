@@ -14,6 +14,7 @@ const REQUESTS = 'node/agent/floating/opinion-requests.ts';
 const HEALTH = 'node/agent/floating/floating-health.ts';
 const CRASHES = 'node/agent/crashes/crash-detector.ts';
 const DELIVERY = 'node/agent/floating/heartbeat-delivery.ts';
+const TIMING = 'shared/floating-timing.ts';
 const LEADER = 'node/server/leader/floating';
 const PATHS = `${LEADER}/gateway-paths.ts`;
 const FAILOVER = 'node/server/leader/floating/failover.ts';
@@ -43,14 +44,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     'changesStatus || failure.isOverruled',
     'false',
   ),
-  bug(
-    'no-deadline',
-    0,
-    /still in discovery/,
-    'node/rpc/floating-messages.ts',
-    'SECOND_OPINION_MS = 2000',
-    'SECOND_OPINION_MS = 7000',
-  ),
+  bug('no-deadline', 0, /still in discovery/, TIMING, 'SECOND_OPINION_MS = 2000', 'SECOND_OPINION_MS = 7000'),
   bug(
     'overruled-service-stays',
     0,
@@ -63,7 +57,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     'silent-witness-not-replaced',
     243,
     /healthy \S+tcp\d is failing/,
-    `${LEADER}/second-opinion.ts`,
+    TIMING,
     'MAX_WITNESSES = 3',
     'MAX_WITNESSES = 1',
   ),
@@ -206,7 +200,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     '',
   ),
   bug('hint-ignored', 9, /killed \S+ is still/, HEALTH, 'else this.#crashes.suspect(serviceId);', ''),
-  bug('single-probe', 9, /killed \S+ is still/, CRASHES, '[0, 50, 250, 1000]', '[0]'),
+  bug('single-probe', 9, /killed \S+ is still/, TIMING, '[0, 50, 250, 1000]', '[0]'),
   bug('crash-below-threshold', 9, /killed \S+tcp\d is still/, CRASHES, 'runner.force(', 'runner.publish('),
   bug(
     'port-never-accepted',
@@ -224,7 +218,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     'renew, source))',
     'renew, source) || true)',
   ),
-  bug('hung-gateway-restores', 40, /dead \S+ is back/, CRASHES, 'BURST_MS = 2000', 'BURST_MS = 0'),
+  bug('hung-gateway-restores', 40, /dead \S+ is back/, TIMING, 'BURST_MS = 2000', 'BURST_MS = 0'),
   bug(
     'held-heartbeat-lost',
     9,

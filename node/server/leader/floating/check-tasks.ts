@@ -1,9 +1,10 @@
 /** Finds a floating check, and turns its definition into a task for an agent. Pure. */
 
 import { NS_PER_MS } from '../../../../shared/durations.ts';
+import { SECOND_OPINION_MS } from '../../../../shared/floating-timing.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import type { FloatingCheck } from '../../../../shared/model/floating.ts';
-import { portCheck, SECOND_OPINION_MS, type Task } from '../../../rpc/floating-messages.ts';
+import { portCheck, type Task } from '../../../rpc/floating-messages.ts';
 import { nameKey } from '../../../state/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';

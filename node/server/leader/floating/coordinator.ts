@@ -2,6 +2,7 @@
 
 import { repeat } from '../../../../shared/env.ts';
 import { refused, toConsulError } from '../../../../shared/errors.ts';
+import { LEADER_TICK_MS } from '../../../../shared/floating-timing.ts';
 import { LINK_FINDING_TEXTS, type LinkFinding } from '../../../../shared/model/floating.ts';
 import {
   type ExchangeRequest,
@@ -28,7 +29,6 @@ import { Opinions } from './opinions.ts';
 import type { FloatingParts } from './parts.ts';
 import { relayHeartbeat, relayRecheck } from './relay.ts';
 
-const TICK_MS = 1000;
 const PRUNE_MS = 60_000;
 
 /** The tasks of one leadership term. Its state is not replicated: agents repeat their open requests to a new leader. */
@@ -62,7 +62,7 @@ export class FloatingCoordinator {
     this.#opinions.start();
     this.#level = clusterLevel(context.tables());
     const timers = [
-      repeat(clock, TICK_MS, () => this.#tick()),
+      repeat(clock, LEADER_TICK_MS, () => this.#tick()),
       repeat(clock, PRUNE_MS, () => mailboxes.prune()),
     ];
     const unsubscribe = context.lan.subscribe(() => hosts.membersChanged());

@@ -1,5 +1,6 @@
 /** Tracks the agents that appear to have a broken link, from evidence that expires. Uses no clock or I/O. */
 
+import { ISOLATION_REPORT_MS, MIN_ISOLATION_MS } from '../../../../shared/floating-timing.ts';
 import type { LinkFinding } from '../../../../shared/model/floating.ts';
 
 /** Outlasts two rebalancing scans, which renew the evidence against an agent that has lost its services. */
@@ -9,9 +10,6 @@ const PROOF_MS = 45_000;
 const RELAY_MS = 60_000;
 /** Gateways also relay briefly after an agent's restart, until they try it again. */
 const MIN_RELAY_SPAN_MS = 3000;
-const ISOLATION_REPORT_MS = 1500;
-/** After an outage of the servers, agents need a few seconds to reconnect and withdraw their reports. */
-const MIN_ISOLATION_MS = 8000;
 const MAX_CHECKS_PER_FINDING = 10_000;
 
 interface Evidence {

@@ -1,10 +1,11 @@
 /** Moves a service between two live agents without changing its health or losing a heartbeat. */
 
 import { toConsulError } from '../../../../shared/errors.ts';
+import { SECOND_OPINION_MS } from '../../../../shared/floating-timing.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import type { FloatingCheck, FloatingMove } from '../../../../shared/model/floating.ts';
 import { floatingAssign } from '../../../rpc/endpoints.ts';
-import { isWorse, type Observation, SECOND_OPINION_MS } from '../../../rpc/floating-messages.ts';
+import { isWorse, type Observation } from '../../../rpc/floating-messages.ts';
 import { nameKey } from '../../../state/byte-text.ts';
 import { currentParts } from '../../../state/floating-records.ts';
 import { isSameData } from '../../../state/interning.ts';

@@ -1,6 +1,7 @@
 /** Delivers the leader's tasks and verdicts to agents through their long polls, and collects the results. */
 
 import { type Env, randomUuid, type Timer } from '../../../../shared/env.ts';
+import { REPOLL_MS } from '../../../../shared/floating-timing.ts';
 import { upgradedResult } from '../../../rpc/floating-level-5.ts';
 import {
   type ExchangeRequest,
@@ -15,8 +16,6 @@ import { notLeader } from '../leadership.ts';
 
 /** An idle poll lasts between this and twice this. Keepalives on the connection detect a dead peer sooner. */
 const POLL_MS = 60_000;
-/** An agent that is in contact polls again within this time. */
-export const REPOLL_MS = 500;
 /** Per agent, for unfinished tasks and for undelivered verdicts. */
 const MAX_PENDING = 4096;
 

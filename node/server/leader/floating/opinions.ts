@@ -1,12 +1,8 @@
 /** Gets a second opinion on each request of an agent, and acts on the verdict. */
 
 import { sleep, type Timer } from '../../../../shared/env.ts';
-import {
-  type HeartbeatPath,
-  type OpinionRequest,
-  SECOND_OPINION_MS,
-  type Verdict,
-} from '../../../rpc/floating-messages.ts';
+import { RECONNECT_MS, SECOND_OPINION_MS } from '../../../../shared/floating-timing.ts';
+import type { HeartbeatPath, OpinionRequest, Verdict } from '../../../rpc/floating-messages.ts';
 import { nameKey } from '../../../state/byte-text.ts';
 import { OPINIONS } from '../leader-metrics.ts';
 import type { Balancer } from './balancer.ts';
@@ -23,8 +19,6 @@ import { preferring, witnesses } from './hosts.ts';
 import type { FloatingParts } from './parts.ts';
 import { type OpinionInput, SecondOpinion } from './second-opinion.ts';
 
-/** How long agents may need to find a new leader. */
-const RECONNECT_MS = 5000;
 const REPORT_POLL_MS = 100;
 
 export class Opinions {

@@ -1,14 +1,13 @@
 /** Decides one request: which witnesses probe the check, and what their results mean. Uses no clock or I/O. */
 
+import { MAX_WITNESSES, REPOLL_MS, SECOND_OPINION_MS } from '../../../../shared/floating-timing.ts';
 import {
   isWorse,
   type Observation,
   type OpinionRequest,
-  SECOND_OPINION_MS,
   type TaskResult,
   type Verdict,
 } from '../../../rpc/floating-messages.ts';
-import { REPOLL_MS } from './mailboxes.ts';
 
 export type OpinionInput =
   | { readonly kind: 'tick' }
@@ -20,9 +19,6 @@ export type OpinionInput =
 export type OpinionEffect =
   | { readonly kind: 'ask'; readonly witness: string }
   | { readonly kind: 'verdict'; readonly verdict: Verdict };
-
-/** Witnesses asked per request. Only one that is silent or unable is replaced, so an outage costs one probe each. */
-const MAX_WITNESSES = 3;
 
 /** Invariants: the first verdict comes by the deadline, and a later one is always stronger. */
 export class SecondOpinion {

@@ -1,0 +1,47 @@
+/**
+ * The timers of floating services and crash detection that depend on each other, across gateways, agents and the
+ * leader. floating-timing.test.ts states their relations. A timer without one stays with its code.
+ */
+
+/** An agent that is in contact polls the leader again within this time. A witness that does not is replaced. */
+export const REPOLL_MS = 500;
+/** Witnesses asked per request. Only one that is silent or unable is replaced, so an outage costs one probe each. */
+export const MAX_WITNESSES = 3;
+/** How long a failure waits for a witness before it is published, and the leader for any acknowledgement. */
+export const SECOND_OPINION_MS = 2000;
+/** How long agents may need to find a new leader, which delays its verdicts. */
+export const RECONNECT_MS = 5000;
+/** A request without a verdict is repeated after this time. */
+export const VERDICT_MS = 8000;
+
+/** How long a gateway waits for an agent that relays a request through the leader. */
+export const RELAY_TIMEOUT_MS = 2500;
+/** The new agent of a check needs a moment to learn of its placement, so a relayed heartbeat is repeated. */
+export const HANDOVER_ATTEMPTS = 4;
+export const HANDOVER_PAUSE_MS = 200;
+/** The longest pause between two reads of an agent's placements while they keep changing. */
+export const BURST_DEBOUNCE_MS = 500;
+/** A move that has not happened this long after the release of its TTL checks was abandoned. */
+export const RELEASE_MS = 10_000;
+
+/** An agent announces its isolation after this time, which is longer than switching to another server takes. */
+export const ISOLATED_AFTER_MS = 3000;
+/** The leader reads those announcements at this interval. */
+export const LEADER_TICK_MS = 1000;
+/** How long one reading counts. */
+export const ISOLATION_REPORT_MS = 1500;
+/** The leader moves an agent's services once the announcement has lasted this long. */
+export const MIN_ISOLATION_MS = 8000;
+
+/** The probes of a port after a hint. A dying process may close other sockets before its listener. */
+export const HINT_DELAYS_MS: readonly number[] = [0, 50, 250, 1000];
+export const PORT_TIMEOUT_MS = 1000;
+/** While the leader cannot be asked about a closed port, the agent probes it and asks again. */
+export const CONFIRM_PAUSE_MS = 500;
+export const MAX_CONFIRM_ATTEMPTS = 60;
+/** For this long after a crash, a pass may be older than the crash. Gateways retry a heartbeat for as long. */
+export const STALE_PASS_MS = 30_000;
+/** A gateway that has hung delivers older heartbeats still, but all within this time. */
+export const STALE_BURST_MS = 2000;
+/** A held request of a process that has since died ends within this time. */
+export const STALE_HOLD_MS = 200;
