@@ -6,7 +6,7 @@ import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_LEVEL, isWorse, type OpinionRequest, type Verdict } from '../../rpc/floating-messages.ts';
 import { type CheckResult, critical } from '../checks/types.ts';
-import type { PortVerdict } from '../crashes/crash-detector.ts';
+import type { PortVerdict } from '../crashes/port-watch.ts';
 import type { CheckRecord } from '../local/local-state.ts';
 import type { GatewayWaits } from './gateway-waits.ts';
 import type { HealthOptions } from './health-options.ts';

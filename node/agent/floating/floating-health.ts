@@ -99,8 +99,7 @@ export class FloatingHealth implements CheckReview {
   }
 
   probed(checkId: string, result: CheckResult, status: CheckStatus | undefined): CheckResult | undefined {
-    const publish = () => this.#options.registry().runner.publish(checkId, result);
-    if (!this.#crashes.admits(checkId, result, publish)) return undefined;
+    if (!this.#crashes.admits(checkId, result)) return undefined;
     return this.failures.probed(checkId, result, status);
   }
 

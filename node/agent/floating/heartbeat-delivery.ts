@@ -41,10 +41,9 @@ export class HeartbeatDelivery {
   /** Applies a TTL update to a floating or agent-local check. */
   apply(checkId: string, result: CheckResult, source: HeartbeatSource | undefined): void {
     const registry = this.#options.registry();
-    const renew = () => registry.renewTtl(checkId, result);
     if (registry.state.floatingCheck(checkId) !== undefined)
       this.#routes.heartbeat(checkId, source?.gateway ?? '', this.#nowMs());
-    if (this.#crashes.admits(checkId, result, renew, source)) renew();
+    if (this.#crashes.admits(checkId, result, source)) registry.renewTtl(checkId, result);
   }
 
   /** Whether another attempt to deliver this heartbeat has succeeded. Applying it again could undo a newer one. */

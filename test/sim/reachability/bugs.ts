@@ -15,6 +15,7 @@ const HEALTH = 'node/agent/floating/floating-health.ts';
 const CRASHES = 'node/agent/crashes/crash-detector.ts';
 const DELIVERY = 'node/agent/floating/heartbeat-delivery.ts';
 const TIMING = 'shared/floating-timing.ts';
+const WATCH = 'node/agent/crashes/port-watch.ts';
 const LEADER = 'node/server/leader/floating';
 const PATHS = `${LEADER}/gateway-paths.ts`;
 const FAILOVER = 'node/server/leader/floating/failover.ts';
@@ -202,36 +203,29 @@ export const BUGS: readonly ReachabilityBug[] = [
   bug('hint-ignored', 9, /killed \S+ is still/, HEALTH, 'else this.#crashes.suspect(serviceId);', ''),
   bug('single-probe', 9, /killed \S+ is still/, TIMING, '[0, 50, 250, 1000]', '[0]'),
   bug('crash-below-threshold', 9, /killed \S+tcp\d is still/, CRASHES, 'runner.force(', 'runner.publish('),
-  bug(
-    'port-never-accepted',
-    9,
-    /healthy udp\S+ is failing/,
-    CRASHES,
-    ' || !this.#hasAccepted(port)) return;',
-    ') return;',
-  ),
+  bug('port-never-accepted', 9, /healthy udp\S+ is failing/, WATCH, ' || !this.#isProven()', ''),
   bug(
     'late-heartbeat-restores',
     9,
     /dead \S+ is back|killed \S+ is still/,
     DELIVERY,
-    'renew, source))',
-    'renew, source) || true)',
+    'admits(checkId, result, source))',
+    'admits(checkId, result, source) || true)',
   ),
   bug('hung-gateway-restores', 40, /dead \S+ is back/, TIMING, 'BURST_MS = 2000', 'BURST_MS = 0'),
   bug(
-    'held-heartbeat-lost',
+    'deferred-heartbeat-lost',
     9,
     /restarted \S+ttl\d is not back/,
-    CRASHES,
-    'port.heldPasses.set(checkId, apply);',
+    WATCH,
+    'this.#deferred.set(check, result);',
     '',
   ),
   bug(
     'crash-without-witness',
     11,
     /healthy \S+ is failing/,
-    CRASHES,
+    WATCH,
     "verdict?.kind === 'confirmed' ||",
     'verdict ||',
   ),

@@ -1,0 +1,241 @@
+/**
+ * Decides whether one instance has crashed: its port has accepted connections before, and now refuses those of two
+ * agents. A timeout, or a missing witness, changes nothing. Uses no clock or I/O.
+ *
+ * docs/internals/floating-services.md has the state diagram.
+ */
+
+import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
+import {
+  CONFIRM_PAUSE_MS,
+  HINT_DELAYS_MS,
+  MAX_CONFIRM_ATTEMPTS,
+  STALE_BURST_MS,
+  STALE_HOLD_MS,
+  STALE_PASS_MS,
+} from '../../../shared/floating-timing.ts';
+import type { Verdict } from '../../rpc/floating-messages.ts';
+import type { CheckResult } from '../checks/types.ts';
+
+/** The witnesses' part in a verdict on a closed port. Undefined if the leader could not be asked. */
+export type PortVerdict = Pick<Verdict, 'kind' | 'witnesses'> | undefined;
+export type ProbeOutcome = 'accepted' | 'refused' | 'unknown';
+
+export type PortInput =
+  /** A connection to or from the instance was lost. */
+  | { readonly kind: 'hint' }
+  /** No hint can arrive at present, so the port is probed once. */
+  | { readonly kind: 'poll' }
+  /** A new connection to or from the instance shows that its process is running. */
+  | { readonly kind: 'connected' }
+  /** A user asks for the current state. */
+  | { readonly kind: 'recheck' }
+  /** A check has a result. `mayConnect` is the instance's consent to probes of an unproven port. */
+  | {
+      readonly kind: 'result';
+      readonly check: string;
+      readonly result: CheckResult;
+      readonly mayConnect: boolean;
+    }
+  | { readonly kind: 'probed'; readonly outcome: ProbeOutcome }
+  | { readonly kind: 'verdict'; readonly verdict: PortVerdict }
+  /** `nextDueMs` has passed, and a probe could start. */
+  | { readonly kind: 'tick' };
+
+export type PortEffect =
+  /** Connect to the port, and report `probed`. */
+  | { readonly kind: 'probe' }
+  /** Get a second opinion, and report `verdict`. */
+  | { readonly kind: 'confirm' }
+  | { readonly kind: 'fail-checks'; readonly witnesses: readonly string[] }
+  | { readonly kind: 'run-checks' }
+  /** Apply a deferred pass. */
+  | { readonly kind: 'apply'; readonly check: string; readonly result: CheckResult };
+
+/** Properties of the instance's current definition. */
+export interface PortFacts {
+  /** The agent's own refusal counts if there is no witness. */
+  readonly isOwnMachine: boolean;
+  /** Whether a check connects to the same port, which shows that it is a TCP port. */
+  isChecked(): boolean;
+}
+
+type State =
+  /** The port has not accepted a connection yet. It may be a UDP port. */
+  | { readonly name: 'unproven'; attempts: number; retryAtMs: number }
+  | { readonly name: 'listening' }
+  /** The port has refused this agent, and a witness is trying. */
+  | { readonly name: 'confirming' }
+  | Crashed;
+
+/** The checks are critical. Passes are deferred, because they may be older than the crash. */
+interface Crashed {
+  readonly name: 'crashed';
+  readonly sinceMs: number;
+  /** When passes count again, even if the port does not accept. */
+  trustAtMs: number;
+}
+
+const NEVER = Number.POSITIVE_INFINITY;
+/** Between probes of an unproven port. */
+const LEARN_BACKOFF: Backoff = { initialMs: 1000, maxMs: 300_000 };
+const MIN_RECHECK_MS = 1000;
+
+/** Invariant: at most one `probe` or `confirm` effect awaits its report. */
+export class PortWatch {
+  readonly #facts: PortFacts;
+  #state: State = unproven();
+  /** The times of the probes that are still to come, in ascending order. */
+  #dueMs: number[] = [];
+  #isProbing = false;
+  readonly #deferred = new Map<string, CheckResult>();
+  #confirmAttempts = 0;
+  #recheckAtMs = 0;
+
+  constructor(facts: PortFacts) {
+    this.#facts = facts;
+  }
+
+  get state(): State['name'] {
+    return this.#state.name;
+  }
+
+  /** The time of the next tick, or undefined if none is needed. */
+  get nextDueMs(): number | undefined {
+    return this.#isBusy() ? undefined : this.#dueMs[0];
+  }
+
+  step(input: PortInput, nowMs: number): PortEffect[] {
+    const effects = this.#transition(input, nowMs);
+    if (this.#isIdle()) {
+      this.#deferred.clear();
+      this.#confirmAttempts = 0;
+    }
+    return effects;
+  }
+
+  #transition(input: PortInput, nowMs: number): PortEffect[] {
+    switch (input.kind) {
+      case 'hint':
+        if (this.#state.name === 'crashed') this.#state.trustAtMs = NEVER;
+        this.#suspect(nowMs);
+        return [];
+      case 'poll':
+        if (this.#dueMs.length === 0 && this.#isProven()) this.#dueMs = [nowMs];
+        return [];
+      case 'connected':
+        this.#connected(nowMs);
+        return [];
+      case 'recheck':
+        this.#suspect(nowMs);
+        if (nowMs < this.#recheckAtMs) return [];
+        this.#recheckAtMs = nowMs + MIN_RECHECK_MS;
+        return [{ kind: 'run-checks' }];
+      case 'result':
+        return this.#result(input, nowMs);
+      case 'probed':
+        return this.#probed(input.outcome, nowMs);
+      case 'verdict':
+        return this.#decided(input.verdict, nowMs);
+      case 'tick':
+        return this.#tick(nowMs);
+    }
+  }
+
+  #suspect(nowMs: number): void {
+    this.#dueMs = HINT_DELAYS_MS.map((delayMs) => nowMs + delayMs);
+  }
+
+  #connected(nowMs: number): void {
+    const state = this.#state;
+    if (state.name === 'crashed') {
+      state.trustAtMs = Math.min(state.trustAtMs, nowMs + STALE_HOLD_MS);
+      this.#suspect(nowMs);
+    } else if (state.name === 'unproven') this.#learn(nowMs);
+    else this.#dueMs = [];
+  }
+
+  #result({ check, mayConnect, result }: PortInput & { kind: 'result' }, nowMs: number): PortEffect[] {
+    if (result.status === 'critical') {
+      this.#deferred.delete(check);
+      return [];
+    }
+    const effects = this.#isTrusted(nowMs) ? this.#recover(unproven()) : [];
+    const state = this.#state;
+    if (state.name === 'crashed') {
+      if (nowMs - state.sinceMs >= STALE_PASS_MS)
+        state.trustAtMs = Math.min(state.trustAtMs, nowMs + STALE_BURST_MS);
+      this.#deferred.set(check, result);
+      this.#suspect(nowMs);
+    } else if (mayConnect) this.#learn(nowMs);
+    return effects;
+  }
+
+  #learn(nowMs: number): void {
+    const state = this.#state;
+    if (state.name !== 'unproven' || !this.#isIdle() || nowMs < state.retryAtMs) return;
+    state.retryAtMs = nowMs + backoffMs(LEARN_BACKOFF, state.attempts++);
+    this.#dueMs = [nowMs];
+  }
+
+  #tick(nowMs: number): PortEffect[] {
+    if (nowMs < (this.nextDueMs ?? NEVER)) return [];
+    // One probe stands for all that are due.
+    this.#dueMs = this.#dueMs.filter((dueMs) => dueMs > nowMs);
+    this.#isProbing = true;
+    return [{ kind: 'probe' }];
+  }
+
+  #probed(outcome: ProbeOutcome, nowMs: number): PortEffect[] {
+    this.#isProbing = false;
+    if (this.#state.name === 'crashed') {
+      if (outcome === 'accepted') return this.#recover({ name: 'listening' });
+      return this.#isTrusted(nowMs) ? this.#recover(unproven()) : [];
+    }
+    if (outcome === 'accepted') this.#state = { name: 'listening' };
+    if (outcome !== 'refused' || !this.#isProven()) return [];
+    this.#state = { name: 'confirming' };
+    return [{ kind: 'confirm' }];
+  }
+
+  #decided(verdict: PortVerdict, nowMs: number): PortEffect[] {
+    if (verdict?.kind === 'confirmed' || (verdict?.kind === 'alone' && this.#facts.isOwnMachine)) {
+      this.#state = { name: 'crashed', sinceMs: nowMs, trustAtMs: NEVER };
+      this.#dueMs = [];
+      return [{ kind: 'fail-checks', witnesses: verdict.witnesses }];
+    }
+    this.#state = { name: 'listening' };
+    if (verdict !== undefined) this.#dueMs = [];
+    else if (++this.#confirmAttempts < MAX_CONFIRM_ATTEMPTS) this.#dueMs = [nowMs + CONFIRM_PAUSE_MS];
+    return [];
+  }
+
+  #recover(state: State): PortEffect[] {
+    const passes = [...this.#deferred].map(([check, result]) => ({ kind: 'apply', check, result }) as const);
+    this.#state = state;
+    this.#dueMs = [];
+    this.#deferred.clear();
+    return [...passes, { kind: 'run-checks' }];
+  }
+
+  /** The new process may register before it listens, or this agent may no longer reach it. */
+  #isTrusted(nowMs: number): boolean {
+    return this.#state.name === 'crashed' && nowMs >= this.#state.trustAtMs;
+  }
+
+  #isProven(): boolean {
+    return this.#state.name !== 'unproven' || this.#facts.isChecked();
+  }
+
+  #isBusy(): boolean {
+    return this.#isProbing || this.#state.name === 'confirming';
+  }
+
+  #isIdle(): boolean {
+    return !this.#isBusy() && this.#dueMs.length === 0;
+  }
+}
+
+function unproven(): State {
+  return { name: 'unproven', attempts: 0, retryAtMs: 0 };
+}
