@@ -436,6 +436,28 @@ describe('over time', () => {
     expect(peakBytes).toBeLessThan(60_000);
   });
 
+  it('is congested while the log outgrows a snapshot that is being written', async () => {
+    const three = await cluster({ node: { snapshotThresholdBytes: 40_000 } });
+    const { node, server } = await three.elected();
+    const written = Promise.withResolvers<void>();
+    const view = server.recorder.snapshot();
+    server.recorder.snapshot = () => ({
+      release: () => undefined,
+      async *chunks() {
+        await written.promise;
+        yield* view.chunks();
+      },
+    });
+    const seen: boolean[] = [];
+    for (let i = 0; i < 5; i++) {
+      await three.propose(node, 'x'.repeat(19_000));
+      seen.push(node.isCongested());
+    }
+    expect(seen).toEqual([false, false, false, false, true]);
+    written.resolve();
+    await three.until('compaction', () => !node.isCongested());
+  });
+
   it('reconnects to a server that restarted with a new address', async () => {
     const three = await cluster();
     const { server, node } = await three.elected();

@@ -159,6 +159,8 @@ export interface RaftNode {
   sendOverdueHeartbeats(): void;
   /** The remaining leader lease, or 0. During it no other leader can exist, given bounded clock drift. */
   leaseLeftMs(): number;
+  /** Whether large proposals should wait, because the log grows faster than it is committed or compacted. */
+  isCongested(): boolean;
   /** Whether there is any log entry, snapshot or vote on disk. */
   hasState(): boolean;
   /** Writes the first configuration. Refused when `hasState()`. */

@@ -155,6 +155,12 @@ export class RaftDriver implements RaftNode {
     return this.#running.core.leaseLeftMs(this.#nowMs());
   }
 
+  isCongested(): boolean {
+    const running = this.#running;
+    if (running === undefined || this.#isEnded) return false;
+    return this.#requests.isCongested(running.core) || running.snapshots.isOutpaced;
+  }
+
   hasState(): boolean {
     const state = this.#running?.core.state;
     return state !== undefined && (state.term > 0 || state.log.lastIndex > 0);

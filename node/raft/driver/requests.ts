@@ -48,6 +48,7 @@ interface Settler {
 export class Requests {
   readonly pending = new PendingEntries();
   #proposals: Proposal[] = [];
+  #proposalBytes = 0;
   #changes: MembershipRequest[] = [];
   #transfers: Settler[] = [];
   #reads = new SlotMap<number, ReadWaiter>();
@@ -59,7 +60,14 @@ export class Requests {
   propose(data: Uint8Array): Promise<{ readonly index: LogIndex; readonly result: unknown }> {
     return new Promise((resolve, reject) => {
       this.#proposals.push({ data, resolve, reject });
+      this.#proposalBytes += data.length;
     });
+  }
+
+  /** True at a quarter of the bytes at which the core rejects a whole batch, small proposals included. */
+  isCongested({ state }: RaftCore): boolean {
+    const bytes = this.#proposalBytes + (state.leadership?.uncommittedBytes ?? 0);
+    return bytes > state.options.limits.maxUncommittedBytes / 4;
   }
 
   /** @throws ConsulError if the queue is full */
@@ -179,6 +187,7 @@ export class Requests {
   #submitProposals(core: RaftCore, nowMs: number): void {
     const proposals = this.#proposals;
     this.#proposals = [];
+    this.#proposalBytes = 0;
     this.#lastBatchMs = nowMs;
     const commands = proposals.map((proposal) => proposal.data);
     const outcome = core.step({ kind: 'propose', commands }, nowMs);

@@ -131,6 +131,11 @@ export class SnapshotCoordinator {
     if (applier.appliedBytes - this.#coveredBytes >= limitBytes / 2) this.#takeInBackground();
   }
 
+  /** Whether the log has grown to twice its size limit while a snapshot is being written. */
+  get isOutpaced(): boolean {
+    return this.#taking !== undefined && this.#context.core.state.log.bytes > 2 * this.#sizeLimitBytes();
+  }
+
   /**
    * A small threshold grows with the snapshot size, up to the default, to avoid rewriting a large state
    * constantly.

@@ -45,6 +45,10 @@ export class FakeRaft implements RaftNode {
     return 1 as LogIndex;
   }
 
+  isCongested(): boolean {
+    return false;
+  }
+
   leaseLeftMs(): number {
     return this.lease ? 400 : 0;
   }

@@ -1,6 +1,6 @@
 /** Routes writes to the leader and proposes them. Retries a write only if it cannot be applied twice. */
 
-import type { Env } from '../../../shared/env.ts';
+import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError, messageOf } from '../../../shared/errors.ts';
 import { IN_DATACENTER, UNKNOWN_WRITE_SESSION } from '../../../shared/request-id.ts';
 import type { Caller } from '../../acl/caller.ts';
@@ -60,10 +60,16 @@ export interface WritePathOptions {
 
 type LeaderWrite = Pick<RpcRequest, 'args' | 'name' | 'requestId' | 'writer'> & { readonly token?: string };
 
+/** Smaller writes do not wait for a congested log. */
+const LARGE_WRITE_BYTES = 4096;
+const CONGESTION_POLL_MS = 20;
+const MAX_CONGESTION_WAIT_MS = 30_000;
+
 export class WritePath {
   readonly #options: WritePathOptions;
   readonly #ownership = new KeyedQueue();
   readonly #retries = new KeyedQueue();
+  readonly #congestion = new KeyedQueue();
   readonly #abandoned = new AbandonedWrites();
 
   constructor(options: WritePathOptions) {
@@ -136,10 +142,9 @@ export class WritePath {
     return keys === undefined ? this.#commit(write) : this.#ownership.run(keys, () => this.#commit(write));
   }
 
-  async #commit(write: LeaderWrite): Promise<unknown> {
+  async #commit(write: LeaderWrite, startMs = this.#options.env.clock.monotonicMs()): Promise<unknown> {
     const { args, name, token } = write;
-    const { context, env, guard, leadership, metrics, store } = this.#options;
-    const startMs = env.clock.monotonicMs();
+    const { context, env, guard, leadership, metrics, raft, store } = this.#options;
     // Validation reads the state, so a new leader must first apply all committed entries.
     if (!leadership.isReady) await this.#untilReady();
     if (!leadership.isReady) throw notLeader();
@@ -160,6 +165,9 @@ export class WritePath {
     if (known !== undefined) return shown(resultOf(known.applied));
     const refused = caller && guard?.authorize(name, args, caller).response;
     if (refused !== undefined) return refused;
+    // Leadership and permissions can change during the wait, so the write starts over.
+    if (token !== undefined && raft.isCongested() && isLarge(write))
+      return this.#untilLogHasRoom(startMs).then(() => this.#commit(write, startMs));
     if (write.writer !== undefined) this.#abandoned.admit(write.writer);
     const commit = (command: Command): Promise<unknown> => {
       // The leader's own writes record membership and health, which must stay true.
@@ -214,6 +222,19 @@ export class WritePath {
     }
   }
 
+  /** Lets one write go per turn, so that the next one sees its bytes. @throws ConsulError 503 */
+  #untilLogHasRoom(startMs: number): Promise<void> {
+    const { env, raft } = this.#options;
+    return this.#congestion.run(['log'], async () => {
+      await sleep(env.clock, 0);
+      while (raft.isCongested()) {
+        if (env.clock.monotonicMs() - startMs > MAX_CONGESTION_WAIT_MS)
+          throw new ConsulError('rate-limited', 503, 'too many large writes are waiting for the raft log');
+        await sleep(env.clock, CONGESTION_POLL_MS);
+      }
+    });
+  }
+
   async #untilReady(): Promise<void> {
     const { env, leadership } = this.#options;
     // Wait for half the hold timeout, so that a remote caller has time to retry.
@@ -230,4 +251,9 @@ export class WritePath {
     if (reply.kind !== 'write') throw new ConsulError('internal', 500, 'unexpected response from peer');
     return reply.result;
   }
+}
+
+function isLarge({ name, args }: LeaderWrite): boolean {
+  const command = { type: name, args };
+  return encodeCommand(command).length > LARGE_WRITE_BYTES;
 }
