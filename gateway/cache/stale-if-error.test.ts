@@ -138,6 +138,18 @@ describe('last known good', () => {
     return { clock, keys, known: createLastKnownGood({ state, ttlMs: 60_000, clock }) };
   }
 
+  test('survives lookups of random missing names', async () => {
+    const { clock } = simulatedEnv(1);
+    const known = createLastKnownGood({ state: createMemoryState(200_000, () => 0), ttlMs: 60_000, clock });
+    for (const key of ['web', 'removed']) await known.store(key, response('[1]'));
+    clock.advance(2000);
+    for (let i = 0; i < 5000; i++) await known.store(`random ${i}`, response('[]'));
+    for (const key of ['removed', 'twice', 'twice']) await known.store(key, response('[]'));
+    expect((await known.lookup('web', 9000))?.body).toEqual(bytes('[1]'));
+    for (const key of ['removed', 'twice'])
+      expect((await known.lookup(key, 9000))?.body).toEqual(bytes('[]'));
+  });
+
   test('has stale and Age headers, and no token in its key', async () => {
     const { clock, keys, known } = setUp();
     await known.store(

@@ -79,6 +79,8 @@ const REWRITE_MS = 1000;
 /** How often the unchanged response of a view is stored again. */
 const KEEP_MS = 30_000;
 const MAX_KEYS = 10_000;
+/** Beyond this many per TTL, an empty list is stored only when it is read again. */
+const MAX_NEW_EMPTY = 1000;
 const MAX_BODY_BYTES = 1024 * 1024;
 const LINE_FEED = 0x0a;
 
@@ -269,6 +271,7 @@ export function createLastKnownGood({
 }: Pick<StaleIfErrorOptions, 'state' | 'ttlMs' | 'clock'>): LastKnownGood {
   /** When each key was last written, so that a hot read doesn't become a hot write. */
   const writtenMs = new LruCache<string, number>(MAX_KEYS);
+  const admitsEmpty = emptyListAdmission(ttlMs);
   const evict = async (key: string): Promise<void> => {
     writtenMs.delete(key);
     if (ttlMs > 0) await state.delete(`lkg:${hashed(key)}`);
@@ -285,6 +288,7 @@ export function createLastKnownGood({
         return;
       const nowMs = clock.monotonicMs();
       if (nowMs - (writtenMs.get(key) ?? Number.NEGATIVE_INFINITY) < REWRITE_MS) return;
+      if (isEmptyList(response.body) && !writtenMs.has(key) && !admitsEmpty(key, nowMs)) return;
       writtenMs.set(key, nowMs);
       const headers = withoutHeaders(response.headers, NOT_STORED);
       const head: StoredHead = {
@@ -314,6 +318,27 @@ export function createLastKnownGood({
       return markedStale({ ...head, body: stored.subarray(lineEnd + 1) }, ageMs, contactMs);
     },
   };
+}
+
+/** Keeps a flood of lookups of missing names from evicting the responses that matter in an outage. */
+function emptyListAdmission(periodMs: number): (key: string, nowMs: number) => boolean {
+  const skipped = new LruCache<string, true>(MAX_KEYS);
+  let periodEndMs = Number.NEGATIVE_INFINITY;
+  let count = 0;
+  return (key, nowMs) => {
+    if (nowMs >= periodEndMs) {
+      periodEndMs = nowMs + periodMs;
+      count = 0;
+      skipped.clear();
+    }
+    if (++count <= MAX_NEW_EMPTY || skipped.has(key)) return true;
+    skipped.set(key, true);
+    return false;
+  };
+}
+
+function isEmptyList(body: Uint8Array): boolean {
+  return body.length <= '[]\n'.length && String.fromCharCode(...body).startsWith('[]');
 }
 
 function markedStale(
