@@ -1,5 +1,6 @@
 /** A single upstream attempt, with load accounting and health tracking for its agent. */
 
+import { BurstPacer } from '../../shared/burst-pacer.ts';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import type { TokenBucket } from '../../shared/token-bucket.ts';
@@ -69,6 +70,7 @@ function limitMs({ kind, body, limitMs: givenMs }: PoolRequest, settings: Gatewa
 export function overTransport(upstream: Upstream): Dispatch<Attempt> {
   const { transport, pool, poller, settings, isLongRunning, clock } = upstream;
   const health = healthRecorder(upstream);
+  const pacer = new BurstPacer(clock);
   // Workers cancel a request without running its callbacks, so there it leaves no count or callback in the pool.
   const addLoad = (node: PoolNode, isBlocking: boolean, load: number): void => {
     if (!isLongRunning) return;
@@ -83,6 +85,7 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
     if (!isBlocking && node.circuit.state !== 'closed') pool.note(node, 'trial', clock.monotonicMs());
     let clientLeft = NOOP;
     let slot: number | undefined;
+    let mayAbandon = true;
     const onStart = (abort: (reason: UpstreamError) => void) => {
       if (kind.isRead) {
         clientLeft = () => abort(new UpstreamError('abandoned', 'the client disconnected'));
@@ -90,7 +93,10 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
       }
       if (!isLongRunning || (kind.replay !== 'always' && kind.replay !== 'once')) return;
       slot = node.abandon.add((reason) => {
-        if (concerns(reason, request)) abort(ABANDONMENTS[reason]);
+        if (!mayAbandon || !concerns(reason, request)) return;
+        mayAbandon = false;
+        if (isBlocking) pacer.run(() => slot !== undefined && abort(ABANDONMENTS[reason]));
+        else abort(ABANDONMENTS[reason]);
       });
     };
     node.multiplexedCapacity = transport.maxBlockingQueries?.(node.url) ?? 0;
@@ -102,6 +108,7 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
       endWatch?.();
       cancel.remove(clientLeft);
       if (slot !== undefined) node.abandon.remove(slot);
+      slot = undefined;
     };
     const pending = send(transport, node.url, {
       method,

@@ -1,5 +1,6 @@
 /** Routes requests to the leader or to another datacenter, and retries them where that is safe. */
 
+import { BurstPacer } from '../../shared/burst-pacer.ts';
 import type { Env } from '../../shared/env.ts';
 import {
   type ConsulError,
@@ -41,10 +42,12 @@ export interface RetryPolicy extends Pick<ReadOptions, 'requester' | 'signal'> {
 }
 
 export class Routing {
+  readonly #pacer: BurstPacer;
   readonly #options: RoutingOptions;
 
   constructor(options: RoutingOptions) {
     this.#options = options;
+    this.#pacer = new BurstPacer(options.env.clock);
   }
 
   isOwn(datacenter: string): boolean {
@@ -85,6 +88,7 @@ export class Routing {
       // Without a leader, only an election can make the next attempt succeed.
       const hasLeader = leadership.isLeader || leadership.leaderAddress !== '';
       await leadership.changed(hasLeader ? hold.pauseMs() : hold.leftMs(), signalOf(policy));
+      if (policy.isBlocking) await new Promise<void>((resume) => this.#pacer.run(resume));
     }
   }
 

@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest';
+import { BurstPacer } from './burst-pacer.ts';
+import { simulatedEnv } from './testing/simulated-env.ts';
+
+test('a burst runs in order and in batches, and later work runs at once', () => {
+  const { clock } = simulatedEnv(1);
+  const pacer = new BurstPacer(clock);
+  const [all, done] = [Array.from({ length: 10_000 }, (_, i) => i), []];
+  for (const i of all) pacer.run(() => done.push(i));
+  clock.advance(10);
+  expect(done).toHaveLength(200);
+  clock.advance(1000);
+  pacer.run(() => done.push('later'));
+  expect(done).toEqual([...all, 'later']);
+});
