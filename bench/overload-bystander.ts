@@ -24,6 +24,8 @@ export interface Bystander {
   finish(): Promise<boolean>;
 }
 
+/** The load keeps the default address, because binding thousands of sockets would take most of its CPU time. */
+const ADDRESS = '127.0.0.9';
 const INTERVAL_MS = 10;
 const POOL_SIZE = 16;
 const TIMEOUT_MS = 3000;
@@ -31,7 +33,7 @@ const SETUP_TIMEOUT_MS = 60_000;
 
 /** Uses all entrances, so that it meets the load both in the same process and only at the servers. */
 export async function startBystander(entrances: readonly Entrance[], token: string): Promise<Bystander> {
-  const agent = new Agent({ keepAlive: true });
+  const agent = new Agent({ keepAlive: true, localAddress: ADDRESS });
   let timeoutMs = SETUP_TIMEOUT_MS;
   const call = (url: string, path: string, body?: unknown) =>
     new Promise<string>((resolve, reject) => {
@@ -54,6 +56,7 @@ export async function startBystander(entrances: readonly Entrance[], token: stri
     await call(url, 'agent/service/register', { Name: `a-${name}`, Check: { TTL: '1m' } });
     await Promise.all(Array.from({ length: POOL_SIZE }, () => call(url, 'health/service/a-web')));
     const resolver = new Resolver({ timeout: TIMEOUT_MS, tries: 1 });
+    resolver.setLocalAddress(ADDRESS);
     resolver.setServers([`127.0.0.1:${dnsPort}`]);
     const register = () => ({ Name: `a-deploy-${name}`, Meta: { at: `${Date.now()}` } });
     operations.push(

@@ -15,6 +15,8 @@ export interface LoadOrder {
   /** The multiple of the load's base size. */
   readonly factor: number;
   readonly durationMs: number;
+  /** The base size of `missing-names`. If undefined, each answer causes the next query. */
+  readonly queriesPerSecond: number | undefined;
 }
 
 export interface LoadCounts {
@@ -30,12 +32,13 @@ interface HttpShape {
   readonly abandonAfterMs?: number;
 }
 
-const ADDRESS = '127.0.0.9';
-const BASE_QUERIES_PER_MS = 5;
+/** Keeps the cluster busy while its capacity for DNS is measured. */
+const QUERIES_IN_FLIGHT = 64;
 const CONNECTS_PER_STEP = 50;
 const LARGE_VALUE = Buffer.alloc(500_000, 'x');
 
 const HTTP_LOADS: Readonly<Record<string, HttpShape>> = {
+  none: { connections: 0, request: () => [''] },
   'small-puts': { connections: 64, request: (n) => [`kv/b/small/${n % 1000}`, Buffer.from(`${n}`)] },
   'large-puts': { connections: 8, request: (n) => [`kv/b/large/${n % 8}?flags=${n}`, LARGE_VALUE] },
   'recursive-reads': { connections: 8, request: () => ['kv/b/tree/?recurse'] },
@@ -85,7 +88,7 @@ async function floodHttp(order: LoadOrder, shape: HttpShape, counts: LoadCounts)
       if (status !== undefined) send();
       return true;
     };
-    const to = { host: url.hostname, port: Number(url.port), localAddress: ADDRESS };
+    const to = { host: url.hostname, port: Number(url.port) };
     const socket = net.connect({ ...to, noDelay: true, onread: { buffer, callback } }, send);
     socket.on('error', () => undefined).on('close', connect);
   };
@@ -96,21 +99,27 @@ async function floodHttp(order: LoadOrder, shape: HttpShape, counts: LoadCounts)
 }
 
 /** Sends at a fixed rate, whether or not answers arrive. */
-async function floodDns({ dnsPort, factor }: LoadOrder, counts: LoadCounts): Promise<void> {
+async function floodDns({ dnsPort, factor, queriesPerSecond }: LoadOrder, counts: LoadCounts): Promise<void> {
   const NXDOMAIN = 3;
   const socket = dgram.createSocket({ type: 'udp4', recvBufferSize: 1 << 20 });
   socket.on('message', (answer) => {
     if ((answer.readUInt8(3) & 15) === NXDOMAIN) counts.served++;
   });
-  await new Promise<void>((bound) => socket.bind(0, ADDRESS, bound));
   await new Promise<void>((connected) => socket.connect(dnsPort, '127.0.0.1', connected));
   const query = encodeQuery('000000000.service.consul', 1);
-  const perMs = BASE_QUERIES_PER_MS * factor;
+  const firstName = 1e8 + Math.floor(Math.random() * 8e8);
+  const send = (): void => {
+    query.write(`${firstName + counts.sent++}`, 13, 'latin1');
+    socket.send(Buffer.from(query));
+  };
+  if (queriesPerSecond === undefined) {
+    socket.on('message', send);
+    while (counts.sent < QUERIES_IN_FLIGHT) send();
+    return;
+  }
+  const perMs = (queriesPerSecond * factor) / 1000;
   for (const startMs = performance.now(); ; await sleep(1)) {
-    const due = Math.min((performance.now() - startMs) * perMs, counts.sent + 5 * perMs);
-    while (counts.sent < due) {
-      query.write(`${1e8 + counts.sent++}`, 13, 'latin1');
-      socket.send(Buffer.from(query));
-    }
+    const due = Math.min((performance.now() - startMs) * perMs, counts.sent + 20 * perMs);
+    while (counts.sent < due) send();
   }
 }

@@ -21,7 +21,7 @@ import { freePorts } from '../shared/testing/ports.ts';
 import { baselineBuild } from '../test/releases.ts';
 import { httpRequestBytes, runHttpLoad } from './http-load.ts';
 import { isNginxInstalled, startNginx } from './nginx.ts';
-import { type Entrance, type Outcome, startBystander } from './overload-bystander.ts';
+import { type Bystander, type Entrance, type Outcome, startBystander } from './overload-bystander.ts';
 import { LOAD_NAMES, type LoadCounts, type LoadOrder } from './overload-loads.ts';
 import { cpuUs, privateKib } from './process-usage.ts';
 import { median } from './workloads.ts';
@@ -111,6 +111,7 @@ async function measure(
 ): Promise<(string | number)[]> {
   const { cluster, entrances, pids, tokens } = subject;
   const bystander = await eventually(() => startBystander(entrances, tokens.bystander), 'a lock');
+  const dnsRate = load === 'missing-names' ? await dnsCapacity(subject, via, bystander) : undefined;
   const termBefore = Math.max(...(await raftStat(cluster, 'term')));
   let peaks: number[] = [];
   using _sampler = setInterval(() => {
@@ -118,7 +119,7 @@ async function measure(
     peaks = kib.map((now, i) => Math.max(peaks[i] ?? 0, Math.round(now / 1024)));
   }, 100);
   const [counts, outcomes] = await Promise.all([
-    runLoad(subject, load, via, seconds),
+    runLoad(subject, load, via, seconds, dnsRate),
     bystander.run(seconds * 1000),
   ]);
   const lock = await eventually(async () => ((await bystander.finish()) ? 'kept' : 'lost'), 'a release');
@@ -140,15 +141,25 @@ async function measure(
   ];
 }
 
+/** The answers per second that a caller gets beside the bystander if it waits for them. */
+async function dnsCapacity(subject: Subject, via: string, bystander: Bystander): Promise<number> {
+  const [{ served }] = await Promise.all([
+    runLoad(subject, 'missing-names', via, seconds),
+    bystander.run(seconds * 1000),
+  ]);
+  return served / seconds;
+}
+
 async function runLoad(
   { entrances, tokens }: Subject,
   name: string,
   via: string,
   seconds: number,
+  queriesPerSecond?: number,
 ): Promise<LoadCounts> {
   const entrance = entrances.find((each) => each.name === via);
   if (entrance === undefined) throw new Error(`the cluster has no ${via}`);
-  const size = { factor: Number(flags.factor), durationMs: seconds * 1000 };
+  const size = { factor: Number(flags.factor), durationMs: seconds * 1000, queriesPerSecond };
   const workerData: LoadOrder = { ...entrance, ...size, name, token: tokens.load };
   await using worker = new Worker(new URL('overload-loads.ts', import.meta.url), { workerData });
   return (await once(worker, 'message'))[0];
