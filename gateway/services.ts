@@ -87,7 +87,7 @@ export function createServices(runtime: Runtime): Services {
     sendTo: sendingTo(live),
     virtualAgent: virtualAgentOf(live, upstream, layers, runtime.logger),
   };
-  const onDelayed = () => upstream.counters.delayed.add('waited');
+  const onDelayed = (requests: number) => upstream.counters.delayed.add('waited', requests);
   const callers = isLongRunning ? new CallerTable(clock, onDelayed) : undefined;
   const holds = createHolds({ ...upstream, ...agents, logger: runtime.logger });
   let reports: Timer | undefined;

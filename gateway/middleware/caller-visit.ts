@@ -5,6 +5,7 @@ import {
   type CallerTable,
   declaredBytes,
   httpLaneKind,
+  isWatcher,
 } from '../../shared/callers/caller-table.ts';
 import type { Ticket } from '../../shared/callers/lane.ts';
 import { type AddressBlocks, addressOf, tokenOf } from '../http/caller.ts';
@@ -55,7 +56,7 @@ export class CallerVisit {
     this.#caller = caller;
     this.#exchange = exchange;
     this.#ticket = ticket;
-    this.#watchers = kind === 'watch' ? 1 : 0;
+    this.#watchers = isWatcher(kind) ? 1 : 0;
     caller.open++;
     caller.bytes += bytes;
     caller.watchers += this.#watchers;

@@ -56,7 +56,7 @@ const DELAYED = defineMetric(
 
 function createCallerTable(env: Env, metrics: Metrics): CallerTable {
   const delayed = metrics.counter(DELAYED);
-  return new CallerTable(env.clock, () => delayed.add());
+  return new CallerTable(env.clock, (requests) => delayed.add(requests));
 }
 
 function rpcRateLimit(config: Config): RateLimit {

@@ -5,6 +5,7 @@ import {
   type CallerTable,
   declaredBytes,
   httpLaneKind,
+  isWatcher,
 } from '../../shared/callers/caller-table.ts';
 import type { Ticket } from '../../shared/callers/lane.ts';
 import { ChunkedBody } from '../rpc/chunked-body.ts';
@@ -30,7 +31,7 @@ export class Visit {
     const kind = route.isEndless ? 'watch' : httpLaneKind(method, rawTarget, bytes);
     const isBackground = isFromGateway && forwardedFor === undefined;
     const ticket = callers.enter(caller, route.handlers.get(method), kind, isBackground);
-    const watchers = kind === 'watch' && !isFromGateway ? 1 : 0;
+    const watchers = isWatcher(kind) && !isFromGateway ? 1 : 0;
     this.#ticket = ticket;
     if (!isFromGateway) {
       this.usage = caller;

@@ -2,7 +2,6 @@ import { expect, test } from 'vitest';
 import { sleep } from '../env.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { ACTIVE_MS, CallerTable, httpLaneKind } from './caller-table.ts';
-import { fairDns } from './fair-dns.ts';
 
 /** A server that works on one request at a time, in order, behind a network. */
 function model(server: { costMs: number; delayMs: number }) {
@@ -120,16 +119,14 @@ test('thousands of watchers open within moments, and stay open', async () => {
   expect(waiting(tickets)).toBe(0);
 });
 
-test("one address's unanswered DNS queries leave room for another's", () => {
-  const table = new CallerTable(simulatedEnv(1).clock);
-  const answer = fairDns(
-    () => new Promise(() => undefined),
-    table,
-    () => '',
-  );
-  const ask = (address: string) => answer(new Uint8Array(12), 'udp', address);
-  expect(Array.from({ length: 9000 }, () => ask('10.0.0.1')).filter(Boolean)).toHaveLength(4096);
-  expect(ask('10.0.0.2')).toBeInstanceOf(Promise);
+test('blocking queries with a short wait open more slowly, but all open', async () => {
+  const { clock, probe, enter } = model({ costMs: 1, delayMs: 1 });
+  await probe(1);
+  const [watches, polls] = [enter(7000, 'watch'), enter(7000, 'poll')];
+  while (waiting(watches) > 0) await clock.advanceAsync(1);
+  expect(waiting(polls)).toBeGreaterThan(3500);
+  await clock.advanceAsync(200);
+  expect(waiting(polls)).toBe(0);
 });
 
 test('the first caller by each measure is reported, even among a flood of new tokens', () => {
@@ -146,6 +143,8 @@ test('the first caller by each measure is reported, even among a flood of new to
 test.each([
   ['GET', '/v1/kv/a?recurse&index=7', 0, 'watch'],
   ['GET', '/v1/kv/a?index=0&dc=', 0, 'plain'],
+  ['GET', '/v1/kv/a?index=7&wait=1s', 0, 'poll'],
+  ['GET', '/v1/kv/a?index=7&wait=120000ms', 0, 'watch'],
   ['PUT', '/v1/kv/a?index=7', 0, 'plain'],
   ['GET', '/v1/kv/a?recurse', 0, 'bulk'],
   ['PUT', '/v1/kv/a', 100_000, 'bulk'],

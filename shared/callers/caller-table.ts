@@ -14,10 +14,13 @@ const LANES = {
   bulk: { minWindow: 1, lightRequests: 1, stallMs: 2000 },
   filtered: { minWindow: 1, lightRequests: 2, stallMs: 1000 },
   watch: { minWindow: 8, lightRequests: 32, isOpenEnded: true },
+  poll: { minWindow: 8, lightRequests: 32, isOpenEnded: true, restFactor: 4 },
   dns: { minWindow: 4, lightRequests: 64 },
 } satisfies Record<string, LaneLimits>;
 
 export type LaneKind = keyof typeof LANES;
+
+export const isWatcher = (kind: LaneKind): boolean => kind === 'watch' || kind === 'poll';
 
 /** Starts the address of a caller behind another agent. */
 export const RPC_PEER = 'RPC ';
@@ -57,7 +60,7 @@ export type CallerUsage = Omit<CallerState, 'open' | 'questions' | 'seenMs' | 'l
 
 export class CallerTable {
   readonly #clock: Clock;
-  readonly #onDelayed: () => void;
+  readonly #onDelayed: (requests: number) => void;
   readonly #callers = new Map<string, CallerState>();
   /** Saves building a key for consecutive requests of one caller. */
   #found: CallerState | undefined;
@@ -67,8 +70,8 @@ export class CallerTable {
   #sweptMs = 0;
   readonly #pressure: Pressure = { untilMs: 0 };
 
-  /** @param onDelayed called for each request that has waited for more than 100 ms */
-  constructor(clock: Clock, onDelayed: () => void = () => undefined) {
+  /** @param onDelayed called for requests that have waited for more than 100 ms, or were dropped from a queue */
+  constructor(clock: Clock, onDelayed: (requests: number) => void = () => undefined) {
     this.#clock = clock;
     this.#onDelayed = onDelayed;
   }
@@ -99,11 +102,13 @@ export class CallerTable {
     return this.#found;
   }
 
-  /** Counts requests that another thread has served. */
-  count(token: string, address: string, requests: number, bytes: number): void {
+  /** Counts requests that entered no lane here, such as those that another thread has served. */
+  count(token: string, address: string, requests: number, bytes: number, delayed = 0): void {
     const caller = this.of(token, address);
     caller.requests += requests;
     caller.bytes += bytes;
+    caller.delayed += delayed;
+    if (delayed > 0) this.#onDelayed(delayed);
   }
 
   /**
@@ -138,7 +143,7 @@ export class CallerTable {
     const lane = new Lane(LANES[kind], this.#clock, this.#pressure, (waitedMs) => {
       if (waitedMs <= NOTABLE_WAIT_MS) return;
       caller.delayed++;
-      this.#onDelayed();
+      this.#onDelayed(1);
     });
     byKind[kind] = lane;
     lanes.set(operation, byKind);
@@ -185,6 +190,8 @@ function isSameProgram(a: CallerState, b: CallerState | undefined): boolean {
 const isBusy = ({ open, watchers }: CallerState): boolean => open > 0 || watchers > 0;
 
 const BLOCKS = /[?&](?:index=0*[1-9]|hash=[^&])/;
+/** Under 10 s. */
+const HAS_SHORT_WAIT = /[?&]wait=(?:[1-9]\d{0,3}ms|[1-9]s|\d\.\d+s)(?:&|$)/;
 const IS_REMOTE = /[?&](?:dc|datacenter)=[^&]/;
 const IS_BULK = /[?&](?:recurse|keys)(?:[=&]|$)/;
 const IS_FILTERED = /[?&]filter=[^&]/;
@@ -194,7 +201,7 @@ const IS_STALE = /[?&](?:stale|max_stale|cached)(?:[=&]|$)/;
 export function httpLaneKind(method: string, target: string, bodyBytes: number): LaneKind {
   if (bodyBytes > BULK_BYTES) return 'bulk';
   if (!target.includes('?')) return 'plain';
-  if (method === 'GET' && BLOCKS.test(target)) return 'watch';
+  if (method === 'GET' && BLOCKS.test(target)) return HAS_SHORT_WAIT.test(target) ? 'poll' : 'watch';
   if (IS_BULK.test(target)) return 'bulk';
   if (IS_FILTERED.test(target)) return 'filtered';
   if (IS_STALE.test(target)) return 'stale';

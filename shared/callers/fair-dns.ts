@@ -4,10 +4,34 @@ import { RCODE_SERVFAIL } from '../dns/record-types.ts';
 import type { DnsResolver } from '../dns/resolver.ts';
 import type { CallerTable } from './caller-table.ts';
 
-/** Half of a UDP listener's pending queries. Further ones of the same caller are dropped. */
+export interface QueryHandler extends Pick<DnsResolver, 'answer'> {
+  /** Whether the address's further UDP queries should stay in the listener's queue. */
+  isBacklogged?(address: string): boolean;
+  /** Called for each UDP query that the listener drops from the address's queue. */
+  dropped?(address: string): void;
+}
+
+/** Half of a UDP listener's pending queries. */
 const MAX_OPEN = 4096;
+/** Keeps a lane busy between two turns of the listener. */
+const MAX_WAITING = 128;
 
 export function fairDns(
+  answer: DnsResolver['answer'],
+  callers: CallerTable,
+  token: () => string,
+): QueryHandler {
+  return {
+    answer: inLanes(answer, callers, token),
+    isBacklogged(address) {
+      const { questions, lanes } = callers.of(token(), address);
+      return questions >= MAX_OPEN || (lanes.get('udp')?.dns?.waiting ?? 0) >= MAX_WAITING;
+    },
+    dropped: (address) => callers.count(token(), address, 1, 0, 1),
+  };
+}
+
+function inLanes(
   answer: DnsResolver['answer'],
   callers: CallerTable,
   token: () => string,
@@ -15,7 +39,6 @@ export function fairDns(
   return (query, transport, address, port) => {
     const caller = callers.of(token(), address);
     caller.requests++;
-    if (transport === 'udp' && caller.questions >= MAX_OPEN) return undefined;
     const ticket = callers.enter(caller, transport, 'dns');
     const ask = () => answer(query, transport, address, port);
     const reply = ticket?.turn === undefined ? ask() : ticket.turn.then(ask);

@@ -9,6 +9,8 @@ export interface LaneLimits {
   readonly lightRequests: number;
   /** The requests stay open by design. They count only until the next timer, whose lateness is their latency. */
   readonly isOpenEnded?: boolean;
+  /** Open-ended requests keep their places for this multiple of their latency, to pay for an end that comes soon. */
+  readonly restFactor?: number;
   /** Replaces `STALL_MS` for requests that take long by themselves. */
   readonly stallMs?: number;
 }
@@ -100,6 +102,10 @@ export class Lane {
     return this.#running === 0;
   }
 
+  get waiting(): number {
+    return this.#waiting;
+  }
+
   enter(nowMs: number): Ticket {
     const ticket = new Ticket(this, nowMs);
     this.usedMs = nowMs;
@@ -124,13 +130,8 @@ export class Lane {
     }
     const isOutage = outcome === 'failed' && nowMs - sinceMs > STALL_MS;
     this.#hasProgress ||= !isOutage;
-    if (outcome === 'abandoned') {
-      this.#clock.setTimer(Math.min(this.#unloadedMs, MAX_HOLD_MS), () =>
-        this.#release(this.#clock.monotonicMs()),
-      );
-      return;
-    }
-    if (!isOutage) this.#measure(sinceMs, nowMs);
+    if (outcome === 'abandoned') this.#hold(1, this.#unloadedMs);
+    else if (!isOutage) this.#measure(sinceMs, nowMs);
     this.#release(nowMs);
   }
 
@@ -167,11 +168,22 @@ export class Lane {
     this.#running++;
     if (!this.#limits.isOpenEnded || this.#openEnded.push(ticket) > 1) return;
     this.#clock.setTimer(1, () => {
+      const { restFactor } = this.#limits;
+      if (restFactor !== undefined)
+        this.#hold(this.#openEnded.length, restFactor * (this.#clock.monotonicMs() - nowMs));
       for (const started of this.#openEnded.splice(0)) {
         // The last one to start has waited for none of the others.
         started.sinceMs = nowMs;
         started.leave('done');
       }
+    });
+  }
+
+  #hold(places: number, forMs: number): void {
+    this.#running += places;
+    this.#clock.setTimer(Math.min(forMs, MAX_HOLD_MS), () => {
+      this.#running -= places;
+      this.#fill(this.#clock.monotonicMs());
     });
   }
 

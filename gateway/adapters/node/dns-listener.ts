@@ -29,7 +29,7 @@ export async function openDnsListener(services: Services): Promise<DnsServer | u
   const server = await startDnsServer({
     addresses: [address],
     port: dnsListen.port,
-    resolver: { answer: callers === undefined ? limited : fairDns(limited, callers, () => dnsToken) },
+    resolver: callers === undefined ? { answer: limited } : fairDns(limited, callers, () => dnsToken),
     env,
     log,
   });

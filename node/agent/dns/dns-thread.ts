@@ -1,6 +1,8 @@
 /** A worker that serves DNS over UDP and calls the main thread only on a cache miss. */
 
 import { parentPort, workerData } from 'node:worker_threads';
+import { CallerTable } from '../../../shared/callers/caller-table.ts';
+import { fairDns } from '../../../shared/callers/fair-dns.ts';
 import { LookupCounter } from '../../../shared/consumers/lookup-counter.ts';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import { realEnv, repeat } from '../../../shared/env.ts';
@@ -113,10 +115,11 @@ function reportLookups(): void {
 }
 
 async function run(): Promise<void> {
+  const callers = new CallerTable(clock);
   const listeners = await Promise.all(
     task.addresses.map(({ address, port }) =>
       listenUdp(address, port, {
-        resolver: { answer },
+        resolver: fairDns(answer, callers, () => ''),
         limits: DEFAULT_DNS_SERVER_LIMITS,
         clock,
         log,
@@ -130,6 +133,8 @@ async function run(): Promise<void> {
       postToMain({ kind: 'answered', ...counted, hits });
     counted = { domain: [], ptr: [], stale: 0 };
     reportLookups();
+    const busiest = callers.takeBusiest();
+    if (busiest.length > 0) postToMain({ kind: 'callers', busiest });
   };
   repeat(clock, REPORT_INTERVAL_MS, reportMetrics);
   parentPort?.on('message', (message: ToDns) => {

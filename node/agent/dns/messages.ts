@@ -1,5 +1,6 @@
 /** Messages between the main thread and the DNS workers. */
 
+import type { CallerUsage } from '../../../shared/callers/caller-table.ts';
 import type { Tally } from '../../../shared/consumers/lookup-counter.ts';
 import type { DnsConfig } from '../../../shared/dns/config.ts';
 import type { ErrorCode } from '../../../shared/errors.ts';
@@ -57,6 +58,7 @@ export type ToDns =
   | { readonly kind: 'close' };
 
 export type FromDns =
+  | { readonly kind: 'callers'; readonly busiest: readonly CallerUsage[] }
   | WorkerLifecycleMessage
   | {
       readonly kind: 'question';

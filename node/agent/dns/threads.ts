@@ -84,11 +84,13 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
               } satisfies ToDns),
           );
           break;
+        case 'callers':
+          for (const { address, requests, delayed } of message.busiest)
+            options.callers?.count(options.token(), address, requests, 0, delayed);
+          break;
         case 'lookups':
-          for (const tally of message.tallies) {
+          for (const tally of message.tallies)
             counter?.add(tally, { ...tally, token: options.token() }, tally.count);
-            options.callers?.count(options.token(), tally.address, tally.count, 0);
-          }
           if (counter !== undefined) counter.hasDropped ||= message.hasDropped;
           break;
         case 'log':

@@ -1,6 +1,6 @@
 /** The DNS server of an agent or gateway: UDP and TCP on every address, in front of one resolver. */
 
-import type { DnsResolver } from '../../dns/resolver.ts';
+import type { QueryHandler } from '../../callers/fair-dns.ts';
 import type { Env } from '../../env.ts';
 import { ConsulError } from '../../errors.ts';
 import { joinHostPort, listenError } from '../../go-errors.ts';
@@ -13,7 +13,7 @@ export interface DnsServerOptions {
   readonly addresses: readonly string[];
   /** 0 picks a free port, shared by UDP and TCP on each address. */
   readonly port: number;
-  readonly resolver: Pick<DnsResolver, 'answer'>;
+  readonly resolver: QueryHandler;
   readonly env: Env;
   readonly log: Logger;
   readonly limits?: Partial<DnsServerLimits>;

@@ -3,12 +3,14 @@
 import dgram from 'node:dgram';
 import { once } from 'node:events';
 import { isIP } from 'node:net';
+import type { QueryHandler } from '../../callers/fair-dns.ts';
 import type { DnsResolver } from '../../dns/resolver.ts';
 import type { Clock } from '../../env.ts';
 import { parseIp, plainAddress } from '../../ip.ts';
 import type { Logger } from '../../log.ts';
 import { listenAddress, wildcardFamilies } from '../dual-stack.ts';
 import { AddressSockets } from './address-sockets.ts';
+import { QueryQueues, type QueuedQuery } from './query-queues.ts';
 
 export interface UdpLimits {
   /** Maximum queries awaiting a lookup. Further queries are dropped, and their clients retry. */
@@ -18,7 +20,7 @@ export interface UdpLimits {
 }
 
 export interface UdpOptions {
-  readonly resolver: Pick<DnsResolver, 'answer'>;
+  readonly resolver: QueryHandler;
   readonly limits: UdpLimits;
   readonly clock: Clock;
   readonly log: Logger;
@@ -31,8 +33,14 @@ export interface UdpListener {
   close(): Promise<void>;
 }
 
+interface Query extends QueuedQuery {
+  readonly from: dgram.RemoteInfo;
+  readonly socket: dgram.Socket;
+  readonly specific: AddressSockets | undefined;
+}
+
 /** Absorbs bursts while the event loop is busy. The kernel may grant less. */
-const RECEIVE_BUFFER_BYTES = 1 << 20;
+const RECEIVE_BUFFER_BYTES = 4 << 20;
 
 /** Lets specific and wildcard sockets share a port. On Linux, SO_REUSEADDR would also admit other users. */
 const SHARED_PORT = process.platform === 'linux' ? { reusePort: true } : { reuseAddr: true };
@@ -56,6 +64,7 @@ export async function listenUdp(address: string, port: number, options: UdpOptio
   return {
     port: boundPort,
     async close() {
+      responder.clear();
       closed ??= Promise.all([socket[Symbol.asyncDispose](), specific?.close()]);
       await closed;
     },
@@ -87,7 +96,7 @@ async function bindSocket(
 }
 
 /** Answers the queries of any number of sockets, within one limit on pending queries. */
-function createResponder({ resolver, limits }: UdpOptions) {
+function createResponder({ resolver, limits, clock }: UdpOptions) {
   let pending = 0;
   const send = (socket: dgram.Socket, reply: Uint8Array | undefined, port: number, address: string) => {
     try {
@@ -98,14 +107,11 @@ function createResponder({ resolver, limits }: UdpOptions) {
     }
   };
   const sendLater = async (
-    socket: dgram.Socket,
+    { socket, specific, client, from: { address, port } }: Query,
     reply: ReturnType<DnsResolver['answer']>,
-    { address, port }: dgram.RemoteInfo,
-    specific: AddressSockets | undefined,
   ) => {
     pending++;
     try {
-      const client = plainAddress(address);
       const [bytes, senders = []] = await Promise.all([reply, specific?.sendersFor(client, port)]);
       for (const sender of senders) send(sender, bytes, port, client);
       if (senders.length === 0) send(socket, bytes, port, address);
@@ -113,15 +119,21 @@ function createResponder({ resolver, limits }: UdpOptions) {
       pending--;
     }
   };
+  const queues = new QueryQueues(clock, resolver, (query: Query) => {
+    if (pending >= limits.maxPending) return;
+    const { socket, specific, client, from, message } = query;
+    const reply = resolver.answer(message, 'udp', client, from.port);
+    if (reply instanceof Promise || specific !== undefined) void sendLater(query, reply);
+    else send(socket, reply, from.port, from.address);
+  });
   return {
+    clear: () => queues.clear(),
     /** @param specific the sockets that reply in place of a wildcard socket */
     serve: (socket: dgram.Socket, specific?: AddressSockets) =>
-      socket.on('message', (query, from) => {
+      socket.on('message', (message, from) => {
         // Port 0 cannot be answered; it only comes from forged packets.
-        if (pending >= limits.maxPending || from.port === 0) return;
-        const reply = resolver.answer(query, 'udp', plainAddress(from.address), from.port);
-        if (reply instanceof Promise || specific !== undefined) void sendLater(socket, reply, from, specific);
-        else send(socket, reply, from.port, from.address);
+        if (from.port !== 0)
+          queues.add({ client: plainAddress(from.address), message, from, socket, specific });
       }),
   };
 }
