@@ -32,7 +32,7 @@ import { topic } from './topics.ts';
 
 const NO_PLACEMENTS: PlacementTotals = { count: 0, generationSum: 0 };
 
-/** Replaces the record with the same ID and notifies its old and new owner. */
+/** Replaces the record with the same ID and notifies its old and new assigned agent. */
 export function storeFloating(change: Change, record: FloatingRecord): void {
   const before = change.tables.floating.get(nameKey(record.id));
   if (before !== undefined) unindexFloating(change.tables, before);

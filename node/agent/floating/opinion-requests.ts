@@ -1,5 +1,5 @@
 /**
- * Holds back the failures of floating checks until the leader has a second opinion, and decides when a failing
+ * Defers the failures of floating checks until the leader has a second opinion, and decides when a failing
  * service may be removed. Uses no clock or I/O.
  */
 
@@ -37,7 +37,7 @@ interface Failure {
   /** This agent's latest result. */
   own: CheckResult;
   /** Whether `own` waits for a verdict. */
-  isHeld: boolean;
+  isDeferred: boolean;
   /** The published status is another agent's, so every result needs a second opinion. */
   isOverruled: boolean;
   wantsRemoval: boolean;
@@ -64,7 +64,7 @@ interface PortRequest {
 export type PathOf = (check: string, expiredForMs: number) => HeartbeatPath | undefined;
 
 /**
- * Invariant: a check in `#urgent`, `#rechecks` or `#open` has a failure and is in only one of them. A held failure is
+ * Invariant: a check in `#urgent`, `#rechecks` or `#open` has a failure and is in only one of them. A deferred failure is
  * always in `#urgent` or `#open`.
  */
 export class OpinionRequests {
@@ -95,17 +95,17 @@ export class OpinionRequests {
    * Takes a probe's result other than `passing`.
    *
    * @param changesStatus the result would make the published status worse, or is the check's first
-   * @returns the result to publish now, or undefined if it is held
+   * @returns the result to publish now, or undefined if it is deferred
    */
   failed(check: string, result: CheckResult, changesStatus: boolean, nowMs: number): CheckResult | undefined {
     if (this.#contact === 'unsupported') return result;
     const failure = this.#failureOf(check, result, nowMs);
     if (changesStatus || failure.isOverruled) {
-      this.#hold(check, failure, result);
+      this.#defer(check, failure, result);
       return undefined;
     }
-    // A held result is worse than this one.
-    if (failure.isHeld) this.#withdraw(check, failure);
+    // A deferred result is worse than this one.
+    if (failure.isDeferred) this.#withdraw(check, failure);
     failure.own = result;
     if (nowMs >= failure.recheckAtMs && !this.#open.has(check)) this.#rechecks.add(check);
     return withNote(result, failure.note);
@@ -114,13 +114,13 @@ export class OpinionRequests {
   /**
    * Takes the expiry of a TTL. The round trip to the leader proves that relayed heartbeats could have arrived.
    *
-   * @returns the result to publish now, or undefined if it is held
+   * @returns the result to publish now, or undefined if it is deferred
    */
   expired(check: string, result: CheckResult, ttlMs: number, nowMs: number): CheckResult | undefined {
     if (this.#contact === 'unsupported') return result;
     const failure = this.#failureOf(check, result, nowMs);
     failure.graceMs = Math.min(ttlMs, MAX_HEARTBEAT_GRACE_MS);
-    this.#hold(check, failure, result);
+    this.#defer(check, failure, result);
     return undefined;
   }
 
@@ -148,7 +148,7 @@ export class OpinionRequests {
     if (this.#contact === 'unsupported') return [{ kind: 'remove', check }];
     if (this.#contact === 'lost' || nowMs - this.#contactSinceMs < periodMs) return [];
     const failure = this.#failureOf(check, result, nowMs);
-    if (failure.isHeld) return [];
+    if (failure.isDeferred) return [];
     // Only a probe that starts from now on is a fresh confirmation.
     this.#withdraw(check, failure);
     failure.wantsRemoval = true;
@@ -161,14 +161,14 @@ export class OpinionRequests {
     this.#contact = contact;
     this.#contactSinceMs = nowMs;
     for (const serial of this.#ports.keys()) this.#settlePort(serial, undefined);
-    const held = [...this.#failures].filter(([, { isHeld }]) => isHeld);
+    const deferred = [...this.#failures].filter(([, { isDeferred }]) => isDeferred);
     for (const [check, failure] of this.#failures) this.#withdraw(check, failure);
     if (contact !== 'unsupported') {
-      for (const [check, failure] of held) this.#hold(check, failure, failure.own);
+      for (const [check, failure] of deferred) this.#defer(check, failure, failure.own);
       return [];
     }
     this.#failures.clear();
-    return held.map(([check, { own }]) => ({ kind: 'publish', check, result: own }));
+    return deferred.map(([check, { own }]) => ({ kind: 'publish', check, result: own }));
   }
 
   /** The requests to send now. */
@@ -177,7 +177,7 @@ export class OpinionRequests {
     for (const [check, repeatAtMs] of this.#open) {
       if (nowMs < repeatAtMs) break;
       this.#open.delete(check);
-      if (this.#failures.get(check)?.isHeld) this.#urgent.add(check);
+      if (this.#failures.get(check)?.isDeferred) this.#urgent.add(check);
     }
     const ports = this.#takePorts(nowMs);
     const maxOpen = MAX_BATCH - ports.length;
@@ -193,7 +193,7 @@ export class OpinionRequests {
     const { check, kind, result } = verdict;
     const failure = this.#failures.get(check);
     if (failure?.serial !== verdict.serial) return [];
-    const { isHeld, own, wantsRemoval } = failure;
+    const { isDeferred, own, wantsRemoval } = failure;
     this.#open.delete(check);
     if (kind === 'no-path') {
       failure.retryAtMs = nowMs + (verdict.retryMs ?? 0);
@@ -201,7 +201,7 @@ export class OpinionRequests {
       return [{ kind: 'wait', check, gateway: verdict.gateway ?? '' }];
     }
     this.#urgent.delete(check);
-    failure.isHeld = false;
+    failure.isDeferred = false;
     failure.isOverruled = result !== null;
     failure.note = noteOn(verdict, this.#node, own);
     if (result !== null) {
@@ -210,7 +210,7 @@ export class OpinionRequests {
       failure.attempts--;
       return [{ kind: 'publish', check, result: withNote(result, failure.note) }];
     }
-    if (isHeld) return [{ kind: 'publish', check, result: withNote(own, failure.note) }];
+    if (isDeferred) return [{ kind: 'publish', check, result: withNote(own, failure.note) }];
     if (!wantsRemoval || kind === 'unconfirmed') return [];
     failure.wantsRemoval = false;
     return [{ kind: 'remove', check }];
@@ -247,7 +247,7 @@ export class OpinionRequests {
       this.#open.set(check, nowMs + VERDICT_MS);
       failure.serial = ++this.#lastSerial;
       failure.recheckAtMs = nowMs + Math.min(MAX_RECHECK_MS, nowMs - failure.sinceMs);
-      const { isHeld: isUrgent, own, serial } = failure;
+      const { isDeferred: isUrgent, own, serial } = failure;
       const path = isUrgent ? this.#pathOf(check, nowMs - failure.sinceMs) : undefined;
       requests.push({
         serial,
@@ -261,19 +261,19 @@ export class OpinionRequests {
     return requests;
   }
 
-  #hold(check: string, failure: Failure, result: CheckResult): void {
-    if (!failure.isHeld || failure.own.status !== result.status) {
+  #defer(check: string, failure: Failure, result: CheckResult): void {
+    if (!failure.isDeferred || failure.own.status !== result.status) {
       this.#withdraw(check, failure);
       this.#urgent.add(check);
     }
     failure.own = result;
-    failure.isHeld = true;
+    failure.isDeferred = true;
   }
 
   #withdraw(check: string, failure: Failure): void {
     this.#dequeue(check);
     failure.serial = 0;
-    failure.isHeld = false;
+    failure.isDeferred = false;
     failure.wantsRemoval = false;
   }
 
@@ -287,7 +287,7 @@ export class OpinionRequests {
     const failure = this.#failures.get(check) ?? {
       sinceMs: nowMs,
       own,
-      isHeld: false,
+      isDeferred: false,
       isOverruled: false,
       wantsRemoval: false,
       graceMs: 0,

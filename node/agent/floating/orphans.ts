@@ -20,7 +20,7 @@ export interface OrphansOptions extends PlacementOptions {
   /** Registers the service unless its ID is placed. Rejects with a ConsulError. */
   readonly offer: (parts: FloatingPart[], token: string) => Promise<void>;
   /** The node on which the cluster has placed the ID, or null. Rejects with a ConsulError. */
-  readonly carrierOf: (id: string) => Promise<string | null>;
+  readonly assignedAgentOf: (id: string) => Promise<string | null>;
   /** Called with a filter of the orphans' service names, or undefined once there are none. */
   readonly onOrphans?: ((names: string | undefined) => void) | undefined;
 }
@@ -126,16 +126,16 @@ export class Orphans {
 
   /** A placement from a restore or a later registration wins. */
   async #offer(id: string, token: string | undefined): Promise<void> {
-    const { carrierOf, nodeName, offer, registry } = this.#options;
+    const { assignedAgentOf, nodeName, offer, registry } = this.#options;
     if (!this.#has(id)) return;
     const parts = this.#partsOf(id);
     try {
       await offer(parts, token ?? parts[0]?.token ?? '');
     } catch (error) {
       const mayExist = isDenied(error) || messageOf(error).endsWith(SERVICE_MODIFIED);
-      const carrier = mayExist ? await carrierOf(id) : null;
-      if (carrier === null) throw error;
-      if (carrier.toLowerCase() !== nodeName.toLowerCase() && this.#has(id)) removePlacement(registry, id);
+      const assigned = mayExist ? await assignedAgentOf(id) : null;
+      if (assigned === null) throw error;
+      if (assigned.toLowerCase() !== nodeName.toLowerCase() && this.#has(id)) removePlacement(registry, id);
     }
   }
 

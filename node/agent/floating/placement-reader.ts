@@ -13,7 +13,7 @@ export interface Listing {
   readonly totals?: PlacementTotals;
 }
 
-type HeldPlacements = Pick<LocalState, 'placement' | 'placementTotals'>;
+type LocalPlacements = Pick<LocalState, 'placement' | 'placementTotals'>;
 
 /** A shorter list is cheap to read in full. */
 export const MIN_PLACEMENTS = 64;
@@ -23,22 +23,22 @@ export const MAX_AGE_MS = 60_000;
 export class PlacementReader {
   readonly #backend: Backend;
   readonly #clock: Clock;
-  readonly #held: HeldPlacements;
+  readonly #local: LocalPlacements;
   readonly #changes: OptionalCall;
   #since = 0;
   #completeMs = Number.NEGATIVE_INFINITY;
 
-  constructor(backend: Backend, clock: Clock, held: HeldPlacements) {
+  constructor(backend: Backend, clock: Clock, local: LocalPlacements) {
     this.#backend = backend;
     this.#clock = clock;
-    this.#held = held;
+    this.#local = local;
     this.#changes = new OptionalCall(clock);
   }
 
   /** @throws ConsulError */
   async read(node: string, options: ReadOptions): Promise<ReadReply<Listing>> {
     const isRecent = this.#clock.monotonicMs() - this.#completeMs < MAX_AGE_MS;
-    const isLong = this.#held.placementTotals.count >= MIN_PLACEMENTS;
+    const isLong = this.#local.placementTotals.count >= MIN_PLACEMENTS;
     const changes = isRecent && isLong ? await this.#readChanges(node, this.#since, options) : undefined;
     if (changes !== undefined) return changes;
     const reply = await this.#backend.read(floatingOnNode, { node }, options);
@@ -86,11 +86,11 @@ export class PlacementReader {
 
   /** Changes omit removals, which cause a count mismatch. The sum reveals a lagging server or a restored state. */
   #addsUp(changed: readonly FloatingPlace[], totals: PlacementTotals): boolean {
-    let { count, generationSum } = this.#held.placementTotals;
+    let { count, generationSum } = this.#local.placementTotals;
     for (const { id, generation } of changed) {
-      const held = this.#held.placement(id);
-      if (held === undefined) count++;
-      generationSum += generation - (held?.generation ?? 0);
+      const local = this.#local.placement(id);
+      if (local === undefined) count++;
+      generationSum += generation - (local?.generation ?? 0);
     }
     return count === totals.count && generationSum === totals.generationSum;
   }

@@ -106,7 +106,7 @@ export class PlacementReconciler {
       ...options,
       store: orphanFile(options.dataDir),
       offer: (parts, token) => this.register(parts, true, { token }, { cas: 0 }),
-      carrierOf: (id) => this.#carrierOf(id, options.agentToken()),
+      assignedAgentOf: (id) => this.#assignedAgentOf(id, options.agentToken()),
     });
   }
 
@@ -220,7 +220,7 @@ export class PlacementReconciler {
     caller: Credentials,
   ): Promise<boolean> {
     const { backend } = this.#options;
-    const node = await this.#carrierOf(id, caller.token);
+    const node = await this.#assignedAgentOf(id, caller.token);
     if (node === null) return false;
     // The servers fill in the service's name and tags.
     const check = maintenanceCheck(node, { ID: id, Service: '', Tags: [] }, reason);
@@ -229,7 +229,7 @@ export class PlacementReconciler {
     return true;
   }
 
-  async #carrierOf(id: string, token: string): Promise<string | null> {
+  async #assignedAgentOf(id: string, token: string): Promise<string | null> {
     const options: ReadOptions = { ...this.#call(token), consistency: 'default' };
     return (await this.#options.backend.read(catalogHolders, { kind: 'service', id }, options)).value.Carrier;
   }
@@ -430,9 +430,9 @@ function planReconciliation(
   state: Pick<LocalState, 'placement' | 'placements'>,
   { places, totals }: Listing,
 ): Plan {
-  const held = totals ? places.flatMap(({ id }) => state.placement(id) ?? []) : [...state.placements()];
+  const local = totals ? places.flatMap(({ id }) => state.placement(id) ?? []) : [...state.placements()];
   const current = new Map(
-    held.filter((each) => !isOrphan(each)).map(({ id, generation }) => [id, generation]),
+    local.filter((each) => !isOrphan(each)).map(({ id, generation }) => [id, generation]),
   );
   const wanted = new Map(places.map(({ id, generation }) => [id, generation]));
   return {

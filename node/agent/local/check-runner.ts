@@ -16,7 +16,7 @@ import { type CheckProbe, type CheckResult, critical } from '../checks/types.ts'
 import type { LocalState } from './local-state.ts';
 import type { LocalAgentOptions } from './types.ts';
 
-/** May hold back a result by returning undefined, and later pass it or another to `CheckRunner.publish`. */
+/** May defer a result by returning undefined, and later pass it or another to `CheckRunner.publish`. */
 export interface CheckReview {
   /** @param status what the result would report, or undefined if it stays below its threshold */
   probed(checkId: string, result: CheckResult, status: CheckStatus | undefined): CheckResult | undefined;
@@ -33,7 +33,7 @@ export interface CheckRunner {
    * @param resumedStatus the status that the check reached on another agent
    */
   start(checkId: string, definition: CheckDefinition, resumedStatus?: string): void;
-  /** Applies a result that the review held back. */
+  /** Applies a result that the review deferred. */
   publish(checkId: string, result: CheckResult): void;
   /** Sets a check's status without a review, and whatever its thresholds are. */
   force(checkId: string, result: CheckResult): void;

@@ -163,7 +163,7 @@ export class CatalogReconciler {
       if (clearance === 'wait') return;
       if (clearance === 'stuck' && round === 1) {
         // A possible target may have recovered so recently that the catalog still marks it as failed.
-        for (const member of this.#floating.eligibleOwners()) await this.#alive(member);
+        for (const member of this.#floating.eligibleHosts()) await this.#alive(member);
         continue;
       }
       const isCleared = clearance === 'clear' && round < MAX_DRAIN_ATTEMPTS;

@@ -1,4 +1,4 @@
-/** Moves floating services off agents that failed or left, to the next owner. Used by the leader only. */
+/** Moves floating services off agents that failed or left, to the next host. Used by the leader only. */
 
 import type { Timer } from '../../../../shared/env.ts';
 import type { FloatingMove, FloatingPlace } from '../../../../shared/model/floating.ts';
@@ -9,7 +9,7 @@ import { MAX_MOVES } from '../../endpoints/floating.ts';
 import type { LeaderContext } from '../leader-context.ts';
 import { hostsOf, isHost, successors } from './hosts.ts';
 
-/** Maximum owners tried per service. ID conflicts on more agents than this are implausible. */
+/** Maximum candidates tried per service. ID conflicts on more agents than this are implausible. */
 const MAX_TRIES = 8;
 
 /**
@@ -70,7 +70,7 @@ export class Failover {
     return 'stuck';
   }
 
-  /** Moves all services without a live owner. Rejects with a `ConsulError`. */
+  /** Moves all services without a live assigned agent. Rejects with a `ConsulError`. */
   async sweep(): Promise<void> {
     const liveNodes = new Set(
       this.#options.lan
@@ -90,11 +90,14 @@ export class Failover {
     const hosts = hostsOf(this.#options.lan.members(), this.#options.datacenter, tables);
     const plans = places.map((place) => {
       const record = tables.floating.get(nameKey(place.id));
-      return { place, owners: record === undefined ? [] : successors(record, hosts).map(({ name }) => name) };
+      return {
+        place,
+        candidates: record === undefined ? [] : successors(record, hosts).map(({ name }) => name),
+      };
     });
     let left = plans;
     for (let attempt = 0; attempt < MAX_TRIES && left.length > 0; attempt++) {
-      const moved = await this.#tryOwners(left, attempt);
+      const moved = await this.#tryCandidates(left, attempt);
       left = left.filter(({ place }) => !moved.has(place.id));
     }
     if (left.length === 0) return [];
@@ -106,12 +109,12 @@ export class Failover {
     return stuck;
   }
 
-  async #tryOwners(
-    plans: readonly { readonly place: FloatingPlace; readonly owners: readonly string[] }[],
+  async #tryCandidates(
+    plans: readonly { readonly place: FloatingPlace; readonly candidates: readonly string[] }[],
     attempt: number,
   ): Promise<ReadonlySet<string>> {
-    const moves = plans.flatMap(({ place, owners }): FloatingMove[] => {
-      const node = owners[attempt];
+    const moves = plans.flatMap(({ place, candidates }): FloatingMove[] => {
+      const node = candidates[attempt];
       return node === undefined ? [] : [{ id: place.id, generation: place.generation, node }];
     });
     const moved = new Set<string>();
@@ -124,7 +127,7 @@ export class Failover {
   }
 
   /** The live agents that can host floating services. */
-  eligibleOwners(): readonly GossipMember[] {
+  eligibleHosts(): readonly GossipMember[] {
     return this.#options.lan.members().filter((member) => isHost(member, this.#options.datacenter));
   }
 

@@ -155,7 +155,7 @@ export function preferring<T>(isPreferred: (item: T) => boolean, items: readonly
 }
 
 /**
- * The order in which gateways choose owners: client agents first, each group by rendezvous hash. A service follows the
+ * The order in which gateways choose hosts: client agents first, each group by rendezvous hash. A service follows the
  * target of its alias check.
  */
 function ranked(record: FloatingRecord, hosts: readonly Host[]): Host[] {

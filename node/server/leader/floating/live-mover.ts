@@ -42,7 +42,7 @@ export class LiveMover {
     );
   }
 
-  /** Settles when the service's heartbeats have a definite owner again. Undefined if they have one. */
+  /** Settles when the service's heartbeats have a definite destination again. Undefined if they have one. */
   handoverOf(id: string): Promise<boolean> | undefined {
     return this.#handovers.get(id);
   }
@@ -91,7 +91,7 @@ export class LiveMover {
       if (result === undefined) return false;
       const isPassed = !isWorse(result.status, check.Status);
       if (isPassed) this.#parts.findings.agreed(node, check.CheckID);
-      else if (await this.#failsOnDrainingOwner(record, definition, result.status)) return true;
+      else if (await this.#failsOnDrainingAgent(record, definition, result.status)) return true;
       else void this.#disagreements.examine(node, record.node, { check, definition });
       return isPassed;
     });
@@ -99,7 +99,7 @@ export class LiveMover {
   }
 
   /** An instance that has just failed does so on every agent, which must neither hold up a drain nor count against one. */
-  async #failsOnDrainingOwner(
+  async #failsOnDrainingAgent(
     { node }: FloatingRecord,
     definition: CheckDefinition | null,
     status: Observation['status'],
