@@ -5,6 +5,7 @@ import type { Socket } from 'node:net';
 import { loadHttp2, STATUS_CODES } from '../../lib/builtin-http.ts';
 import { addressOf } from './check-url.ts';
 import { type DialSettings, dial } from './dial.ts';
+import { closeGracefully } from './graceful-close.ts';
 import { authorityOf, type CheckRequest, fieldsOf, http1Text, targetOf } from './http-request.ts';
 import {
   Http1ResponseParser,
@@ -62,7 +63,8 @@ async function send(
     const finish: Finish = (error) => {
       signal.removeEventListener('abort', finish);
       session?.destroy();
-      socket.destroy();
+      if (isHeld && session === undefined) closeGracefully(socket.off('secureConnect', begin), clock);
+      else socket.destroy();
       if (received === undefined) reject(error);
       else resolve(received);
     };

@@ -1,9 +1,11 @@
 import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { createSecureServer, createServer, type Http2Server, type ServerHttp2Stream } from 'node:http2';
 import { createServer as createTcpServer, type Server } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
 import { selfSigned } from '../../../shared/testing/self-signed.ts';
+import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { stallTolerantEnv } from '../../../shared/testing/stall-tolerant-env.ts';
 import { closed, closedPort, listenOnLoopback } from '../testing/loopback.ts';
 import type { TlsSettings } from './dial.ts';
@@ -31,6 +33,30 @@ describe('TCP', () => {
       status: 'passing',
       output: `TCP connect 127.0.0.1:${port}: Success`,
     });
+  });
+
+  it('does not reset a server that greets after the result', async () => {
+    const server = createTcpServer({ allowHalfOpen: true });
+    const accepted = once(server, 'connection');
+    cleanups.push(() => closed(server));
+    await run(`127.0.0.1:${await listenOnLoopback(server)}`);
+    const [socket] = await accepted;
+    const ended = once(socket.resume(), 'close');
+    socket.write('hello\r\n', () => socket.end('ready\r\n'));
+    expect(await ended).toEqual([false]);
+  });
+
+  it('disconnects from a server that never stops sending', async () => {
+    const server = createTcpServer({ allowHalfOpen: true });
+    const accepted = once(server, 'connection');
+    cleanups.push(() => closed(server));
+    const address = `127.0.0.1:${await listenOnLoopback(server)}`;
+    await tcpCheck({ clock: new SimulatedClock(), address, timeoutMs: 1 })(never());
+    const [socket] = await accepted;
+    const send = (error) =>
+      error || socket.write(Buffer.alloc(1 << 16), () => setImmediate(send, socket.destroyed));
+    send(false);
+    expect((await once(socket, 'error'))[0].code).toMatch(/EPIPE|ECONNRESET/);
   });
 
   it('is critical when it refuses', async () => {

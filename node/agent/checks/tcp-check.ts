@@ -11,6 +11,7 @@ import {
   transportError,
 } from '../../../shared/go-errors.ts';
 import { type DialSettings, dial } from './dial.ts';
+import { closeGracefully } from './graceful-close.ts';
 import { isLookupTimeout } from './name-lookup.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { type CheckProbe, critical, passing } from './types.ts';
@@ -36,15 +37,16 @@ export function tcpCheck(options: TcpCheckOptions): CheckProbe {
       // An error after the result would be uncaught without a listener.
       socket.on('error', () => undefined);
       if (tls !== undefined) await once(socket, 'secureConnect', { signal: limit.signal });
+      closeGracefully(socket, clock);
       return success;
     } catch (error) {
+      socket?.destroy();
       if (limit.signal.aborted && !isLookupTimeout(error)) return critical(dialTimeout('tcp', host, port));
       const isDial = tls === undefined || isDialError(error);
       const failure = critical(isDial ? dialError('tcp', host, port, error) : transportError(error));
       return isConnectionRefused(error) ? { ...failure, isRefused: true } : failure;
     } finally {
       limit.release();
-      socket?.destroy();
     }
   };
 }
