@@ -29,8 +29,22 @@ test.each([
     t.MAX_CONFIRM_ATTEMPTS * t.CONFIRM_PAUSE_MS,
   ],
   ['a relayed heartbeat may be stale', t.HANDOVER_ATTEMPTS * t.RELAY_TIMEOUT_MS, t.STALE_PASS_MS],
-  ['a probe follows the wait for a stale held request', t.STALE_HOLD_MS, Math.max(...t.HINT_DELAYS_MS)],
-  ['the probes after one stale pass do not end a crash', Math.max(...t.HINT_DELAYS_MS), t.STALE_BURST_MS],
+  ['a stale held request ends within its burst', t.STALE_HOLD_MS, t.STALE_BURST_MS],
+  [
+    'a port is probed for as long as passes are deferred',
+    t.STALE_PASS_MS + t.STALE_BURST_MS,
+    t.RECOVERY_WINDOW_MS,
+  ],
+  [
+    'a restarted instance is back within a second',
+    t.RECOVERY_PAUSE_MS + t.SUCCESS_SERIES_MS + t.STALE_HOLD_MS,
+    1000,
+  ],
+  [
+    'a serial server is recognized in about a second',
+    t.MAX_CONCURRENCY_TESTS * (t.SETTLE_MS + t.CONCURRENCY_TEST_MS),
+    1100,
+  ],
 ])('%s', (_, shorterMs, longerMs) => {
   expect(shorterMs).toBeLessThan(longerMs);
 });

@@ -45,3 +45,17 @@ export const STALE_PASS_MS = 30_000;
 export const STALE_BURST_MS = 2000;
 /** A held request of a process that has since died ends within this time. */
 export const STALE_HOLD_MS = 200;
+
+/** The pause between probes of a crashed instance's port, and then between the quick runs of its checks. */
+export const RECOVERY_PAUSE_MS = 400;
+/** The pauses between the passes that `SuccessBeforePassing` needs add up to less than this. */
+export const SUCCESS_SERIES_MS = 200;
+/** Each of those two phases ends this long after the check would have failed by itself. */
+export const RECOVERY_WINDOW_MS = 10 * 60_000;
+
+/** Some servers close each connection without announcing it. One that lasts this long after its response is held. */
+export const SETTLE_MS = 100;
+/** How long a held connection may keep a second one from getting a response. */
+export const CONCURRENCY_TEST_MS = 400;
+/** A pause of the server can fail one test, but not the next, which starts after a response. */
+export const MAX_CONCURRENCY_TESTS = 2;

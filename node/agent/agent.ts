@@ -337,7 +337,8 @@ async function takeDataDir(dataDir: string, env: Env, log: Logger): Promise<Data
 }
 
 export function createLocal(
-  options: Pick<AgentOptions, 'config' | 'env' | 'log'> & Pick<LocalAgentOptions, 'createProbe' | 'metrics'>,
+  options: Pick<AgentOptions, 'config' | 'env' | 'log'> &
+    Pick<LocalAgentOptions, 'createConnection' | 'createProbe' | 'metrics'>,
   nodeId: string,
   pools: Pools,
   core: Pick<Core, 'backend'>,
@@ -359,6 +360,7 @@ export function createLocal(
     fileToken: () => tokens.configFileServiceRegistration,
     clusterSize: () => Math.max(1, aliveMembers()),
     createProbe: options.createProbe,
+    createConnection: options.createConnection,
     metrics: options.metrics,
     onSyncRefused: (isRefused) => setFlag(SYNC_REFUSED_TAG, isRefused),
     onSyncStalled: (isStalled) => setFlag(SYNC_STALLED_TAG, isStalled),

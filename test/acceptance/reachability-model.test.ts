@@ -7,7 +7,7 @@ import { simulate, testPlantedBugs } from '../sim/run-command.ts';
 const RUN = 'reachability/run.ts';
 
 test('two seeds of each theme satisfy the oracle', async () => {
-  expect(await simulate(RUN, '--seed=0', '--seeds=30')).toMatch(/no violation, \d{3,} moves/);
+  expect(await simulate(RUN, '--seed=0', '--seeds=34')).toMatch(/no violation, \d{3,} moves/);
 });
 
 describe('the planted bug', () => testPlantedBugs(RUN, BUGS));

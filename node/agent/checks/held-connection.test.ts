@@ -3,13 +3,15 @@ import { createServer as createHttp2Server, createSecureServer } from 'node:http
 import { createServer as createHttpsServer } from 'node:https';
 import { BlockList, createServer, type Server, type Socket } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { pause } from '../../../shared/env.ts';
 import { dialError } from '../../../shared/go-errors.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { selfSigned } from '../../../shared/testing/self-signed.ts';
 import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { listenOnLoopback } from '../testing/loopback.ts';
-import { holdConnection } from './held-connection.ts';
+import { HeldConnection } from './held-connection.ts';
+import { createConnection } from './kinds.ts';
 
 const TIMEOUT_MS = 60_000;
 const pair = selfSigned() ?? {};
@@ -23,17 +25,17 @@ async function hold(server: Server, define: (address: string) => CheckDefinition
   const address = `127.0.0.1:${await listenOnLoopback(server)}`;
   const clock = new SimulatedClock();
   const events: string[] = [];
-  const stop = holdConnection(
-    { ...define(address), Interval: 5e9, Timeout: TIMEOUT_MS * 1e6 },
-    { clock, outputMaxSize: 4096, tls: () => ({}), denied },
-    {
-      opened: () => events.push('opened'),
-      closed: () => events.push('closed'),
-      missed: () => events.push('missed'),
-    },
-  );
+  const definition = { ...define(address), Interval: 5e9, Timeout: TIMEOUT_MS * 1e6 };
+  const connect = createConnection(definition, { clock, outputMaxSize: 4096, tls: () => ({}), denied });
+  const held = new HeldConnection(definition, connect, clock, {
+    opened: () => events.push('opened'),
+    lost: () => events.push('lost'),
+    abandoned: () => events.push('abandoned'),
+    missed: () => events.push('missed'),
+  });
+  const stop = () => held.stop();
   onTestFinished(() => {
-    stop?.();
+    stop();
     for (const socket of sockets) socket.destroy();
     server.close();
   });
@@ -43,7 +45,9 @@ async function hold(server: Server, define: (address: string) => CheckDefinition
     await eventually(() => nextInMs() === ms, `a timer in ${ms} ms`);
     clock.advance(ms);
   };
-  return { sockets, clock, events, stop, pass };
+  /** Waits until the concurrency test has passed and its connection is closed. */
+  const tested = () => eventually(() => sockets[1]?.destroyed && clock.nextDueMs() === undefined);
+  return { tested, sockets, clock, events, stop, pass };
 }
 
 /** A server that sends `response` to each request, and then closes the connection or not. */
@@ -71,26 +75,47 @@ describe('a held connection', () => {
       () => createSecureServer(pair, respond),
       (GRPC) => ({ GRPC, GRPCUseTLS: true, TLSSkipVerify: true }),
     ],
-  ])('over %s reports its end, reopens and stops silently', async (_, server, define) => {
-    const { sockets, clock, events, stop, pass } = await hold(server(), define);
+  ])('over %s is tested once, is replaced without a hint, and stops silently', async (_, server, define) => {
+    const { sockets, clock, events, stop, pass, tested } = await hold(server(), define);
     await pass(100);
-    expect(events).toEqual(['opened']);
-    expect(clock.nextDueMs()).toBeUndefined();
-
+    await tested();
     sockets[0]?.destroy();
-    await pass(900);
-    expect(events).toEqual(['opened', 'closed']);
+    await pass(100);
+    await eventually(() => events.length === 2);
+
+    sockets[2]?.resetAndDestroy();
+    await pass(800);
+    await pass(100);
     await eventually(() => events.length === 3);
 
-    clock.advance(TIMEOUT_MS);
-    sockets[1]?.resetAndDestroy();
-    await pass(0);
-    await eventually(() => events.length === 5);
+    stop();
+    await eventually(() => sockets[3]?.destroyed && clock.nextDueMs() === undefined);
+    expect([sockets.length, events]).toEqual([4, ['opened', 'opened', 'opened']]);
+  });
 
-    stop?.();
-    await eventually(() => sockets[2]?.destroyed);
-    expect(events).toEqual(['opened', 'closed', 'opened', 'closed', 'opened']);
-    expect(clock.nextDueMs()).toBeUndefined();
+  it.each([
+    ['is slow', () => 3000, false],
+    ['pauses once', (request) => (request === 2 ? 5000 : 1), false],
+    ['refuses a second connection', (_, open) => (open > 1 ? undefined : 1), true],
+  ])('to a server that %s', async (_, responseMs, isAbandoned) => {
+    const clock = new SimulatedClock();
+    let [requests, open, abandoned] = [0, 0, false];
+    const connect = async (signal, responded) => {
+      const delayMs = responseMs(++requests, open + 1);
+      if (delayMs === undefined) throw new Error('reset');
+      open++;
+      await pause(clock, delayMs, signal);
+      responded();
+      await pause(clock, 1e9, signal);
+      open--;
+    };
+    new HeldConnection({}, connect, clock, { opened() {}, abandoned: () => (abandoned = true) });
+    await clock.advanceAsync(600_000);
+    expect({ requests, open, abandoned }).toEqual({
+      requests: 4,
+      open: isAbandoned ? 0 : 1,
+      abandoned: isAbandoned,
+    });
   });
 
   it.each([
@@ -109,16 +134,17 @@ describe('a held connection', () => {
   it('reports each failure to reopen, because a crash during the pause closes no connection', async () => {
     let response = 'HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n';
     const server = createServer((socket) => socket.on('data', () => socket.write(response)));
-    const { sockets, events, pass } = await hold(server, http);
+    const { sockets, events, pass, tested } = await hold(server, http);
     await pass(100);
+    await tested();
     response = 'HTTP/1.1 503 No\r\nConnection: close\r\nContent-Length: 0\r\n\r\n';
     sockets[0]?.destroy();
-    await pass(900);
-    await eventually(() => sockets[1]?.destroyed);
+    await eventually(() => sockets[2]?.destroyed);
     server.close();
     await pass(1_000);
     await pass(2_000);
-    expect(events.slice(0, 4)).toEqual(['opened', 'closed', 'missed', 'missed']);
+    await pass(4_000);
+    expect(events.slice(0, 4)).toEqual(['opened', 'lost', 'missed', 'missed']);
   });
 
   it('is dropped at the timeout if the response is incomplete', async () => {
@@ -138,8 +164,8 @@ describe('a held connection', () => {
     expect(sockets).toEqual([]);
   });
 
-  it('does not exist for other kinds of check', async () => {
-    expect((await hold(createServer(), (TCP) => ({ TCP }))).stop).toBeUndefined();
+  it('does not exist for other kinds of check', () => {
+    expect(createConnection({ TCP: 'web:80' }, {})).toBeUndefined();
   });
 });
 

@@ -144,3 +144,44 @@ describe('TTLs', () => {
     expect(monitor.counts()).toEqual({ scripts: 1, ttls: 1 });
   });
 });
+
+describe('quick runs', () => {
+  const start = (id: string, fields: CheckDefinition = {}, status = 'critical') => {
+    results = async () => critical('503');
+    monitor.watch(id, { TCP: 'x:1', Interval: 60e9, ...fields }, status);
+    monitor.runUntilPassing(id);
+  };
+
+  it('reach the success threshold within a second, and then end', async () => {
+    start('a', { SuccessBeforePassing: 10 });
+    await env.clock.advanceAsync(5000);
+    results = async () => passing('ok');
+    runs = [];
+    await env.clock.advanceAsync(700);
+    expect(reports).toEqual(['a critical 503', 'a passing ok']);
+    await env.clock.advanceAsync(50_000);
+    expect(runs).toHaveLength(10);
+  });
+
+  it('reach the failure threshold no sooner than the interval would', async () => {
+    start('a', { FailuresBeforeCritical: 3 }, 'passing');
+    await env.clock.advanceAsync(119_000);
+    expect(reports).toEqual([]);
+    await env.clock.advanceAsync(2000);
+    expect(reports).toEqual(['a critical 503']);
+  });
+
+  it('end ten minutes after the check would have failed', async () => {
+    start('a');
+    await env.clock.advanceAsync(700_000);
+    expect(runs.at(-1)).toBe(660_400);
+  });
+
+  it('slow down to 250 a second', async () => {
+    for (let n = 0; n < 1000; n++) start(`c${n}`);
+    await new Promise(setImmediate);
+    await env.clock.advanceAsync(3999);
+    expect(runs).toHaveLength(1000);
+    expect(env.clock.nextDueMs()).toBe(4000);
+  });
+});

@@ -10,6 +10,7 @@ import type { Logger } from '../../../shared/log.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { checkKind, isProbed, MIN_INTERVAL_MS } from './kinds.ts';
+import { QuickRuns } from './quick-runs.ts';
 import { CheckSchedule, type ScheduleEffect, type ScheduleInput } from './schedule.ts';
 import { applyThresholds, type Counters, initialCounters } from './thresholds.ts';
 import { TtlDeadlines } from './ttl-deadlines.ts';
@@ -47,9 +48,10 @@ export interface CheckMonitor {
   watch(checkId: string, definition: CheckDefinition, resumedStatus?: string): void;
   /** Counts a result as if the check's probe had returned it. */
   count(checkId: string, result: CheckResult): void;
-  /** Lets the next result apply whatever the thresholds are, because the status was set by other means. */
-  resetCounters(checkId: string): void;
-  runNow(checkId: string): void;
+  /** The check became critical by other means. Passing again takes a full run of successes. */
+  markCritical(checkId: string): void;
+  /** Runs a probed check now, and then in quick succession until it passes, also if it is replaced meanwhile. */
+  runUntilPassing(checkId: string): void;
   unwatch(checkId: string): void;
   hasTtl(checkId: string): boolean;
   /** @returns false when the check has no TTL */
@@ -69,6 +71,7 @@ interface Watched {
 export function createCheckMonitor(options: CheckMonitorOptions): CheckMonitor {
   const { env, log } = options;
   const schedule = new CheckSchedule(options.maxRunning);
+  const quickRuns = new QuickRuns();
   const ttls = new TtlDeadlines();
   const watched = new Map<string, Watched>();
   const running = new Map<number, AbortController>();
@@ -106,10 +109,13 @@ export function createCheckMonitor(options: CheckMonitorOptions): CheckMonitor {
       if (!controller.signal.aborted && watched.get(id) === check) review(id, check, result);
     }
     running.delete(runNumber);
-    step({ kind: 'finished', run: runNumber });
+    const pauseMs = check && quickRuns.pauseMs(id, check.definition, check.counters, now());
+    step({ kind: 'finished', run: runNumber, pauseMs });
   }
 
   function review(id: string, check: Watched, result: CheckResult): void {
+    if (result.status === 'critical' && !quickRuns.countsFailure(id, check.definition, check.counters, now()))
+      return;
     const status = applyThresholds(check.counters, check.definition, result).reported?.status;
     const reviewed = options.review === undefined ? result : options.review(id, result, status);
     if (reviewed !== undefined) conclude(id, check, reviewed);
@@ -118,6 +124,7 @@ export function createCheckMonitor(options: CheckMonitorOptions): CheckMonitor {
   function conclude(id: string, check: Watched, result: CheckResult): void {
     const verdict = applyThresholds(check.counters, check.definition, result);
     check.counters = verdict.counters;
+    if (verdict.reported?.status === 'passing') quickRuns.end(id);
     logVerdict(log, id, check, result, verdict.reported);
     if (verdict.reported !== undefined) options.report(id, verdict.reported);
   }
@@ -165,18 +172,29 @@ export function createCheckMonitor(options: CheckMonitorOptions): CheckMonitor {
         });
       const intervalMs = Math.max(MIN_INTERVAL_MS, wantedMs);
       const probe = options.createProbe(definition);
-      watched.set(checkId, { definition, probe, counters: initialCounters(definition, resumedStatus) });
-      step({ kind: 'add', id: checkId, intervalMs, firstDelayMs: env.random.next() * intervalMs });
+      const isRestarting = quickRuns.has(checkId);
+      const kept = isRestarting ? watched.get(checkId)?.counters : undefined;
+      watched.set(checkId, {
+        definition,
+        probe,
+        counters: kept ?? initialCounters(definition, resumedStatus),
+      });
+      const firstDelayMs = isRestarting ? 0 : env.random.next() * intervalMs;
+      step({ kind: 'add', id: checkId, intervalMs, firstDelayMs });
     },
     count(checkId, result) {
       const check = watched.get(checkId);
       if (check !== undefined) conclude(checkId, check, result);
     },
-    resetCounters(checkId) {
+    markCritical(checkId) {
       const check = watched.get(checkId);
-      if (check !== undefined) check.counters = initialCounters(check.definition);
+      if (check !== undefined) check.counters = initialCounters(check.definition, 'critical');
+      quickRuns.end(checkId);
     },
-    runNow: (checkId) => step({ kind: 'wake', id: checkId }),
+    runUntilPassing(checkId) {
+      if (watched.has(checkId)) quickRuns.start(checkId, now());
+      step({ kind: 'wake', id: checkId });
+    },
     unwatch(checkId) {
       ttls.remove(checkId);
       forgetProbe(checkId);
@@ -200,6 +218,7 @@ export function createCheckMonitor(options: CheckMonitorOptions): CheckMonitor {
   };
 
   function forgetProbe(checkId: string): void {
+    quickRuns.end(checkId);
     if (watched.delete(checkId)) step({ kind: 'remove', id: checkId });
   }
 }

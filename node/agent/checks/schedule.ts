@@ -16,8 +16,8 @@ export type ScheduleInput =
   | { readonly kind: 'remove'; readonly id: string }
   /** Starts a check now, unless it is running. */
   | { readonly kind: 'wake'; readonly id: string }
-  /** A run has finished or completed its cancellation. */
-  | { readonly kind: 'finished'; readonly run: number }
+  /** A run has finished or completed its cancellation. A shorter `pauseMs` replaces the next interval. */
+  | { readonly kind: 'finished'; readonly run: number; readonly pauseMs?: number | undefined }
   | { readonly kind: 'tick' };
 
 export type ScheduleEffect =
@@ -78,7 +78,7 @@ export class CheckSchedule {
         break;
       }
       case 'finished':
-        this.#finish(input.run, nowMs);
+        this.#finish(input.run, nowMs, input.pauseMs);
         break;
       case 'tick':
         break;
@@ -103,12 +103,13 @@ export class CheckSchedule {
     if (entry.run !== 0) effects.push({ kind: 'cancel', run: entry.run });
   }
 
-  #finish(run: number, nowMs: number): void {
+  #finish(run: number, nowMs: number, pauseMs = Number.POSITIVE_INFINITY): void {
     const entry = this.#running.get(run);
     if (entry === undefined) return;
     this.#running.delete(run);
     entry.run = 0;
-    if (this.#isLive(entry)) this.#due.set(batched(nowMs + entry.intervalMs, entry, Math.round), entry);
+    const dueMs = Math.min(nowMs + pauseMs, batched(nowMs + entry.intervalMs, entry, Math.round));
+    if (this.#isLive(entry)) this.#due.set(dueMs, entry);
   }
 
   #startDue(nowMs: number, effects: ScheduleEffect[]): void {

@@ -7,6 +7,7 @@ import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_DETECTION_META } from '../../../shared/model/floating.ts';
 import { type HeartbeatSource, portCheck } from '../../rpc/floating-messages.ts';
 import { checkKind, isProbed, tcpTargetOf } from '../checks/kinds.ts';
+import { recoveryPauseMs, recoveryWindowMs } from '../checks/quick-runs.ts';
 import { type CheckResult, critical } from '../checks/types.ts';
 import type { Registry } from '../local/registry.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
@@ -34,7 +35,10 @@ export class CrashDetector {
   readonly #options: CrashDetectorOptions;
   /** Only the services that had a hint, or whose port this agent may connect to. */
   readonly #ports = new Map<string, Port>();
-  readonly #due = new Set<Port>();
+  /** A possible crash goes before the ports of crashed instances, whose probes may all time out. */
+  readonly #due = { first: new Set<Port>(), last: new Set<Port>() };
+  /** The ports of crashed instances that are still probed. */
+  readonly #awaited = new Set<Port>();
   readonly #probes = new Set<AbortController>();
   #isStopped = false;
 
@@ -68,14 +72,25 @@ export class CrashDetector {
     if (service === undefined) return true;
     const mayConnect = this.#mayConnect(service, source);
     const port = mayConnect ? this.#portOf(service.ID) : this.#ports.get(service.ID);
-    this.#step(port, { kind: 'result', check, result, mayConnect });
-    return result.status === 'critical' || port?.watch.state !== 'crashed';
+    if (port === undefined) return true;
+    const isHeartbeat = this.#options.registry().runner.hasTtl(check);
+    this.#step(port, { kind: 'result', check, result, isHeartbeat, mayConnect });
+    return result.status === 'critical' || port.watch.state !== 'crashed';
   }
 
-  /** Whether the check is critical because of a crash. */
-  hasFailed(checkId: string): boolean {
+  /** Whether the expiry of a TTL applies. The output of a crash says more. */
+  admitsExpiry(checkId: string, result: CheckResult): boolean {
     const check = this.#options.registry().state.check(checkId)?.check;
-    return check?.Status === 'critical' && this.#ports.get(check.ServiceID)?.watch.state === 'crashed';
+    const port = this.#ports.get(check?.ServiceID ?? '');
+    this.#step(port, { kind: 'result', check: checkId, result, isHeartbeat: false, mayConnect: false });
+    return check?.Status !== 'critical' || port?.watch.state !== 'crashed';
+  }
+
+  /** The check's previous agent may have been waiting for a restart. */
+  resumedCritical(checkId: string): void {
+    const { runner, state } = this.#options.registry();
+    if (state.serviceOfCheck(checkId)?.service.Meta?.[CRASH_DETECTION_META] === 'true')
+      runner.runUntilPassing(checkId);
   }
 
   /** Call when a service has been changed or removed. */
@@ -84,6 +99,9 @@ export class CrashDetector {
     if (port === undefined || this.#targetOf(serviceId)?.check.TCP === port.check.TCP) return;
     port.timer?.cancel();
     this.#ports.delete(serviceId);
+    this.#awaited.delete(port);
+    // The instance has restarted on another port.
+    if (port.watch.state === 'crashed') this.#apply(port, { kind: 'run-checks' });
   }
 
   stop(): void {
@@ -98,6 +116,8 @@ export class CrashDetector {
     for (const effect of port.watch.step(input, clock.monotonicMs())) this.#apply(port, effect);
     port.timer?.cancel();
     const dueMs = port.watch.nextDueMs;
+    if (port.watch.awaitsRestart) this.#awaited.add(port);
+    else this.#awaited.delete(port);
     if (dueMs === undefined) return;
     const delayMs = dueMs - clock.monotonicMs();
     if (delayMs > 0) port.timer = clock.setTimer(Math.ceil(delayMs), () => this.#tick(port));
@@ -106,7 +126,7 @@ export class CrashDetector {
 
   #tick(port: Port): void {
     if (this.#probes.size < MAX_PROBES) this.#step(port, { kind: 'tick' });
-    else this.#due.add(port);
+    else this.#due[port.watch.state === 'crashed' ? 'last' : 'first'].add(port);
   }
 
   #apply(port: Port, effect: PortEffect): void {
@@ -122,11 +142,10 @@ export class CrashDetector {
         this.#failChecks(port, effect.witnesses);
         return;
       case 'run-checks':
-        for (const checkId of this.#checksOf(port)) registry.runner.runNow(checkId);
+        for (const checkId of this.#checksOf(port)) registry.runner.runUntilPassing(checkId);
         return;
       case 'apply':
-        if (registry.runner.hasTtl(effect.check)) registry.renewTtl(effect.check, effect.result);
-        else registry.runner.publish(effect.check, effect.result);
+        if (registry.runner.hasTtl(effect.check)) registry.report(effect.check, effect.result);
         return;
       default:
         effect satisfies never;
@@ -138,11 +157,12 @@ export class CrashDetector {
     this.#probes.add(probe);
     const { isRefused, status } = await this.#options.registry().runner.createProbe(port.check)(probe.signal);
     this.#probes.delete(probe);
-    for (const next of this.#due) {
-      if (this.#probes.size >= MAX_PROBES) break;
-      this.#due.delete(next);
-      this.#tick(next);
-    }
+    for (const queue of [this.#due.first, this.#due.last])
+      for (const next of queue) {
+        if (this.#probes.size >= MAX_PROBES) break;
+        queue.delete(next);
+        this.#tick(next);
+      }
     const failure = isRefused ? 'refused' : 'unknown';
     this.#step(port, { kind: 'probed', outcome: status === 'passing' ? 'accepted' : failure });
   }
@@ -191,6 +211,9 @@ export class CrashDetector {
     const watch = new PortWatch({
       isOwnMachine: this.#isOwnMachine(address),
       isChecked: () => definitions().some((definition) => tcpTargetOf(definition) === check.TCP),
+      hasProbedCheck: () => definitions().some(isProbed),
+      recoveryWindowMs: () => Math.max(0, ...definitions().map(recoveryWindowMs)),
+      recoveryPauseMs: () => recoveryPauseMs(this.#awaited.size),
     });
     const port = { serviceId, check, watch };
     this.#ports.set(serviceId, port);

@@ -3,22 +3,24 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_DETECTION_META } from '../../../shared/model/floating.ts';
+import { HeldConnection } from '../checks/held-connection.ts';
 import { checkKind } from '../checks/kinds.ts';
-import type { Registry } from '../local/registry.ts';
-import type { CrashDetector } from './crash-detector.ts';
+import type { CrashDetector, CrashDetectorOptions } from './crash-detector.ts';
+
+type Options = Pick<CrashDetectorOptions, 'env' | 'log' | 'registry'>;
 
 interface Held {
   readonly definition: CheckDefinition;
-  readonly stop: (() => void) | undefined;
+  readonly connection: HeldConnection;
 }
 
 export class HeldConnections {
-  readonly #registry: () => Registry;
+  readonly #options: Options;
   readonly #crashes: CrashDetector;
   readonly #held = new Map<string, Held>();
 
-  constructor(registry: () => Registry, crashes: CrashDetector) {
-    this.#registry = registry;
+  constructor(options: Options, crashes: CrashDetector) {
+    this.#options = options;
     this.#crashes = crashes;
   }
 
@@ -27,24 +29,36 @@ export class HeldConnections {
     const definition = this.#wantedBy(serviceId);
     const held = this.#held.get(serviceId);
     if (isDeepStrictEqual(held?.definition, definition)) return;
-    held?.stop?.();
+    held?.connection.stop();
     this.#held.delete(serviceId);
-    if (definition === undefined) return;
-    const stop = this.#registry().runner.holdConnection(definition, {
+    const { env, log, registry } = this.#options;
+    const connect = definition && registry().runner.createConnection(definition);
+    if (definition === undefined || connect === undefined) return;
+    const connection = new HeldConnection(definition, connect, env.clock, {
       opened: () => this.#crashes.connected(serviceId),
-      closed: () => this.#crashes.suspect(serviceId),
+      lost: () => this.#crashes.suspect(serviceId),
       missed: () => this.#crashes.probe(serviceId),
+      abandoned: () =>
+        log.warn('service handles one connection at a time, so none is held for crash detection', {
+          service: serviceId,
+        }),
     });
-    this.#held.set(serviceId, { definition, stop });
+    this.#held.set(serviceId, { definition, connection });
+  }
+
+  /** A restarted instance is watched again as soon as it is back. */
+  statusChanged(serviceId: string, checkId: string): void {
+    if (this.#options.registry().state.check(checkId)?.check.Status === 'passing')
+      this.#held.get(serviceId)?.connection.retry();
   }
 
   stop(): void {
-    for (const { stop } of this.#held.values()) stop?.();
+    for (const { connection } of this.#held.values()) connection.stop();
     this.#held.clear();
   }
 
   #wantedBy(serviceId: string): CheckDefinition | undefined {
-    const { state } = this.#registry();
+    const { state } = this.#options.registry();
     if (state.service(serviceId)?.service.Meta?.[CRASH_DETECTION_META] !== 'true') return undefined;
     return state
       .checkIdsOf(serviceId)

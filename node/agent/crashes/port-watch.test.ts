@@ -1,9 +1,9 @@
 /**
  * Replays `testdata/*.txt`: blocks of commands, `----`, and their trace. `UPDATE_TRANSCRIPTS=1` rewrites the files.
  *
- * - `new [own-machine] [checked]` creates the watch with these facts.
+ * - `new [own-machine] [checked]` creates the watch with these facts, and a recovery window of 2 s.
  * - `port accepted|refused|unknown` sets the outcome of later probes.
- * - `hint`, `poll`, `connected`, `recheck`, `result STATUS [no-consent]` and `verdict KIND|none` are inputs.
+ * - `hint`, `poll`, `connected`, `recheck`, `result STATUS [probed] [no-consent]` and `verdict KIND|none` are inputs.
  * - `advance MS` lets time pass.
  */
 
@@ -48,13 +48,22 @@ class Run {
       this.#watch = new PortWatch({
         isOwnMachine: words.includes('own-machine'),
         isChecked: () => words.includes('checked'),
+        hasProbedCheck: () => words.includes('checked'),
+        recoveryWindowMs: () => 2000,
+        recoveryPauseMs: () => 400,
       });
     } else if (kind === 'port') this.#outcome = first;
     else if (kind === 'advance') this.#advance(Number(first));
     else if (kind === 'verdict')
       this.#step({ kind, verdict: first === 'none' ? undefined : { kind: first, witnesses: [] } });
     else
-      this.#step({ kind, check: 'c', result: { status: first }, mayConnect: !words.includes('no-consent') });
+      this.#step({
+        kind,
+        check: 'c',
+        isHeartbeat: !words.includes('probed'),
+        result: { status: first },
+        mayConnect: !words.includes('no-consent'),
+      });
   }
 
   #advance(ms: number): void {

@@ -35,6 +35,7 @@ export type PortInput =
       readonly kind: 'result';
       readonly check: string;
       readonly result: CheckResult;
+      readonly isHeartbeat: boolean;
       readonly mayConnect: boolean;
     }
   | { readonly kind: 'probed'; readonly outcome: ProbeOutcome }
@@ -48,16 +49,22 @@ export type PortEffect =
   /** Get a second opinion, and report `verdict`. */
   | { readonly kind: 'confirm' }
   | { readonly kind: 'fail-checks'; readonly witnesses: readonly string[] }
+  /** Run the probed checks until they pass. */
   | { readonly kind: 'run-checks' }
-  /** Apply a deferred pass. */
+  /** Apply the status of a deferred heartbeat. */
   | { readonly kind: 'apply'; readonly check: string; readonly result: CheckResult };
 
-/** Properties of the instance's current definition. */
+/** Current properties of the instance and its agent. */
 export interface PortFacts {
   /** The agent's own refusal counts if there is no witness. */
   readonly isOwnMachine: boolean;
   /** Whether a check connects to the same port, which shows that it is a TCP port. */
   isChecked(): boolean;
+  /** Without one, a heartbeat announces the restart. */
+  hasProbedCheck(): boolean;
+  /** For how long, and how often, the port is probed after a crash. */
+  recoveryWindowMs(): number;
+  recoveryPauseMs(): number;
 }
 
 type State =
@@ -68,12 +75,16 @@ type State =
   | { readonly name: 'confirming' }
   | Crashed;
 
-/** The checks are critical. Passes are deferred, because they may be older than the crash. */
+/** The checks are critical. Passes do not count, because they may be older than the crash. */
 interface Crashed {
   readonly name: 'crashed';
   readonly sinceMs: number;
-  /** When passes count again, even if the port does not accept. */
-  trustAtMs: number;
+  /** The window for a restart counts from the crash or the last recheck. */
+  awaitedSinceMs: number;
+  /** When a connection that is still open was made, or `NEVER`. */
+  connectedMs: number;
+  /** When the first pass arrived that was too late for a retried heartbeat, or `NEVER`. */
+  latePassMs: number;
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -88,6 +99,7 @@ export class PortWatch {
   /** The times of the probes that are still to come, in ascending order. */
   #dueMs: number[] = [];
   #isProbing = false;
+  /** The unexpired passing heartbeats since the probe that found the port closed. */
   readonly #deferred = new Map<string, CheckResult>();
   #confirmAttempts = 0;
   #recheckAtMs = 0;
@@ -102,22 +114,29 @@ export class PortWatch {
 
   /** The time of the next tick, or undefined if none is needed. */
   get nextDueMs(): number | undefined {
-    return this.#isBusy() ? undefined : this.#dueMs[0];
+    const dueMs = Math.min(this.#probeDueMs(), this.#connectionCountsMs());
+    return dueMs === NEVER ? undefined : dueMs;
+  }
+
+  get awaitsRestart(): boolean {
+    return this.#state.name === 'crashed' && !this.#isIdle();
   }
 
   step(input: PortInput, nowMs: number): PortEffect[] {
     const effects = this.#transition(input, nowMs);
-    if (this.#isIdle()) {
-      this.#deferred.clear();
-      this.#confirmAttempts = 0;
-    }
+    if (this.#state.name === 'crashed') this.#awaitRestart(this.#state, nowMs);
+    else if (!this.#isBusy()) this.#deferred.clear();
+    if (this.#isIdle()) this.#confirmAttempts = 0;
     return effects;
   }
 
   #transition(input: PortInput, nowMs: number): PortEffect[] {
     switch (input.kind) {
       case 'hint':
-        if (this.#state.name === 'crashed') this.#state.trustAtMs = NEVER;
+        if (this.#state.name === 'crashed') {
+          this.#state.connectedMs = NEVER;
+          this.#state.latePassMs = NEVER;
+        }
         this.#suspect(nowMs);
         return [];
       case 'poll':
@@ -127,14 +146,11 @@ export class PortWatch {
         this.#connected(nowMs);
         return [];
       case 'recheck':
-        this.#suspect(nowMs);
-        if (nowMs < this.#recheckAtMs) return [];
-        this.#recheckAtMs = nowMs + MIN_RECHECK_MS;
-        return [{ kind: 'run-checks' }];
+        return this.#recheck(nowMs);
       case 'result':
         return this.#result(input, nowMs);
       case 'probed':
-        return this.#probed(input.outcome, nowMs);
+        return this.#probed(input.outcome);
       case 'verdict':
         return this.#decided(input.verdict, nowMs);
       case 'tick':
@@ -149,49 +165,61 @@ export class PortWatch {
   #connected(nowMs: number): void {
     const state = this.#state;
     if (state.name === 'crashed') {
-      state.trustAtMs = Math.min(state.trustAtMs, nowMs + STALE_HOLD_MS);
+      state.connectedMs = Math.min(state.connectedMs, nowMs);
       this.#suspect(nowMs);
-    } else if (state.name === 'unproven') this.#learn(nowMs);
-    else this.#dueMs = [];
+    } else if (this.#isProven()) this.#dueMs = [];
+    else this.#learn(nowMs);
   }
 
-  #result({ check, mayConnect, result }: PortInput & { kind: 'result' }, nowMs: number): PortEffect[] {
+  #recheck(nowMs: number): PortEffect[] {
+    this.#suspect(nowMs);
+    if (this.#state.name === 'crashed') this.#state.awaitedSinceMs = nowMs;
+    if (this.#state.name === 'crashed' || nowMs < this.#recheckAtMs) return [];
+    this.#recheckAtMs = nowMs + MIN_RECHECK_MS;
+    return [{ kind: 'run-checks' }];
+  }
+
+  #result(
+    { check, isHeartbeat, mayConnect, result }: PortInput & { kind: 'result' },
+    nowMs: number,
+  ): PortEffect[] {
     if (result.status === 'critical') {
       this.#deferred.delete(check);
       return [];
     }
-    const effects = this.#isTrusted(nowMs) ? this.#recover(unproven()) : [];
+    if (isHeartbeat) this.#deferred.set(check, result);
     const state = this.#state;
-    if (state.name === 'crashed') {
-      if (nowMs - state.sinceMs >= STALE_PASS_MS)
-        state.trustAtMs = Math.min(state.trustAtMs, nowMs + STALE_BURST_MS);
-      this.#deferred.set(check, result);
-      this.#suspect(nowMs);
-    } else if (mayConnect) this.#learn(nowMs);
-    return effects;
+    if (state.name !== 'crashed') {
+      if (mayConnect) this.#learn(nowMs);
+      return [];
+    }
+    if (nowMs >= state.latePassMs + STALE_BURST_MS) return this.#recover(unproven());
+    if (nowMs >= state.sinceMs + STALE_PASS_MS) state.latePassMs = Math.min(state.latePassMs, nowMs);
+    this.#suspect(nowMs);
+    return [];
   }
 
   #learn(nowMs: number): void {
     const state = this.#state;
     if (state.name !== 'unproven' || !this.#isIdle() || nowMs < state.retryAtMs) return;
+    if (this.#facts.isChecked()) return;
     state.retryAtMs = nowMs + backoffMs(LEARN_BACKOFF, state.attempts++);
     this.#dueMs = [nowMs];
   }
 
   #tick(nowMs: number): PortEffect[] {
-    if (nowMs < (this.nextDueMs ?? NEVER)) return [];
+    if (nowMs >= this.#connectionCountsMs()) return this.#recover(unproven());
+    if (nowMs < this.#probeDueMs()) return [];
     // One probe stands for all that are due.
     this.#dueMs = this.#dueMs.filter((dueMs) => dueMs > nowMs);
     this.#isProbing = true;
     return [{ kind: 'probe' }];
   }
 
-  #probed(outcome: ProbeOutcome, nowMs: number): PortEffect[] {
+  #probed(outcome: ProbeOutcome): PortEffect[] {
     this.#isProbing = false;
-    if (this.#state.name === 'crashed') {
-      if (outcome === 'accepted') return this.#recover({ name: 'listening' });
-      return this.#isTrusted(nowMs) ? this.#recover(unproven()) : [];
-    }
+    if (this.#state.name === 'crashed')
+      return outcome === 'accepted' ? this.#recover({ name: 'listening' }) : [];
     if (outcome === 'accepted') this.#state = { name: 'listening' };
     if (outcome !== 'refused' || !this.#isProven()) return [];
     this.#state = { name: 'confirming' };
@@ -200,14 +228,29 @@ export class PortWatch {
 
   #decided(verdict: PortVerdict, nowMs: number): PortEffect[] {
     if (verdict?.kind === 'confirmed' || (verdict?.kind === 'alone' && this.#facts.isOwnMachine)) {
-      this.#state = { name: 'crashed', sinceMs: nowMs, trustAtMs: NEVER };
+      this.#state = {
+        name: 'crashed',
+        sinceMs: nowMs,
+        awaitedSinceMs: nowMs,
+        connectedMs: NEVER,
+        latePassMs: NEVER,
+      };
       this.#dueMs = [];
+      this.#confirmAttempts = 0;
       return [{ kind: 'fail-checks', witnesses: verdict.witnesses }];
     }
     this.#state = { name: 'listening' };
     if (verdict !== undefined) this.#dueMs = [];
     else if (++this.#confirmAttempts < MAX_CONFIRM_ATTEMPTS) this.#dueMs = [nowMs + CONFIRM_PAUSE_MS];
     return [];
+  }
+
+  #awaitRestart({ awaitedSinceMs }: Crashed, nowMs: number): void {
+    const facts = this.#facts;
+    if (this.#deferred.size === 0 && !facts.hasProbedCheck()) return;
+    if (nowMs - awaitedSinceMs >= facts.recoveryWindowMs()) return;
+    const dueMs = nowMs + facts.recoveryPauseMs();
+    if (dueMs < (this.#dueMs[0] ?? NEVER)) this.#dueMs = [dueMs];
   }
 
   #recover(state: State): PortEffect[] {
@@ -219,8 +262,12 @@ export class PortWatch {
   }
 
   /** The new process may register before it listens, or this agent may no longer reach it. */
-  #isTrusted(nowMs: number): boolean {
-    return this.#state.name === 'crashed' && nowMs >= this.#state.trustAtMs;
+  #connectionCountsMs(): number {
+    return this.#state.name === 'crashed' ? this.#state.connectedMs + STALE_HOLD_MS : NEVER;
+  }
+
+  #probeDueMs(): number {
+    return this.#isBusy() ? NEVER : (this.#dueMs[0] ?? NEVER);
   }
 
   #isProven(): boolean {

@@ -43,7 +43,7 @@ export class FloatingHealth implements CheckReview {
       run: (task) => this.#run(task),
     });
     this.#crashes = new CrashDetector({ ...options, confirm: (id) => this.failures.confirmCrash(id) });
-    this.#connections = new HeldConnections(registry, this.#crashes);
+    this.#connections = new HeldConnections(options, this.#crashes);
     this.waits = new GatewayWaits(options, this.#link, this.#crashes);
     this.failures = new FailureReview(options, this.#link, this.waits);
     this.heartbeats = new HeartbeatDelivery(options, this.#link, this.#crashes, this.waits.routes);
@@ -81,7 +81,10 @@ export class FloatingHealth implements CheckReview {
   }
 
   changed(change: LocalChange): void {
-    if (change.kind === 'check-reported') return;
+    if (change.kind === 'check-reported') {
+      if (!change.outputOnly) this.#connections.statusChanged(change.serviceId, change.id);
+      return;
+    }
     const isService = change.kind === 'service-set' || change.kind === 'service-removed';
     const serviceId = isService ? change.id : change.serviceId;
     if (isService) this.#crashes.serviceChanged(serviceId);
@@ -104,11 +107,15 @@ export class FloatingHealth implements CheckReview {
   }
 
   expired(checkId: string, result: CheckResult): CheckResult | undefined {
-    return this.#crashes.hasFailed(checkId) ? undefined : this.failures.expired(checkId, result);
+    return this.#crashes.admitsExpiry(checkId, result) ? this.failures.expired(checkId, result) : undefined;
   }
 
   reset(checkId: string): void {
     this.failures.forget(checkId);
+  }
+
+  resumedCritical(checkId: string): void {
+    this.#crashes.resumedCritical(checkId);
   }
 
   stopped(checkId: string): void {

@@ -43,7 +43,7 @@ export class HeartbeatDelivery {
     const registry = this.#options.registry();
     if (registry.state.floatingCheck(checkId) !== undefined)
       this.#routes.heartbeat(checkId, source?.gateway ?? '', this.#nowMs());
-    if (this.#crashes.admits(checkId, result, source)) registry.renewTtl(checkId, result);
+    registry.renewTtl(checkId, result, (truncated) => this.#crashes.admits(checkId, truncated, source));
   }
 
   /** Whether another attempt to deliver this heartbeat has succeeded. Applying it again could undo a newer one. */

@@ -8,11 +8,10 @@ import {
   watchLocalAlias,
   watchRemoteAlias,
 } from '../checks/alias-watch.ts';
-import { holdConnection } from '../checks/held-connection.ts';
-import { checkKind, createProbe, type ProbeSettings } from '../checks/kinds.ts';
+import { checkKind, createConnection, createProbe, type ProbeSettings } from '../checks/kinds.ts';
 import { createCheckMonitor } from '../checks/monitor.ts';
 import { expiredTtlOutput } from '../checks/output-buffer.ts';
-import { type CheckProbe, type CheckResult, critical } from '../checks/types.ts';
+import { type CheckConnection, type CheckProbe, type CheckResult, critical } from '../checks/types.ts';
 import type { LocalState } from './local-state.ts';
 import type { LocalAgentOptions } from './types.ts';
 
@@ -23,6 +22,8 @@ export interface CheckReview {
   expired(checkId: string, result: CheckResult): CheckResult | undefined;
   /** A heartbeat or a restart has superseded the check's earlier results. */
   reset(checkId: string): void;
+  /** The check was critical on its previous agent, and now runs here. */
+  resumedCritical(checkId: string): void;
   stopped(checkId: string): void;
 }
 
@@ -35,16 +36,13 @@ export interface CheckRunner {
   start(checkId: string, definition: CheckDefinition, resumedStatus?: string): void;
   /** Applies a result that the review deferred. */
   publish(checkId: string, result: CheckResult): void;
-  /** Sets a check's status without a review, and whatever its thresholds are. */
+  /** Makes a check critical without a review, and whatever its thresholds are. */
   force(checkId: string, result: CheckResult): void;
-  /** Runs a probed check, unless it is running. */
-  runNow(checkId: string): void;
+  /** See `CheckMonitor`. */
+  runUntilPassing(checkId: string): void;
   createProbe(definition: CheckDefinition): CheckProbe;
-  /** @returns a function that closes the connection, or undefined if the check cannot hold one */
-  holdConnection(
-    definition: CheckDefinition,
-    events: Parameters<typeof holdConnection>[2],
-  ): (() => void) | undefined;
+  /** @returns undefined if the check cannot hold a connection */
+  createConnection(definition: CheckDefinition): CheckConnection | undefined;
   stop(checkId: string): void;
   hasTtl(checkId: string): boolean;
   /** Restarts the TTL. `output` is included in the message if the TTL expires. */
@@ -118,6 +116,7 @@ export function createCheckRunner(
       stopAlias(checkId);
       lastOutputs.delete(checkId);
       monitor.watch(checkId, definition, resumedStatus);
+      if (resumedStatus === 'critical') review.resumedCritical(checkId);
       if (checkKind(definition) === 'alias') startAlias(checkId, definition);
     },
     publish(checkId, result) {
@@ -126,12 +125,12 @@ export function createCheckRunner(
     },
     force(checkId, result) {
       review.reset(checkId);
-      monitor.resetCounters(checkId);
+      monitor.markCritical(checkId);
       report(checkId, result);
     },
-    runNow: monitor.runNow,
+    runUntilPassing: monitor.runUntilPassing,
     createProbe: probeOf,
-    holdConnection: (definition, events) => holdConnection(definition, settings, events),
+    createConnection: options.createConnection ?? ((definition) => createConnection(definition, settings)),
     stop(checkId) {
       review.stopped(checkId);
       stopAlias(checkId);

@@ -72,14 +72,15 @@ export class Registry {
     return { status, output: isAmbiguous ? 'Output discarded' : '' };
   }
 
-  /** Applies a heartbeat to a TTL check. */
-  renewTtl(checkId: string, { output, status }: CheckResult): void {
+  /** Applies a heartbeat to a TTL check. @param admits returns false to renew the TTL without changing the status */
+  renewTtl(checkId: string, { output, status }: CheckResult, admits: (result: CheckResult) => boolean): void {
     const definition = this.state.check(checkId)?.definition;
     if (definition?.TTL === undefined) return;
     const truncated = truncateTtlOutput(output, outputLimit(definition, this.#options.checkOutputMaxSize));
     this.#options.log.debug('Check status updated', { check: checkId, status });
     this.runner.renewTtl(checkId, truncated);
-    this.report(checkId, { status, output: truncated });
+    const result = { status, output: truncated };
+    if (admits(result)) this.report(checkId, result);
     if (this.state.serviceOfCheck(checkId)?.floating === undefined)
       this.persistence.saveTtlState(checkId, status, truncated, definition.TTL / NS_PER_MS);
   }

@@ -16,7 +16,7 @@ import type { Metrics } from '../../lib/metrics.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import type { GatewayReport, HeartbeatSource, HoldEvent } from '../../rpc/floating-messages.ts';
 import type { ProbeSettings } from '../checks/kinds.ts';
-import type { CheckProbe } from '../checks/types.ts';
+import type { CheckConnection, CheckProbe } from '../checks/types.ts';
 
 /** The agent's configuration plus runtime dependencies. `nodeId` is the resolved ID. */
 export interface LocalAgentOptions extends Config {
@@ -36,8 +36,9 @@ export interface LocalAgentOptions extends Config {
   readonly onIsolated?: ((isIsolated: boolean) => void) | undefined;
   /** See `OrphansOptions`. */
   readonly onOrphans?: ((names: string | undefined) => void) | undefined;
-  /** Replaces the network in simulations. */
+  /** These two replace the network in simulations. */
   readonly createProbe?: ((definition: CheckDefinition) => CheckProbe) | undefined;
+  readonly createConnection?: ((definition: CheckDefinition) => CheckConnection) | undefined;
   /** Checks that may run at the same time; default 256. */
   readonly maxRunningChecks?: number | undefined;
   /**

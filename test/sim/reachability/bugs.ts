@@ -16,6 +16,8 @@ const CRASHES = 'node/agent/crashes/crash-detector.ts';
 const DELIVERY = 'node/agent/floating/heartbeat-delivery.ts';
 const TIMING = 'shared/floating-timing.ts';
 const WATCH = 'node/agent/crashes/port-watch.ts';
+const MONITOR = 'node/agent/checks/monitor.ts';
+const CONNECTION = 'node/agent/checks/held-connection.ts';
 const LEADER = 'node/server/leader/floating';
 const PATHS = `${LEADER}/gateway-paths.ts`;
 const FAILOVER = 'node/server/leader/floating/failover.ts';
@@ -56,7 +58,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'silent-witness-not-replaced',
-    243,
+    275,
     /healthy \S+tcp\d is failing/,
     TIMING,
     'MAX_WITNESSES = 3',
@@ -89,7 +91,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'expiry-without-grace',
-    34,
+    38,
     /healthy \S+ttl\d is failing|session was lost/,
     REQUESTS,
     'Math.min(ttlMs, MAX_HEARTBEAT_GRACE_MS)',
@@ -105,7 +107,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'removal-after-outage',
-    19,
+    21,
     /removed right after an outage/,
     REQUESTS,
     'nowMs - this.#contactSinceMs < periodMs',
@@ -137,7 +139,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'no-failover-grace',
-    46,
+    52,
     /moved without a reason/,
     FAILOVER,
     'since + floatingMoveAfterMs - nowMs',
@@ -186,7 +188,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'no-fencing',
-    113,
+    127,
     /registered twice|is back/,
     SYNC,
     '...(fence !== undefined && { Floating: fence }),',
@@ -194,7 +196,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'tidy-anti-entropy',
-    203,
+    229,
     /healthy \S+ was removed|registered \S+ was lost/,
     SYNC,
     'KeepFloating: true,',
@@ -209,16 +211,16 @@ export const BUGS: readonly ReachabilityBug[] = [
     9,
     /dead \S+ is back|killed \S+ is still/,
     DELIVERY,
-    'admits(checkId, result, source))',
-    'admits(checkId, result, source) || true)',
+    'admits(checkId, truncated, source))',
+    'admits(checkId, truncated, source) || true)',
   ),
-  bug('hung-gateway-restores', 40, /dead \S+ is back/, TIMING, 'BURST_MS = 2000', 'BURST_MS = 0'),
+  bug('hung-gateway-restores', 44, /dead \S+ is back/, TIMING, 'BURST_MS = 2000', 'BURST_MS = 0'),
   bug(
     'deferred-heartbeat-lost',
     9,
     /restarted \S+ttl\d is not back/,
     WATCH,
-    'this.#deferred.set(check, result);',
+    'if (isHeartbeat) this.#deferred.set(check, result);',
     '',
   ),
   bug(
@@ -231,7 +233,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'timeout-confirms-crash',
-    26,
+    28,
     /healthy \S+ is failing/,
     `${LEADER}/second-opinion.ts`,
     '|| result.isRefused === true',
@@ -271,7 +273,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'wait-unpublished',
-    25,
+    27,
     /output of \S+ hides/,
     'node/agent/local/local-state.ts',
     ' && !changesCurrency',
@@ -300,6 +302,40 @@ export const BUGS: readonly ReachabilityBug[] = [
     `${LEADER}/disagreements.ts`,
     '[1, 3, 4, 4]',
     '[1]',
+  ),
+  bug('restart-unnoticed', 15, /rolling\S+ is (not back|hidden)/, WATCH, '!facts.hasProbedCheck()', 'true'),
+  bug(
+    'one-run-after-restart',
+    15,
+    /rolling\S+ is (not back|hidden)/,
+    MONITOR,
+    'runNumber, pauseMs }',
+    'runNumber }',
+  ),
+  bug(
+    'return-below-threshold',
+    15,
+    /is back below its threshold/,
+    MONITOR,
+    "(check.definition, 'critical')",
+    '(check.definition)',
+  ),
+  bug('serial-server-held', 15, /serial\S+ is blocked/, CONNECTION, 'needsTest && ', 'false && '),
+  bug(
+    'keep-alive-expiry-probed',
+    15,
+    /is probed without a reason/,
+    CONNECTION,
+    'if (stayedOpen(outcome)) failures = 0;',
+    'if (stayedOpen(outcome)) this.#events.lost();',
+  ),
+  bug(
+    'ended-request-delays-expiry',
+    16,
+    /dead vanishing\S+ is (listed|still)/,
+    HEALTH,
+    'else this.#crashes.suspect(serviceId);',
+    "else this.#options.registry().runner.renewTtl('service:' + serviceId, '');",
   ),
   {
     name: 'move-in-two-commands',

@@ -118,6 +118,54 @@ test('heartbeats restore an instance whose port stays closed, once they cannot b
     expect(await recheck(cluster)).toMatchObject({ Status: 'passing' });
   }));
 
+const WEB = {
+  ...APP,
+  Address: '127.0.0.1',
+  Meta: { 'proconsul-crash-detection': 'true' },
+  Check: { TCP: '127.0.0.1:80', Interval: '1h', Status: 'passing' },
+};
+const ELSEWHERE = { ...WEB, Port: 81, Check: { ...WEB.Check, TCP: '127.0.0.1:81' } };
+const register = (body) => (cluster, _, via) => cluster.ok('PUT', 'agent/service/register', { via, body });
+
+test.each([
+  ['a move', 'gateway', (cluster, node) => cluster.agent(node).local.setHostFloatingServices(false)],
+  ["its agent's restart", 'gateway', restart],
+  ['a new port', 'gateway', register(ELSEWHERE)],
+  ['a new agent-local port', 'client1', register(ELSEWHERE)],
+  ['a repeated agent-local registration', 'client1', register(WEB)],
+])('a restarted instance is back within a second after %s', (_, via, change) =>
+  run(async (cluster, ports) => {
+    await cluster.ok('PUT', 'agent/service/register', { via, body: WEB });
+    ports.isOpen = false;
+    await cluster.ok('PUT', 'agent/service/recheck/app?hold=closed', { via });
+    await cluster.sleep(1000);
+    await change(cluster, (await checkOf(cluster)).Node, via);
+    await cluster.sleep(15_000);
+    expect(await checkOf(cluster)).toMatchObject({ Status: 'critical' });
+    ports.isOpen = true;
+    await cluster.sleep(1000);
+    expect(await checkOf(cluster)).toMatchObject({ Status: 'passing' });
+  }),
+);
+
+test.each([
+  [5000, 'passing'],
+  [10_000, 'critical'],
+])('a heartbeat %i ms before the port opens counts only within its TTL', (delayMs, Status) =>
+  run(async (cluster, ports) => {
+    await start(cluster, APP);
+    ports.isOpen = false;
+    await recheck(cluster);
+    await start(cluster, APP);
+    await cluster.sleep(delayMs);
+    ports.isOpen = true;
+    await cluster.sleep(1000);
+    expect(await checkOf(cluster)).toMatchObject({ Status });
+    await cluster.sleep(4500);
+    expect(await checkOf(cluster)).toMatchObject({ Status: 'critical' });
+  }),
+);
+
 test('a new port has to accept before it counts', () =>
   run(async (cluster, ports) => {
     await start(cluster, APP);

@@ -1,7 +1,15 @@
 /** Judges what the catalog publishes against the ground truth. */
 
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
-import { DEREGISTER_AFTER_MS, INTERVAL_MS, type Instance, TIMEOUT_MS, TTL_MS } from './instances.ts';
+import {
+  DEREGISTER_AFTER_MS,
+  INTERVAL_MS,
+  type Instance,
+  SUCCESSES_BEFORE_PASSING,
+  TIMEOUT_MS,
+  TTL_MS,
+} from './instances.ts';
+import { Twins } from './twins.ts';
 
 /** The documented bounds, with half a second for messages. A move starts them again. */
 const PROBE_BOUND_MS = INTERVAL_MS + TIMEOUT_MS + 2000 + 500;
@@ -16,6 +24,8 @@ const RECOVERY_MS = 40_000;
 const CONFIRMATION_MS = TIMEOUT_MS + 1000;
 /** Backoffs of 15 s to 4 min fit in one run. Each allows a move away and one back. */
 const MAX_ELUSIVE_MOVES = 12;
+/** Recognizing a server that serves one connection at a time takes about a second. */
+const MAX_BLOCKED_MS = 1200;
 
 export interface Published {
   readonly node: string;
@@ -29,6 +39,7 @@ export class Oracle {
   readonly violations: string[] = [];
   readonly #instances: readonly Instance[];
   readonly #nowMs: () => number;
+  readonly #twins: Twins;
   readonly #published = new Map<string, Published>();
   readonly #moves = new Map<string, number[]>();
   /** Until when a fault may delay publication. */
@@ -45,6 +56,7 @@ export class Oracle {
   constructor(instances: readonly Instance[], nowMs: () => number) {
     this.#instances = instances;
     this.#nowMs = nowMs;
+    this.#twins = new Twins(instances);
   }
 
   get moves(): number {
@@ -82,6 +94,7 @@ export class Oracle {
 
   /** Takes each new state of the catalog. */
   observe(entries: readonly HealthEntry[]): void {
+    this.#twins.observe(entries, this.#nowMs());
     for (const instance of this.#instances) {
       const before = this.of(instance);
       const [entry, second] = entries.filter(({ Service }) => Service.ID === instance.id);
@@ -106,14 +119,17 @@ export class Oracle {
         instance.behaviour !== 'secluded';
       if (wasAlwaysUp && now.status === 'critical')
         this.report(`healthy ${instance.id} is failing on ${now.node}: ${now.output}`);
-      if (instance.behaviour === 'crashing' && before !== undefined && before.status !== now.status)
+      if (instance.restarts && before !== undefined && before.status !== now.status)
         this.#checkChange(instance, now);
     }
   }
 
   /** Call often. */
   checkBounds(): void {
+    for (const violation of this.#twins.violations(this.#disturbedUntilMs, this.#nowMs()))
+      this.report(violation);
     for (const instance of this.#instances) {
+      if (instance.isHttp) this.#checkHarm(instance);
       if (instance.isUp || this.of(instance)?.status !== 'passing') continue;
       // Only a closed port can show that an instance without a path for its heartbeats is down.
       const needsPath = instance.behaviour !== 'crashing' || this.moves > 0;
@@ -157,7 +173,14 @@ export class Oracle {
     }
   }
 
-  #checkChange({ id, isUp, sinceMs }: Instance, { node, output, status }: Published): void {
+  #checkHarm({ emptyConnections, id, server, sinceMs }: Instance): void {
+    if (server.blockedMs > MAX_BLOCKED_MS) this.report(`${id} is blocked by a held connection`);
+    if (sinceMs === 0 && emptyConnections > 1) this.report(`the port of ${id} is probed without a reason`);
+  }
+
+  #checkChange({ id, isHttp, isUp, passes, sinceMs }: Instance, { node, output, status }: Published): void {
+    if (isHttp && status === 'passing' && passes < SUCCESSES_BEFORE_PASSING)
+      this.report(`${id} is back below its threshold`);
     if (this.#nowMs() - sinceMs < VERDICT_MS && (isUp || !this.isCalm(VERDICT_MS))) return;
     if (isUp && status === 'critical') this.report(`healthy ${id} is failing on ${node}: ${output}`);
     if (!isUp && status === 'passing') this.report(`dead ${id} is back in discovery`);

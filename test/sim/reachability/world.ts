@@ -1,13 +1,13 @@
 /** Runs floating services on the simulated secured cluster while links break, and lets the oracle judge. */
 
+import { tcpTargetOf } from '../../../node/agent/checks/kinds.ts';
 import { healthServiceNodes } from '../../../node/rpc/endpoints.ts';
-import { NS_PER_MS } from '../../../shared/durations.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { LINK_FINDING_TEXTS } from '../../../shared/model/floating.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { MANAGEMENT, NODES, SERVERS, SecuredCluster } from '../secured/cluster.ts';
 import { createTeams } from '../secured/teams.ts';
-import { runApplication } from './application.ts';
+import { restartInTurn, runApplication } from './application.ts';
 import { checkAgentsMatchCatalog, churn } from './churn.ts';
 import {
   between,
@@ -96,6 +96,20 @@ export const THEMES: readonly Theme[] = [
   },
   { lanes: [], probed: Array(6).fill('flapping'), forbidsMoves: true, isShort: true },
   { lanes: [[drainDuringCrash]], withTtl: ['holding', 'holding', 'holding', 'holding'], isShort: true },
+  {
+    lanes: [],
+    probed: ['rolling', 'rolling', 'rolling', 'holding', 'serial'],
+    withTtl: ['rolling', 'rolling'],
+    forbidsMoves: true,
+    isShort: true,
+  },
+  {
+    lanes: [],
+    probed: ['vanishing'],
+    withTtl: ['vanishing', 'vanishing'],
+    forbidsMoves: true,
+    isShort: true,
+  },
 ];
 
 const STEADY: readonly Behaviour[] = ['steady', 'steady', 'steady'];
@@ -124,13 +138,12 @@ export async function runReachability(seed: number, log?: (line: string) => void
   ];
   let running: SecuredCluster;
   const oracle = new Oracle(instances, () => running.nowMs);
-  const probe = (node: string, { TCP, Timeout = 0 }: CheckDefinition) =>
-    (instances.find(({ id }) => TCP === `${id}:80`) as Instance).probe(
-      node,
-      Timeout / NS_PER_MS,
-      random,
-      running.clock,
-    );
+  const targetOf = (check: CheckDefinition) =>
+    instances.find(({ id }) => tcpTargetOf(check) === `${id}:80`) as Instance;
+  const probe = (node: string, check: CheckDefinition) =>
+    targetOf(check).probe(node, check, random, running.clock);
+  const connection = (node: string, check: CheckDefinition) =>
+    targetOf(check).connection(node, random, running.clock);
   await SecuredCluster.run(
     async (cluster) => {
       running = cluster;
@@ -149,7 +162,7 @@ export async function runReachability(seed: number, log?: (line: string) => void
       );
     },
     log,
-    { seed, hasSecondGateway: true, probe },
+    { seed, hasSecondGateway: true, probe, connection },
   );
   return { violations: oracle.violations, moves: oracle.moves };
 }
@@ -160,8 +173,9 @@ async function run(
 ): Promise<void> {
   const { cluster, instances, oracle, random } = world;
   const token = (await createTeams(cluster)).a.SecretID;
-  for (const { definition: body } of instances)
-    await cluster.ok('PUT', 'agent/service/register', { token, body });
+  for (const { definition, isApplication, twinDefinition } of instances)
+    for (const body of isApplication ? [definition, twinDefinition] : [definition])
+      await cluster.ok('PUT', 'agent/service/register', { token, body });
   const body = {
     Checks: instances.flatMap(({ behaviour, id }) =>
       behaviour === 'steady' && !isShort ? `service:${id}` : [],
@@ -174,7 +188,8 @@ async function run(
   observeCatalog(world);
   const statuses = new Map<Instance, string>();
   oracle.onMove = (instance) => void toggle(world, instance, token, statuses);
-  for (const instance of instances) {
+  void restartInTurn(world, token);
+  for (const instance of instances.filter(({ behaviour }) => behaviour !== 'rolling')) {
     void live(world, instance);
     if (instance.isApplication) void runApplication(world, instance, token);
     else if (instance.hasTtl && instance.behaviour !== 'toggled') void sendHeartbeats(world, instance, token);

@@ -60,6 +60,7 @@ interface Machine {
   readonly config: Config;
   readonly disk: SimulatedDisk;
   readonly createProbe: LocalAgentOptions['createProbe'];
+  readonly createConnection?: LocalAgentOptions['createConnection'];
   readonly hasCa: boolean;
 }
 
@@ -67,7 +68,7 @@ export const CHECKPOINT_MS = 20_000;
 const UNCOUNTED = { add: (): void => {} };
 
 export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
-  const { around, config, createProbe, disk, env, host, lan } = machine;
+  const { around, config, createConnection, createProbe, disk, env, host, lan } = machine;
   const { nodeId } = config;
   const log = logOf(host, 'agent', around);
   const tokens = new AgentTokens(config.acl.tokens);
@@ -77,7 +78,14 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
     ? { backend: server, callers: (secret: string) => server.callers(secret) }
     : startClient(machine, tokens, log);
   const pools = { lan, wan: undefined, ...(machine.cluster && { cluster: machine.cluster }) };
-  const local = createLocal({ config, env, log, createProbe }, nodeId, pools, core, tokens, { checks: {} });
+  const local = createLocal(
+    { config, env, log, createConnection, createProbe },
+    nodeId,
+    pools,
+    core,
+    tokens,
+    { checks: {} },
+  );
   await local.start({ services: [], checks: [] });
   // Events, metrics, reload and leave are never requested.
   const agent = createAgentApi({ config, nodeId, env, log, pools, core, local } as AgentApiParts);

@@ -3,7 +3,7 @@
 import { BlockList } from 'node:net';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import type { CheckProbe } from '../../../node/agent/checks/types.ts';
+import type { CheckConnection, CheckProbe } from '../../../node/agent/checks/types.ts';
 import { PRODUCT_VERSION } from '../../../node/agent/product-version.ts';
 import type { Config } from '../../../node/config/config.ts';
 import { DEFAULT_CONFIG } from '../../../node/config/testing/default-config.ts';
@@ -71,6 +71,8 @@ export interface ClusterOptions {
   readonly hasAllFeatures?: boolean;
   /** Replaces the probes of all agents. */
   readonly probe?: (node: string, definition: CheckDefinition) => CheckProbe;
+  /** Replaces their held connections. */
+  readonly connection?: (node: string, definition: CheckDefinition) => CheckConnection;
 }
 
 export class SecuredCluster {
@@ -367,6 +369,7 @@ export class SecuredCluster {
         config,
         disk,
         createProbe,
+        createConnection: this.#options.connection?.bind(undefined, node),
         hasCa: hasAllFeatures,
       }),
     );
