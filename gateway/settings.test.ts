@@ -1,7 +1,12 @@
 import { describe, expect, test } from 'vitest';
+import { STALE_PASS_MS } from '../shared/floating-timing.ts';
 import { ALL_SETTINGS, describeSettings, parseSettings } from './settings.ts';
 
 const NODES = { GATEWAY_NODES: 'http://10.0.0.1:8500' };
+
+test('crash detection defers a heartbeat for as long as a gateway retries it', () => {
+  expect(parseSettings(NODES).retryDeadlineMs).toBeLessThanOrEqual(STALE_PASS_MS);
+});
 
 test('defaults', () => {
   const settings = parseSettings(NODES);

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { request } from '../../../shared/testing/request.ts';
 import { FREQUENT_REPORTS, startConsumers } from './consumers.ts';
 import { detectCrashes } from './crash-detection.ts';
+import { spareGreetingServer, spareSerialServer } from './fragile-servers.ts';
 import { CACHE, runScenario, type Scenario } from './scenario.ts';
 
 const QUICK_START = '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xms128m';
@@ -31,6 +32,8 @@ async function steps(scenario: Scenario): Promise<void> {
     });
   const startSpring = (flags = '') => start(`JAVA_TOOL_OPTIONS='${QUICK_START}' ${run?.trim()} ${flags}`);
   await detectCrashes(scenario, startSpring);
+  await spareSerialServer(scenario);
+  await spareGreetingServer(scenario);
 
   // Takes the place of the crashed instance.
   const app = startSpring();
