@@ -97,7 +97,6 @@ export class FloatingHealth implements CheckReview {
     if (hold === undefined) this.#crashes.recheck(serviceId);
     else if (hold === 'opened') this.#crashes.connected(serviceId);
     else this.#crashes.suspect(serviceId);
-    if (hold === 'closed') this.waits.disconnected(serviceId);
     return true;
   }
 

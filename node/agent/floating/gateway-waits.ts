@@ -22,13 +22,9 @@ export class GatewayWaits {
 
   /** A floating service has been registered through this gateway, or directly if the name is empty. */
   registered(serviceId: string, gateway: string): void {
-    for (const checkId of this.#ttlChecksOf(serviceId)) this.routes.registered(checkId, gateway);
-  }
-
-  /** The instance's held request has ended. */
-  disconnected(serviceId: string): void {
-    const nowMs = this.#options.env.clock.monotonicMs();
-    for (const checkId of this.#ttlChecksOf(serviceId)) this.routes.disconnected(checkId, nowMs);
+    const { runner, state } = this.#options.registry();
+    for (const checkId of state.checkIdsOf(serviceId).filter(runner.hasTtl))
+      this.routes.registered(checkId, gateway);
   }
 
   /** @returns undefined unless the check's expiry depends on a gateway, and may wait for it any longer */
@@ -51,10 +47,5 @@ export class GatewayWaits {
     const status = check.Status === 'passing' ? 'passing' : 'warning';
     registry().report(checkId, { status, output, awaitedGateway: gateway });
     this.#crashes.probe(check.ServiceID);
-  }
-
-  #ttlChecksOf(serviceId: string): string[] {
-    const { runner, state } = this.#options.registry();
-    return state.checkIdsOf(serviceId).filter(runner.hasTtl);
   }
 }
