@@ -42,7 +42,9 @@ export async function startTargetsCluster(
     limits: { http_max_conns_per_client: maxConnections },
   };
   const topology = { servers: 3, clients: 2, hasGateway: consul === undefined, isSecured, settings };
-  const cluster = cleanup.use(await startCluster({ consul, release, ...topology }));
+  // All simulated applications share one address.
+  const gatewayEnv = release === undefined ? { GATEWAY_MAX_HELD_PER_ADDRESS: '0' } : {};
+  const cluster = cleanup.use(await startCluster({ consul, release, gatewayEnv, ...topology }));
   if (isSecured) {
     process.env.PROCONSUL_OPERATOR_TOKEN = cluster.token;
     cleanup.defer(() => void delete process.env.PROCONSUL_OPERATOR_TOKEN);

@@ -36,6 +36,7 @@ const OBSTACLES: { readonly [Key in keyof GatewaySettings]?: Obstacle } = {
   telemetryEndpoint: (_, deployment) =>
     deployment === 'worker' && 'mount the gateway in a Worker that registers an OpenTelemetry SDK',
   maxBlockingQueries: needsSharedWork,
+  maxHeldPerAddress: needsSharedWork,
   coalesce: needsSharedWork,
   maxViews: needsSharedWork,
   consumerReportIntervalMs: (_, deployment) =>

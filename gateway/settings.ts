@@ -190,6 +190,11 @@ const SETTINGS = {
     type: integer(1, 1e6),
     default: '50000',
   }),
+  maxHeldPerAddress: setting('GATEWAY_MAX_HELD_PER_ADDRESS', {
+    help: 'Maximum held requests from one peer address, such as a proxy, divided among the processes. Further ones receive 429, and their instances rely on their TTL. 0 disables the limit.',
+    type: integer(0, 1e6),
+    default: '0',
+  }),
   maxConnections: setting('GATEWAY_MAX_CONNECTIONS', {
     help: 'Maximum connections to each agent for short requests without multiplexing, divided among the processes.',
     type: integer(1, 10_000),

@@ -1,11 +1,13 @@
 /** The held requests of one gateway or agent. Their callers' disconnection is the first sign of a crash. */
 
-import type { Clock, Timer } from './env.ts';
+import type { Env, Timer } from './env.ts';
 
 export const HOLD_PREFIX = '/v1/agent/service/hold/';
 
 /** Below the idle timeouts of proxies (60 s in nginx, 30 s in some others) and of the client library (40 s). */
 export const KEEPALIVE_MS = 15_000;
+/** A request ends between about half of this age and all of it, so that a reloaded proxy's old processes can exit. */
+export const MAX_AGE_MS = 600_000;
 /** Keepalives written in one event-loop turn. */
 const BATCH_SIZE = 256;
 
@@ -20,46 +22,58 @@ export const EVENT_STREAM_HEADERS: readonly string[] = [
 ];
 
 export interface Held {
-  /** Does nothing once the response has ended. */
   keepalive(): void;
+  /** Ends the response without a recheck, and deletes the request. The caller repeats it. */
+  end(): void;
 }
 
 /** Invariant: one timer runs while there are requests, and none otherwise. */
-export class HeldRequests<T extends Held = Held> {
-  readonly #clock: Clock;
-  readonly #open = new Set<T>();
+export class HeldRequests {
+  readonly #env: Env;
+  readonly #maxAgeMs: number;
+  /** Each request ends instead of getting its first keepalive after this time. */
+  readonly #open = new Map<Held, number>();
   #timer: Timer | undefined;
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
+  constructor(env: Env, maxAgeMs = MAX_AGE_MS) {
+    this.#env = env;
+    this.#maxAgeMs = maxAgeMs;
   }
 
   get size(): number {
     return this.#open.size;
   }
 
-  all(): T[] {
-    return [...this.#open];
+  all(): Held[] {
+    return [...this.#open.keys()];
   }
 
-  add(held: T): void {
-    this.#open.add(held);
+  add(held: Held): void {
+    const { clock, random } = this.#env;
+    const ageMs = ((this.#maxAgeMs - KEEPALIVE_MS) * (1 + random.next())) / 2;
+    this.#open.set(held, clock.monotonicMs() + ageMs);
     if (this.#open.size === 1) this.#wait();
   }
 
-  delete(held: T): void {
+  delete(held: Held): void {
     this.#open.delete(held);
     if (this.#open.size === 0) this.#timer?.cancel();
   }
 
   #wait(): void {
-    this.#timer = this.#clock.setTimer(KEEPALIVE_MS, () => this.#keepAlive(this.all()));
+    this.#timer = this.#env.clock.setTimer(KEEPALIVE_MS, () => this.#keepAlive(this.all()));
   }
 
-  #keepAlive(due: T[]): void {
+  #keepAlive(due: Held[]): void {
+    const { clock } = this.#env;
     const batch = due.splice(-BATCH_SIZE);
     if (due.length === 0) this.#wait();
-    else this.#timer = this.#clock.setTimer(0, () => this.#keepAlive(due));
-    for (const held of batch) held.keepalive();
+    else this.#timer = clock.setTimer(0, () => this.#keepAlive(due));
+    for (const held of batch) {
+      const endMs = this.#open.get(held);
+      if (endMs === undefined) continue;
+      if (clock.monotonicMs() < endMs) held.keepalive();
+      else held.end();
+    }
   }
 }

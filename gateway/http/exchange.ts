@@ -14,6 +14,8 @@ export interface Exchange {
   readonly clientAddress: string;
   /** Such as `HTTP/1.1`; '' if unknown. */
   readonly protocol: string;
+  /** Set if the gateway is embedded in a Node.js server. */
+  readonly embedding?: { readonly server: NodeServer; readonly isHttp1: boolean } | undefined;
   /** Fires when the client disconnects before the response is complete. */
   readonly gone: Cancellation;
   /** Set by the `bodyLimit` middleware. */
@@ -30,6 +32,10 @@ export interface Exchange {
   openBody(): Uint8Array | AsyncIterable<Uint8Array> | undefined;
   /** Builds the kind of `Response` that the adapter sends most cheaply. */
   toResponse(upstream: UpstreamResponse): Response;
+}
+
+export interface NodeServer {
+  readonly listening: boolean;
 }
 
 /** The key in `c.env` under which an adapter may pass the exchange. Otherwise it is derived from the `Request`. */

@@ -4,7 +4,7 @@ import type { Context } from 'hono';
 import { getRuntimeKey } from 'hono/adapter';
 import { basePath, baseRoutePath } from 'hono/route';
 import { Cancellation } from '../../shared/cancellation.ts';
-import type { Exchange } from './exchange.ts';
+import type { Exchange, NodeServer } from './exchange.ts';
 import { hasNoBody, isBuffered, NO_BODY, toHeaders } from './message.ts';
 import { isEndless, onStreamEnd } from './streams.ts';
 import { targetOfUrl } from './target.ts';
@@ -12,7 +12,11 @@ import { targetOfUrl } from './target.ts';
 /** The bindings that each server passes as `c.env`. */
 interface ServerBindings {
   /** @hono/node-server. */
-  readonly incoming?: { readonly url?: string; readonly socket?: { readonly remoteAddress?: string } };
+  readonly incoming?: {
+    readonly url?: string;
+    readonly httpVersionMajor?: number;
+    readonly socket?: { readonly remoteAddress?: string; readonly server?: NodeServer };
+  };
   /** Deno. */
   readonly remoteAddr?: { readonly hostname?: string };
   /** Bun. */
@@ -22,6 +26,7 @@ interface ServerBindings {
 export function openWebExchange(c: Context): Exchange {
   const request = c.req.raw;
   const bindings: ServerBindings = c.env ?? {};
+  const server = bindings.incoming?.socket?.server;
   const gone = new Cancellation();
   if (request.signal.aborted) gone.cancel();
   else request.signal.addEventListener('abort', () => gone.cancel(), { once: true });
@@ -31,6 +36,7 @@ export function openWebExchange(c: Context): Exchange {
     headers: headersOf(request),
     clientAddress: peerAddress(request, bindings)?.replace(/^::ffff:/, '') ?? '',
     protocol: '',
+    embedding: server && { server, isHttp1: bindings.incoming?.httpVersionMajor === 1 },
     gone,
     body: NO_BODY,
     responseBytes: undefined,

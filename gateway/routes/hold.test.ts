@@ -1,12 +1,19 @@
+import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
+import { serve } from '@hono/node-server';
+import { Hono } from 'hono';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { HeldRequests, KEEPALIVE_MS } from '../../shared/held-requests.ts';
+import { elapse } from '../../shared/client/testing/fake-server.ts';
+import { HeldRequests, KEEPALIVE_MS, MAX_AGE_MS } from '../../shared/held-requests.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { request } from '../../shared/testing/request.ts';
-import { SimulatedClock } from '../../shared/testing/simulated-env.ts';
+import { SimulatedClock, simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { mountable } from '../adapters/mountable.ts';
+import { textResponse } from '../http/message.ts';
 import type { GatewaySettings } from '../settings.ts';
 import { FakePool } from '../testing/fake-pool.ts';
 import { openTestApp, startTestGateway, type TestApp } from '../testing/harness.ts';
+import { createHolds } from './hold.ts';
 
 const HOLD = '/v1/agent/service/hold/web';
 const RECHECK = '/v1/agent/service/recheck/web';
@@ -98,6 +105,51 @@ test('held requests have a limit of their own', async () => {
   expect([statuses, inFlight.total()]).toEqual([[200, 200, 503, 200], 0]);
 });
 
+test("a proxy's held requests are limited together, and an ended one makes room", async () => {
+  const { app } = await open({ maxHeldPerAddress: 2 });
+  const from = (hostname: string, path = HOLD) => app.request(path, {}, { remoteAddr: { hostname } });
+  const responses = await Promise.all(['10.0.0.1', '10.0.0.1', '10.0.0.1'].map((each) => from(each)));
+  expect(responses.map(({ status }) => status).sort()).toEqual([200, 200, 429]);
+  expect((await from('10.0.0.2')).status).toBe(200);
+  expect((await from('10.0.0.1', '/v1/agent/service/web')).status).toBe(200);
+  await responses.find(({ ok }) => ok)?.body?.cancel();
+  expect((await from('10.0.0.1')).status).toBe(200);
+});
+
+test('an embedding server closes before the gateway, without a recheck', async () => {
+  const { app, holds } = await open();
+  const server = serve({
+    fetch: mountable(app).fetch,
+    hostname: '127.0.0.1',
+    port: 0,
+    overrideGlobalObjects: false,
+  });
+  await once(server, 'listening');
+  const held = await fetch(`http://127.0.0.1:${server.address().port}${HOLD}`);
+  expect(held.headers.get('connection')).toBe('close');
+  await Promise.all([once(server.close(), 'close'), held.text()]);
+  expect((await app.request(HOLD)).status).toBe(200);
+  expect([rechecks, holds.size()]).toEqual([['PUT ?hold=opened', 'PUT ?hold=opened'], 1]);
+});
+
+test.each([
+  ['Node.js', true],
+  ['Workers', false],
+])('on %s, old requests end at different times and without a recheck', async (_, isLongRunning) => {
+  const env = simulatedEnv(1);
+  const virtualAgent = vi.fn(async () => textResponse(200, ''));
+  const holds = createHolds({ ...(await open()), ...env, virtualAgent, isLongRunning });
+  const app = new Hono().get('*', holds.route(vi.fn()));
+  const endsMs: number[] = [];
+  for (let n = 0; n < 20; n++)
+    void (await app.request(HOLD)).text().then(() => endsMs.push(env.clock.monotonicMs()));
+  await elapse(env, MAX_AGE_MS / 2 - 1);
+  expect(endsMs).toEqual([]);
+  await elapse(env, MAX_AGE_MS / 2 + 1);
+  expect(new Set(endsMs).size).toBeGreaterThan(5);
+  expect([endsMs.length, virtualAgent.mock.calls.length, env.clock.nextDueMs()]).toEqual([20, 20, undefined]);
+});
+
 test('a mass disconnection sends at most 64 rechecks at once, and a silent agent does not block the rest', async () => {
   const { app, clock } = await open({ maxConnections: 200 });
   const responses = await Promise.all(Array.from({ length: 100 }, () => app.request(HOLD)));
@@ -116,8 +168,9 @@ test('a mass disconnection sends at most 64 rechecks at once, and a silent agent
 });
 
 test('one timer keeps all requests alive, and ends with the last', () => {
-  const clock = new SimulatedClock();
-  const requests = new HeldRequests(clock);
+  const env = simulatedEnv(1);
+  const { clock } = env;
+  const requests = new HeldRequests(env);
   const held = Array.from({ length: 600 }, () => ({ keepalive: vi.fn() }));
   for (const each of held) requests.add(each);
   clock.advance(2 * KEEPALIVE_MS);

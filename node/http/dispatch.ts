@@ -58,7 +58,7 @@ export function createDispatcher(
   lifetime: Pick<HttpContext, 'waits' | 'cache'>,
 ): Dispatcher {
   const tokenEpochs = createTokenEpochs(dependencies.callers, dependencies.env.clock);
-  const holds = new HeldRequests(dependencies.env.clock);
+  const holds = new HeldRequests(dependencies.env);
   const context: HttpContext = { dependencies, config, tokenEpochs, holds, dispatch, ...lifetime };
   const rules = accessRules(config);
   const { audit, callerTable, log, env, lookups, metrics } = dependencies;

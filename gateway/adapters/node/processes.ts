@@ -102,6 +102,7 @@ export function settingsPerProcess(settings: GatewaySettings, processes: number)
     ...settings,
     maxConnections: share(settings.maxConnections),
     maxBlockingQueries: share(settings.maxBlockingQueries),
+    maxHeldPerAddress: settings.maxHeldPerAddress && share(settings.maxHeldPerAddress),
     uploadBudgetBytes: share(settings.uploadBudgetBytes),
   };
 }

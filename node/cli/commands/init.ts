@@ -254,6 +254,8 @@ GATEWAY_DATACENTER=${datacenter}
 GATEWAY_TOKEN=${gateway}
 # Reject a write that could be meant for several hosts, instead of applying it to any or all of them.
 GATEWAY_AMBIGUOUS_WRITES=refuse
+# Keep held requests from using up a proxy's connections. Raise this together with the proxy's limit.
+GATEWAY_MAX_HELD_PER_ADDRESS=100
 # Without servers, keep serving DNS and stale reads from stored responses, also after a restart.
 GATEWAY_STALE_IF_ERROR=2h
 GATEWAY_ACL_CACHE_TTL=2h

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { KEEPALIVE_MS } from '../../../shared/held-requests.ts';
+import { KEEPALIVE_MS, MAX_AGE_MS } from '../../../shared/held-requests.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { localService, send, startTestServer } from '../testing/test-server.ts';
 
@@ -26,6 +26,15 @@ test.each([0, 1])(
     expect(agent.journal[1]).toBe('recheck web closed');
   },
 );
+
+test.each([0, 1])('with %i threads, an old request ends without a recheck', async (threads) => {
+  const server = await start(['web'], 2, threads);
+  const held = await fetch(server.url + HOLD);
+  server.env.clock.advance(MAX_AGE_MS);
+  await held.text();
+  await send(server, 'GET', '/v1/agent/service/web');
+  expect(server.agent.journal).toEqual(['recheck web opened']);
+});
 
 test('a stopping agent ends held requests without a recheck', async () => {
   const { agent, server, url } = await start(['web']);

@@ -36,15 +36,22 @@ function isHold(request: HttpRequest, id: string): boolean {
 function hold(request: HttpRequest, out: StreamSink, ended: AbortSignal): void {
   const { holds, waits } = request.context;
   const agent = agentOf(request);
-  // A caller that has stopped reading would otherwise accumulate output.
-  const held = { keepalive: () => out.write(KEEPALIVE) || out.abort() };
-  const end = () => {
+  const held = {
+    // A caller that has stopped reading would otherwise accumulate output.
+    keepalive: () => out.write(KEEPALIVE) || out.abort(),
+    end: () => {
+      ended.removeEventListener('abort', interrupted);
+      holds.delete(held);
+      out.end();
+    },
+  };
+  const interrupted = (): void => {
     holds.delete(held);
     if (waits.isClosing) out.end();
     else if (agent.services().has(request.rest)) agent.recheck(request.rest, 'closed');
   };
   holds.add(held);
   out.write(KEEPALIVE);
-  if (ended.aborted) end();
-  else ended.addEventListener('abort', end, { once: true });
+  if (ended.aborted) interrupted();
+  else ended.addEventListener('abort', interrupted, { once: true });
 }
