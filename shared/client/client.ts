@@ -12,6 +12,7 @@ import { type Calls, createCalls, pathSegment } from './calls.ts';
 import { type Change, type ChangesOptions, changes, type Topics } from './changes.ts';
 import { type ConfigOptions, type LiveConfig, liveConfig } from './config.ts';
 import type { ConfigTree } from './config-tree.ts';
+import { Congestion } from './congestion.ts';
 import {
   type CatalogClient,
   createCatalogClient,
@@ -252,7 +253,8 @@ export function createClient(options: ConnectOptions = {}): ProconsulClient {
     lastToken = await next();
     return lastToken;
   };
-  const registry = { addresses, fetch: options.fetch, lastToken: () => lastToken };
+  const congestion = new Congestion(env);
+  const registry = { addresses, congestion, fetch: options.fetch, lastToken: () => lastToken };
   const transport = createTransport({
     addresses,
     token: typeof token === 'function' ? recordingToken(token) : token,
@@ -261,7 +263,7 @@ export function createClient(options: ConnectOptions = {}): ProconsulClient {
     fetch: options.fetch ?? platformFetch,
     clock: env.clock,
   });
-  const calls = createCalls(transport, env, { backoff, onError });
+  const calls = createCalls(congestion.observing(transport), env, { backoff, onError });
   const discovery = createServiceClients(calls, { domain, services, fetch: platformFetch });
   return {
     agent: createAgentClient(calls),

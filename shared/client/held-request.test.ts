@@ -1,18 +1,22 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { createClient, type RegisterOptions } from './client.ts';
+import { abortable } from './resource.ts';
 import { elapse, fakeServer, type ScriptedResponse } from './testing/fake-server.ts';
 
 const HEALTHY = { body: [{ Checks: [{ ServiceID: 'api/1', Status: 'passing' }] }] };
 const HEARTBEAT = '/v1/agent/check/update/heartbeat%3Aapi%2F1';
+const ERROR_PAGE = { status: 500, body: '<html>\r\n<head><title>500 Internal Server Error</title>' };
+const CLOSED = new TypeError('fetch failed', { cause: { code: 'UND_ERR_SOCKET' } });
+const REFUSED = new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } });
 
 interface Setup extends RegisterOptions {
   readonly Port?: number;
   readonly token?: () => string;
   /** The response to held requests, instead of a stream. */
-  readonly refusal?: ScriptedResponse;
+  readonly refusal?: ScriptedResponse | Error;
   readonly isCustomFetch?: boolean;
-  /** Other requests hang while one is held. */
+  /** Other requests wait while one is held. */
   readonly hasOneConnection?: boolean;
 }
 
@@ -28,19 +32,23 @@ async function registered({
   const server = fakeServer(HEALTHY);
   const holds: { isOpen: boolean; sink?: ReadableStreamDefaultController<Uint8Array> }[] = [];
   const openCount = () => holds.filter(({ isOpen }) => isOpen).length;
+  const queue: (() => void)[] = [];
   let isRegistered = false;
   const fetch: typeof globalThis.fetch = async (input, init) => {
     if (!String(input).endsWith('/v1/agent/service/hold/api%2F1')) {
-      const isStarved = hasOneConnection && isRegistered && openCount() > 0;
-      return (isStarved ? fakeServer({ hangs: true }) : server).fetch(input, init);
+      if (hasOneConnection && isRegistered && openCount() > 0)
+        await abortable(new Promise<void>((resolve) => queue.push(resolve)), init?.signal);
+      return server.fetch(input, init);
     }
     const hold: (typeof holds)[number] = { isOpen: refusal === undefined };
     holds.push(hold);
     if (refusal !== undefined) return fakeServer(refusal).fetch(input, init);
     const start = (sink: ReadableStreamDefaultController<Uint8Array>) => Object.assign(hold, { sink });
-    return new Response(
-      new ReadableStream({ start, cancel: () => void Object.assign(hold, { isOpen: false }) }),
-    );
+    const cancel = () => {
+      hold.isOpen = false;
+      for (const resume of queue.splice(0)) resume();
+    };
+    return new Response(new ReadableStream({ start, cancel }));
   };
   if (!isCustomFetch) vi.stubGlobal('fetch', fetch);
   onTestFinished(() => void vi.unstubAllGlobals());
@@ -106,10 +114,13 @@ test('a request that ends, fails or falls silent is reopened without an error', 
   expect(errors).toEqual([]);
 });
 
-test.each<[string, ScriptedResponse, number, number]>([
+test.each<[string, ScriptedResponse | Error, number, number]>([
   ['unavailable', { status: 503 }, 12, 20],
   ['unanswered', { hangs: true }, 2, 2],
   ['unknown', { status: 404 }, 1, 1],
+  ['always dropped', CLOSED, 1, 5],
+  ['exhausted', { status: 429 }, 1, 1],
+  ['overloaded', ERROR_PAGE, 1, 1],
   ['forbidden', { status: 403 }, 1, 1],
 ])('an %s route neither delays nor fails a registration', async (_, refusal, least, most) => {
   const { env, errors, holds } = await registered({ refusal });
@@ -128,12 +139,99 @@ test('an unknown route is tried again after minutes, and after registering again
   expect(holds).toHaveLength(3);
 });
 
-test('a request that takes the only connection is given up before the TTL has passed twice', async () => {
-  const { env, errors, holds, openCount } = await registered({ hasOneConnection: true });
-  await elapse(env, 30_000);
-  expect([holds.length, openCount(), errors.length]).toEqual([2, 0, 2]);
-  await elapse(env, 200_000);
-  expect([holds.length, errors.length]).toEqual([2, 2]);
+test('a request that reaches its maximum age is reopened at once', async () => {
+  const { env, holds } = await registered();
+  await elapse(env, 15_000);
+  holds[0]?.sink?.close();
+  await elapse(env, 0);
+  expect(holds).toHaveLength(2);
+});
+
+test.each([1500, 15_000])(
+  'with a TTL of %i ms, the only connection is freed before a heartbeat times out, for longer each time',
+  async (ttlMs) => {
+    const { env, errors, holds, openCount } = await registered({ hasOneConnection: true, ttlMs });
+    await elapse(env, 20_000);
+    expect([holds.length, openCount()]).toEqual([2, 0]);
+    await elapse(env, 200_000);
+    expect([holds.length, openCount(), errors]).toEqual([3, 0, []]);
+  },
+);
+
+test('another request waits a second for the only connection', async () => {
+  const { client, env, targets } = await registered({ hasOneConnection: true });
+  void client.kv.put('key', 'value');
+  await elapse(env, 1000);
+  expect(targets()).toContain('/v1/kv/key');
+});
+
+test.each([
+  ['a closed connection', 300_000, CLOSED],
+  ["a proxy's error page", 300_000, ERROR_PAGE],
+  ['a refused connection', 2000, REFUSED],
+  ['status 503', 2000, { status: 503 }],
+])('after %s, no request is held for about %i ms', async (_, pauseMs, failure) => {
+  const { env, openCount, server } = await registered();
+  server.continueWith(failure, HEALTHY);
+  await elapse(env, 5000 + 0.8 * pauseMs);
+  expect(openCount()).toBe(0);
+  await elapse(env, 200 + 0.4 * pauseMs);
+  expect(openCount()).toBe(1);
+});
+
+test('the pauses start over after ten calm minutes', async () => {
+  const { client, env, holds, server } = await registered();
+  for (let round = 0; round < 2; round++) {
+    const before = holds.length;
+    server.continueWith(REFUSED, HEALTHY);
+    await expect(client.read('/v1/kv/a')).rejects.toThrow('ECONNREFUSED');
+    await elapse(env, 3000);
+    expect(holds).toHaveLength(before + 1);
+    await elapse(env, 610_000);
+  }
+});
+
+test('a failure that also ends the held request causes no pause', async () => {
+  const { client, env, holds, server } = await registered();
+  server.continueWith(CLOSED, HEALTHY);
+  await expect(client.read('/v1/kv/a')).rejects.toThrow('UND_ERR_SOCKET');
+  holds[0]?.sink?.error(CLOSED);
+  await elapse(env, 300);
+  expect(holds).toHaveLength(2);
+});
+
+test("an overtaken request, the registry's own error and a blocking query leave the request open", async () => {
+  const { client, env, holds, server } = await registered();
+  server.continueWith({ hangs: true }, HEALTHY, { status: 500 }, { hangs: true }, HEALTHY);
+  void client.read('/v1/kv/large');
+  await client.read('/v1/kv/small');
+  await expect(client.read('/v1/kv/invalid')).rejects.toThrow('500');
+  void client.read('/v1/kv/watched', {}, { index: 1n });
+  await elapse(env, 20_000);
+  expect(holds).toMatchObject([{ isOpen: true }]);
+});
+
+test.each([
+  ['waits for a full proxy', [CLOSED, ERROR_PAGE, HEALTHY], 1000, 'api/1'],
+  ['fails if the proxy stays full', [CLOSED], 15_000, 'RegistryUnavailableError'],
+  ['fails at once without a registry', [REFUSED], 0, 'RegistryUnavailableError'],
+])('a registration %s', async (_, script, withinMs, expected) => {
+  const env = simulatedEnv(1);
+  const outcome = createClient({ env, fetch: fakeServer(...script).fetch })
+    .register({ Name: 'api', ID: 'api/1', Address: '127.0.0.1' })
+    .then(
+      ({ id }) => id,
+      ({ name }) => name,
+    );
+  await elapse(env, withinMs);
+  expect(await outcome).toBe(expected);
+});
+
+test('a deregistration waits for a full proxy', async () => {
+  const { env, errors, registration, server } = await registered();
+  server.continueWith(CLOSED, HEALTHY);
+  await Promise.all([registration.close(), elapse(env, 1000)]);
+  expect(errors).toEqual([]);
 });
 
 test('recheck sends the ID as one segment', async () => {

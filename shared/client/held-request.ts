@@ -4,31 +4,40 @@ import { backoffMs } from '../backoff.ts';
 import { pause } from '../env.ts';
 import { type Calls, pathSegment } from './calls.ts';
 import { IDLE_TIMEOUT_MS } from './changes.ts';
-import { isTimeout } from './errors.ts';
+import { type Congestion, type Hold, isProxyErrorPage, isProxyFull } from './congestion.ts';
 import { UNPOOLED_FETCHES } from './node-fetch.ts';
 import { createBackoff } from './pacing.ts';
 import { abortable, withTimeout } from './resource.ts';
+import { RequestError } from './transport.ts';
 import { isRetryable } from './watch.ts';
 
 export interface HeldRequest {
   /** Ends the wait for the next attempt, because the instance has been registered again. */
   renew(): void;
-  /**
-   * Follows a heartbeat's request. Its timeout ends the held request, which either leads to the same silent peer or
-   * occupies the connection that the heartbeat needed. So does a new token, because the old one could not report a crash
-   * once it has expired.
-   */
-  observe(heartbeat: Promise<void>): Promise<void>;
+  /** Reopens the request if the token has changed, because an expired one could not report a crash. */
+  followToken(): void;
   close(): void;
 }
+
+/** The state that a client's registrations share. */
+export interface Holder {
+  readonly congestion: Congestion;
+  /** The last result of the client's token function, if it has one. */
+  readonly lastToken: () => string | undefined;
+}
+
+/** `dropped` means that the connection was closed before a response. */
+type Outcome = 'ended' | 'failed' | 'dropped' | 'refused';
 
 const MAX_BACKOFF_MS = 5000;
 /** A request that lasts this long resets the backoff. */
 const STABLE_MS = 1000;
 /** The wait after a refusal, such as the 404 of Consul and of older releases. */
 const REST = { initialMs: 300_000, maxMs: 300_000, jitter: [0.8, 1.2] } as const;
-/** After this many timeouts without a heartbeat that succeeded beside a held request, the two share a connection. */
-const MAX_STARVED_HEARTBEATS = 2;
+/** The wait after a dropped attempt. Prompt retries would take every connection that a full proxy gets back. */
+const SPREAD = { initialMs: 60_000, maxMs: 60_000, jitter: [0.2, 1.8] } as const;
+/** How long another request may wait beside a held one. Long enough for a distant TLS handshake. */
+const MAX_PATIENCE_MS = 1000;
 
 /** A quarter of Bun's default limit on concurrent requests. */
 const MAX_HELD_ON_BUN = 64;
@@ -46,27 +55,38 @@ export function hasSpareConnection(custom: typeof fetch | undefined): boolean {
   return custom === undefined || UNPOOLED_FETCHES.has(custom);
 }
 
-/** Reports no errors: heartbeats report the same ones, and without a held request the TTL still applies. */
-export function holdRequest(calls: Calls, id: string, lastToken: () => string | undefined): HeldRequest {
+/**
+ * Reports no errors: heartbeats report the same ones, and without a held request the TTL still applies.
+ *
+ * @param heartbeatMs the timeout of a heartbeat, before which the request gives way
+ */
+export function holdRequest(
+  calls: Calls,
+  id: string,
+  { congestion, lastToken }: Holder,
+  heartbeatMs: number,
+): HeldRequest {
   const { clock, random } = calls.env;
   const closing = new AbortController();
   const backoff = createBackoff(calls.env, { maxMs: MAX_BACKOFF_MS, ...calls.defaults.backoff });
+  const patienceMs = Math.min(MAX_PATIENCE_MS, heartbeatMs / 2);
   let renewal = new AbortController();
-  /** Set while a request is open. */
-  let open: AbortController | undefined;
-  let starved = 0;
+  let latest: Hold | undefined;
+  let previous: Outcome | undefined;
   let token = lastToken();
 
-  /** @returns whether another attempt may succeed soon */
-  async function attempt(): Promise<boolean> {
-    const current = new AbortController();
+  async function attempt(): Promise<Outcome> {
+    const released = new AbortController();
+    const hold: Hold = { patienceMs, isOpen: false, release: () => released.abort() };
+    latest = hold;
     token = lastToken();
-    const signal = AbortSignal.any([closing.signal, current.signal]);
+    congestion.holds.add(hold);
+    const signal = AbortSignal.any([closing.signal, released.signal]);
     try {
       await withTimeout(clock, IDLE_TIMEOUT_MS, signal, async (signal, idle) => {
         const path = `/v1/agent/service/hold/${pathSegment(id)}`;
         const reader = (await calls.stream({ path, options: { signal } })).getReader();
-        open = current;
+        hold.isOpen = true;
         try {
           while (!(await abortable(reader.read(), signal)).done) idle.restart();
         } finally {
@@ -74,22 +94,37 @@ export function holdRequest(calls: Calls, id: string, lastToken: () => string | 
           reader.cancel().catch(() => undefined);
         }
       });
-      return true;
+      return 'ended';
     } catch (error) {
-      return isRetryable(error) && starved < MAX_STARVED_HEARTBEATS;
+      if (isRefusal(error)) return 'refused';
+      return !hold.isOpen && isProxyFull(error) ? 'dropped' : 'failed';
     } finally {
-      open = undefined;
+      hold.isOpen = false;
+      congestion.holds.delete(hold);
     }
+  }
+
+  function delayMsAfter(outcome: Outcome, lastedMs: number): number {
+    if (lastedMs >= STABLE_MS) backoff.reset();
+    if (outcome === 'refused') return backoffMs(REST, 0, random.next());
+    // A server that shuts down ends the request, and then closes the connection.
+    if (outcome === 'dropped' && previous !== 'ended') return backoffMs(SPREAD, 0, random.next());
+    // After the maximum age, a crash before the next request would go unnoticed.
+    return outcome === 'ended' && lastedMs >= STABLE_MS ? 0 : backoff.nextDelayMs();
   }
 
   void (async () => {
     heldCount++;
     while (!closing.signal.aborted) {
+      if (congestion.pauseMs > 0) {
+        await pause(clock, Math.ceil(congestion.pauseMs), closing.signal, false);
+        continue;
+      }
       renewal = new AbortController();
       const startedMs = clock.monotonicMs();
-      const mayRetry = await attempt();
-      if (clock.monotonicMs() - startedMs >= STABLE_MS) backoff.reset();
-      const delayMs = mayRetry ? backoff.nextDelayMs() : backoffMs(REST, 0, random.next());
+      const outcome = await attempt();
+      const delayMs = delayMsAfter(outcome, clock.monotonicMs() - startedMs);
+      previous = outcome;
       await pause(clock, delayMs, AbortSignal.any([closing.signal, renewal.signal]), false);
     }
     heldCount--;
@@ -97,20 +132,18 @@ export function holdRequest(calls: Calls, id: string, lastToken: () => string | 
 
   return {
     renew: () => renewal.abort(),
-    async observe(heartbeat) {
-      const beside = open;
-      try {
-        await heartbeat;
-        if (beside !== undefined && beside === open) starved = 0;
-        if (token !== lastToken()) (open ?? renewal).abort();
-      } catch (error) {
-        if (open !== undefined && isTimeout(error)) {
-          starved++;
-          open.abort();
-        }
-        throw error;
-      }
+    followToken() {
+      if (token === lastToken()) return;
+      if (latest?.isOpen) latest.release();
+      else renewal.abort();
     },
     close: () => closing.abort(),
   };
+}
+
+/** Includes a full proxy and a rate limit, where retries would compete with heartbeats. */
+function isRefusal(error: unknown): boolean {
+  return (
+    !isRetryable(error) || isProxyErrorPage(error) || (error instanceof RequestError && error.status === 429)
+  );
 }

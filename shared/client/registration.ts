@@ -2,12 +2,13 @@
 
 import { backoffMs } from '../backoff.ts';
 import { UNCOUNTED } from '../consumers/header.ts';
-import { pause, randomUuid } from '../env.ts';
+import { type Clock, pause, randomUuid } from '../env.ts';
 import type { HealthCheck, HealthEntry, Node } from '../model/catalog.ts';
 import type { ServiceRegistration } from '../model/requests.ts';
 import { createAgentClient } from './agent.ts';
 import { type Calls, errorReporter, pathSegment } from './calls.ts';
-import { hasSpareConnection, holdRequest } from './held-request.ts';
+import { isProxyFull } from './congestion.ts';
+import { type Holder, hasSpareConnection, holdRequest } from './held-request.ts';
 import { abortable, type Resource, requirePositive, resource, withTimeout } from './resource.ts';
 import { decodeJsonResponse, RequestError } from './transport.ts';
 import { isRetryable } from './watch.ts';
@@ -47,16 +48,16 @@ export interface Registration extends Resource {
 }
 
 const RETRY_MS = 1000;
+/** Other clients' held requests give way at their next heartbeat. This covers three at the default TTL. */
+const FULL_PROXY_WAIT_MS = 15_000;
 /** Registrations live in the agent's datacenter, whatever the client's default is. */
 const LOCAL_DATACENTER = { dc: undefined };
 
 /** How the client reaches the registry. */
-interface Registry {
+interface Registry extends Holder {
   readonly addresses: readonly string[];
   /** Undefined for the platform's. */
   readonly fetch: typeof fetch | undefined;
-  /** The last result of the client's token function, if it has one. */
-  readonly lastToken: () => string | undefined;
 }
 
 export async function register(
@@ -91,12 +92,10 @@ export async function register(
   /** @returns whether a passing status was delivered */
   async function heartbeat(): Promise<boolean> {
     const update = await withTimeout(clock, intervalMs, closing.signal, (signal) => probe(health, signal));
-    const send = () => {
-      const sent = withTimeout(clock, intervalMs, closing.signal, (signal) =>
+    const send = () =>
+      withTimeout(clock, intervalMs, closing.signal, (signal) =>
         calls.write<void>('PUT', updatePath, { 'watch-port': watchesPort }, update, { signal }),
       );
-      return held?.observe(sent) ?? sent;
-    };
     try {
       await send().catch(async (error: unknown) => {
         if (!isUnknown(error)) throw error;
@@ -104,6 +103,7 @@ export async function register(
         held?.renew();
         await send();
       });
+      held?.followToken();
       return update.Status === 'passing';
     } catch (error) {
       if (!closing.signal.aborted) onError(error);
@@ -112,9 +112,9 @@ export async function register(
   }
 
   options.signal?.throwIfAborted();
-  await create();
+  await retryIfProxyFull(clock, Math.min(timeoutMs, FULL_PROXY_WAIT_MS), create, options.signal);
   const isHeld = watchesPort && (options.hold ?? hasSpareConnection(registry.fetch));
-  const held = isHeld ? holdRequest(calls, id, registry.lastToken) : undefined;
+  const held = isHeld ? holdRequest(calls, id, registry, intervalMs) : undefined;
   const heartbeats = (async () => {
     while (!closing.signal.aborted)
       await pause(clock, (await heartbeat()) ? intervalMs : Math.min(intervalMs, RETRY_MS), closing.signal);
@@ -123,7 +123,9 @@ export async function register(
     closing.abort();
     try {
       await heartbeats;
-      await services.deregister(id).catch((error: unknown) => isUnknown(error) || onError(error));
+      await retryIfProxyFull(clock, RETRY_MS, () => services.deregister(id)).catch(
+        (error: unknown) => isUnknown(error) || onError(error),
+      );
     } finally {
       // Last, so that an orderly shutdown is not reported as a crash.
       held?.close();
@@ -137,6 +139,26 @@ export async function register(
     throw error;
   }
   return { id, ...registration };
+}
+
+/** Repeats an idempotent request for up to `limitMs`, while held requests make room for it. */
+async function retryIfProxyFull(
+  clock: Clock,
+  limitMs: number,
+  send: () => Promise<void>,
+  signal?: AbortSignal,
+): Promise<void> {
+  const endMs = clock.monotonicMs() + limitMs;
+  for (let failures = 0; ; failures++) {
+    try {
+      return await send();
+    } catch (error) {
+      const delayMs = backoffMs({ initialMs: 250, maxMs: RETRY_MS }, failures);
+      if (!isProxyFull(error) || clock.monotonicMs() + delayMs > endMs) throw error;
+      await pause(clock, delayMs, signal);
+      signal?.throwIfAborted();
+    }
+  }
 }
 
 /** An instance without an address inherits its node's, which through a gateway or after a failover can be any machine. */
