@@ -14,6 +14,7 @@ const SETUP =
 
 test.for([
   ['balancers', 'keep all 50 instances across a leader kill: HAProxy, nginx, and HAProxy behind dnsmasq'],
+  ['proxies', 'with their default limits keep 1,000 registered clients healthy: nginx and HAProxy'],
   ['consul-template', 'renders 50 instances and a key across a leader kill'],
   ['patroni', 'keeps its primary across a leader kill and fails over to its replica'],
   [
