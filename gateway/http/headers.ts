@@ -30,6 +30,7 @@ const REQUEST_ONLY = [
   // Only the gateway may set these.
   'x-proconsul-floating',
   'x-proconsul-claim',
+  'x-proconsul-unique-checks',
   'x-proconsul-cluster',
   'x-proconsul-relay',
   'x-proconsul-gateway',

@@ -180,6 +180,8 @@ export interface AgentApi {
 export interface AgentCaller extends Caller {
   /** The secret that the agent presents to the servers on the caller's behalf. */
   readonly token: string;
+  /** A floating service must not get a check ID that another one has. */
+  readonly needsUniqueChecks?: boolean;
   /** Idempotency key for a write to a floating service. */
   readonly requestId?: string | undefined;
 }

@@ -1,5 +1,6 @@
 /** Authorizes the requests that the agent handles locally. See `permissions.ts`. */
 
+import { UNIQUE_CHECKS_HEADER } from '../../shared/model/ambiguous-writes.ts';
 import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
 import { AclFilter, authorizationError, type Caller, type RequiredPermission } from '../acl/caller.ts';
 import type { AgentCaller } from './agent-api.ts';
@@ -57,6 +58,7 @@ export async function agentCaller(request: HttpRequest): Promise<AgentCaller> {
     ...(await callerOf(request)),
     token: request.token(),
     requestId: request.header(REQUEST_ID_HEADER),
+    needsUniqueChecks: request.header(UNIQUE_CHECKS_HEADER) === '1',
   };
 }
 

@@ -2,9 +2,11 @@
 
 import { SERVICE_MODIFIED } from '../../shared/errors.ts';
 import { withAliasTokenOf } from '../../shared/instances/stored-definition.ts';
+import { ambiguityText, takenCheckId } from '../../shared/model/ambiguous-writes.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import {
   AGENT_NOT_ALIVE,
+  type FloatingCheck,
   type FloatingCheckChange,
   type FloatingDeregistration,
   type FloatingMove,
@@ -23,6 +25,7 @@ import { deleteCheck, ensureCheck, recordStatusChange, SERF_HEALTH } from './che
 import { clusterLevel } from './cluster-level.ts';
 import {
   currentParts,
+  otherCheckOwner,
   placedHere,
   placedService,
   storeFloating,
@@ -49,6 +52,7 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
   const before = tables.floating.get(nameKey(id));
   if (registration.cas && registration.cas.generation !== (before?.generation ?? 0))
     throw new Refusal(SERVICE_MODIFIED);
+  if (registration.needsUniqueChecks) for (const { checks } of parts) requireUniqueChecks(tables, id, checks);
   runToCompletion(registerNode(change, registration.node));
   const stays =
     registration.stays &&
@@ -81,6 +85,7 @@ export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange
   const { tables, index } = change;
   const before = placedHere(tables, nameKey(wanted.node), wanted.id);
   if (before === undefined) throw new Refusal(`${NOT_PLACED}: ${quoted(wanted.id)} on ${wanted.node}`);
+  if (wanted.needsUniqueChecks) requireUniqueChecks(tables, wanted.id, wanted.set);
   const isMerging = clusterLevel(tables) >= 6;
   const existing = ({ CheckID }: HealthCheck) =>
     isMerging ? tables.checks.get(compoundKey(nameKey(before.node), nameKey(CheckID))) : undefined;
@@ -321,6 +326,13 @@ function requireUnclaimed(
         `Check ${quoted(check.CheckID)} belongs to ${quoted(holder.ServiceID)} on the agent that is to carry ${quoted(service.ID)}`,
       );
   }
+}
+
+/** @throws Refusal when another floating service has one of the check IDs, on any node */
+function requireUniqueChecks(tables: Tables, serviceId: string, checks: readonly FloatingCheck[]): void {
+  for (const { check } of checks)
+    if (otherCheckOwner(tables, check.CheckID, serviceId) !== undefined)
+      throw new Refusal(ambiguityText(takenCheckId(check.CheckID)));
 }
 
 /** Whether the node already has a service or check with one of these IDs. */

@@ -9,3 +9,24 @@ export const AmbiguousWrite = struct('An ambiguous write that a gateway has acce
   Gateway: text("The gateway's name."),
 });
 export type AmbiguousWrite = Static<typeof AmbiguousWrite>;
+
+/** Set by a gateway that refuses ambiguous writes, so that the servers decide between simultaneous registrations. */
+export const UNIQUE_CHECKS_HEADER = 'x-proconsul-unique-checks';
+
+export const AMBIGUOUS_WRITE = 'Ambiguous write: ';
+
+export interface Explanation {
+  readonly problem: string;
+  readonly remedy: string;
+}
+
+export function ambiguityText({ problem, remedy }: Explanation): string {
+  return `${AMBIGUOUS_WRITE}${problem}. ${remedy}`;
+}
+
+export function takenCheckId(id: string): Explanation {
+  return {
+    problem: `another service or node has the check ID ${JSON.stringify(id)}`,
+    remedy: 'Give each check its own ID, or deregister the other check first.',
+  };
+}

@@ -108,6 +108,10 @@ export const PlacedService = struct(
 );
 export type PlacedService = Static<typeof PlacedService>;
 
+const needsUniqueChecks = optional(
+  bool('Refused if another floating service has one of the new check IDs.', { level: 6 }),
+);
+
 export const FloatingRegistration = struct('', {
   node: { ...RegisterRequest, doc: "The assigned node's registration, without services and checks." },
   parts: listOf(FloatingPart),
@@ -123,6 +127,7 @@ export const FloatingRegistration = struct('', {
   isClaim: optional(
     bool('Refused if another node has the ID. For a new service, the result omits the parts.', { level: 5 }),
   ),
+  needsUniqueChecks,
 });
 export type FloatingRegistration = Static<typeof FloatingRegistration>;
 
@@ -133,6 +138,7 @@ export const FloatingCheckChange = struct(
     node: text(),
     set: listOf(FloatingCheck),
     remove: listOf(text('IDs of checks to be removed.')),
+    needsUniqueChecks,
   },
 );
 export type FloatingCheckChange = Static<typeof FloatingCheckChange>;

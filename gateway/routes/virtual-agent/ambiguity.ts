@@ -4,11 +4,20 @@
  */
 
 import { joinHostPort } from '../../../shared/go-errors.ts';
-import type { AmbiguousWrite } from '../../../shared/model/ambiguous-writes.ts';
+import {
+  type AmbiguousWrite,
+  ambiguityText,
+  type Explanation,
+  takenCheckId,
+  UNIQUE_CHECKS_HEADER,
+} from '../../../shared/model/ambiguous-writes.ts';
+import { derivedHeaders } from '../../http/headers.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { inParallel } from '../../in-parallel.ts';
-import { agentEntry, nameOf } from './agents.ts';
-import { type Holder, instanceOf, type OwnerResult } from './owner-lookup.ts';
+import type { Dispatch } from '../../upstream/request.ts';
+import { nameOf } from './agents.ts';
+import { described } from './holder-descriptions.ts';
+import type { Holder, OwnerResult } from './owner-lookup.ts';
 import type { Call, IdCall, Router } from './router.ts';
 
 type Refusal = Promise<UpstreamResponse | undefined>;
@@ -19,10 +28,8 @@ export interface CheckClaim {
   readonly serviceId: string;
 }
 
-interface Ambiguity {
+interface Ambiguity extends Explanation {
   readonly kind: AmbiguousWrite['Kind'];
-  readonly problem: string;
-  readonly remedy: string;
   readonly candidates: readonly Holder[];
 }
 
@@ -34,10 +41,12 @@ const MAX_PERMISSIONS = 64;
 /** A mere warning must not use up a Worker's subrequests. */
 const MAX_LOOKUPS_TO_WARN = 8;
 
+const withUniqueChecks = derivedHeaders((headers) => [...headers, UNIQUE_CHECKS_HEADER, '1']);
+
 /** Guards a write to an ID that different instances have on several agents. */
-export async function guardSharedId(router: Router, call: IdCall, { holders }: OwnerResult): Refusal {
-  if (call.request.kind.isRead || holders.length < 2) return undefined;
-  const candidates = await writable(router, call, await described(router, call, holders));
+export async function guardSharedId(router: Router, call: IdCall, found: OwnerResult): Refusal {
+  if (call.request.kind.isRead || found.holders.length < 2) return undefined;
+  const candidates = await writable(router, call, await described(router, call, found));
   if (new Set(candidates.map(identityOf)).size < 2) return undefined;
   const hasDead = candidates.some(({ node }) => !node.isAlive);
   return decide(router, call, {
@@ -48,8 +57,23 @@ export async function guardSharedId(router: Router, call: IdCall, { holders }: O
   });
 }
 
-/** Guards the registration of check IDs that another service has. */
-export async function guardCheckIds(router: Router, call: Call, claims: readonly CheckClaim[]): Refusal {
+/** Sends a registration, unless it is refused because another service has one of its check IDs. */
+export async function claimCheckIds(
+  router: Router,
+  call: Call,
+  claims: readonly CheckClaim[],
+  send: Dispatch,
+): Promise<UpstreamResponse> {
+  const { request } = call;
+  const refusal = claims.length > 0 ? await guardCheckIds(router, call, claims) : undefined;
+  if (refusal !== undefined) return refusal;
+  if (!router.refusesAmbiguity) return send(request);
+  const response = await send({ ...request, headers: withUniqueChecks(request.headers) });
+  // The servers refuse the loser of a race without listing the candidates.
+  return (response.status === 400 && (await guardCheckIds(router, call, claims))) || response;
+}
+
+async function guardCheckIds(router: Router, call: Call, claims: readonly CheckClaim[]): Refusal {
   // An ID of the default form contains its service's, and is not worth a lookup.
   const chosen = claims.filter(
     ({ id, serviceId }) => ![id, id.replace(/:\d+$/, '')].includes(`service:${serviceId}`),
@@ -77,36 +101,26 @@ export async function guardNodeWrite(router: Router, call: Call, subject: string
 
 async function guardCheckId(router: Router, call: IdCall, serviceId: string): Refusal {
   const { kind, id, request } = call;
-  const found = await router.find({ kind, id, caller: request, needsLeader: true });
-  const holders = await described(router, call, found.holders);
-  const candidates = holders.filter(
-    ({ instance }) => instance && instance.ID.toLowerCase() !== serviceId.toLowerCase(),
+  const isExhaustive = router.refusesAmbiguity;
+  const found = await router.find({ kind, id, caller: request, needsLeader: true, isExhaustive });
+  const holders = await described(router, call, found);
+  // An undescribed check can be this service's only on a node that has the service.
+  const own =
+    serviceId === '' || holders.every(({ instance }) => instance)
+      ? []
+      : (await router.find({ kind: 'service', id: serviceId, caller: request, needsLeader: true })).holders;
+  const candidates = holders.filter(({ instance, node }) =>
+    instance
+      ? instance.ID.toLowerCase() !== serviceId.toLowerCase()
+      : !own.some((each) => each.node === node),
   );
   if (candidates.length === 0) return undefined;
   router.owners.delete(kind, id);
   return decide(router, call, {
     kind: 'taken-check-id',
-    problem: `another service or node has the check ID ${JSON.stringify(id)}`,
-    remedy: 'Give each check its own ID, or deregister the other check first.',
+    ...takenCheckId(id),
     candidates,
   });
-}
-
-/** Asks the agents about the instances that the servers have not described. Those of silent agents stay unknown. */
-async function described(
-  { sendTo, width }: Router,
-  { kind, id, request }: IdCall,
-  holders: readonly Holder[],
-): Promise<Holder[]> {
-  const lists = await inParallel(holders, width, async (holder) => {
-    const { node } = holder;
-    if (holder.instance !== undefined || !node.isAlive) return [holder];
-    let entry = await agentEntry(sendTo, node, kind, id, request);
-    if (kind === 'check' && entry?.ServiceID)
-      entry = await agentEntry(sendTo, node, 'service', String(entry.ServiceID), request);
-    return entry === null ? [] : [{ node, instance: entry && instanceOf(entry) }];
-  });
-  return lists.flat();
 }
 
 /** Omits other teams' instances, which the write cannot affect. Keeps all if no permission could be confirmed. */
@@ -134,7 +148,7 @@ function identityOf({ node, instance }: Holder): unknown {
 }
 
 async function decide(router: Router, call: Call, { kind, problem, remedy, candidates }: Ambiguity): Refusal {
-  const text = `Ambiguous write: ${problem}. ${remedy}`;
+  const text = ambiguityText({ problem, remedy });
   if (router.refusesAmbiguity)
     return textResponse(400, `${text} Nothing was changed.${await listing(router, call, candidates)}`);
   call.warn(text);

@@ -8,7 +8,7 @@ import { derivedHeaders } from '../../http/headers.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { splitTarget } from '../../http/target.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
-import { type CheckClaim, guardCheckIds, guardNodeWrite } from './ambiguity.ts';
+import { type CheckClaim, claimCheckIds, guardNodeWrite } from './ambiguity.ts';
 import { createFanOut } from './fan-out.ts';
 import { bodyValue, goField } from './json-members.ts';
 import { sendToOwner } from './owner-calls.ts';
@@ -112,16 +112,14 @@ function heartbeatIds(random: Random): () => string {
   };
 }
 
-async function registerService(router: Router, call: Call): Promise<UpstreamResponse> {
+function registerService(router: Router, call: Call): Promise<UpstreamResponse> {
   const { request: given, warn } = call;
   const body = bodyOf(given);
   const id = fieldOf(body, 'ID', 'Name');
   if (id === '') return router.dispatch(given);
-  const claims = checkClaims(body, id);
-  const refusal = claims.length > 0 ? await guardCheckIds(router, call, claims) : undefined;
-  const named = floating({ ...given, headers: router.poller.named(given.headers) });
-  return (
-    refusal ?? router.withKey((request) => register(router, { kind: 'service', id, request, warn }))(named)
+  const send = router.withKey((request) => register(router, { kind: 'service', id, request, warn }));
+  return claimCheckIds(router, call, checkClaims(body, id), (request) =>
+    send(floating({ ...request, headers: router.poller.named(request.headers) })),
   );
 }
 
@@ -132,12 +130,13 @@ async function registerCheck(router: Router, call: Call): Promise<UpstreamRespon
   const id = fieldOf(body, 'ID', 'Name');
   if (id === '' && serviceId === '') return router.dispatch(call.request);
   const refusal =
-    (serviceId === '' ? await guardNodeWrite(router, call, 'a check without ServiceID') : undefined) ??
-    (await guardCheckIds(router, call, id === '' ? [] : [{ id, serviceId }]));
+    serviceId === '' ? await guardNodeWrite(router, call, 'a check without ServiceID') : undefined;
   if (refusal !== undefined) return refusal;
-  return serviceId === ''
-    ? register(router, { kind: 'check', id, ...call })
-    : sendToOwner(router, { kind: 'service', id: serviceId, ...call });
+  return claimCheckIds(router, call, id === '' ? [] : [{ id, serviceId }], (request) =>
+    serviceId === ''
+      ? register(router, { ...call, kind: 'check', id, request })
+      : sendToOwner(router, { ...call, kind: 'service', id: serviceId, request }),
+  );
 }
 
 function floating(request: PoolRequest): PoolRequest {

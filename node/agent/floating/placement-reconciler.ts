@@ -1,18 +1,11 @@
 /** Reconciles the agent with the floating services placed on it, and commits API changes to them. */
 
 import { type Env, sleep } from '../../../shared/env.ts';
-import {
-  ConsulError,
-  refused,
-  SERVICE_MODIFIED,
-  serviceModified,
-  toConsulError,
-} from '../../../shared/errors.ts';
+import { ConsulError, SERVICE_MODIFIED, serviceModified, toConsulError } from '../../../shared/errors.ts';
 import { BURST_DEBOUNCE_MS } from '../../../shared/floating-timing.ts';
 import type { Logger } from '../../../shared/log.ts';
 import {
   AGENT_NOT_ALIVE,
-  CLAIM_REFUSED,
   type FloatingCheckChange,
   type FloatingPart,
   type FloatingPlace,
@@ -23,14 +16,7 @@ import {
 import type { AgentCaller } from '../../http/agent-api.ts';
 import { follow } from '../../lib/follow.ts';
 import type { Backend, CallOptions, ReadOptions } from '../../rpc/backend.ts';
-import {
-  catalogHolders,
-  floatingChecks,
-  floatingDeregister,
-  floatingGet,
-  floatingRegister,
-} from '../../rpc/endpoints.ts';
-import { OptionalCall } from '../../rpc/optional-call.ts';
+import { catalogHolders, floatingChecks, floatingDeregister, floatingGet } from '../../rpc/endpoints.ts';
 import {
   isDenied,
   isNameReserved,
@@ -51,6 +37,7 @@ import { orphanFile } from './orphan-file.ts';
 import { Orphans, type OrphansOptions } from './orphans.ts';
 import { PlacementCache } from './placement-cache.ts';
 import { type Listing, PlacementReader } from './placement-reader.ts';
+import { PlacementWriter } from './placement-writer.ts';
 
 export interface PlacementReconcilerOptions extends PlacementOptions, Pick<OrphansOptions, 'onOrphans'> {
   readonly dataDir?: string | undefined;
@@ -63,7 +50,7 @@ export interface PlacementReconcilerOptions extends PlacementOptions, Pick<Orpha
   readonly fileToken?: (() => string) | undefined;
 }
 
-type Credentials = Pick<AgentCaller, 'token' | 'requestId'>;
+type Credentials = Pick<AgentCaller, 'token' | 'requestId' | 'needsUniqueChecks'>;
 
 interface RegistrationConditions extends Pick<FloatingRegistration, 'stays' | 'isClaim'> {
   /** The expected generation. */
@@ -90,7 +77,7 @@ export class PlacementReconciler {
   readonly #controller = new AbortController();
   readonly #placements = new PlacementCache();
   readonly #reader: PlacementReader;
-  readonly #claims: OptionalCall;
+  readonly #writer: PlacementWriter;
   /** The number of writes that this agent has committed. */
   #writes = 0;
   #isRefreshing = false;
@@ -101,7 +88,7 @@ export class PlacementReconciler {
   constructor(options: PlacementReconcilerOptions) {
     this.#options = options;
     this.#reader = new PlacementReader(options.backend, options.env.clock, options.registry.state);
-    this.#claims = new OptionalCall(options.env.clock);
+    this.#writer = new PlacementWriter(options.backend, options.env.clock);
     this.orphans = new Orphans({
       ...options,
       store: orphanFile(options.dataDir),
@@ -178,7 +165,7 @@ export class PlacementReconciler {
     const endMs = env.clock.monotonicMs() + REVIVAL_MS;
     for (;;) {
       try {
-        const placed = await this.#commit(registration, options);
+        const placed = await this.#writer.register(registration, options, caller.needsUniqueChecks);
         if (!stays || placed.node.toLowerCase() === node.Node.toLowerCase()) this.#placed(placed);
         return;
       } catch (error) {
@@ -193,15 +180,6 @@ export class PlacementReconciler {
     }
   }
 
-  async #commit(registration: FloatingRegistration, options: CallOptions): Promise<PlacedService> {
-    const { backend } = this.#options;
-    const write = () => backend.write(floatingRegister, registration, options);
-    if (!registration.isClaim) return write();
-    const placed = await this.#claims.attempt(write);
-    if (placed === undefined) throw refused(CLAIM_REFUSED.text);
-    return placed.parts.length === 0 ? { ...placed, parts: registration.parts } : placed;
-  }
-
   /** Changes the checks of a service placed on this agent. Rejects with a ConsulError. */
   async changeChecks(
     id: string,
@@ -209,7 +187,7 @@ export class PlacementReconciler {
     caller: Credentials,
   ): Promise<void> {
     const wanted = { id, node: this.#options.node().nodeName, set: [], remove: [], ...change };
-    this.#placed(await this.#options.backend.write(floatingChecks, wanted, this.#callFor(caller)));
+    this.#placed(await this.#writer.changeChecks(wanted, this.#callFor(caller), caller.needsUniqueChecks));
   }
 
   /** Sets the maintenance mode of a service placed on another agent. @returns whether there is one */

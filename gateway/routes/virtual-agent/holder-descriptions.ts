@@ -1,0 +1,61 @@
+/** Finds the instance behind each holder of an ID, for Consul and for servers before 0.6.0, which do not report it. */
+
+import { ConsulError } from '../../../shared/errors.ts';
+import { isRecord, jsonOf } from '../../http/message.ts';
+import { inParallel } from '../../in-parallel.ts';
+import type { PoolNode } from '../../upstream/node-pool.ts';
+import { agentEntry, internalRequest, LOCAL_TIMEOUT_MS, type OwnedKind } from './agents.ts';
+import { type Holder, instanceOf, type OwnerResult } from './owner-lookup.ts';
+import type { IdCall, Router } from './router.ts';
+
+type Entry = Readonly<Record<string, unknown>>;
+
+/** Asks each agent, or the catalog about a silent one. An instance that neither reports stays undescribed. */
+export async function described(
+  router: Router,
+  call: IdCall,
+  { assigned, holders }: OwnerResult,
+): Promise<Holder[]> {
+  const lists = await inParallel(holders, router.width, async (holder) => {
+    if (holder.instance !== undefined) return [holder];
+    const { node } = holder;
+    let service = node.isAlive
+      ? await serviceOf(call, (kind, id) => agentEntry(router.sendTo, node, kind, id, call.request))
+      : undefined;
+    // The assigned agent may not have learned of the placement yet.
+    if (service === null && node !== assigned) return [];
+    service ??= await serviceOf(call, (kind, id) => catalogEntry(router, node, { ...call, kind, id }));
+    return [{ node, instance: service ? instanceOf(service) : undefined }];
+  });
+  return lists.flat();
+}
+
+/** The service that has the ID or the check. Empty for a node check. */
+async function serviceOf(
+  { kind, id }: IdCall,
+  read: (kind: OwnedKind, id: string) => Promise<Entry | null | undefined>,
+): Promise<Entry | null | undefined> {
+  const entry = await read(kind, id);
+  if (kind === 'service' || !entry) return entry;
+  return entry.ServiceID ? read('service', String(entry.ServiceID)) : {};
+}
+
+/** Undefined if the entry is missing or hidden from the caller, or if the servers are unavailable. */
+async function catalogEntry(
+  { dispatch }: Router,
+  node: PoolNode,
+  { kind, id, request }: IdCall,
+): Promise<Entry | undefined> {
+  const [path, field] = kind === 'check' ? ['health/node', 'CheckID'] : ['catalog/node-services', 'ID'];
+  const read = internalRequest(request, 'GET', `/v1/${path}/${encodeURIComponent(node.name)}`);
+  try {
+    const response = await dispatch({ ...read, retryForMs: LOCAL_TIMEOUT_MS, limitMs: LOCAL_TIMEOUT_MS });
+    const body = response.status === 200 ? jsonOf(response) : undefined;
+    const entries = Array.isArray(body) ? body : isRecord(body) && body.Services;
+    if (!Array.isArray(entries)) return undefined;
+    return entries.filter(isRecord).find((entry) => String(entry[field]).toLowerCase() === id.toLowerCase());
+  } catch (error) {
+    if (error instanceof ConsulError) return undefined;
+    throw error;
+  }
+}

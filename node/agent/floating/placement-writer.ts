@@ -1,0 +1,60 @@
+/** Commits placements, with the conditions that the servers' release supports. */
+
+import type { Clock } from '../../../shared/env.ts';
+import { badRequest, messageOf, refused } from '../../../shared/errors.ts';
+import { AMBIGUOUS_WRITE } from '../../../shared/model/ambiguous-writes.ts';
+import {
+  CLAIM_REFUSED,
+  type FloatingCheckChange,
+  type FloatingRegistration,
+  type PlacedService,
+} from '../../../shared/model/floating.ts';
+import type { Backend, CallOptions } from '../../rpc/backend.ts';
+import { floatingChecks, floatingRegister } from '../../rpc/endpoints.ts';
+import { OptionalCall } from '../../rpc/optional-call.ts';
+
+export class PlacementWriter {
+  readonly #backend: Backend;
+  readonly #claims: OptionalCall;
+  readonly #uniqueChecks: OptionalCall;
+
+  constructor(backend: Backend, clock: Clock) {
+    this.#backend = backend;
+    this.#claims = new OptionalCall(clock);
+    this.#uniqueChecks = new OptionalCall(clock);
+  }
+
+  async register(
+    registration: FloatingRegistration,
+    options: CallOptions,
+    needsUniqueChecks = false,
+  ): Promise<PlacedService> {
+    const send = (args: FloatingRegistration) => this.#backend.write(floatingRegister, args, options);
+    const write = () => (needsUniqueChecks ? this.#withUniqueChecks(registration, send) : send(registration));
+    if (!registration.isClaim) return write();
+    const placed = await this.#claims.attempt(write);
+    if (placed === undefined) throw refused(CLAIM_REFUSED.text);
+    return placed.parts.length === 0 ? { ...placed, parts: registration.parts } : placed;
+  }
+
+  changeChecks(
+    change: FloatingCheckChange,
+    options: CallOptions,
+    needsUniqueChecks = false,
+  ): Promise<PlacedService> {
+    const send = (args: FloatingCheckChange) => this.#backend.write(floatingChecks, args, options);
+    return needsUniqueChecks ? this.#withUniqueChecks(change, send) : send(change);
+  }
+
+  /** With older servers, only the gateway's lookup applies. @throws ConsulError 400 if a check ID is taken */
+  async #withUniqueChecks<T>(args: T, send: (args: T) => Promise<PlacedService>): Promise<PlacedService> {
+    try {
+      return (
+        (await this.#uniqueChecks.attempt(() => send({ ...args, needsUniqueChecks: true }))) ?? send(args)
+      );
+    } catch (error) {
+      const at = messageOf(error).indexOf(AMBIGUOUS_WRITE);
+      throw at === -1 ? error : badRequest(messageOf(error).slice(at));
+    }
+  }
+}
