@@ -115,6 +115,8 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
     checks: () => local.checks(),
     isFloating: (serviceId) => local.isFloating(serviceId),
     ownDefinition: (serviceId) => local.ownDefinition(serviceId),
+    placementIndexes: () => local.placements.indexes(),
+    catchUpPlacements: (index) => local.placements.catchUp(index),
     onServiceChange: (serviceId, changed) => local.onServiceChange(serviceId, changed),
     registerService: (caller, definition, options) =>
       local.registerService(caller, definition, { source: 'api', ...options }),

@@ -6,6 +6,7 @@ import type { CheckStatus, HealthCheck, Service } from '../../shared/model/catal
 import type { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import type { NewUserEvent, UserEvent } from '../../shared/model/user-event.ts';
+import type { PlacementIndexes } from '../../shared/placement-headers.ts';
 import type { Caller } from '../acl/caller.ts';
 import type { CallOptions } from '../rpc/backend.ts';
 import type { KeyringArgs, KeyringResult } from '../rpc/endpoints.ts';
@@ -69,6 +70,9 @@ export interface AgentApi {
   checks(): ReadonlyMap<string, HealthCheck>;
   /** Whether this is a floating service assigned to the agent. */
   isFloating(serviceId: string): boolean;
+  placementIndexes(): PlacementIndexes;
+  /** Makes one bounded attempt to apply the placements up to the index. Never rejects. */
+  catchUpPlacements(index: number): Promise<void>;
   /** Undefined for an unknown or floating service, and for a sidecar. */
   ownDefinition(serviceId: string): InstanceDefinition | undefined;
   /** Calls back once when this local service changes or is removed. @returns a cancel function */

@@ -12,10 +12,10 @@ import {
   withoutHeaders,
 } from '../../http/message.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
-import { inParallel } from '../../in-parallel.ts';
 import type { NodePool } from '../../upstream/node-pool.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
-import { allAgents, LOCAL_TIMEOUT_MS, liveAgents, nameOf, type SendToAgent } from './agents.ts';
+import { allAgents, liveAgents, nameOf, type SendToAgent } from './agents.ts';
+import { gather } from './gather.ts';
 import { joinMembers, type Member, splitMembers } from './json-members.ts';
 
 /** Unreachable agents are omitted from results and listed in `X-Proconsul-Missing-Agents`. */
@@ -57,17 +57,17 @@ export function createFanOut(
   /** @param choose combines the responses, of which there is at least one, in agent name order */
   const sendToAll = async (
     request: PoolRequest,
-    choose: (responses: readonly UpstreamResponse[]) => UpstreamResponse | undefined,
+    choose: (
+      responses: readonly UpstreamResponse[],
+      superseded: readonly string[],
+    ) => UpstreamResponse | undefined,
     nodes = liveAgents(pool, nowMs()),
   ) => {
-    const responses = await inParallel(nodes, width, (node) =>
-      // Unreachable agents are reported in a header.
-      sendTo(node, request, LOCAL_TIMEOUT_MS).catch(() => undefined),
-    );
+    const { responses, superseded } = await gather(sendTo, width, nodes, request);
     const given = responses.filter((response) => response !== undefined);
     const [first] = given;
     if (first === undefined) return textResponse(503, NO_AGENT_REACHABLE);
-    const chosen = choose(given) ?? first;
+    const chosen = choose(given, superseded.filter(({ status }) => status !== 404).map(textOf)) ?? first;
     const headers = [...chosen.headers];
     const missing = nodes.filter((_, i) => responses[i] === undefined).map(nameOf);
     if (missing.length > 0) headers.push('X-Proconsul-Missing-Agents', await named(request, missing));
@@ -79,25 +79,26 @@ export function createFanOut(
   };
   return {
     mergeLists: (request) =>
-      sendToAll(plain(request), (all) => {
+      sendToAll(plain(request), (all, superseded) => {
         // Agents of an older release respond with 404 to a list that they lack.
         const responses = all.filter(({ status }) => status !== 404);
         if (responses.length === 0) return undefined;
         // Forward errors such as an invalid filter or a denied permission.
         const refusal = responses.find(({ status }) => status !== 200);
-        const text = refusal === undefined ? mergeObjects(responses.map(textOf)) : undefined;
+        const text =
+          refusal === undefined ? mergeObjects([...responses.map(textOf), ...superseded]) : undefined;
         return refusal ?? (text === undefined ? undefined : reframed(responses[0], 200, text));
       }),
     mergeHealth: (request) =>
-      sendToAll(plain(request), (responses) => {
+      sendToAll(plain(request), (responses, superseded) => {
         // 429 and 503 encode health states, and 404 means that the agent lacks the service.
         const refusal = responses.find(({ status }) => ![200, 404, 429, 503].includes(status));
         const found = responses.filter(({ status }) => status !== 404);
         const merge = wantsText(request) ? mergeHealthText : mergeHealth;
-        const health = refusal === undefined ? merge(found.map(textOf)) : undefined;
+        const health = refusal === undefined ? merge(found.map(textOf), superseded) : undefined;
         if (health === undefined) return refusal;
         const { status, reason, text } = health;
-        return reframed(found[0], status, text, ['X-Consul-Reason', reason]);
+        return reframed(found[0] ?? responses[0], status, text, ['X-Consul-Reason', reason]);
       }),
     // Include agents that appear to be down, because a missed command is never replayed.
     broadcast: (request) =>
@@ -183,20 +184,37 @@ interface Health {
 
 /**
  * Concatenates the instance lists.
+ * @param superseded earlier lists, which add only the IDs that `texts` lack
  * @returns undefined if there are no instances
  */
-export function mergeHealth(texts: readonly string[]): Health | undefined {
+export function mergeHealth(
+  texts: readonly string[],
+  superseded: readonly string[] = [],
+): Health | undefined {
   const parts = texts.map(splitMembers);
   if (!parts.every((part) => part?.shape === 'array')) return undefined;
-  const members = parts.flatMap((part) => part?.members ?? []);
+  const current = parts.flatMap((part) => part?.members ?? []);
+  const omitted = new Map(
+    superseded.flatMap((text) => splitMembers(text)?.members ?? []).map((each) => [serviceIdOf(each), each]),
+  );
+  if (omitted.size > 0) for (const member of current) omitted.delete(serviceIdOf(member));
+  const members = [...current, ...omitted.values()];
   const isPretty = parts.some((part) => part?.isPretty);
   const words = members.map(({ raw }) => fieldOf(raw, 'AggregatedStatus'));
   return worstOf(words, joinMembers({ shape: 'array', members, isPretty }));
 }
 
+function serviceIdOf({ raw }: Member): unknown {
+  const service = fieldOf(raw, 'Service');
+  return isRecord(service) ? service.ID : undefined;
+}
+
 /** Merges `format=text` responses, each of which is a status name. */
-export function mergeHealthText(texts: readonly string[]): Health | undefined {
-  return worstOf(texts.map((text) => text.trim()));
+export function mergeHealthText(
+  texts: readonly string[],
+  superseded: readonly string[] = [],
+): Health | undefined {
+  return worstOf([...texts, ...superseded].map((text) => text.trim()));
 }
 
 /** An unknown status counts as critical. */

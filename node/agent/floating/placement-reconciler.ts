@@ -36,6 +36,7 @@ import {
 import { orphanFile } from './orphan-file.ts';
 import { Orphans, type OrphansOptions } from './orphans.ts';
 import { PlacementCache } from './placement-cache.ts';
+import { PlacementProgress } from './placement-progress.ts';
 import { type Listing, PlacementReader } from './placement-reader.ts';
 import { PlacementWriter } from './placement-writer.ts';
 
@@ -73,6 +74,7 @@ const REVIVAL_PAUSE_MS = 250;
  */
 export class PlacementReconciler {
   readonly orphans: Orphans;
+  readonly progress: PlacementProgress;
   readonly #options: PlacementReconcilerOptions;
   readonly #controller = new AbortController();
   readonly #placements = new PlacementCache();
@@ -80,7 +82,7 @@ export class PlacementReconciler {
   readonly #writer: PlacementWriter;
   /** The number of writes that this agent has committed. */
   #writes = 0;
-  #isRefreshing = false;
+  #refreshing: Promise<void> | undefined;
   #refreshAgain = false;
   #watch = new AbortController();
   #isWatchFailing = false;
@@ -89,6 +91,7 @@ export class PlacementReconciler {
     this.#options = options;
     this.#reader = new PlacementReader(options.backend, options.env.clock, options.registry.state);
     this.#writer = new PlacementWriter(options.backend, options.env.clock);
+    this.progress = new PlacementProgress(options.env.clock, () => this.refresh());
     this.orphans = new Orphans({
       ...options,
       store: orphanFile(options.dataDir),
@@ -240,14 +243,11 @@ export class PlacementReconciler {
     await this.#deregister(id, 0, true, { token });
   }
 
-  /** Reloads the placements immediately, after the servers reported one as outdated. */
-  refresh(): void {
-    if (this.#isRefreshing) {
-      this.#refreshAgain = true;
-      return;
-    }
-    this.#isRefreshing = true;
-    void this.#refresh();
+  /** Reloads the placements immediately, because they may be outdated. Never rejects. */
+  refresh(): Promise<void> {
+    this.#refreshAgain = true;
+    this.#refreshing ??= this.#refresh();
+    return this.#refreshing;
   }
 
   async #refresh(): Promise<void> {
@@ -262,7 +262,7 @@ export class PlacementReconciler {
         });
       }
     } while (this.#refreshAgain && !this.#isStopped());
-    this.#isRefreshing = false;
+    this.#refreshing = undefined;
   }
 
   async #deregister(id: string, generation: number, release: boolean, caller: Credentials): Promise<boolean> {
@@ -317,10 +317,12 @@ export class PlacementReconciler {
     for (const id of plan.drop) {
       log.info('floating service is no longer placed on this agent', { service: id });
       removePlacement(registry, id);
+      this.progress.moved(index);
     }
     try {
       for (let at = 0; at < plan.fetch.length; at += FETCH_BATCH_SIZE)
         await this.#fetch(plan.fetch.slice(at, at + FETCH_BATCH_SIZE));
+      this.progress.applied(index);
     } finally {
       // Later changes omit a missing placement, and the removal of one with its generation would balance the totals.
       if (
@@ -340,7 +342,10 @@ export class PlacementReconciler {
     };
     const { nodeName: node } = this.#options.node();
     const { value } = await backend.read(floatingGet, { node, ids: places.map(({ id }) => id) }, options);
-    for (const placed of value) this.#apply(placed);
+    for (const placed of value) {
+      if (this.#options.registry.state.placement(placed.id) === undefined) this.progress.moved(placed.since);
+      this.#apply(placed);
+    }
   }
 
   /** Applies a fetched or written placement, unless newer information has arrived in the meantime. */

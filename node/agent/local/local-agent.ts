@@ -29,7 +29,7 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
     ...options,
     registry: () => registry,
     remove: (checkId) => void reaper.reap(checkId),
-    refresh: () => reconciler.refresh(),
+    refresh: () => void reconciler.refresh(),
   });
   const registry = new Registry(options, health);
   const { state } = registry;
@@ -64,7 +64,7 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
     onSyncRefused: options.onSyncRefused,
     onSyncStalled: options.onSyncStalled,
     beforeCheck: (checkId) => maintenance.beforeSync(checkId),
-    onMisplaced: () => reconciler.refresh(),
+    onMisplaced: () => void reconciler.refresh(),
     onEditSynced: (...edit) => registry.finishEdit(...edit),
   });
   const reconciler = new PlacementReconciler({
@@ -108,6 +108,7 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
       await registry.persistence.close();
     },
 
+    placements: reconciler.progress,
     services: () => state.services(),
     checks: () => state.checks(),
     ownDefinition: (serviceId) => ownDefinition(state, nodeName, serviceId),

@@ -17,6 +17,7 @@ import type { Backend } from '../../rpc/backend.ts';
 import type { GatewayReport, HeartbeatSource, HoldEvent } from '../../rpc/floating-messages.ts';
 import type { ProbeSettings } from '../checks/kinds.ts';
 import type { CheckConnection, CheckProbe } from '../checks/types.ts';
+import type { PlacementProgress } from '../floating/placement-progress.ts';
 
 /** The agent's configuration plus runtime dependencies. `nodeId` is the resolved ID. */
 export interface LocalAgentOptions extends Config {
@@ -105,6 +106,7 @@ export interface LocalAgent {
   /** Stops checks, timers and pushes; resolves when everything pending is on disk. */
   stop(): Promise<void>;
 
+  readonly placements: Pick<PlacementProgress, 'indexes' | 'catchUp'>;
   /** Live views, catalog form with indexes 0. */
   services(): ReadonlyMap<string, Service>;
   checks(): ReadonlyMap<string, HealthCheck>;

@@ -17,6 +17,7 @@ import {
   decodeBody,
   done,
   gatewayOf,
+  mergeable,
   sourceAddress,
   unreachableAgentOf,
   withoutNamespaces,
@@ -26,7 +27,7 @@ import {
 const ISOLATED: Reply = { ...EMPTY_OK, headers: ['X-Proconsul-Isolated', '1'] };
 
 export const agentCheckHandlers = withoutNamespaces({
-  agentChecks: list,
+  agentChecks: mergeable(list),
   agentCheckRegister: register,
   agentCheckDeregister: deregister,
   agentCheckPass: (request) => report(request, 'passing'),

@@ -6,7 +6,7 @@ import { agentService, apiCheck } from '../agent-json.ts';
 import { permit } from '../authorize.ts';
 import { headerText, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { agentOf, withoutNamespaces } from './parts.ts';
+import { agentOf, mergeable, withoutNamespaces } from './parts.ts';
 
 type Aggregate = 'passing' | 'warning' | 'critical' | 'maintenance';
 
@@ -20,7 +20,10 @@ const STATUS_CODES: Readonly<Record<Aggregate, number>> = {
 /** In increasing order of severity. */
 const SEVERITY: readonly Aggregate[] = ['passing', 'warning', 'critical', 'maintenance'];
 
-export const agentHealthHandlers = withoutNamespaces({ agentHealthById: byId, agentHealthByName: byName });
+export const agentHealthHandlers = withoutNamespaces({
+  agentHealthById: byId,
+  agentHealthByName: mergeable(byName),
+});
 
 async function byId(request: HttpRequest): Promise<Reply> {
   const id = request.rest;

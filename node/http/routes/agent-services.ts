@@ -27,12 +27,13 @@ import {
   gatewayOf,
   isFloatingRequest,
   maintenanceFlag,
+  mergeable,
   unreachableAgentOf,
   withoutNamespaces,
 } from './parts.ts';
 
 export const agentServiceHandlers = withoutNamespaces({
-  agentServices: list,
+  agentServices: mergeable(list),
   agentService: getService,
   agentDefinitions: definitions,
   agentServiceRegister: register,

@@ -5,6 +5,7 @@ import { unescape as unescapeQuery } from 'node:querystring';
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
 import { plainAddress } from '../../../shared/ip.ts';
 import type { Schema, Uint64 } from '../../../shared/model/schema.ts';
+import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/placement-headers.ts';
 import { GATEWAY_HEADER, REQUEST_ID_HEADER } from '../../../shared/request-id.ts';
 import { warningHeaders } from '../../../shared/warning-header.ts';
 import { asUint64, GoJsonError } from '../../lib/go-json.ts';
@@ -78,6 +79,21 @@ const FLOATING_HEADER = 'x-proconsul-floating';
 
 export function isFloatingRequest(request: HttpRequest): boolean {
   return request.header(FLOATING_HEADER) === '1';
+}
+
+/** Wraps a list that gateways merge, so that they can detect and repair the effect of a move. */
+export function mergeable(list: (request: HttpRequest) => Promise<Reply>): typeof list {
+  return async (request) => {
+    const wanted = request.header(APPLIED_HEADER);
+    if (wanted === undefined) return list(request);
+    const agent = agentOf(request);
+    await agent.catchUpPlacements(Number(wanted) || 0);
+    // The list reflects at least the first index, and no move after the second.
+    const { applied } = agent.placementIndexes();
+    const reply = await list(request);
+    const { moved } = agent.placementIndexes();
+    return { ...reply, headers: [...reply.headers, APPLIED_HEADER, `${applied}`, MOVED_HEADER, `${moved}`] };
+  };
 }
 
 /** The name of a floating service's agent, set by a gateway that cannot reach it. */

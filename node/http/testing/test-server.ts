@@ -228,6 +228,8 @@ export class FakeAgent implements AgentApi {
   }
 
   relayTtl = this.updateTtl;
+  placementIndexes = () => ({ applied: 0, moved: 0 });
+  catchUpPlacements = async (): Promise<void> => {};
   isIsolated = () => false;
   reportGateway = () => {};
   relayRecheck = async (_caller: AgentCaller, serviceId: string) => this.recheck(serviceId);

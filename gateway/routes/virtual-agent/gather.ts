@@ -1,0 +1,54 @@
+/** Collects one response from each agent, such that a moving service is in exactly one of their lists. */
+
+import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/placement-headers.ts';
+import { headerOf, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
+import { inParallel } from '../../in-parallel.ts';
+import type { PoolNode } from '../../upstream/node-pool.ts';
+import type { PoolRequest } from '../../upstream/request.ts';
+import { LOCAL_TIMEOUT_MS, type SendToAgent } from './agents.ts';
+
+export interface Gathered {
+  /** In the order of the nodes. Undefined for an unreachable one. */
+  readonly responses: readonly (UpstreamResponse | undefined)[];
+  /** Empty unless services kept moving. These earlier responses then have the services that `responses` omit. */
+  readonly superseded: readonly UpstreamResponse[];
+}
+
+const MAX_ROUNDS = 3;
+const INTERNAL: ReadonlySet<string> = new Set([APPLIED_HEADER, MOVED_HEADER]);
+
+/** The two agents of a move learn of it separately. An agent that is behind another's latest move is asked again. */
+export async function gather(
+  sendTo: SendToAgent,
+  width: number,
+  nodes: readonly PoolNode[],
+  request: PoolRequest,
+): Promise<Gathered> {
+  const latest = new Map<PoolNode, UpstreamResponse>();
+  const superseded: UpstreamResponse[] = [];
+  let behind = nodes;
+  let moved = 0;
+  for (let round = 0; round < MAX_ROUNDS && behind.length > 0; round++) {
+    const asking = { ...request, headers: [...request.headers, APPLIED_HEADER, `${moved}`] };
+    await inParallel(behind, width, async (node) => {
+      // The caller reports unreachable agents.
+      const response = await sendTo(node, asking, LOCAL_TIMEOUT_MS).catch(() => undefined);
+      if (response === undefined) return;
+      const former = latest.get(node);
+      if (former !== undefined) superseded.push(former);
+      latest.set(node, response);
+      moved = Math.max(moved, indexIn(response, MOVED_HEADER) ?? 0);
+    });
+    behind = nodes.filter((node) => (indexIn(latest.get(node), APPLIED_HEADER) ?? moved) < moved);
+  }
+  const responses = nodes
+    .map((node) => latest.get(node))
+    .map((response) => response && { ...response, headers: withoutHeaders(response.headers, INTERNAL) });
+  return { responses, superseded: behind.length > 0 ? superseded : [] };
+}
+
+/** Undefined for commands, errors, Consul and agents before 0.6.0. */
+function indexIn(response: UpstreamResponse | undefined, name: string): number | undefined {
+  const text = response && headerOf(response.headers, name);
+  return text === undefined ? undefined : Number(text);
+}
