@@ -138,6 +138,11 @@ export const Task = unionOf(
     kind: choice('', 'release'),
     check: text(),
   }),
+  struct(
+    'Sync the deferred check outputs of a service that is about to move.',
+    { kind: choice('', 'sync'), service: text() },
+    { level: 6 },
+  ),
   struct('Reply with a passing result.', { kind: choice('', 'ping') }),
 );
 export type Task = Static<typeof Task>;

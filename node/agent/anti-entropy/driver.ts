@@ -56,6 +56,8 @@ export interface AntiEntropy {
    * rejects.
    */
   pushed(services: readonly string[], checks: readonly string[]): Promise<void>;
+  /** Pushes the deferred check outputs of these services now. Resolves like `pushed`. */
+  pushOutputs(services: readonly string[]): Promise<void>;
 }
 
 /** Limit on concurrent requests, and thus on the batch sent in one event loop turn. */
@@ -170,6 +172,17 @@ class SyncDriver implements AntiEntropy {
     for (const id of checks) this.#core.onCheckTried(id, tried);
     this.#scheduleFlush();
     return promise;
+  }
+
+  pushOutputs(services: readonly string[]): Promise<void> {
+    const checks: string[] = [];
+    for (const serviceId of services)
+      for (const id of this.#options.state.checkIdsOf(serviceId)) {
+        if (this.#deferred.has(id)) this.#core.checkSet(id, serviceId, true);
+        this.#cancelDeferred(id);
+        checks.push(id);
+      }
+    return this.pushed([], checks);
   }
 
   #note(change: LocalChange): void {

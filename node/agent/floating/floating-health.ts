@@ -135,6 +135,7 @@ export class FloatingHealth implements CheckReview {
 
   #run(task: Task): TaskResult | undefined | Promise<TaskResult | undefined> {
     if (task.kind === 'ping') return passing('');
+    if (task.kind === 'sync') return this.#options.syncOutputs(task.service).then(() => passing(''));
     if (task.kind === 'probe') return this.#witness.probe(task.definition, task.isUrgent);
     if (task.kind === 'recheck') return this.recheck(task.service, task.hold) ? passing('') : undefined;
     return this.heartbeats.run(task);

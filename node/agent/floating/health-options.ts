@@ -9,4 +9,6 @@ export interface HealthOptions extends LocalAgentOptions {
   readonly remove: (checkId: string) => void;
   /** Reloads the placements, which may have changed unnoticed. */
   readonly refresh: () => void;
+  /** Syncs the deferred check outputs of a floating service. Never rejects. */
+  readonly syncOutputs: (id: string) => Promise<void>;
 }

@@ -29,6 +29,7 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
     ...options,
     registry: () => registry,
     remove: (checkId) => void reaper.reap(checkId),
+    syncOutputs: (id) => sync.pushOutputs(state.placedIds(id)),
     refresh: () => void reconciler.refresh(),
   });
   const registry = new Registry(options, health);

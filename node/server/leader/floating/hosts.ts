@@ -14,6 +14,7 @@ import {
 } from '../../../rpc/server-members.ts';
 import { nameKey } from '../../../state/byte-text.ts';
 import { passes } from '../../../state/checks.ts';
+import { clusterLevel } from '../../../state/cluster-level.ts';
 import { probesLocalhost } from '../../../state/host-bound.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
@@ -21,6 +22,7 @@ import { localAliasOf } from './pins.ts';
 
 /** The protocol level of second opinions, heartbeat relay and rebalancing. */
 export const COORDINATION_LEVEL = 4;
+const SYNC_LEVEL = 6;
 
 /** Hashing costs time per agent, so a large pool offers only this many witnesses per attempt. */
 const MAX_WITNESS_POOL = 64;
@@ -41,6 +43,7 @@ export interface Host {
   /** It runs a release that takes tasks from the leader. */
   readonly takesTasks: boolean;
   readonly detectsCrashes: boolean;
+  readonly syncsBeforeMove: boolean;
 }
 
 /** A member that advertises no API address is not a Proconsul agent, or is unreachable for gateways. */
@@ -62,6 +65,7 @@ export function hostsOf(members: readonly GossipMember[], datacenter: string, ta
       runsScripts: SCRIPTS_TAG in member.tags,
       takesTasks: memberLevel(member) >= COORDINATION_LEVEL,
       detectsCrashes: memberLevel(member) >= CRASH_LEVEL,
+      syncsBeforeMove: memberLevel(member) >= SYNC_LEVEL && clusterLevel(tables) >= SYNC_LEVEL,
     }));
 }
 

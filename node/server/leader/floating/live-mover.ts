@@ -128,11 +128,20 @@ export class LiveMover {
         this.#parts.paths.moved(check, result?.gateway ?? '');
         return result?.status === Status;
       });
+    await this.#syncOutputs(record);
     if (!(await Promise.all(releases)).every(Boolean)) return false;
     return new Promise((done) => {
       this.#uncommitted.push({ move: { id, generation, node }, done });
       void this.#commit();
     });
+  }
+
+  /** Agents defer a change of output alone. A failure to sync it is no reason to keep the service there. */
+  async #syncOutputs(record: FloatingRecord): Promise<void> {
+    const { hosts, mailboxes } = this.#parts;
+    const { id: service, node } = record;
+    if (hosts.get(node)?.syncsBeforeMove && !this.#isIsolated(record) && this.#checksOf(record).length > 0)
+      await mailboxes.ask(node, { kind: 'sync', service }, SECOND_OPINION_MS);
   }
 
   async #commit(): Promise<void> {
