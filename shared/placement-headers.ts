@@ -9,6 +9,12 @@ export const APPLIED_HEADER = 'x-proconsul-placements-applied';
 /** In an agent's list: the index by which a service has recently moved to or from it, or 0. */
 export const MOVED_HEADER = 'x-proconsul-placements-moved';
 
+/**
+ * Limits a client's request to the floating service that it saw on this node, whose name is percent-encoded. Unlike
+ * `X-Proconsul-Node`, it follows a move and never makes the service agent-local, even through an older gateway.
+ */
+export const ASSIGNED_NODE_HEADER = 'x-proconsul-assigned-node';
+
 export interface PlacementIndexes {
   readonly applied: number;
   readonly moved: number;

@@ -10,6 +10,7 @@ import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, kindOf, type PoolRequest, poolRequest } from '../upstream/request.ts';
 import type { SendToAgent } from './virtual-agent/agents.ts';
+import { assignedNodeOf } from './virtual-agent/assigned-node.ts';
 import { FLOATING, NODE_HEADER } from './virtual-agent/virtual-agent.ts';
 
 export interface AgentCallDependencies extends Upstream {
@@ -86,7 +87,7 @@ function callAgent(
   request: PoolRequest,
   name: string | undefined,
 ): Promise<UpstreamResponse> {
-  if (name === undefined) return virtualAgent(request);
+  if (name === undefined || assignedNodeOf(request) !== undefined) return virtualAgent(request);
   const node = pool.byName(name);
   if (node !== undefined) return sendTo(node, request);
   return Promise.resolve(textResponse(404, `No agent named ${JSON.stringify(name)} is in the pool.`));

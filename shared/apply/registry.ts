@@ -5,6 +5,7 @@ import { DOCKER_OWNER, identifiedChecks, idOf, ownerOf } from '../instances/cano
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';
 import { isNomadId } from '../nomad.ts';
+import { ASSIGNED_NODE_HEADER } from '../placement-headers.ts';
 
 export interface RegistryRequest {
   readonly method: 'GET' | 'PUT';
@@ -99,21 +100,25 @@ export function register(
   // Requested only when needed, because it makes a 0.2.0 agent end maintenance mode.
   const removesChecks =
     present !== undefined && identifiedChecks(present.Definition).some(({ CheckID }) => !kept.has(CheckID));
-  return sendConditional(send, idOf(definition), {
-    method: 'PUT',
-    path: '/v1/agent/service/register',
-    query: { cas: present?.Version ?? 0, 'replace-existing-checks': String(removesChecks) },
-    headers: present?.Source === 'api' || present?.isIdShared ? routingHeaders(present) : {},
-    body: JSON.stringify(definition),
-  });
+  const write = (current?: RegisteredInstance) =>
+    sendConditional(send, idOf(definition), {
+      method: 'PUT',
+      path: '/v1/agent/service/register',
+      query: { cas: current?.Version ?? 0, 'replace-existing-checks': String(removesChecks) },
+      headers: current ? routingHeaders(current) : {},
+      body: JSON.stringify(definition),
+    });
+  return present ? followingMove(send, present, write) : write();
 }
 
 /** Fails with 409 if the instance has changed since it was read. */
 export function deregister(send: Send, instance: RegisteredInstance): Promise<string> {
-  return sendConditional(
-    send,
-    idOf(instance.Definition),
-    requestFor(instance, 'deregister', { cas: instance.Version }),
+  return followingMove(send, instance, (current) =>
+    sendConditional(
+      send,
+      idOf(current.Definition),
+      requestFor(current, 'deregister', { cas: current.Version }),
+    ),
   );
 }
 
@@ -124,6 +129,27 @@ export function setMaintenance(
   reason: string,
 ): Promise<string> {
   return send(requestFor(instance, 'maintenance', { enable: String(enable), reason }));
+}
+
+/** A move changes a floating service's version. Repeats the write once if its definition is still the same. */
+async function followingMove(
+  send: Send,
+  seen: RegisteredInstance,
+  write: (current: RegisteredInstance) => Promise<string>,
+): Promise<string> {
+  try {
+    return await write(seen);
+  } catch (error) {
+    if (statusOf(error) !== 409 || seen.Source !== 'floating') throw error;
+    const moved = (await readInstances(send, idOf(seen.Definition))).find(
+      ({ Source, Node, Definition }) =>
+        Source === 'floating' &&
+        Node !== seen.Node &&
+        JSON.stringify(Definition) === JSON.stringify(seen.Definition),
+    );
+    if (moved === undefined) throw error;
+    return write(moved);
+  }
 }
 
 /** A gateway may choose a 0.2.0 agent, which rejects `cas`. The version is then compared just before the write. */
@@ -152,7 +178,11 @@ function requestFor(
 /** Without a node name, a gateway would apply the request to any or all agents that have the ID. */
 function routingHeaders({ Source, Node, isIdShared }: RegisteredInstance): Record<string, string> {
   return {
-    ...(Source === 'floating' && { 'X-Proconsul-Floating': '1' }),
+    ...(Source === 'floating' && {
+      'X-Proconsul-Floating': '1',
+      [ASSIGNED_NODE_HEADER]: encodeURIComponent(Node),
+    }),
+    // Gateways before 0.6.0 know only this header.
     ...((Source !== 'floating' || isIdShared) && Node !== '' && { 'X-Proconsul-Node': Node }),
   };
 }

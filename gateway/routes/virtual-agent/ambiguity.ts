@@ -45,6 +45,7 @@ const withUniqueChecks = derivedHeaders((headers) => [...headers, UNIQUE_CHECKS_
 
 /** Guards a write to an ID that different instances have on several agents. */
 export async function guardSharedId(router: Router, call: IdCall, found: OwnerResult): Refusal {
+  if (found.isLimited) return found.refusal;
   if (call.request.kind.isRead || found.holders.length < 2) return undefined;
   const candidates = await writable(router, call, await described(router, call, found));
   if (new Set(candidates.map(identityOf)).size < 2) return undefined;

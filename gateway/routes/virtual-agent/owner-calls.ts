@@ -4,6 +4,7 @@ import { errorText, type UpstreamResponse } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import { agentHas } from './agents.ts';
 import { guardSharedId } from './ambiguity.ts';
+import { assignedNodeOf } from './assigned-node.ts';
 import type { CachedOwner } from './owner-cache.ts';
 import type { OwnerResult } from './owner-lookup.ts';
 import { deliverHeartbeat } from './relay.ts';
@@ -88,6 +89,7 @@ function mayBeAmbiguous(
   { request, isRelayable }: OwnerCall,
   { isShared }: CachedOwner,
 ): boolean {
+  if (!isRelayable && assignedNodeOf(request) !== undefined) return true;
   return !request.kind.isRead && (isShared || !(isRelayable || poller.isDegraded()));
 }
 

@@ -54,7 +54,9 @@ export interface OwnerResult {
   readonly knowsPlacements?: boolean;
   /** The ID is in use, but only by services that the caller may not read, let alone write. */
   readonly isForbidden?: boolean;
-  /** The servers' response if they rejected the caller's token. */
+  /** The caller has named one instance, so `agents` omits the other holders. */
+  readonly isLimited?: boolean;
+  /** The response if the servers rejected the caller's token, or if the named instance was not found. */
   readonly refusal?: UpstreamResponse;
   /** The servers or an agent could not be asked, so finding no owner does not mean that there is none. */
   readonly isIncomplete?: boolean;

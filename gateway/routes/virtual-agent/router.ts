@@ -13,6 +13,7 @@ import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
 import type { Transport } from '../../upstream/transport.ts';
 import { internalRequest, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
 import type { ReportAmbiguity } from './ambiguity-reports.ts';
+import { limitedToAssigned } from './assigned-node.ts';
 import { OwnerCache } from './owner-cache.ts';
 import type { FindOwner, OwnerResult } from './owner-lookup.ts';
 import type { RelayOptions } from './relay.ts';
@@ -60,6 +61,7 @@ export function createRouter(options: VirtualAgentOptions): Router {
   const { clock, sendTo, transport, withKey } = options;
   return {
     ...options,
+    find: limitedToAssigned(options.find),
     sendKeyed: (node, request, limitMs) =>
       request.kind.replay === 'if-not-applied' && request.requestId === undefined
         ? withKey((keyed) => sendTo(node, keyed))(request)
