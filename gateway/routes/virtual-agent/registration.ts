@@ -8,6 +8,7 @@ import { relayed } from './relay.ts';
 import { retryOperation } from './retry.ts';
 import {
   chooseOwner,
+  chooseSubstitute,
   type IdCall,
   ifUsable,
   type Router,
@@ -42,7 +43,7 @@ export function register(router: Router, call: IdCall): Promise<UpstreamResponse
     const { agents, abandoned } = found;
     // Only the leader moves a service: other gateways may reach its agent, and would move it back.
     const isRelayed = found.assignedAgentState === 'away';
-    const first = agents[0] ?? chooseOwner(router, id);
+    const first = agents[0] ?? chooseSubstitute(router, call, found);
     if (first === undefined) return dispatch(request);
     const [node, response] = await sendToPermitted(
       senderFor(router, kind, found),

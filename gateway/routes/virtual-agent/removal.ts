@@ -6,7 +6,7 @@ import { inParallel } from '../../in-parallel.ts';
 import { guardSharedId } from './ambiguity.ts';
 import { retryOperation } from './retry.ts';
 import {
-  chooseOwner,
+  chooseSubstitute,
   type IdCall,
   lookupFailure,
   type Router,
@@ -40,7 +40,7 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
     const refusal = await guardSharedId(router, call, found);
     if (refusal !== undefined) return refusal;
     if (kind === 'check' && assignedAgentState === 'away') throw reassignmentPending(call);
-    const other = found.agents.length === 0 ? chooseOwner(router, id) : undefined;
+    const other = found.agents.length === 0 ? chooseSubstitute(router, call, found) : undefined;
     const nodes = other === undefined ? found.agents : [other];
     const send = senderFor(router, kind, found);
     const responses = await inParallel(nodes, width, (node) => send(node, request));

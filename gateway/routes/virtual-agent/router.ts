@@ -81,6 +81,20 @@ export function chooseOwner({ clock, pool }: Router, id: string): PoolNode | und
   return byRendezvous(id, nodes.length > 0 ? nodes : pool.nodes(), nameOf)[0];
 }
 
+/** Chooses the agent that acts if no owner is usable. One that has a namesake of a named instance would change that instead. */
+export function chooseSubstitute(
+  router: Router,
+  call: IdCall,
+  { holders, isLimited }: OwnerResult,
+): PoolNode | undefined {
+  if (!isLimited || holders.length < 2) return chooseOwner(router, call.id);
+  const others = router.pool
+    .nodes()
+    .filter((node) => ifUsable(router, node) && !holders.some((each) => each.node === node));
+  if (others.length === 0) throw reassignmentPending(call);
+  return byRendezvous(call.id, others, nameOf)[0];
+}
+
 /** Gives up early on a silent agent if any other can change the service, which an agent-local one rules out. */
 export function senderFor(
   { sendKeyed, unlessSilent }: Router,
