@@ -3,35 +3,38 @@
  * between. `PROCONSUL_SEED` selects other requests, and `PROCONSUL_STEPS` their number.
  */
 
-import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { execFileSync } from 'node:child_process';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { startDevAgent } from '../../../launch/dev-agent.ts';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { freePorts } from '../../../shared/testing/ports.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { findConsul } from '../../e2e/tools.ts';
-import { isSettled, type Outcome, Registry, type State } from './registry.ts';
-import { type ApiRequest, type Step, stepGenerator, type Targets } from './requests.ts';
+import { CONSUL_1_8, CONSUL_1_16 } from './differences.ts';
+import { ConsulRegistry, isSettled, type Outcome, Registry, type State } from './registry.ts';
+import { type ApiRequest, type Step, stepGenerator } from './requests.ts';
+import { startTargets } from './targets.ts';
 
 const program = findConsul('1.');
 const SEED = Number(process.env.PROCONSUL_SEED ?? 1);
 const STEPS = Number(process.env.PROCONSUL_STEPS ?? 150);
+const LIST: ApiRequest = { method: 'GET', path: 'agent/services' };
 
 test.runIf(program)(`a gateway behaves like one Consul agent (seed ${SEED})`, async () => {
+  const isOld = execFileSync(program, ['version'], { encoding: 'utf8' }).startsWith('Consul v1.8');
+  const differences = isOld ? CONSUL_1_8 : CONSUL_1_16;
+  const { env, probes } = await startTargets();
   const peer = await startDevAgent(
-    {},
-    ['-hcl=disable_update_check = true', '-enable-script-checks'],
+    env,
+    ['-hcl=disable_update_check = true', '-enable-script-checks', ...(isOld ? [] : ['-grpc-tls-port=-1'])],
     program,
   );
   onTestFinished(async () => void (await peer.process.stop()));
-  // A move takes each check's output from the catalog, which lags by this interval.
-  const settings = { enable_script_checks: true, check_update_interval: '0s' };
-  await using cluster = await startCluster({ servers: 1, clients: 3, isSecured: true, settings });
-  const consul = new Registry(peer.url);
-  const gateway = new Registry(cluster.firstGateway.url, cluster.token);
-  const nextStep = stepGenerator(new SeededRandom(SEED), await startTargets());
+  const settings = { enable_script_checks: true };
+  await using cluster = await startCluster({ servers: 1, clients: 3, isSecured: true, settings, env });
+  const consul = new ConsulRegistry(differences, peer.url);
+  const gateway = new Registry(differences, cluster.firstGateway.url, cluster.token);
+  const nextStep = stepGenerator(new SeededRandom(SEED), probes);
   const trace: string[] = [];
   onTestFailed(() => void process.stderr.write(`${trace.join('\n')}\n`));
   const seen = new Set<string>();
@@ -50,12 +53,10 @@ test.runIf(program)(`a gateway behaves like one Consul agent (seed ${SEED})`, as
         body: expect.stringMatching(/^Ambiguous/),
       });
       seen.add('refusal');
-    } else if (step.kind === 'request' && removesUnknownId(step, state))
+    } else if (step.kind === 'request' && isOld && removesUnknownId(step, state))
       expect(await gateway.send(step), what).toEqual({ status: 'unknown ID' });
-    // The leader also moves services for balance, and lists omit a moving one briefly.
-    else if (step.kind === 'request' && step.method === 'GET')
-      await expect.poll(() => gateway.send(step), { message: what }).toEqual(await consul.send(step));
     else expect(await perform(gateway, step), what).toEqual(await perform(consul, step));
+    expect(await gateway.send(LIST), what).toEqual(await consul.send(LIST));
     const before = state;
     state = await eventually(async () => {
       const current = await consul.state();
@@ -69,7 +70,9 @@ test.runIf(program)(`a gateway behaves like one Consul agent (seed ${SEED})`, as
     if (state.locks.length > 0) seen.add('lock');
   }
   if (process.env.PROCONSUL_SEED === undefined)
-    expect([...seen].sort().join(' ')).toBe('alias grpc http lock maintenance move refusal script tcp ttl');
+    expect([...seen].sort().join(' ')).toBe(
+      'alias docker grpc h2ping http lock maintenance move os_service refusal script tcp ttl udp',
+    );
 });
 
 /** The writes that docs/reference/compatibility.md lists as refused. Consul does not receive them. */
@@ -105,16 +108,14 @@ async function move(cluster: LocalCluster, gateway: Registry, id: string): Promi
   if (node === null) return false;
   const maintain = (enable: boolean) =>
     gateway.send({ method: 'PUT', path: `agent/maintenance?enable=${enable}` }, { 'X-Proconsul-Node': node });
-  expect((await maintain(true)).status).toBe(200);
+  const services = await gateway.send(LIST);
+  let isDraining = true;
+  const drained = maintain(true).finally(() => {
+    isDraining = false;
+  });
+  while (isDraining) expect(await gateway.send(LIST), `the list while ${id} moves`).toEqual(services);
+  expect((await drained).status).toBe(200);
   await eventually(async () => (await nodeOf()) !== node, `${id} to leave ${node}`);
   expect((await maintain(false)).status).toBe(200);
   return true;
-}
-
-async function startTargets(): Promise<Targets> {
-  const [open, closed] = await freePorts(2);
-  const server = createServer(({ url }, response) => response.writeHead(Number(url?.slice(1))).end());
-  await once(server.listen(open, '127.0.0.1'), 'listening');
-  onTestFinished(() => void server.close());
-  return { open: `127.0.0.1:${open}`, closed: `127.0.0.1:${closed}` };
 }

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import { asScript, type Differences, missingTypeOf } from './differences.ts';
 import type { ApiRequest } from './requests.ts';
 
 export interface Outcome {
@@ -16,24 +17,14 @@ export interface State {
   readonly locks: readonly string[];
 }
 
-/**
- * Node names and Raft indexes, the fields that Consul 1.8 lacks or renders differently from 1.16, and `ServiceTags`, which
- * docs/reference/compatibility.md lists.
- */
-const IGNORED = new Set(
-  'Node CreateIndex ModifyIndex ContentHash Datacenter Interval Timeout ExposedPort Definition ServiceTags'.split(
-    ' ',
-  ),
-);
-/** Consul 1.8 responds with 500 and other words where 1.16 responds with 404. */
-const UNKNOWN_ID = /unknown (check|service)|does not exist|No service registered|not have associated TTL/i;
-
 export class Registry {
+  protected readonly differences: Differences;
   readonly #url: string;
   readonly #token: string;
   readonly #sessions: string[] = [];
 
-  constructor(url: string, token = '') {
+  constructor(differences: Differences, url: string, token = '') {
+    this.differences = differences;
     this.#url = url;
     this.#token = token;
   }
@@ -46,8 +37,9 @@ export class Registry {
     });
     const { status } = response;
     const text = await response.text();
-    if (/^[[{]/.test(text)) return { status, body: JSON.parse(text, comparable) };
-    if ([404, 500].includes(status) && UNKNOWN_ID.test(text)) return { status: 'unknown ID' };
+    if (/^[[{]/.test(text)) return { status, body: JSON.parse(text, comparable(this.differences)) };
+    if ([404, 500].includes(status) && this.differences.unknownId?.test(text))
+      return { status: 'unknown ID' };
     return { status, body: text.replace(/^(rpc error making call: |apply failed: )+/, '').trim() };
   }
 
@@ -89,6 +81,40 @@ export class Registry {
   }
 }
 
+/** Adjusts Consul's side for the known differences. */
+export class ConsulRegistry extends Registry {
+  /** By service ID. Consul leaves the former tags on a check that a new registration omits. */
+  readonly #tags = new Map<unknown, unknown>();
+
+  override async send(request: ApiRequest): Promise<Outcome> {
+    const body = mapObjects(request.body, (item) => {
+      if ('Tags' in item) this.#tags.set(item.ID, item.Tags);
+      return missingTypeOf(this.differences, item.CheckID ?? item.ID) ? asScript(item) : item;
+    });
+    return mapObjects(await super.send({ ...request, body }), (item) =>
+      item.CheckID
+        ? {
+            ...item,
+            Type: item.Type && (missingTypeOf(this.differences, item.CheckID) ?? item.Type),
+            ServiceTags: this.#currentTags(item, request),
+          }
+        : item,
+    );
+  }
+
+  /** The agent's health endpoints render no tags as null. */
+  #currentTags({ ServiceID }: Record<string, unknown>, { path }: ApiRequest): unknown {
+    const tags = this.#tags.get(ServiceID);
+    return path.startsWith('agent/health/') && isDeepStrictEqual(tags, []) ? null : tags;
+  }
+}
+
+function mapObjects<T>(value: T, map: (item: Record<string, unknown>) => object): T {
+  return (
+    value && JSON.parse(JSON.stringify(value), (_, item) => (item?.constructor === Object ? map(item) : item))
+  );
+}
+
 /** Whether every check has the status that its `Notes` announce, and the catalog has caught up. */
 export function isSettled({ services, checks, catalog }: State): boolean {
   const all = Object.values(checks);
@@ -107,11 +133,13 @@ function isComputed(checkId: unknown): boolean {
   return /-(probe|alias)$/.test(String(checkId));
 }
 
-function comparable(this: Partial<HealthCheck>, key: string, value: unknown): unknown {
-  // The output of these checks names agents.
-  if (IGNORED.has(key) || (key === 'Output' && isComputed(this.CheckID))) return undefined;
-  if (!Array.isArray(value)) return value;
-  const idOf = (item: { CheckID?: string; Service?: { ID: string } }) =>
-    item.CheckID ?? item.Service?.ID ?? '';
-  return value.toSorted((a, b) => idOf(a).localeCompare(idOf(b)));
+function comparable({ ignoredFields }: Differences) {
+  return function (this: Partial<HealthCheck>, key: string, value: unknown): unknown {
+    // The output of these checks names agents.
+    if (ignoredFields.includes(key) || (key === 'Output' && isComputed(this.CheckID))) return undefined;
+    if (!Array.isArray(value)) return value;
+    const idOf = (item: { CheckID?: string; Service?: { ID: string } }) =>
+      item.CheckID ?? item.Service?.ID ?? '';
+    return value.toSorted((a, b) => idOf(a).localeCompare(idOf(b)));
+  };
 }

@@ -1,12 +1,13 @@
 /** Generates random agent and session requests over a few IDs, so that most of them repeat or collide. */
 
 import { type Random, randomInt } from '../../../shared/env.ts';
+import type { Probe } from './targets.ts';
 
 export interface ApiRequest {
   readonly method: 'GET' | 'PUT';
   /** Relative to `/v1/`. */
   readonly path: string;
-  readonly body?: object;
+  readonly body?: object | undefined;
   /** The check IDs that the request gives to a service. */
   readonly claims?: { readonly service: string; readonly checks: readonly string[] };
   /** Addresses the node, which a gateway's caller has to name. */
@@ -19,12 +20,6 @@ export type Step =
   | { readonly kind: 'session'; readonly action: 'renew' | 'destroy'; readonly age: number }
   | { readonly kind: 'move'; readonly service: string };
 
-/** `host:port` of an HTTP server that responds to `/STATUS`, and of a closed port. */
-export interface Targets {
-  readonly open: string;
-  readonly closed: string;
-}
-
 export const SERVICES = ['db', 'web1', 'web2', 'web3'];
 export const nameOf = (id: string): string => id.replace(/\d$/, '');
 
@@ -33,7 +28,10 @@ export const nameOf = (id: string): string => id.replace(/\d$/, '');
  *
  * @returns a function from the service IDs of the registered TTL checks, by check ID, to the next step
  */
-export function stepGenerator(random: Random, targets: Targets): (ttls: ReadonlyMap<string, string>) => Step {
+export function stepGenerator(
+  random: Random,
+  probes: readonly Probe[],
+): (ttls: ReadonlyMap<string, string>) => Step {
   const pick = <T>(...items: readonly T[]): T => items[randomInt(random, items.length)] as T;
   const ttl = () => ({ TTL: '1h', ...pick({}, {}, { Status: 'passing' }, { Status: 'warning' }) });
   const checkOf = (service: string): readonly [id: string, definition: object] => {
@@ -41,8 +39,8 @@ export function stepGenerator(random: Random, targets: Targets): (ttls: Readonly
     const target = pick('db', ...SERVICES.slice(0, SERVICES.indexOf(service)));
     const kind = pick('ttl', 'ttl', 'shared', 'probe', service === target ? 'ttl' : 'alias');
     // An ID keeps its probe, because Consul 1.8 goes on running a replaced one.
-    const [n, probe] = pick(...probes(targets).entries());
-    if (kind === 'probe') return [`${service}-${n}-probe`, { Interval: '1s', ...probe }];
+    const { CheckID, ...probe } = pick(...probeChecks(service, probes));
+    if (kind === 'probe') return [CheckID, probe];
     if (kind === 'alias') return [`${service}-alias`, { AliasService: target, Notes: `alias:${target}` }];
     return [kind === 'shared' ? 'alive' : `${service}-ttl`, ttl()];
   };
@@ -60,7 +58,17 @@ export function stepGenerator(random: Random, targets: Targets): (ttls: Readonly
     const path = `agent/service/register${pick('', '', '', '?replace-existing-checks=true')}`;
     return put(path, { body, claims: { service: ID, checks: [...checks.keys()] } });
   };
+  // Every seed covers every probe, also across a move.
+  const opening: Step[] = [
+    put('agent/service/register', {
+      body: { ID: 'all', Name: 'all', Tags: [], Checks: probeChecks('all', probes) },
+    }),
+    { kind: 'move', service: 'all' },
+    put('agent/service/deregister/all'),
+  ];
   return (ttls) => {
+    const fixed = opening.shift();
+    if (fixed !== undefined) return fixed;
     const service = pick(...SERVICES);
     const [anyCheck] = checkOf(service);
     const [check, owner] = pick<readonly [string, string]>(...ttls, ...ttls, [`${service}-ttl`, service]);
@@ -94,16 +102,12 @@ const NODE_WRITES = [
   put('agent/check/register', { body: { Name: 'disk', TTL: '1h' }, isForNode: true }),
 ];
 
-function probes({ open, closed }: Targets): object[] {
-  return [
-    { HTTP: `http://${open}/200`, Notes: 'passing' },
-    { HTTP: `http://${open}/429`, Notes: 'warning' },
-    { TCP: open, Notes: 'passing' },
-    { TCP: closed, Notes: 'critical' },
-    { GRPC: closed, Timeout: '1s', Notes: 'critical' },
-    { Args: ['true'], Notes: 'passing' },
-    { Args: ['false'], Notes: 'warning' },
-  ];
+function probeChecks(service: string, probes: readonly Probe[]) {
+  return probes.map(([type, probe], n) => ({
+    CheckID: `${service}-${type}-${n}-probe`,
+    Interval: '1s',
+    ...probe,
+  }));
 }
 
 function registerCheck(ServiceID: string, ID: string, definition: object): Step {
