@@ -63,13 +63,17 @@ export function createFanOut(
     ) => UpstreamResponse | undefined,
     nodes = liveAgents(pool, nowMs()),
   ) => {
-    const { responses, superseded } = await gather(sendTo, width, nodes, request);
+    const asked = new Set(nodes.map(nameOf));
+    const ejected = pool.nodes().filter((node) => node.isAlive && node.name !== '' && !asked.has(node.name));
+    const { responses, behind, superseded } = await gather(sendTo, width, nodes, request);
     const given = responses.filter((response) => response !== undefined);
     const [first] = given;
     if (first === undefined) return textResponse(503, NO_AGENT_REACHABLE);
     const chosen = choose(given, superseded.filter(({ status }) => status !== 404).map(textOf)) ?? first;
     const headers = [...chosen.headers];
-    const missing = nodes.filter((_, i) => responses[i] === undefined).map(nameOf);
+    const missing = [...nodes.filter((_, i) => responses[i] === undefined), ...behind, ...ejected].map(
+      nameOf,
+    );
     if (missing.length > 0) headers.push('X-Proconsul-Missing-Agents', await named(request, missing));
     if (given.some(isFiltered) && !isFiltered(chosen)) headers.push(FILTERED, 'true');
     return { ...chosen, headers };

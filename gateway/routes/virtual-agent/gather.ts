@@ -10,6 +10,8 @@ import { LOCAL_TIMEOUT_MS, type SendToAgent } from './agents.ts';
 export interface Gathered {
   /** In the order of the nodes. Undefined for an unreachable one. */
   readonly responses: readonly (UpstreamResponse | undefined)[];
+  /** The agents that have not caught up, and may omit a service that has moved to them. */
+  readonly behind: readonly PoolNode[];
   /** Empty unless services kept moving. These earlier responses then have the services that `responses` omit. */
   readonly superseded: readonly UpstreamResponse[];
 }
@@ -44,7 +46,7 @@ export async function gather(
   const responses = nodes
     .map((node) => latest.get(node))
     .map((response) => response && { ...response, headers: withoutHeaders(response.headers, INTERNAL) });
-  return { responses, superseded: behind.length > 0 ? superseded : [] };
+  return { responses, behind, superseded: behind.length > 0 ? superseded : [] };
 }
 
 /** Undefined for commands, errors, Consul and agents before 0.6.0. */

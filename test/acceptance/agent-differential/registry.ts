@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import { eventually } from '../../../shared/testing/eventually.ts';
 import { asScript, type Differences, missingTypeOf } from './differences.ts';
 import type { ApiRequest } from './requests.ts';
 
@@ -30,11 +31,17 @@ export class Registry {
   }
 
   async send({ method, path, body }: ApiRequest, headers: Record<string, string> = {}): Promise<Outcome> {
-    const response = await fetch(`${this.#url}/v1/${path}`, {
-      method,
-      headers: { 'X-Consul-Token': this.#token, ...headers },
-      ...(body && { body: JSON.stringify(body) }),
-    });
+    const request = () =>
+      fetch(`${this.#url}/v1/${path}`, {
+        method,
+        headers: { 'X-Consul-Token': this.#token, ...headers },
+        ...(body && { body: JSON.stringify(body) }),
+      });
+    const isComplete = (each: Response) => !each.headers.has('x-proconsul-missing-agents') && each;
+    // On a busy machine, an agent can miss the gateway's timeout for a list.
+    const response =
+      isComplete(await request()) ||
+      (await eventually(async () => isComplete(await request()), `all agents in ${path}`));
     const { status } = response;
     const text = await response.text();
     if (/^[[{]/.test(text)) return { status, body: JSON.parse(text, comparable(this.differences)) };

@@ -1,6 +1,7 @@
 /** Requests through a gateway while services move, registrations race or a link is cut. */
 
 import { expect, test } from 'vitest';
+import { headerOf } from '../../../gateway/http/message.ts';
 import {
   deregister,
   readInstances,
@@ -153,4 +154,13 @@ test("a removal spares a namesake while the service's agent is unreachable", () 
     cluster.links.cut(cluster.ipOf('gateway'), cluster.ipOf(web.Node));
     await deregister(send, web);
     expect(await cluster.ok('GET', 'catalog/service/web')).toMatchObject([{ Node: via }]);
+  }));
+
+test('every list names an unreachable agent, also after the gateway has stopped asking it', () =>
+  run(async (cluster) => {
+    cluster.links.cut(cluster.ipOf('gateway'), cluster.ipOf('client1'));
+    for (let i = 0; i < 10; i++)
+      expect(
+        headerOf((await cluster.call('GET', 'agent/services')).headers, 'x-proconsul-missing-agents'),
+      ).toBe('client1');
   }));
