@@ -25,7 +25,7 @@ export async function runApplication(world: World, instance: Instance, token: st
     await cluster.sleep(between(random, 5000, 60_000));
     trace(`${id} vanishes`);
     // Its last packets close its connections, or are lost.
-    if (random.next() < 0.7) running.kill();
+    if (random.next() < 0.7) running.kill(false);
     else running.hang();
   }
   for (let crashes = 0; behaviour === 'crashing' && crashes < CRASHES; crashes++) {

@@ -58,7 +58,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'silent-witness-not-replaced',
-    275,
+    411,
     /healthy \S+tcp\d is failing/,
     TIMING,
     'MAX_WITNESSES = 3',
@@ -91,7 +91,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'expiry-without-grace',
-    38,
+    55,
     /healthy \S+ttl\d is failing|session was lost/,
     REQUESTS,
     'Math.min(ttlMs, MAX_HEARTBEAT_GRACE_MS)',
@@ -99,7 +99,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'removal-without-confirmation',
-    0,
+    68,
     /healthy \S+ was removed/,
     REQUESTS,
     "if (this.#contact === 'unsupported') return [{ kind: 'remove'",
@@ -107,7 +107,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'removal-after-outage',
-    21,
+    225,
     /removed right after an outage/,
     REQUESTS,
     'nowMs - this.#contactSinceMs < periodMs',
@@ -188,7 +188,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'no-fencing',
-    127,
+    263,
     /registered twice|is back/,
     SYNC,
     '...(fence !== undefined && { Floating: fence }),',
@@ -196,7 +196,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'tidy-anti-entropy',
-    229,
+    518,
     /healthy \S+ was removed|registered \S+ was lost/,
     SYNC,
     'KeepFloating: true,',
@@ -214,7 +214,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     'admits(checkId, truncated, source))',
     'admits(checkId, truncated, source) || true)',
   ),
-  bug('hung-gateway-restores', 44, /dead \S+ is back/, TIMING, 'BURST_MS = 2000', 'BURST_MS = 0'),
+  bug('hung-gateway-restores', 129, /dead \S+ is back/, TIMING, 'BURST_MS = 2000', 'BURST_MS = 0'),
   bug(
     'deferred-heartbeat-lost',
     9,
@@ -249,7 +249,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'no-ttl-after-return',
-    10,
+    44,
     /healthy \S+ is failing/,
     PATHS,
     'upSinceMs + path.ttlMs - nowMs',
@@ -303,7 +303,7 @@ export const BUGS: readonly ReachabilityBug[] = [
     '[1, 3, 4, 4]',
     '[1]',
   ),
-  bug('restart-unnoticed', 15, /rolling\S+ is (not back|hidden)/, WATCH, '!facts.hasProbedCheck()', 'true'),
+  bug('restart-unnoticed', 49, /rolling\S+ is (not back|hidden)/, WATCH, '!facts.hasProbedCheck()', 'true'),
   bug(
     'one-run-after-restart',
     15,
@@ -332,7 +332,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   bug(
     'ended-request-delays-expiry',
     16,
-    /dead vanishing\S+ is (listed|still)/,
+    /dead vanishing\S+ttl\d is (listed|still)/,
     HEALTH,
     'else this.#crashes.suspect(serviceId);',
     "else this.#options.registry().runner.renewTtl('service:' + serviceId, '');",

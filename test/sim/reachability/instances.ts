@@ -146,6 +146,8 @@ export class Instance {
       const failure = this.cuts.get(node) ?? this.#failure(random, clock.monotonicMs());
       await sleep(clock, failure === 'dropped' ? Timeout / NS_PER_MS : 1 + 20 * random.next());
       if (failure !== undefined) return { ...critical(failure), isRefused: failure === 'refused' };
+      // A request that was in flight when the host vanished gets no response either.
+      if (this.behaviour === 'vanishing' && !this.isUp) await sleep(clock, Timeout / NS_PER_MS);
       if (HTTP === undefined) this.emptyConnections++;
       else if (!this.isUp || clock.monotonicMs() < this.readyMs) return critical('not ready');
       else if (HTTP.endsWith(`/${this.id}`)) this.passes++;
