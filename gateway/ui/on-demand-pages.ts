@@ -1,6 +1,7 @@
 /** The entry point of `on-demand.js`: the views that need a leader or are rarely used, and that `app.js` omits. */
 
 import { Dependents, RemovalWarning, ServiceConsumers } from './consumers/views.tsx';
+import { InstanceActions } from './instance-editing/actions.tsx';
 import { BulkForm } from './instance-editing/bulk-form.tsx';
 import { InstanceForm } from './instance-editing/form.tsx';
 import { ImportPage } from './instance-editing/import.tsx';
@@ -23,6 +24,7 @@ export const views = {
   BulkForm,
   ClusterLoadLists,
   ImportPage,
+  InstanceActions,
   InstanceForm,
   InstancePage,
   KvExport,

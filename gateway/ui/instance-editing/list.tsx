@@ -14,7 +14,6 @@ import { IfAllowed, writingAny } from '../permissions.tsx';
 import { useScope } from '../scope.ts';
 import { SyncBadge, useSyncProblems } from '../sync-problems.tsx';
 import { type Column, Table } from '../table.tsx';
-import { InstanceActions } from './actions.tsx';
 import type { BulkMode } from './bulk-form.tsx';
 import { addressOf, maintenanceOf, originOf, sortInstances, stateOf, useSorting } from './cells.ts';
 import { weightOf } from './edits.ts';
@@ -26,6 +25,7 @@ import { instancePath, useInstances } from './registry.ts';
 import { useWriter, type Writer } from './writer.tsx';
 
 const BulkForm = onDemand('BulkForm', false);
+const InstanceActions = onDemand('InstanceActions', false);
 const RemovalWarning = onDemand('RemovalWarning', false);
 
 export function InstanceList() {
