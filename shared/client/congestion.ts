@@ -1,6 +1,6 @@
 /** Decides when a client's held requests give way, because its other requests lack a connection. */
 
-import { type Env, pause, repeat } from '../env.ts';
+import { type Env, pause, type Timer } from '../env.ts';
 import { isTimeout, RegistryUnavailableError } from './errors.ts';
 import { RequestError, type RequestInput, type Transport } from './transport.ts';
 
@@ -13,13 +13,13 @@ export interface Hold {
   release(): void;
 }
 
-/** The pauses after giving way repeatedly. The first is short, because a request can be slow for many reasons. */
-const PAUSES_MS = [2000, 30_000, 300_000, 1_800_000] as const;
+/** The pauses after giving way repeatedly. The first ones are short, because a request can be slow for many reasons. */
+const PAUSES_MS = [500, 5000, 30_000, 300_000, 1_800_000] as const;
 /** A full proxy starts at this index, because an early return would fail other clients' requests. */
-const FULL_PROXY_STEP = 2;
+const FULL_PROXY_STEP = 3;
 /** The pauses start over after this long without trouble. */
 const FORGET_MS = 600_000;
-/** If a request failed because its server has died, the held requests end within this time too. */
+/** Lets pending I/O arrive before a decision: a response after an event-loop stall, or the end of a dead server's streams. */
 const SETTLE_MS = 100;
 
 /** Shared by all registrations of a client. Invariant: no request is held before `#resumeMs`. */
@@ -32,6 +32,7 @@ export class Congestion {
   #sent = 0;
   /** The highest serial number of a request that has succeeded. */
   #succeeded = 0;
+  #succeededMs = Number.NEGATIVE_INFINITY;
 
   constructor(env: Env) {
     this.#env = env;
@@ -50,12 +51,11 @@ export class Congestion {
   async #observe<T>(response: Promise<T>): Promise<T> {
     const [oldest] = this.holds;
     const serial = ++this.#sent;
-    // A request that a later one has overtaken is not waiting in a queue.
-    const check = () => this.#succeeded < serial && [...this.holds].some(isOpen) && this.#giveWay(0);
-    const timer = oldest && repeat(this.#env.clock, oldest.patienceMs, check);
+    const timer = oldest && this.#giveWayIfStuck(serial, oldest.patienceMs);
     try {
       const result = await response;
       this.#succeeded = Math.max(this.#succeeded, serial);
+      this.#succeededMs = this.#env.clock.monotonicMs();
       return result;
     } catch (error) {
       if (isProxyErrorPage(error)) this.#giveWay(FULL_PROXY_STEP);
@@ -64,6 +64,22 @@ export class Congestion {
     } finally {
       timer?.cancel();
     }
+  }
+
+  /** A request is not stuck in a queue if a later one has overtaken it, or while earlier ones keep succeeding. */
+  #giveWayIfStuck(serial: number, patienceMs: number): Timer {
+    const { clock } = this.#env;
+    const settle = () => {
+      timer = clock.setTimer(SETTLE_MS, decide);
+    };
+    const decide = () => {
+      if (this.#succeeded > serial) return;
+      if (clock.monotonicMs() - this.#succeededMs >= patienceMs && [...this.holds].some(isOpen))
+        this.#giveWay(0);
+      else timer = clock.setTimer(patienceMs, settle);
+    };
+    let timer = clock.setTimer(patienceMs, settle);
+    return { cancel: () => timer.cancel() };
   }
 
   async #failed(error: unknown): Promise<void> {

@@ -151,25 +151,25 @@ test.each([1500, 15_000])(
   'with a TTL of %i ms, the only connection is freed before a heartbeat times out, for longer each time',
   async (ttlMs) => {
     const { env, errors, holds, openCount } = await registered({ hasOneConnection: true, ttlMs });
-    await elapse(env, 20_000);
-    expect([holds.length, openCount()]).toEqual([2, 0]);
+    await elapse(env, 28_000);
+    expect([holds.length, openCount()]).toEqual([3, 0]);
     await elapse(env, 200_000);
-    expect([holds.length, openCount(), errors]).toEqual([3, 0, []]);
+    expect([holds.length, openCount(), errors]).toEqual([4, 0, []]);
   },
 );
 
 test('another request waits a second for the only connection', async () => {
   const { client, env, targets } = await registered({ hasOneConnection: true });
   void client.kv.put('key', 'value');
-  await elapse(env, 1000);
+  await elapse(env, 1100);
   expect(targets()).toContain('/v1/kv/key');
 });
 
 test.each([
   ['a closed connection', 300_000, CLOSED],
   ["a proxy's error page", 300_000, ERROR_PAGE],
-  ['a refused connection', 2000, REFUSED],
-  ['status 503', 2000, { status: 503 }],
+  ['a refused connection', 500, REFUSED],
+  ['status 503', 500, { status: 503 }],
 ])('after %s, no request is held for about %i ms', async (_, pauseMs, failure) => {
   const { env, openCount, server } = await registered();
   server.continueWith(failure, HEALTHY);
@@ -177,6 +177,14 @@ test.each([
   expect(openCount()).toBe(0);
   await elapse(env, 200 + 0.4 * pauseMs);
   expect(openCount()).toBe(1);
+});
+
+test('a slow request interrupts the held one once', async () => {
+  const { client, env, holds, server } = await registered();
+  server.continueWith({ hangs: true }, HEALTHY);
+  void client.read('/v1/kv/slow');
+  await elapse(env, 4000);
+  expect(holds).toMatchObject([{ isOpen: false }, { isOpen: true }]);
 });
 
 test('the pauses start over after ten calm minutes', async () => {
