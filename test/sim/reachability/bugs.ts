@@ -188,7 +188,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'no-fencing',
-    263,
+    654,
     /registered twice|is back/,
     SYNC,
     '...(fence !== undefined && { Floating: fence }),',
