@@ -178,11 +178,16 @@ export class Oracle {
     if (sinceMs === 0 && emptyConnections > 1) this.report(`the port of ${id} is probed without a reason`);
   }
 
-  #checkChange({ id, isHttp, isUp, passes, sinceMs }: Instance, { node, output, status }: Published): void {
+  #checkChange(
+    { id, isHttp, isUp, passes, readyMs, sinceMs }: Instance,
+    { node, output, status }: Published,
+  ): void {
     if (isHttp && status === 'passing' && passes < SUCCESSES_BEFORE_PASSING)
       this.report(`${id} is back below its threshold`);
     if (this.#nowMs() - sinceMs < VERDICT_MS && (isUp || !this.isCalm(VERDICT_MS))) return;
-    if (isUp && status === 'critical') this.report(`healthy ${id} is failing on ${node}: ${output}`);
+    // Until the new process's first heartbeat, the old one's last may expire, as it does for the twin.
+    if (isUp && this.#nowMs() >= readyMs && status === 'critical')
+      this.report(`healthy ${id} is failing on ${node}: ${output}`);
     if (!isUp && status === 'passing') this.report(`dead ${id} is back in discovery`);
   }
 
