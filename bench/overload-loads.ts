@@ -57,7 +57,11 @@ const HTTP_LOADS: Readonly<Record<string, HttpShape>> = {
   watchers: { connections: 800, request: (n) => [`kv/b/tree/${n % 20_000}?index=999999999&wait=1s`] },
 };
 
-export const LOAD_NAMES: readonly string[] = [...Object.keys(HTTP_LOADS), 'missing-names'];
+/** The loads whose backlog can outlast them by minutes come last. */
+export const LOAD_NAMES: readonly string[] = [
+  ...['none', 'small-puts', 'missing-names', 'watchers', 'large-puts'],
+  ...['registrations', 'recursive-reads', 'abandoned-reads'],
+];
 
 if (parentPort !== null) {
   const order: LoadOrder = workerData;
