@@ -42,6 +42,9 @@ const CALLS_PER_TURN = 64;
 const MAX_WAITING_CALLS = 262_144;
 const CANCELED = new ConsulError('timeout', 500, 'canceled', { applied: 'no' });
 
+/** Blocking queries start and end in a queue of their own, so that other calls do not wait behind thousands of them. */
+type Turns = Readonly<Record<'short' | 'blocking', TurnLimiter>>;
+
 type Enter = (request: RpcRequest, bytes: number) => Ticket | undefined;
 
 /** @returns a function that creates the service for one connection, which stands for the address of its callers */
@@ -51,7 +54,7 @@ export function serveRpc(
   clock: Clock,
   callers = new CallerTable(clock),
 ): () => Service {
-  const turns = new TurnLimiter(CALLS_PER_TURN);
+  const turns = { short: new TurnLimiter(CALLS_PER_TURN), blocking: new TurnLimiter(CALLS_PER_TURN / 2) };
   let served = 0;
   let connections = 0;
   const serviceOf = (enter: Enter): Service => ({
@@ -89,7 +92,7 @@ async function serveCall(
   stream: Stream,
   body: Body,
   calls: RpcService,
-  turns: TurnLimiter,
+  { short, blocking }: Turns,
   clock: Clock,
   enter: Enter,
 ): Promise<void> {
@@ -97,13 +100,14 @@ async function serveCall(
   try {
     const bytes = body instanceof Uint8Array ? body : await collect(body, MAX_REQUEST_BYTES);
     if (!(bytes instanceof Uint8Array)) throw badRequest('malformed RPC message');
+    const request = unpackRequest(bytes);
+    const mayWait = request.kind !== 'write' && request.minIndex > 0;
+    const turns = mayWait ? blocking : short;
     if (turns.waiting >= MAX_WAITING_CALLS)
       throw new ConsulError('rate-limited', 429, 'too many queued RPCs');
     const turn = turns.admit();
     if (turn !== undefined) await turn;
     if (stream.isClosed) return;
-    const request = unpackRequest(bytes);
-    const mayWait = request.kind !== 'write' && request.minIndex > 0;
     // A controller creates its signal on first use.
     const requester = request.kind === 'write' ? undefined : new AbortController();
     ticket = enter(request, bytes.length);

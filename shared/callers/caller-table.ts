@@ -14,7 +14,7 @@ const LANES = {
   bulk: { minWindow: 1, lightRequests: 1, stallMs: 2000 },
   filtered: { minWindow: 1, lightRequests: 2, stallMs: 1000 },
   watch: { minWindow: 8, lightRequests: 32, isOpenEnded: true },
-  poll: { minWindow: 8, lightRequests: 32, isOpenEnded: true, restFactor: 4 },
+  poll: { minWindow: 8, lightRequests: 32, isOpenEnded: true, restFactor: 8 },
   dns: { minWindow: 4, lightRequests: 64 },
 } satisfies Record<string, LaneLimits>;
 

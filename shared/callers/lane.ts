@@ -35,6 +35,8 @@ const STALL_MS = 250;
 const PRESSED_STALL_MS = 1000;
 /** An abandoned request counts for as long as it would have taken, up to this, so that a short timeout buys no turns. */
 const MAX_HOLD_MS = 50;
+/** Below `STALL_MS`. */
+const MAX_REST_MS = 200;
 
 /** A request's place in a lane. */
 export class Ticket {
@@ -130,7 +132,7 @@ export class Lane {
     }
     const isOutage = outcome === 'failed' && nowMs - sinceMs > STALL_MS;
     this.#hasProgress ||= !isOutage;
-    if (outcome === 'abandoned') this.#hold(1, this.#unloadedMs);
+    if (outcome === 'abandoned') this.#hold(1, Math.min(this.#unloadedMs, MAX_HOLD_MS));
     else if (!isOutage) this.#measure(sinceMs, nowMs);
     this.#release(nowMs);
   }
@@ -170,7 +172,10 @@ export class Lane {
     this.#clock.setTimer(1, () => {
       const { restFactor } = this.#limits;
       if (restFactor !== undefined)
-        this.#hold(this.#openEnded.length, restFactor * (this.#clock.monotonicMs() - nowMs));
+        this.#hold(
+          this.#openEnded.length,
+          Math.min(restFactor * (this.#clock.monotonicMs() - nowMs), MAX_REST_MS),
+        );
       for (const started of this.#openEnded.splice(0)) {
         // The last one to start has waited for none of the others.
         started.sinceMs = nowMs;
@@ -181,7 +186,7 @@ export class Lane {
 
   #hold(places: number, forMs: number): void {
     this.#running += places;
-    this.#clock.setTimer(Math.min(forMs, MAX_HOLD_MS), () => {
+    this.#clock.setTimer(forMs, () => {
       this.#running -= places;
       this.#fill(this.#clock.monotonicMs());
     });

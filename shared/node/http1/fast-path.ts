@@ -6,6 +6,7 @@
 
 import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../env.ts';
+import { ConnectionBursts } from './connection-bursts.ts';
 import { type HeaderBlock, Http1Parser, type Http1Request } from './parser.ts';
 
 export interface Http1Parts {
@@ -65,6 +66,7 @@ export function createFastPath(options: FastPathOptions): FastPath {
     ...options,
     reader: new Http1Parser(options.maxHeaderBytes),
     open: new Set(),
+    bursts: new ConnectionBursts(),
     isClosing: false,
     receiveTimeoutMs: Math.min(RECEIVE_TIMEOUT_MS, options.requestTimeoutMs ?? RECEIVE_TIMEOUT_MS),
   };
@@ -102,6 +104,7 @@ export function createFastPath(options: FastPathOptions): FastPath {
 interface Shared extends FastPathOptions {
   readonly reader: Http1Parser;
   readonly open: Set<Http1Connection>;
+  readonly bursts: ConnectionBursts;
   isClosing: boolean;
   readonly receiveTimeoutMs: number;
 }
@@ -136,8 +139,12 @@ class Http1Connection {
     this.#sinceMs = shared.clock.monotonicMs();
     socket[CONNECTION] = this;
     // Shared listeners avoid allocating closures for each of tens of thousands of connections.
-    socket.on('data', onData).on('end', onEnd).on('error', onError).on('close', onClose);
-    socket.resume();
+    socket.on('end', onEnd).on('error', onError).on('close', onClose);
+    shared.bursts.accepted(this.#clientAddress, this);
+  }
+
+  start(): void {
+    if (this.#socket.writable) this.#socket.on('data', onData).resume();
   }
 
   receive(chunk: Buffer): void {
