@@ -118,6 +118,20 @@ describe('a held connection', () => {
     });
   });
 
+  it('is not abandoned after crashes during its concurrency tests', async () => {
+    const clock = new SimulatedClock();
+    let [requests, abandoned] = [0, false];
+    const connect = async (signal, responded) => {
+      if (++requests % 3 !== 1) throw new Error('refused');
+      responded();
+      await pause(clock, 1e9, signal);
+    };
+    const events = { opened() {}, lost() {}, missed() {}, abandoned: () => (abandoned = true) };
+    new HeldConnection({}, connect, clock, events);
+    await clock.advanceAsync(10_000);
+    expect([abandoned, requests > 9]).toEqual([false, true]);
+  });
+
   it.each([
     ['says that it closes', 'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n', 'write'],
     ['speaks HTTP/1.0', 'HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n', 'write'],

@@ -85,6 +85,8 @@ export class HeldConnection {
       // After any gap, the server may be another program.
       const outcome: Outcome = await this.#attempt(previous !== 'held');
       if (this.#isStopped) return;
+      // A crash also fails the test that it interrupts.
+      if (outcome === 'failed') this.#failedTests = 0;
       if (this.#failedTests === MAX_CONCURRENCY_TESTS) return this.#events.abandoned();
       this.#backoff = new AbortController();
       if (stayedOpen(outcome)) failures = 0;
