@@ -23,6 +23,7 @@ import { ambiguityReporter } from './routes/virtual-agent/ambiguity-reports.ts';
 import { createOwnerLookup } from './routes/virtual-agent/owner-lookup.ts';
 import { detectSilentAgents } from './routes/virtual-agent/silent-agents.ts';
 import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
+import { warningReporter } from './routes/warning-reports.ts';
 import { type Changes, createChanges } from './routes/watch/changes.ts';
 import { reportConsumers } from './telemetry/consumers.ts';
 import { metricFamilies } from './telemetry/metrics.ts';
@@ -89,7 +90,8 @@ export function createServices(runtime: Runtime): Services {
   };
   const onDelayed = (requests: number) => upstream.counters.delayed.add('waited', requests);
   const callers = isLongRunning ? new CallerTable(clock, onDelayed) : undefined;
-  const holds = createHolds({ ...upstream, ...agents, logger: runtime.logger });
+  const reportWarning = warningReporter(live, upstream);
+  const holds = createHolds({ ...upstream, ...agents, reportWarning, logger: runtime.logger });
   let reports: Timer | undefined;
   let isDraining = false;
   const drain = () => {

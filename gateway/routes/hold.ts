@@ -17,6 +17,7 @@ import type { Wrapper } from '../http/route.ts';
 import { splitTarget, withQuery } from '../http/target.ts';
 import { EmbeddingServers, mayCloseUnnoticed, withoutKeepAlive } from './embedding-servers.ts';
 import { type AgentCallDependencies, agentCalls } from './proxy.ts';
+import type { ReportWarning } from './warning-reports.ts';
 import { openStream, type Stream } from './watch/stream.ts';
 
 export interface Holds {
@@ -44,12 +45,14 @@ const TOO_MANY_FROM_ADDRESS = textResponse(
   'Too many held requests from this address. Raise GATEWAY_MAX_HELD_PER_ADDRESS (-max-held-per-address).',
 );
 
-export function createHolds(dependencies: AgentCallDependencies & { readonly logger: Logger }): Holds {
+export function createHolds(
+  dependencies: AgentCallDependencies & { readonly logger: Logger; readonly reportWarning: ReportWarning },
+): Holds {
   const { clock, logger, settings, isLongRunning } = dependencies;
   const callAgent = agentCalls(dependencies);
   const shared = new HeldRequests(dependencies, mayCloseUnnoticed() ? KEEPALIVE_MS : MAX_AGE_MS);
   const servers = new EmbeddingServers(clock);
-  const addresses = new AddressLimit(settings.maxHeldPerAddress, logger);
+  const addresses = new AddressLimit(settings.maxHeldPerAddress, logger, dependencies.reportWarning);
   /** Callers whose recheck is yet to be sent. They count toward the limit, which therefore bounds this queue. */
   const disconnected: Exchange[] = [];
   let rechecks = 0;
@@ -165,10 +168,12 @@ class AddressLimit {
   readonly #counts = new Map<string, number>();
   readonly #limit: number;
   readonly #logger: Logger;
+  readonly #report: ReportWarning;
   #hasWarned = false;
 
   /** @param limit 0 for none */
-  constructor(limit: number, logger: Logger) {
+  constructor(limit: number, logger: Logger, report: ReportWarning) {
+    this.#report = report;
     this.#limit = limit;
     this.#logger = logger;
   }
@@ -182,6 +187,7 @@ class AddressLimit {
         : 'refusing held requests, so crashes are noticed by TTL; raise GATEWAY_MAX_HELD_PER_ADDRESS if the proxy has room';
     if (!this.#hasWarned) this.#logger.warn(message, { address, held });
     this.#hasWarned = true;
+    if (this.#limit === 0) void this.#report('held-requests');
     return this.#limit === 0;
   }
 

@@ -201,8 +201,8 @@ export const HTTP_PERMISSIONS = {
   internalDefinitions: 'servers',
   internalServiceHolders: 'servers',
   internalCheckHolders: 'servers',
-  internalAmbiguousWrites: 'servers',
-  internalAmbiguousWriteReport: 'servers',
+  internalGatewayWarnings: 'servers',
+  internalGatewayWarningReport: 'servers',
   internalHostBound: 'servers',
   internalMux: 'anybody',
   // Each read in it is authorized like a request of its own.

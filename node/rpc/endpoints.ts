@@ -1,7 +1,6 @@
 /** All RPC endpoint definitions, under Consul's names. */
 
 import { KeyringEntry, RaftConfiguration } from '../../shared/model/agent.ts';
-import { AmbiguousWrite } from '../../shared/model/ambiguous-writes.ts';
 import { Usage } from '../../shared/model/api/operator-operations.ts';
 import { AutopilotConfig, AutopilotSettings, ServerHealthReport } from '../../shared/model/autopilot.ts';
 import {
@@ -37,6 +36,7 @@ import {
   PlacedService,
   PlacementChanges,
 } from '../../shared/model/floating.ts';
+import { GatewayWarning } from '../../shared/model/gateway-warnings.ts';
 import { HistoryEntry, HistoryQuery } from '../../shared/model/history.ts';
 import { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { Intention } from '../../shared/model/intention.ts';
@@ -422,8 +422,8 @@ export const floatingAliased = readEndpoint(
   6,
 );
 /** Nothing is logged. */
-export const ambiguousWritesReport = writeEndpoint('AmbiguousWrites.Report', AmbiguousWrite, done, 6);
-export const ambiguousWritesList = readEndpoint('AmbiguousWrites.List', {}, listOf(AmbiguousWrite), 6);
+export const gatewayWarningsReport = writeEndpoint('GatewayWarnings.Report', GatewayWarning, done, 6);
+export const gatewayWarningsList = readEndpoint('GatewayWarnings.List', {}, listOf(GatewayWarning), 6);
 export const floatingHostBound = readEndpoint('Floating.HostBound', {}, listOf(HostBoundService), 3);
 /** Instances with their definitions. An empty `id` or `name` matches all. */
 export const catalogDefinitions = readEndpoint(

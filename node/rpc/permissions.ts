@@ -451,8 +451,8 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   // The definitions hold tokens.
   floatingGet: { needs: ({ node }) => [writing('node', node)] },
   floatingAliased: { needs: ({ node }) => [writing('node', node)] },
-  ambiguousWritesReport: { needs: () => [AS_GATEWAY] },
-  ambiguousWritesList: OPERATOR_READ,
+  gatewayWarningsReport: { needs: () => [AS_GATEWAY] },
+  gatewayWarningsList: OPERATOR_READ,
   floatingHostBound: OPERATOR_READ,
   floatingList: OPERATOR_READ,
   floatingRegister: { needs: floatingRegistrationPermissions },

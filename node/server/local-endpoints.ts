@@ -8,8 +8,6 @@ import type { NodeId, RaftNode } from '../raft/types.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../rpc/endpoint.ts';
 import {
   aclReplicationStatus,
-  ambiguousWritesList,
-  ambiguousWritesReport,
   catalogListDatacenters,
   consumersList,
   consumersReport,
@@ -20,6 +18,8 @@ import {
   floatingGateway,
   floatingHeartbeat,
   floatingRecheck,
+  gatewayWarningsList,
+  gatewayWarningsReport,
   internalEventFire,
   internalKeyringOperation,
   internalKeyringRelay,
@@ -114,7 +114,7 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
     live(operatorRaftConfiguration, LEADER_ONLY, () => raftConfiguration(options)),
     live(aclReplicationStatus, LEADER_ONLY, () => duties()?.replication ?? NO_REPLICATION),
     live(operatorServerHealth, LEADER_ONLY, () => duties()?.health() ?? NO_HEALTH),
-    live(ambiguousWritesList, LEADER_ONLY, () => leading(duties).ambiguousWrites.list()),
+    live(gatewayWarningsList, LEADER_ONLY, () => leading(duties).gatewayWarnings.list()),
     live(floatingFindings, LEADER_ONLY, () => duties()?.floating.findings() ?? []),
     live(operatorLoad, LEADER_ONLY, (_, caller) => {
       levels.requireCall(operatorLoad.name, {});
@@ -146,8 +146,8 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
       floating().gatewayHeard(report);
       return true as const;
     }),
-    operation(ambiguousWritesReport, true, async (write) => {
-      leading(duties).ambiguousWrites.add(write);
+    operation(gatewayWarningsReport, true, async (warning) => {
+      leading(duties).gatewayWarnings.add(warning);
       return true as const;
     }),
     operation(floatingDrain, true, ({ node }) =>

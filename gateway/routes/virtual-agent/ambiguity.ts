@@ -5,12 +5,12 @@
 
 import { joinHostPort } from '../../../shared/go-errors.ts';
 import {
-  type AmbiguousWrite,
   ambiguityText,
   type Explanation,
   takenCheckId,
   UNIQUE_CHECKS_HEADER,
 } from '../../../shared/model/ambiguous-writes.ts';
+import type { AmbiguityKind } from '../../../shared/model/gateway-warnings.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { inParallel } from '../../in-parallel.ts';
@@ -29,7 +29,7 @@ export interface CheckClaim {
 }
 
 interface Ambiguity extends Explanation {
-  readonly kind: AmbiguousWrite['Kind'];
+  readonly kind: AmbiguityKind;
   readonly candidates: readonly Holder[];
 }
 

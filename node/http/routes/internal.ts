@@ -2,19 +2,19 @@
 
 import { CLUSTER_HEADER } from '../../../shared/cluster-identity.ts';
 import { renderJson } from '../../../shared/json.ts';
-import { AmbiguousWrite } from '../../../shared/model/ambiguous-writes.ts';
 import { openApiDocument } from '../../../shared/model/api/openapi.ts';
 import { type INTERNAL_OPERATIONS, OPERATIONS } from '../../../shared/model/api/operations.ts';
+import { GatewayWarning } from '../../../shared/model/gateway-warnings.ts';
 import { MigrationUpdate } from '../../../shared/model/migration.ts';
 import { UPGRADE_PROTOCOL } from '../../../shared/wire/http.ts';
 import { checkArguments } from '../../rpc/endpoint.ts';
 import {
-  ambiguousWritesList,
-  ambiguousWritesReport,
   catalogDefinitions,
   catalogHolders,
   floatingFindings,
   floatingHostBound,
+  gatewayWarningsList,
+  gatewayWarningsReport,
   internalGatewayServiceSummary,
   internalLocks,
   internalNodeDump,
@@ -85,12 +85,12 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   internalFloatingCheck: (request) => floatingPlacement(request, 'check'),
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
   internalBrokenLinks: (request) => serveRead(request, floatingFindings, {}, PLAIN_READ),
-  internalAmbiguousWrites: (request) => leaderList(request, ambiguousWritesList, {}),
-  internalAmbiguousWriteReport: async (request) => {
-    const args = await decodeBody(request, AmbiguousWrite);
+  internalGatewayWarnings: (request) => leaderList(request, gatewayWarningsList, {}),
+  internalGatewayWarningReport: async (request) => {
+    const args = await decodeBody(request, GatewayWarning);
     // A server checks only the arguments that reach it over RPC.
-    checkArguments(ambiguousWritesReport, args);
-    await write(request, ambiguousWritesReport, args);
+    checkArguments(gatewayWarningsReport, args);
+    await write(request, gatewayWarningsReport, args);
     return EMPTY_OK;
   },
   internalConsumerReport: reportConsumers,

@@ -24,10 +24,10 @@ import {
 import { type ReplicaAccess, ReplicaMonitor } from '../replicas/replica-monitor.ts';
 import { AclReplication, NO_REPLICATION } from './acl-replication.ts';
 import { initializeAcls } from './acl-start.ts';
-import { type AmbiguousWrites, createAmbiguousWrites } from './ambiguous-writes.ts';
 import { Consumers } from './consumers/consumers.ts';
 import { DeadServers } from './dead-servers.ts';
 import { FloatingCoordinator } from './floating/coordinator.ts';
+import { createGatewayWarnings, type GatewayWarnings } from './gateway-warnings.ts';
 import { commitIdentity } from './identity.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { BARRIER_TIME, startTiming } from './leader-metrics.ts';
@@ -69,7 +69,7 @@ const MAY_DELETE_KEYS: ReadonlySet<string> = new Set(
 export class LeaderDuties {
   readonly floating: FloatingCoordinator;
   readonly consumers: Consumers;
-  readonly ambiguousWrites: AmbiguousWrites;
+  readonly gatewayWarnings: GatewayWarnings;
   readonly #options: LeaderContext;
   readonly #leadership: Leadership;
   readonly #settle: () => Promise<void>;
@@ -106,7 +106,7 @@ export class LeaderDuties {
     this.#health = new ServerHealthMonitor(parts, (id) => this.#replicas.isUnfit(id));
     this.#snapshots = new ScheduledSnapshots(parts);
     this.floating = new FloatingCoordinator(parts);
-    this.ambiguousWrites = createAmbiguousWrites(parts.env.clock);
+    this.gatewayWarnings = createGatewayWarnings(parts.env.clock);
     this.consumers = new Consumers(parts);
   }
 

@@ -1,9 +1,9 @@
 /** The table of all HTTP API operations. It drives both the agent's routing and the OpenAPI document. */
 
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
-import { AMBIGUOUS_WRITES_PATH, AmbiguousWrite } from '../ambiguous-writes.ts';
 import { CONSUMER_REPORT_PATH, ConsumerReport } from '../consumers.ts';
 import { Holders, HostBoundService, LinkFinding } from '../floating.ts';
+import { GATEWAY_WARNINGS_PATH, GatewayWarning } from '../gateway-warnings.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
 import { LedgerEntry, MIGRATION_PATH, Migration, MigrationOutcome, MigrationUpdate } from '../migration.ts';
 import { BATCH_PATH, BatchResult } from '../read-batch.ts';
@@ -114,20 +114,20 @@ export const INTERNAL_OPERATIONS = {
     listOf(LinkFinding),
     READ,
   ),
-  internalAmbiguousWrites: get(
-    AMBIGUOUS_WRITES_PATH,
+  internalGatewayWarnings: get(
+    GATEWAY_WARNINGS_PATH,
     'no-store',
-    'Lists the kinds of ambiguous writes that gateways have accepted in the last day.',
-    listOf(AmbiguousWrite),
+    'Lists the kinds of warnings that gateways have reported in the last day.',
+    listOf(GatewayWarning),
     ['dc'],
   ),
-  internalAmbiguousWriteReport: put(
-    AMBIGUOUS_WRITES_PATH,
+  internalGatewayWarningReport: put(
+    GATEWAY_WARNINGS_PATH,
     'no-key',
-    'Tells the leader that a gateway has accepted an ambiguous write.',
+    'Reports a warning of a gateway to the leader.',
     undefined,
     [],
-    { body: AmbiguousWrite },
+    { body: GatewayWarning },
   ),
   internalConsumerReport: put(
     CONSUMER_REPORT_PATH,

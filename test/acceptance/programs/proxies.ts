@@ -50,6 +50,7 @@ async function exhaustProxy(scenario: Scenario): Promise<void> {
   await scenario.until(async () => (await heldAt(scenario, gateway)) > 512);
   await fleet.expectHealthy();
   assert.match(gateway.process.output(), /held requests may exhaust a proxy/);
+  assert.match((await scenario.cluster.cli(gateway, ['doctor'])).output, /Warning: held-requests: /);
 
   await haproxy[Symbol.asyncDispose]();
   await using nginx = await startProxy(scenario, 'nginx', DEFAULTS.nginx, gateway);

@@ -318,7 +318,7 @@ describe('doctor', () => {
       },
       'GET /v1/health/state/passing': { body: HEALTHY.members.map(({ Name }) => ({ Node: Name })) },
       'GET /v1/internal/proconsul/host-bound': { body: HEALTHY.hostBound },
-      'GET /v1/internal/proconsul/ambiguous-writes': { body: [] },
+      'GET /v1/internal/proconsul/gateway-warnings': { body: [] },
       'GET /v1/internal/proconsul/definitions': { body: [] },
       'GET /v1/internal/proconsul/broken-links': { body: [] },
       'GET /v1/internal/proconsul/migration': { body: NO_MIGRATION },

@@ -4,7 +4,7 @@ import { RequestError } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { renderJson } from '../../../../shared/json.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
-import { AMBIGUOUS_WRITES_PATH } from '../../../../shared/model/ambiguous-writes.ts';
+import { GATEWAY_WARNINGS_PATH } from '../../../../shared/model/gateway-warnings.ts';
 import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
 import { bool, type CliIo, command as defineCommand, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
@@ -182,11 +182,14 @@ async function collectFacts(
   const load =
     leader === '' ? undefined : await orSkipped('the busiest callers', readLoad(client, wantsLoad));
   if (large?.isFiltered) unseen.push('DNS answer sizes of the services that the token cannot read');
-  const [ambiguousWrites, mistakes] =
+  const [gatewayWarnings, mistakes] =
     leader === ''
       ? []
       : await Promise.all([
-          orSkipped('ambiguous writes', client.get<ClusterFacts['ambiguousWrites']>(AMBIGUOUS_WRITES_PATH)),
+          orSkipped(
+            "the gateways' warnings",
+            client.get<ClusterFacts['gatewayWarnings']>(GATEWAY_WARNINGS_PATH),
+          ),
           orSkipped('registrations', readMistakes(client, io.clock.nowMs())),
         ]);
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
@@ -200,7 +203,7 @@ async function collectFacts(
       ...quorum,
       autopilot,
       catalogDrift,
-      ambiguousWrites,
+      gatewayWarnings,
       mistakes,
       hostBound,
       brokenLinks,

@@ -1,8 +1,8 @@
 /** The facts that `doctor` collects from agents to derive its findings. */
 
 import type { Member } from '../../../../shared/model/agent.ts';
-import type { AmbiguousWrite } from '../../../../shared/model/ambiguous-writes.ts';
 import type { HostBoundService, LinkFinding } from '../../../../shared/model/floating.ts';
+import type { GatewayWarning } from '../../../../shared/model/gateway-warnings.ts';
 import type { ClusterLoad } from '../../../../shared/model/load.ts';
 import type { MetricsReport } from '../../../lib/metrics.ts';
 import type { ImporterState } from '../migration/importer-state.ts';
@@ -75,7 +75,7 @@ export interface ClusterFacts {
   /** Services that do not fit in a default DNS answer. */
   readonly largeServices?: readonly string[] | undefined;
   readonly failingLookups?: FailingLookups | undefined;
-  readonly ambiguousWrites?: readonly AmbiguousWrite[] | undefined;
+  readonly gatewayWarnings?: readonly GatewayWarning[] | undefined;
   readonly load?: ClusterLoad | undefined;
   readonly mistakes?: readonly string[] | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;

@@ -11,7 +11,13 @@ import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
 import { LARGE_SERVICES } from './large-services.ts';
 import { CALLER_OVERLOAD } from './load.ts';
-import { AMBIGUOUS_WRITES, ambiguousWriteText, REGISTRATION_MISTAKE } from './registrations.ts';
+import {
+  AMBIGUOUS_WRITES,
+  ambiguousWriteTexts,
+  HELD_REQUESTS,
+  heldRequestTexts,
+  REGISTRATION_MISTAKE,
+} from './registrations.ts';
 import { describeMissingVoters } from './voters.ts';
 
 const DAY_S = 86_400;
@@ -427,7 +433,8 @@ export const WARNINGS: readonly FindingKind[] = [
   CALLER_OVERLOAD,
   { ...CONSUMERS_DOWN, find: ({ failingLookups }) => failingLookups?.down ?? [] },
   { ...UNKNOWN_NAME, find: ({ failingLookups }) => failingLookups?.unknown ?? [] },
-  { ...AMBIGUOUS_WRITES, find: ({ ambiguousWrites = [] }) => ambiguousWrites.map(ambiguousWriteText) },
+  { ...AMBIGUOUS_WRITES, find: ({ gatewayWarnings = [] }) => gatewayWarnings.flatMap(ambiguousWriteTexts) },
+  { ...HELD_REQUESTS, find: ({ gatewayWarnings = [] }) => gatewayWarnings.flatMap(heldRequestTexts) },
   { ...REGISTRATION_MISTAKE, find: ({ mistakes = [] }) => capped(mistakes) },
   { ...LARGE_SERVICES, find: ({ largeServices = [] }) => largeServices },
   {

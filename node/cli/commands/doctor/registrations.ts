@@ -1,12 +1,12 @@
 /** Finds the registrations and other agent writes that were accepted, but are probably mistakes. */
 
-import type { AmbiguousWrite } from '../../../../shared/model/ambiguous-writes.ts';
 import { currentMistakes } from '../../../../shared/model/current-mistakes.ts';
+import type { AmbiguityKind, GatewayWarning } from '../../../../shared/model/gateway-warnings.ts';
 import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { printable } from '../../table.ts';
 
-const WRITES: Readonly<Record<AmbiguousWrite['Kind'], string>> = {
+const WRITES: Readonly<Record<AmbiguityKind, string>> = {
   'shared-id': 'a write to an ID that several agents have',
   'taken-check-id': 'a check ID that another service has',
   'unnamed-node': 'node maintenance or a node check that names no agent',
@@ -19,8 +19,23 @@ export const AMBIGUOUS_WRITES = {
     "The gateway's log names the client. Make it use unique IDs or `X-Proconsul-Node`, then set `GATEWAY_AMBIGUOUS_WRITES=refuse`.",
 };
 
-export function ambiguousWriteText({ Gateway, Kind }: AmbiguousWrite): string {
-  return printable(`gateway ${JSON.stringify(Gateway)} accepted ${WRITES[Kind]}`);
+export function ambiguousWriteTexts({ Gateway, Kind }: GatewayWarning): string[] {
+  return Kind === 'held-requests'
+    ? []
+    : [printable(`gateway ${JSON.stringify(Gateway)} accepted ${WRITES[Kind]}`)];
+}
+
+export const HELD_REQUESTS = {
+  name: 'held-requests',
+  when: "In the last day, and since the last election, one address had over 200 held requests at a gateway without a limit. They can use up a proxy's connections.",
+  remedy:
+    "The gateway's log names the address. Set `GATEWAY_MAX_HELD_PER_ADDRESS` to fit that proxy's connection limit.",
+};
+
+export function heldRequestTexts({ Gateway, Kind }: GatewayWarning): string[] {
+  return Kind === 'held-requests'
+    ? [printable(`gateway ${JSON.stringify(Gateway)} has many held requests from one address`)]
+    : [];
 }
 
 export const REGISTRATION_MISTAKE = {

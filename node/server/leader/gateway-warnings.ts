@@ -1,18 +1,18 @@
-/** The latest ambiguous write of each kind that gateways have reported to this leader, for `doctor`. */
+/** The latest warning of each kind that gateways have reported to this leader, for `doctor`. */
 
 import type { Clock } from '../../../shared/env.ts';
-import type { AmbiguousWrite } from '../../../shared/model/ambiguous-writes.ts';
+import type { GatewayWarning } from '../../../shared/model/gateway-warnings.ts';
 import { MAX_GATEWAY_NAME_LENGTH } from '../../rpc/floating-messages.ts';
 
 const MAX_AGE_MS = 24 * 3_600_000;
 
-export interface AmbiguousWrites {
-  add(write: AmbiguousWrite): void;
-  list(): AmbiguousWrite[];
+export interface GatewayWarnings {
+  add(warning: GatewayWarning): void;
+  list(): GatewayWarning[];
 }
 
-export function createAmbiguousWrites(clock: Clock): AmbiguousWrites {
-  const latest = new Map<AmbiguousWrite['Kind'], { readonly Gateway: string; readonly atMs: number }>();
+export function createGatewayWarnings(clock: Clock): GatewayWarnings {
+  const latest = new Map<GatewayWarning['Kind'], { readonly Gateway: string; readonly atMs: number }>();
   return {
     add({ Kind, Gateway }) {
       latest.set(Kind, { Gateway: Gateway.slice(0, MAX_GATEWAY_NAME_LENGTH), atMs: clock.monotonicMs() });
