@@ -26,6 +26,7 @@ print(`Starting 3 servers, 2 clients and a gateway; data in ${cluster.folder}\n`
 
 const gatewayEnv = {
   GATEWAY_LISTEN: `127.0.0.1:${GATEWAY_PORT}`,
+  GATEWAY_AMBIGUOUS_WRITES: process.env.GATEWAY_AMBIGUOUS_WRITES ?? 'warn',
   GATEWAY_LOCAL_ONLY: 'true',
   GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT}`,
 };

@@ -94,7 +94,7 @@ export async function guardNodeWrite(router: Router, call: Call, subject: string
   if (agents.size < 2) return undefined;
   return decide(router, call, {
     kind: 'unnamed-node',
-    problem: `${subject} affects every instance on a node, and this gateway has several`,
+    problem: `${subject} affects every instance on a node, and this gateway has several nodes`,
     remedy: NAME_THE_AGENT,
     candidates: [...agents.values()],
   });
