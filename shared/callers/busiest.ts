@@ -24,7 +24,8 @@ export function busiest<Measure extends string, Row extends Record<Measure, numb
   return [...new Set(measures.flatMap(firstBy))];
 }
 
-export const LOAD_DELAY = 'Callers are as of the last report, by default up to 30 s ago.';
+export const LOAD_DELAY =
+  'Callers are as of the last report, which by default covers 30 s of the last minute.';
 
 /** Omits empty tables. */
 export function loadTables({ Tokens, Addresses, Prefixes }: ClusterLoad): LoadTable[] {

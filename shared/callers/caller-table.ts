@@ -22,6 +22,8 @@ export type LaneKind = keyof typeof LANES;
 
 export const isWatcher = (kind: LaneKind): boolean => kind === 'watch' || kind === 'poll';
 
+/** Stands for the token and the accessor of DNS clients. All of them share the real token, so deleting it is no remedy. */
+export const DNS_CALLER = '(DNS)';
 /** Starts the address of a caller behind another agent. */
 export const RPC_PEER = 'RPC ';
 /** A longer request body is `bulk`. */
@@ -177,9 +179,11 @@ export class CallerTable {
   }
 }
 
-/** The requests of one program reach a server through several agents, which hide its address. */
+/** The requests of one program reach a server through several agents, which hide its address. Its DNS queries have no token. */
 function isSameProgram(a: CallerState, b: CallerState | undefined): boolean {
   if (a === b) return true;
+  if (a.address === b?.address && (a.token === DNS_CALLER || b.token === DNS_CALLER))
+    return a.token === '' || b.token === '';
   return (
     a.token !== '' &&
     a.token === b?.token &&

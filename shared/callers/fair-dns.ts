@@ -2,7 +2,7 @@
 
 import { RCODE_SERVFAIL } from '../dns/record-types.ts';
 import type { DnsResolver } from '../dns/resolver.ts';
-import type { CallerTable } from './caller-table.ts';
+import { type CallerTable, DNS_CALLER } from './caller-table.ts';
 
 export interface QueryHandler extends Pick<DnsResolver, 'answer'> {
   /** Whether the address's further UDP queries should stay in the listener's queue. */
@@ -16,28 +16,20 @@ const MAX_OPEN = 4096;
 /** Keeps a lane busy between two turns of the listener. */
 const MAX_WAITING = 128;
 
-export function fairDns(
-  answer: DnsResolver['answer'],
-  callers: CallerTable,
-  token: () => string,
-): QueryHandler {
+export function fairDns(answer: DnsResolver['answer'], callers: CallerTable): QueryHandler {
   return {
-    answer: inLanes(answer, callers, token),
+    answer: inLanes(answer, callers),
     isBacklogged(address) {
-      const { questions, lanes } = callers.of(token(), address);
+      const { questions, lanes } = callers.of(DNS_CALLER, address);
       return questions >= MAX_OPEN || (lanes.get('udp')?.dns?.waiting ?? 0) >= MAX_WAITING;
     },
-    dropped: (address) => callers.count(token(), address, 1, 0, 1),
+    dropped: (address) => callers.count(DNS_CALLER, address, 1, 0, 1),
   };
 }
 
-function inLanes(
-  answer: DnsResolver['answer'],
-  callers: CallerTable,
-  token: () => string,
-): DnsResolver['answer'] {
+function inLanes(answer: DnsResolver['answer'], callers: CallerTable): DnsResolver['answer'] {
   return (query, transport, address, port) => {
-    const caller = callers.of(token(), address);
+    const caller = callers.of(DNS_CALLER, address);
     caller.requests++;
     const ticket = callers.enter(caller, transport, 'dns');
     const ask = () => answer(query, transport, address, port);

@@ -1,6 +1,6 @@
 /** Sends an agent's or a gateway's counts to the leader, with accessor IDs in place of token secrets. */
 
-import type { CallerTable, CallerUsage } from '../callers/caller-table.ts';
+import { type CallerTable, type CallerUsage, DNS_CALLER } from '../callers/caller-table.ts';
 import { type Env, repeat, type Timer } from '../env.ts';
 import { messageOf } from '../errors.ts';
 import type { Logger } from '../log.ts';
@@ -50,6 +50,7 @@ export function startReporting(counter: LookupCounter, options: ReporterOptions)
 async function takeCallers(periodMs: number, options: ReporterOptions): Promise<ConsumerReport['callers']> {
   if (options.callers === undefined) return undefined;
   const taken: (CallerUsage & TokenUser)[] = options.callers.takeBusiest();
+  for (const usage of taken) if (usage.token === DNS_CALLER) usage.accessor = DNS_CALLER;
   await resolveTokens(taken, options);
   return {
     periodMs,

@@ -12,7 +12,7 @@ const usage = {
 };
 
 const TokenLoad = struct('', {
-  Accessor: text('Empty without ACLs, and for tokens that do not exist.'),
+  Accessor: text('Empty without ACLs, and for tokens that do not exist. `(DNS)` for DNS queries.'),
   Description: text(),
   Addresses: listOf(text(), 'Up to three, the busiest first.'),
   ...usage,

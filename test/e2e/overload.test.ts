@@ -1,5 +1,6 @@
 /** The operator's steps against a caller that overloads a secured cluster. */
 
+import { Resolver } from 'node:dns/promises';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -89,6 +90,22 @@ test('the operator finds a caller at every entrance, and stops it', async () => 
 
   expect((await cluster.cli(gateway, ['acl', 'token', 'delete', '-accessor-id', AccessorID])).code).toBe(0);
   expect(await Promise.all(watchers)).toEqual([403, 403, 403]);
+});
+
+test('DNS clients are listed without the token that they share', async () => {
+  for (const agent of cluster.agents) {
+    const resolver = new Resolver();
+    resolver.setServers([`127.0.0.1:${agent.ports.dns}`]);
+    const isListed = async () => {
+      await expect(resolver.resolve4('missing.service.consul')).rejects.toThrow('ENOTFOUND');
+      const { Tokens } = await cluster.call<ClusterLoad>(cluster.firstGateway, 'operator/load');
+      return Tokens.some(({ Accessor }) => Accessor === '(DNS)');
+    };
+    await eventually(isListed, `the queries at ${agent.name} to be listed`);
+    await eventually(
+      async () => !JSON.stringify(await cluster.call(agent, 'operator/load')).includes('(DNS)'),
+    );
+  }
 });
 
 test('reloaded request limits spare renewals, heartbeats and the deletion of a token', async () => {

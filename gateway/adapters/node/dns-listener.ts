@@ -1,6 +1,7 @@
 /** DNS over UDP and TCP, with the resolver that DNS over HTTPS uses. */
 
 import { lookup } from 'node:dns/promises';
+import { DNS_CALLER } from '../../../shared/callers/caller-table.ts';
 import { fairDns } from '../../../shared/callers/fair-dns.ts';
 import { RCODE_REFUSED, RCODE_SERVFAIL } from '../../../shared/dns/record-types.ts';
 import { declineQuery } from '../../../shared/dns/request.ts';
@@ -29,7 +30,7 @@ export async function openDnsListener(services: Services): Promise<DnsServer | u
   const server = await startDnsServer({
     addresses: [address],
     port: dnsListen.port,
-    resolver: callers === undefined ? { answer: limited } : fairDns(limited, callers, () => dnsToken),
+    resolver: callers === undefined ? { answer: limited } : fairDns(limited, callers),
     env,
     log,
   });
@@ -44,7 +45,7 @@ function admitted(
 ): DnsResolver['answer'] {
   const headers = credentials(settings.dnsToken);
   return async (query, transport, clientAddress, clientPort) => {
-    const caller = callers?.of(settings.dnsToken, clientAddress);
+    const caller = callers?.of(DNS_CALLER, clientAddress);
     if (!hasRoom(inFlight.total(), settings.maxInFlight, caller)) return declineQuery(query, RCODE_SERVFAIL);
     const share = inFlight.open();
     share.add(1);

@@ -74,7 +74,7 @@ export async function startAgentDns(
   const server = await startDnsServer({
     addresses: [...config.dnsAddresses],
     port: config.ports.dns,
-    resolver: fairDns(resolver.answer, callers, token),
+    resolver: fairDns(resolver.answer, callers),
     log: options.log,
     env,
   });

@@ -119,7 +119,7 @@ async function run(): Promise<void> {
   const listeners = await Promise.all(
     task.addresses.map(({ address, port }) =>
       listenUdp(address, port, {
-        resolver: fairDns(answer, callers, () => ''),
+        resolver: fairDns(answer, callers),
         limits: DEFAULT_DNS_SERVER_LIMITS,
         clock,
         log,

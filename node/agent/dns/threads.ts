@@ -85,8 +85,8 @@ export async function openDnsThreads(config: DnsConfig, options: DnsThreadsOptio
           );
           break;
         case 'callers':
-          for (const { address, requests, delayed } of message.busiest)
-            options.callers?.count(options.token(), address, requests, 0, delayed);
+          for (const { token, address, requests, delayed } of message.busiest)
+            options.callers?.count(token, address, requests, 0, delayed);
           break;
         case 'lookups':
           for (const tally of message.tallies)

@@ -10,11 +10,7 @@ const turn = () => new Promise(setImmediate);
 function listener(answer: (client: string) => unknown) {
   const { clock } = simulatedEnv(1);
   const callers = new CallerTable(clock);
-  const handler = fairDns(
-    (_query, _transport, client) => answer(client),
-    callers,
-    () => '',
-  );
+  const handler = fairDns((_query, _transport, client) => answer(client), callers);
   const queues = new QueryQueues(clock, handler, ({ client }) => handler.answer(message, 'udp', client));
   onTestFinished(() => queues.clear());
   return { clock, callers, read: (client: string) => queues.add({ client, message }) };

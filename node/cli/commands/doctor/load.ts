@@ -18,7 +18,7 @@ export const CALLER_OVERLOAD = {
   name: 'caller-overload',
   when: `At least ${MIN_DELAYED} requests from one address waited for more than 100 ms in its own queues during the last report interval.`,
   remedy:
-    '`proconsul doctor -load` shows its token. Fix the program, or stop it with `proconsul acl token delete`.',
+    '`proconsul doctor -load` shows its token. Fix the program, or stop it with `proconsul acl token delete`. Block a DNS client in the firewall.',
   find: ({ load }: ClusterFacts): string[] =>
     (load?.Addresses ?? [])
       .filter(({ Delayed }) => Delayed >= MIN_DELAYED)

@@ -1,6 +1,7 @@
 /** The leader's memory of the busiest callers: the last report of each agent and gateway. */
 
 import { busiest } from '../../../../shared/callers/busiest.ts';
+import { DNS_CALLER } from '../../../../shared/callers/caller-table.ts';
 import { LruCache } from '../../../../shared/lru-cache.ts';
 import type { ConsumerReport } from '../../../../shared/model/consumers.ts';
 import type { ClusterLoad, Usage } from '../../../../shared/model/load.ts';
@@ -19,6 +20,7 @@ const LISTED_ADDRESSES = 3;
 const MAX_REPORTS = 20_000;
 const MAX_BYTES = 32 << 20;
 const ROW_BYTES = 150;
+const DNS_DESCRIPTION = 'DNS queries, which have no token of their own';
 const UNUSED: Usage = { RequestsPerSecond: 0, BytesPerSecond: 0, Watchers: 0, Delayed: 0 };
 
 interface Row extends Usage {
@@ -83,7 +85,8 @@ export class Load {
     return {
       Tokens: busiest([...tokens.values()], MEASURES, LISTED_PER_MEASURE).map(({ Accessor, ...rest }) => ({
         Accessor,
-        Description: tokenByAccessor(tables, Accessor)?.Description ?? '',
+        Description:
+          Accessor === DNS_CALLER ? DNS_DESCRIPTION : (tokenByAccessor(tables, Accessor)?.Description ?? ''),
         ...rest,
       })),
       Addresses: busiest([...addresses.values()], MEASURES, LISTED_PER_MEASURE),
