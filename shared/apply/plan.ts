@@ -8,6 +8,7 @@ import {
   ownerOf,
   withOwner,
 } from '../instances/canonical-definition.ts';
+import { probesLocalhost } from '../instances/local-checks.ts';
 import { mistakesOf, RULES } from '../instances/mistakes.ts';
 import { hidePasswords, isCredentialName, quoted } from '../instances/passwords.ts';
 import { publicUrl } from '../instances/redaction.ts';
@@ -45,8 +46,6 @@ export interface ServiceStep extends Step {
   readonly before?: RegisteredInstance | undefined;
   /** The service name that it registers. */
   readonly service?: string;
-  /** Probable mistakes that do not prevent the write. */
-  readonly warnings?: readonly string[];
   readonly write: (send: Send) => Promise<unknown>;
 }
 
@@ -57,12 +56,19 @@ export interface Plan<S extends Step = Step> {
   readonly problems: readonly string[];
 }
 
+export interface ServicePlan extends Plan<ServiceStep> {
+  /** Probable mistakes that do not prevent the writes. */
+  readonly warnings: readonly string[];
+}
+
 export interface PlanOptions {
   /** '' leaves all owners as they are. */
   readonly owner: string;
   readonly prune?: boolean;
   /** Allows changing entries of another owner, and transfers them. */
   readonly takeOver?: boolean;
+  /** Confirms that floating services without an address are intended. */
+  readonly allowsAgentAddress?: boolean;
   /** Further validation of a definition that is about to be written. Returns the problem. */
   readonly validate?: (definition: ServiceDefinition) => string | undefined;
 }
@@ -71,13 +77,14 @@ export function planServices(
   declared: readonly ServiceInput[],
   instances: readonly RegisteredInstance[],
   options: PlanOptions,
-): Plan<ServiceStep> {
+): ServicePlan {
   const inputs = withDistinctTargets(declared);
   const registered = Map.groupBy(instances, idKey);
   const locations = new Map<string, string>();
   const checkOwners = new Map<string, string>();
   const steps: ServiceStep[] = [];
   const problems: string[] = [];
+  const warnings: string[] = [];
   for (const input of inputs) {
     const { location } = input;
     const id = 'row' in input ? rowId(input.row) : idOf(input.definition);
@@ -93,7 +100,11 @@ export function planServices(
     const cells = 'row' in input ? rowProblems(input.row, present?.Definition, input.needsAddress) : [];
     problems.push(...cells.map(({ column, message }) => `${location}, column ${column}: ${message}`));
     if (cells.length > 0 || first !== undefined) continue;
-    const wanted = wantedDefinition(input, present?.Definition);
+    const described = wantedDefinition(input, present?.Definition);
+    const wanted = withOverriddenTags(described, present?.Definition);
+    const warn = (text: string): number => warnings.push(`service ${quoted(shownId(wanted))}: ${text}`);
+    if (wanted !== described && changedFields(described, wanted).length > 0)
+      warn('the registered tags differ and are kept, because enable_tag_override is set');
     for (const { CheckID } of identifiedChecks(wanted)) {
       const other = checkOwners.get(CheckID.toLowerCase());
       if (other === undefined) checkOwners.set(CheckID.toLowerCase(), location);
@@ -104,7 +115,13 @@ export function planServices(
     }
     const outcome = planService(wanted, present, options, ('row' in input && input.secretKeys) || []);
     if (typeof outcome === 'string') problems.push(`${location}: ${outcome}`);
-    else if (outcome !== undefined) steps.push(outcome);
+    else if (outcome !== undefined) {
+      steps.push(outcome);
+      for (const { Text } of mistakesOf(wanted)) warn(Text);
+      // Tables have their own warning about addresses.
+      if (present === undefined || present.Source === 'floating')
+        for (const text of floatingWarnings(wanted, 'row' in input || options.allowsAgentAddress)) warn(text);
+    }
   }
   const unchanged = inputs.length - steps.length;
   for (const instance of options.prune && options.owner !== '' ? instances : []) {
@@ -121,7 +138,7 @@ export function planServices(
         write: (send) => deregister(send, instance),
       });
   }
-  return { steps, unchanged, problems: problems.map(hidePasswords) };
+  return { steps, unchanged, warnings, problems: problems.map(hidePasswords) };
 }
 
 /** Decides what happens to an existing entry. `conflict`: it differs and has another owner. */
@@ -185,6 +202,36 @@ function wantedDefinition(input: ServiceInput, base: ServiceDefinition | undefin
   };
 }
 
+/** With `EnableTagOverride`, the input has only the initial tags. Later ones belong to another writer. */
+function withOverriddenTags(
+  wanted: ServiceDefinition,
+  base: ServiceDefinition | undefined,
+): ServiceDefinition {
+  if (base === undefined) return wanted;
+  const isOverridden = wanted.EnableTagOverride && base.EnableTagOverride;
+  const parent = isOverridden ? { ...wanted, Tags: base.Tags ?? [] } : wanted;
+  const [sidecar, present] = [wanted.Connect?.SidecarService, base.Connect?.SidecarService];
+  if (!sidecar || !present) return parent;
+  // A sidecar without tags inherited those that its parent had at the time.
+  const isKept =
+    (sidecar.EnableTagOverride && present.EnableTagOverride) || (isOverridden && !sidecar.Tags?.length);
+  const SidecarService = { ...sidecar, Tags: present.Tags ?? base.Tags ?? [] };
+  return isKept ? { ...parent, Connect: { ...wanted.Connect, SidecarService } } : parent;
+}
+
+/** A definition from an agent's configuration may refer to its own machine, but a floating service has none. */
+function floatingWarnings(definition: ServiceDefinition, allowsAgentAddress = false): string[] {
+  const { Address = '' } = definition;
+  const warnings: string[] = [];
+  if (Address === '' && !allowsAgentAddress)
+    warnings.push(
+      'no address, so it resolves to whichever agent it is assigned to; to confirm it, add -allow-agent-address',
+    );
+  if (checksOf(definition).some(probesLocalhost) && !probesLocalhost({ TCP: Address }))
+    warnings.push("a check of localhost probes whichever agent it is assigned to; use the service's address");
+  return warnings;
+}
+
 /** CSV cannot represent an empty Meta value or a carriage return. Keeps registered values that differ only so. */
 function withExactMeta(row: Row, base: ServiceDefinition | undefined): Row {
   const exact = Object.entries(base?.Meta ?? {}).filter(
@@ -211,7 +258,8 @@ function planService(
   if (options.owner === '' && owner !== '') details.push(`the next apply of owner ${owner} reverts this`);
   const definition = withOwner(wanted, options.owner || owner);
   const problem =
-    definitionProblem(definition) ??
+    // The API's message quotes the Meta value, which may be a secret.
+    definitionProblem(definition)?.replace(/', '.*'\): /s, "'): ") ??
     addressProblem(definition, present?.Definition) ??
     options.validate?.(definition);
   return (
@@ -221,7 +269,6 @@ function planService(
       details,
       before: present,
       service: definition.Name,
-      warnings: mistakesOf(definition).map(({ Text }) => `service ${quoted(name)}: ${Text}`),
       write: (send) => register(send, definition, present),
     }
   );

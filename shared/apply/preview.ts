@@ -28,7 +28,7 @@ export function previewOf(
     ...input.keys.slice(0, 1).map(({ location }) => `${location}: import keys with "proconsul apply"`),
     ...planned.problems,
   ];
-  const warnings = [...withoutFlags(input.warnings), ...planned.steps.flatMap((step) => step.warnings ?? [])];
+  const warnings = withoutFlags([...input.warnings, ...planned.warnings]);
   return { plan: { ...planned, problems }, warnings, skipped: input.skipped };
 }
 

@@ -15,6 +15,10 @@ import {
   MAX_ENTRIES,
   TOO_MANY,
 } from './input.ts';
+import { type LineFormat, lineFormatOf, settingsFormatOfName } from './lines/format.ts';
+import { inventoryLines, readInventory } from './lines/inventory.ts';
+import { inventoryHosts } from './lines/inventory-hosts.ts';
+import { settingEntries } from './lines/settings.ts';
 import type { Table } from './tables/cells.ts';
 import { parseCsv } from './tables/csv.ts';
 import type { TableOptions } from './tables/options.ts';
@@ -33,6 +37,10 @@ export interface ParsedFile {
   readonly entries: number;
   /** Present for CSV files and workbooks. */
   readonly table?: Table;
+  /** The lines of an Ansible inventory. */
+  readonly inventory?: Table;
+  /** A `.env` or `.properties` file, any of whose values may be a secret. */
+  readonly isSettings?: boolean;
   read(options: TableOptions): Input;
 }
 
@@ -52,15 +60,19 @@ export async function parseFile({ name, bytes, text }: InputFile, sheet = ''): P
   try {
     if (content === undefined)
       return ofTable(await (await import('./tables/workbook.ts')).parseWorkbook(bytes, name, sheet));
-    const format = formatOfName(name) ?? formatOfText(content);
+    const format = formatOfName(name) ?? settingsFormatOfName(name) ?? formatOfText(content, name);
     if (format === 'csv' || format === 'xlsx') return ofTable(parseCsv(content, name));
+    if (format === 'inventory') return ofInventory(inventoryLines(content, name));
+    if (format === 'ini')
+      return failed(
+        `${name}: INI settings are not supported; convert the file to .properties, or to YAML under "keys"`,
+      );
+    if (format === 'env' || format === 'properties' || format === 'settings')
+      return { ...ofEntries(name, settingEntries(content, name, format)), isSettings: true };
     const documents = await parseDocuments(content, format);
     return ofEntries(name, entriesOf(documents, { name, format }));
   } catch (error) {
-    if (error instanceof LimitError) throw new LimitError(`${name}: ${error.message}`);
-    return failed(
-      `${name}${error instanceof DocumentError ? `, line ${error.line}` : ''}: ${messageOf(error)}`,
-    );
+    return failedWith(name, error);
   }
 }
 
@@ -78,14 +90,16 @@ export async function parseFiles(files: readonly InputFile[], sheet = ''): Promi
 }
 
 /** For a name without a known extension, as with pasted text or a pipe. */
-function formatOfText(text: string): Format {
+function formatOfText(text: string, name: string): Format | LineFormat {
   const start = text
     .slice(0, 10_000)
     .replace(/^\s*(#|\/\/).*/gm, '')
     .trimStart();
   if (/^(\{|\[\s*[{\]])/.test(start)) return 'json';
-  if (/^(services?|keys)\s*[={]/.test(start)) return 'hcl';
-  return /^(---|%YAML |-\s+\{?\w+:|(services?|keys|x-[\w-]+):)/.test(start) ? 'yaml' : 'csv';
+  if (/^(services?|keys)\s*(\{|=\s*[{[])/.test(start)) return 'hcl';
+  return /^(---|%YAML |-\s+\{?\w+:|(services?|keys|x-[\w-]+):)/.test(start)
+    ? 'yaml'
+    : (lineFormatOf(text, name) ?? 'csv');
 }
 
 async function parseDocuments(text: string, format: 'json' | 'yaml' | 'hcl'): Promise<Node[]> {
@@ -96,6 +110,21 @@ async function parseDocuments(text: string, format: 'json' | 'yaml' | 'hcl'): Pr
 function ofTable(table: Table): ParsedFile {
   const entries = divide(table, {}).sections.reduce((sum, { rows }) => sum + rows.length, 0);
   return { entries, table, read: (options) => warnIfEmpty(table.name, readTable(table, options)) };
+}
+
+function ofInventory(inventory: Table): ParsedFile {
+  return {
+    entries: inventoryHosts(inventory.rows).length,
+    inventory,
+    read(options) {
+      try {
+        return warnIfEmpty(inventory.file, readInventory(inventory, options));
+      } catch (error) {
+        // Skipping a heading can invalidate other lines.
+        return failedWith(inventory.file, error).read(options);
+      }
+    },
+  };
 }
 
 function ofEntries(name: string, entries: readonly Entry[]): ParsedFile {
@@ -113,6 +142,14 @@ function warnIfEmpty(name: string, input: Input): Input {
   const { services, keys, problems, warnings } = input;
   if (services.length + keys.length + problems.length > 0) return input;
   return { ...input, warnings: [...warnings, `${name}: no service or key was found in this file`] };
+}
+
+/** @throws LimitError */
+function failedWith(name: string, error: unknown): ParsedFile {
+  if (error instanceof LimitError) throw new LimitError(`${name}: ${error.message}`);
+  return failed(
+    `${name}${error instanceof DocumentError ? `, line ${error.line}` : ''}: ${messageOf(error)}`,
+  );
 }
 
 function failed(problem: string): ParsedFile {

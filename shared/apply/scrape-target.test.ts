@@ -8,9 +8,9 @@ async function planOf(target: string, labels = {}) {
   const file = await parseFile({ name: 'job.json', bytes: Buffer.from(text), text: () => text });
   const { services, warnings } = file.read({});
   return {
-    warnings,
     definition: services[0].definition,
     ...planServices(services, [], { owner: 'monitoring' }),
+    warnings,
   };
 }
 

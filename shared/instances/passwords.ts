@@ -52,8 +52,16 @@ export function wordsOf(name: string): string {
     .toLowerCase();
 }
 
+/** Like `hidePasswords`, and also hides all that follows `password=` or `token: `. For display only. */
+export function hideSecrets(text: string): string {
+  const shown = hidePasswords(text);
+  for (const { 0: start, index } of shown.matchAll(/[\w.-]{1,100}(\s*=|: |":)/g))
+    if (isCredentialName(start)) return `${shown.slice(0, index)}${start}***`;
+  return shown;
+}
+
 /** Quotes user input for a message, without passwords and at a bounded length. */
 export function quoted(text: string): string {
-  const shown = hidePasswords(text.slice(0, 1000));
+  const shown = hideSecrets(text.slice(0, 1000));
   return JSON.stringify(shown.length > 80 ? `${shown.slice(0, 80)}…` : shown);
 }

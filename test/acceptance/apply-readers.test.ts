@@ -24,6 +24,9 @@ test.each([
   ['a.json', '[{"Name":"w","Meta":{"a":1}},{"key":"a","flags":0,"value":"YQ=="},{"targets":["a"]}]'],
   ['a.hcl', 'service {\n name = "w"\n tags = ["a"]\n}\nkeys { a { b = 1 } }'],
   ['a.xlsx', ''],
+  ['a.ini', '[web]\nw[1:3] ansible_host="a" # c\n[p:children]\nweb\n[p:vars]\na=1\n'],
+  ['a.env', '# c\nexport A=1\nB="x\ny"\n'],
+  ['a.properties', 'a.b = \\u00e9\\\n  c\nd: e\n'],
 ])(
   'a mutated %s is read or refused with its name, and never with an internal error',
   async (name, sample) => {

@@ -238,6 +238,31 @@ test.each(['floating', 'local'])('a definition replaces every field of a %s serv
   expect(await site.instance(id)).toBeUndefined();
 });
 
+test('tags under enable_tag_override are no drift, and survive other changes', async () => {
+  const service = {
+    name: 'redis',
+    address: '127.0.0.1',
+    port: 1,
+    tags: ['standby'],
+    enable_tag_override: true,
+  };
+  const path = (change = {}) =>
+    file('redis.json', { ...service, connect: { sidecar_service: {} }, ...change });
+  const tags = async () => (await call('catalog/service/redis?consistent'))[0].ServiceTags;
+  expect(await apply(path(), 'redis')).toEqual(success('Applied 1'));
+  const [{ Node, Service }] = await call('health/service/redis');
+  await call('catalog/register', {
+    Node: Node.Node,
+    SkipNodeUpdate: true,
+    Service: { ...Service, Tags: ['active'] },
+  });
+  expect(await apply(path(), 'redis', '-check')).toEqual(success('1 unchanged'));
+  expect(await apply(path({ port: 2 }), 'redis')).toEqual(success('Applied 1'));
+  expect(await tags()).toEqual(['active']);
+  expect(await apply(path({ enable_tag_override: false }), 'redis')).toEqual(success('Applied 1'));
+  expect(await tags()).toEqual(['standby']);
+});
+
 test('owners survive a snapshot restore', async () => {
   const [archive, path] = [file('backup.snap'), join(site.cluster.folder, 'first.json')];
   expect(await cli(['snapshot', 'save', archive])).toEqual(success('Saved'));

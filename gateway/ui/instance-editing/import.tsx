@@ -73,7 +73,7 @@ export function ImportPage() {
               id="files"
               type="file"
               multiple
-              accept=".csv,.tsv,.txt,.xlsx,.yaml,.yml,.json,.hcl"
+              accept=".csv,.tsv,.txt,.xlsx,.yaml,.yml,.json,.hcl,.ini"
               onChange={(event) =>
                 setSource({ ...source, sheet: '', files: [...(event.currentTarget.files ?? [])] })
               }

@@ -3,6 +3,7 @@
 import { halfWidth, hostAndPort, isHost, isIp } from '../../instances/address.ts';
 import { hidePasswords, isCredentialName } from '../../instances/passwords.ts';
 import { parsePort } from '../row.ts';
+import { firstCell, type TableRow } from './cells.ts';
 import { fieldOfTitle } from './headers.ts';
 
 const SAMPLE_CELLS = 200;
@@ -49,8 +50,13 @@ export function looksLikePort(cell: string): boolean {
   return parsePort(halfWidth(cell)) > 20 && !cell.startsWith('0');
 }
 
+/** @param addressAt the index of the address column, or -1 */
+export function isTotal(row: TableRow, addressAt: number): boolean {
+  return looksLikeTotal(firstCell(row)) && !looksLikeHost(row.cells[addressAt] ?? '');
+}
+
 /** The label of a row that sums up the others. In lower case, the same words may be host names. */
-export function looksLikeTotal(cell: string): boolean {
+function looksLikeTotal(cell: string): boolean {
   return /^(((grand|sub) ?)?totals?|sum)(?![\w.-])|^(合计|总计|小计)/i.test(cell) && !/^[a-z]+$/.test(cell);
 }
 
@@ -68,10 +74,12 @@ export function holdsCredentials(
   if (/^(meta\.|tags$)/.test(fieldOfTitle(title))) return cells.some(hasSecret);
   if (title === '' && previous.some((cell) => USER.test(cell)))
     if (!mostly(cells, (cell) => looksLikeAddress(cell) || looksLikePort(cell))) return cells.length > 0;
-  return (
-    mostly(cells, (cell) => cell.length < SAMPLE_LENGTH && (LOGIN.test(cell) || GENERATED.test(cell))) ||
-    cells.some(hasSecret)
-  );
+  return mostly(cells, looksLikeSecret) || cells.some(hasSecret);
+}
+
+/** A login or a generated password. */
+export function looksLikeSecret(cell: string): boolean {
+  return cell.length < SAMPLE_LENGTH && (LOGIN.test(cell) || GENERATED.test(cell));
 }
 
 function hasSecret(cell: string): boolean {

@@ -63,6 +63,10 @@ export function fieldOfTitle(title: string): string {
   return FIELDS_BY_TITLE.get(letters) ?? '';
 }
 
+export function isExportHeader(titles: readonly string[]): boolean {
+  return COLUMNS.every((column, at) => titles[at] === column);
+}
+
 /** A Meta key for any title: `cost_center` for `Cost Center`. '' if nothing of the title can be used. */
 export function metaKeyOfTitle(title: string): string {
   const words =

@@ -4,6 +4,7 @@ import { halfWidth, hostAndPort, isHost } from '../../instances/address.ts';
 import { cellText, type Table } from './cells.ts';
 import {
   holdsCredentials,
+  isTotal,
   looksLikeAddress,
   looksLikeHost,
   looksLikeIp,
@@ -44,6 +45,8 @@ export interface ColumnLayout {
   /** The field that keeps the column as Meta. */
   readonly metaField: string;
   readonly isCredential: boolean;
+  /** The registry already holds the column's credentials. */
+  readonly isStored?: boolean;
   /** The cells that are not blank. */
   readonly cells: readonly string[];
 }
@@ -109,7 +112,8 @@ function titledColumns({ headerRow, titles, rows }: Section, options: TableOptio
   );
   const width = rows.reduce((most, { cells }) => Math.max(most, cells.length), titles.length);
   const filled = Array.from({ length: width }, (): string[] => []);
-  for (const { cells } of rows)
+  // A total says nothing about its column.
+  for (const { cells } of rows.filter((row) => row.cells.length > 1 || !isTotal(row, 0)))
     for (const [at, cell] of cells.entries()) if (cell.trim() !== '') filled[at]?.push(cellText(cell));
   const mapped = filled.map((_, at) =>
     [`${headerRow}:${at + 1}`, `${at + 1}`, columnKey(titles[at] ?? '')]
@@ -134,7 +138,9 @@ function titledColumns({ headerRow, titles, rows }: Section, options: TableOptio
 
 /** Host names that are not the address become Meta. */
 function withAddress(columns: Columns, section: Section, options: TableOptions): ColumnLayout[] {
-  const chosen = chooseAddress(columns, section, options);
+  const { addressColumn } = options;
+  const chosen =
+    addressColumn === undefined ? chooseAddress(columns, section, options) : columns[addressColumn - 1];
   return columns.map((column) => {
     if (column.number === chosen?.number) return { ...chosen, field: 'address' };
     if (column.field === 'host') return { ...column, field: column.metaField };

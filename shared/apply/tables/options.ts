@@ -1,5 +1,6 @@
 /** Options for reading a table: the flags of `apply`, or the fields of the UI's preview. */
 
+import type { Registered } from '../registered.ts';
 import { firstCell, type Table, type TableRow } from './cells.ts';
 
 export interface TableOptions {
@@ -22,6 +23,12 @@ export interface TableOptions {
   readonly check?: RowCheck | undefined;
   readonly allowsAgentAddress?: boolean;
   readonly allowsCredentials?: boolean;
+  /** Rows keep the layout and the values with which they are registered. */
+  readonly registered?: Registered | undefined;
+  /** Replaces the guess of the address column. Counted from 1; 0 for none. */
+  readonly addressColumn?: number;
+  /** Turns off the detection of further headers. */
+  readonly hasOneHeader?: boolean;
 }
 
 export interface RowCheck {

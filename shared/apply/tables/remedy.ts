@@ -3,8 +3,8 @@
 import { isHost } from '../../instances/address.ts';
 import { quoted } from '../../instances/passwords.ts';
 import { nameOfFile } from '../input.ts';
-import { type Table, uncalculatedCell } from './cells.ts';
-import { looksLikeAddress, looksLikeHost, looksLikeUrl, mostly } from './content.ts';
+import { firstCell, type Table, uncalculatedCell } from './cells.ts';
+import { isTotal, looksLikeAddress, looksLikeHost, looksLikeUrl, mostly } from './content.ts';
 import { IGNORE, META, namesOtherAddress } from './headers.ts';
 import {
   addressCandidates,
@@ -38,7 +38,7 @@ export function layoutProblems(context: SectionContext): string[] {
     const first = columns.find((each) => each.field === field) ?? column;
     const formula = column.basis !== 'user' && field !== IGNORE && uncalculatedCell(title);
     if (formula) return `${start} ${formula}`;
-    if (storesCredentials(column) && !options.allowsCredentials)
+    if (isRefusedCredential(column, options))
       return `${start} ${nameOf(column)} looks like a credential, which everyone who can read the service would see; to store it anyway, add -allow-credentials`;
     if (field !== '')
       return field !== IGNORE && first !== column
@@ -49,10 +49,16 @@ export function layoutProblems(context: SectionContext): string[] {
   });
   if (!has(columns, 'name') && !options.service) problems.push(`${location}: no column has the service name`);
   if (lacksAddress(columns, options))
-    problems.push(
-      `${location}: no column has the address${has(columns, 'name') ? "; to use the agent's address, add -allow-agent-address" : ''}`,
-    );
+    problems.push(`${location}: no column has the address${addressRemedy(columns, options)}`);
   return problems;
+}
+
+/** '' if the suggested flags name a column. */
+function addressRemedy(columns: readonly ColumnLayout[], options: TableOptions): string {
+  if (likelyAddress(columns, options)) return '';
+  return has(columns, 'name')
+    ? "; to use the agent's address, add -allow-agent-address"
+    : '; if one does, add -column TITLE=address';
 }
 
 /** The guesses and risks in a section that has no layout problems. */
@@ -92,10 +98,7 @@ export function suggestedFlags(context: SectionContext): string[] {
   const isUnknown = ({ field, title, cells }: ColumnLayout): boolean =>
     field === '' && (section.headerRow > 0 ? title !== '' : cells.length > 0);
   for (const column of section.columns)
-    if (
-      column.isCredential &&
-      (isUnknown(column) || (storesCredentials(column) && !options.allowsCredentials))
-    )
+    if (column.isCredential && (isUnknown(column) || isRefusedCredential(column, options)))
       map(column, IGNORE);
   const taken = new Set<string>();
   for (const column of columns.toSorted((a, b) => rankOf(a) - rankOf(b)))
@@ -108,7 +111,7 @@ export function suggestedFlags(context: SectionContext): string[] {
     const [name, other] = columns.filter(isUnknown);
     const isUrlList = columns.some(({ field, cells }) => field === 'address' && mostly(cells, looksLikeUrl));
     if (isUrlList && other === undefined && name !== undefined) map(name, 'name');
-    else flags.push(`-service ${shellWord(nameOfFile(table.file))}`);
+    else flags.push(`-service ${shellWord(nameOfFile(table.file) || 'hosts')}`);
   }
   if (columns.some(isUnknown)) {
     map(
@@ -120,9 +123,17 @@ export function suggestedFlags(context: SectionContext): string[] {
       section.headerRow > 0 || columns.filter(isUnknown).every(({ cells }) => cells.every(looksLikeAddress));
     flags.push(`-other-columns ${isSafe ? 'meta' : IGNORE}`);
   }
-  return has(columns, 'address') || !lacksAddress(columns, options)
-    ? flags
-    : [...flags, '-column TITLE=address'];
+  const addressAt = columns.findIndex(({ field }) => field === 'address');
+  const totals = section.rows
+    .filter((row) => isTotal(row, addressAt))
+    .map(firstCell)
+    .map(skipTotalFlag);
+  return lacksAddress(columns, options) ? [] : [...flags, ...new Set(totals)];
+}
+
+/** The flag that skips a total, whatever its number. */
+export function skipTotalFlag(label: string): string {
+  return `-skip-row ${shellWord(label.replace(/\s*[:：\d].*/s, ''))}`;
 }
 
 export function shellWord(text: string): string {
@@ -143,10 +154,13 @@ function hasTablesSideBySide(columns: readonly ColumnLayout[]): boolean {
 
 const nameOf = ({ title }: ColumnLayout): string => (title === '' ? 'this column' : quoted(title));
 
-const storesCredentials = ({ isCredential, field }: ColumnLayout): boolean =>
+export const storesCredentials = ({ isCredential, field }: ColumnLayout): boolean =>
   isCredential && (field === 'tags' || field.startsWith(META));
 
-function columnFlag(
+const isRefusedCredential = (column: ColumnLayout, { allowsCredentials }: TableOptions): boolean =>
+  storesCredentials(column) && !allowsCredentials && !column.isStored;
+
+export function columnFlag(
   { section, isAlone }: SectionContext,
   { number, title }: ColumnLayout,
   field: string,
@@ -168,10 +182,24 @@ function likelyAddress(columns: readonly ColumnLayout[], options: TableOptions):
   const spare = columns.filter(({ basis, isCredential }) => basis === 'default' && !isCredential);
   return (
     addressCandidates(spare)[0] ??
+    spare.find(mixesNamesAndAddresses) ??
     spare.find(({ cells }) => mostly(cells, looksLikeHost)) ??
     columns.find((column) => holdsHostNames(column, options)) ??
     (has(columns, 'name') ? undefined : spare.find(({ cells }) => mostly(cells, isHost)))
   );
+}
+
+function mixesNamesAndAddresses({ title, cells }: ColumnLayout): boolean {
+  return !namesOtherAddress(title) && cells.some(looksLikeAddress) && cells.every(isHost);
+}
+
+/** Whether there are more rows than combinations of their names, IDs and ports. */
+function repeatsIds(columns: readonly ColumnLayout[]): boolean {
+  const rows = Math.max(...columns.map(({ cells }) => cells.length));
+  const combinations = columns
+    .filter(({ field }) => /^(name|id|port)$/.test(field))
+    .reduce((product, { cells }) => product * (new Set(cells).size + Number(cells.length < rows)), 1);
+  return combinations < rows;
 }
 
 /** `Name` often titles a list of machines. */
@@ -192,6 +220,7 @@ function lacksAddress(columns: readonly ColumnLayout[], options: TableOptions): 
     !has(columns, 'name') ||
     hasHosts ||
     hasNumberedNames ||
+    (spare.some(mixesNamesAndAddresses) && repeatsIds(columns)) ||
     columns.some((each) => holdsHostNames(each, options))
   );
 }

@@ -1,16 +1,18 @@
 /** Finds the headers of a file, and assigns every row to one of them or sets it aside with a reason. */
 
 import { isCredentialName } from '../../instances/passwords.ts';
+import { EMPTY_ROW } from '../row.ts';
 import { cellText, firstCell, isComment, type Table, type TableRow } from './cells.ts';
 import {
   looksLikeAddress,
   looksLikeHost,
   looksLikeIp,
   looksLikePort,
+  looksLikeSecret,
   looksLikeUrl,
   mostly,
 } from './content.ts';
-import { fieldOfTitle, suggestsIp, TITLE_ROWS } from './headers.ts';
+import { fieldOfTitle, isExportHeader, suggestsIp, TITLE_ROWS } from './headers.ts';
 import { columnKey, selectedRows, type TableOptions } from './options.ts';
 
 /** The rows under one header and its repetitions. */
@@ -69,7 +71,12 @@ export function divide(table: Table, options: TableOptions): Division {
     const signature = signatureOf(titlesOf(row));
     const repeated = mayBeHeader ? sections.get(signature) : undefined;
     const isNew =
-      mayBeHeader && !repeated && !row.cells.some(isValue) && isLaterHeader(rate(row), current, body[at + 1]);
+      mayBeHeader &&
+      !repeated &&
+      !options.hasOneHeader &&
+      !row.cells.some(isValue) &&
+      !isExportedRow(row, current, options) &&
+      isLaterHeader(rate(row), current, body[at + 1]);
     if (repeated || isNew) {
       for (const { number } of takeTitles(current)) skipped.set(number, 'title');
       skipped.set(row.number, repeated ? 'repeated header' : 'header');
@@ -149,6 +156,13 @@ function unknownHeader(rows: readonly TableRow[]): TableRow | undefined {
   return above?.cells.every((cell) => !/^\s*\d|\d\s*$/.test(cell) || suggestsIp(cell)) ? above : undefined;
 }
 
+/** An exported service may be called `app` or `token`. Its ID is registered, or is its name. */
+function isExportedRow({ cells }: TableRow, { titles }: Section, { registered }: TableOptions): boolean {
+  if (!isExportHeader(titles)) return false;
+  const [name = '', id = '', address = ''] = cells.map(cellText);
+  return (id !== '' && id === name) || registered?.find({ ...EMPTY_ROW, name, id, address }) !== undefined;
+}
+
 /** Needs more evidence than the first header, because a service may be called `app` and a host `server`. */
 function isLaterHeader(candidate: Candidate, current: Section, next: TableRow | undefined): boolean {
   const { row, titles, fields, score } = candidate;
@@ -159,7 +173,11 @@ function isLaterHeader(candidate: Candidate, current: Section, next: TableRow | 
   const isAllKnown = score === titles.filter(Boolean).length && fields.some(isKeyField);
   if (isComment(row)) return isAllKnown && score > 1;
   // A table of accounts, whose passwords must not become addresses.
-  if (isApart && titles.length > 1 && titles.some(isCredentialName) && !titles.some(looksLikeHost))
+  const isNewCredential = (title: string, at: number): boolean =>
+    isCredentialName(title) &&
+    !looksLikeSecret(title) &&
+    (last !== undefined || !isCredentialName(current.titles[at] ?? ''));
+  if (isApart && titles.length > 1 && titles.some(isNewCredential) && !titles.some(looksLikeHost))
     return true;
   const hasValues = titles.some((title, at) => fields[at] === '' && (isWord(title) || looksLikeHost(title)));
   const isPlausible = !hasValues && (next !== undefined || !titles.every(isWord));

@@ -79,7 +79,7 @@ test('every row of a generated layout is read, refused or listed, and no host is
     ];
     expect(skipped.filter((number) => hosts.has(number))).toEqual([]);
     // A problem with a header refuses the whole file.
-    if (input.problems.some((problem) => problem.includes('to read this file'))) return;
+    if (input.problems.some((problem) => /to read this file|above the header/.test(problem))) return;
     const filled = lines.flatMap((line, at) => (line === '' ? [] : at + 1));
     expect([...skipped, ...applied, ...rowNumbers(input.problems)].sort((a, b) => a - b)).toEqual(filled);
     if (input.problems.length + planServices(input.services, [], { owner: '' }).problems.length > 0) return;

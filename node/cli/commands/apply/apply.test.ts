@@ -164,3 +164,33 @@ test('export warns about an empty result, but not about a complete one', async (
   expect((await run(['export'], { [CATALOG]: { body: [] } })).err).toContain('export is empty');
   expect((await run(['export', '-service=wbe'])).err).toContain('export is empty');
 });
+
+test.each([
+  ['.env', 'DB_HOST=10.0.0.1\nSIGNING=example-pw', '+ key app/SIGNING'],
+  ['a.properties', 'signing: example-pw', '+ key app/signing'],
+  ['hosts', '[web]\nweb1 ansible_password=example-pw', 'x at web1, tags web'],
+  ['hosts.csv', 'web1 ansible_password=example-pw', 'ansible_password=***'],
+  ['a.yaml', 'keys: {db/password: example-pw, conf: "a=1\\ntoken=example-pw"}', '+a=1'],
+  ['a.yaml', `service: {name: a, meta: {token: ${'example-pw'.repeat(60)}}}`, 'Value is too long'],
+])('prints no secret of %s', async (name, content, expected) => {
+  const { out, err } = await run([
+    'apply',
+    file(name, content),
+    '-owner=a',
+    '-check',
+    '-prefix=app',
+    '-service=x',
+  ]);
+  expect(out + err).toContain(expected);
+  expect(out + err).not.toContain('example-pw');
+});
+
+test("warns if an agent's service file becomes a floating service", async () => {
+  const path = file(
+    'pg.hcl',
+    'service { name="pg" port=5432 check { tcp="localhost:5432" interval="10s" } }',
+  );
+  const args = ['apply', path, '-owner=a', '-check'];
+  expect((await run(args)).err).toMatch(/"pg": no address.*\n.*"pg": a check of localhost/);
+  expect((await run([...args, '-allow-agent-address'])).err).not.toContain('no address');
+});

@@ -11,7 +11,8 @@ import {
   type ServiceStep,
   type Step,
 } from '../../../../shared/apply/plan.ts';
-import { readInstances, statusOf } from '../../../../shared/apply/registry.ts';
+import { registeredOf } from '../../../../shared/apply/registered.ts';
+import { type RegisteredInstance, readInstances, statusOf } from '../../../../shared/apply/registry.ts';
 import { removalWarnings } from '../../../../shared/consumers/describe.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { requireAddressable } from '../../../../shared/id-paths.ts';
@@ -37,8 +38,9 @@ export const command = clientCommand({
   synopsis: 'Makes services and keys match a file or directory',
   usage: `Usage: proconsul apply -f PATH -owner NAME [options]
 
-  Reads services and keys from YAML, JSON or HCL, and services from CSV, .xlsx
-  or Prometheus file_sd files. Validates all input, prints a plan and asks for
+  Reads services and keys from YAML, JSON or HCL; services from CSV, .xlsx,
+  Ansible INI inventories or Prometheus file_sd files; and keys from .env or
+  .properties files. Validates all input, prints a plan and asks for
   confirmation. Only differences are written, so the command is safe to repeat.
   The input is limited to 16 MiB and 50,000 entries.
 
@@ -48,6 +50,7 @@ export const command = clientCommand({
       $ proconsul apply -f targets.csv -owner monitoring
       $ proconsul apply -f hosts.xlsx -owner monitoring -service node -port 9100
       $ proconsul apply -f hosts.xlsx -owner monitoring -add-check tcp -skip-row Total
+      $ proconsul apply -f .env -prefix app -owner app
       $ proconsul apply -tree config/ -prefix app -owner app
       $ proconsul apply -f registry/ -owner monitoring -prune -yes
       $ proconsul apply -f registry/ -owner monitoring -prune -check`,
@@ -78,6 +81,8 @@ export const command = clientCommand({
     // By default the heap grows to four times its live size, and a syntax tree is live only while it is read.
     setFlagsFromString('--heap-growing-percent=50');
     const { encoding, sheet, prefix, tree: trees, 'allow-empty': allowsEmpty } = flags;
+    let reading: Promise<RegisteredInstance[]> | undefined;
+    const readOnce = (): Promise<RegisteredInstance[]> => (reading ??= readInstances(senderFor(client)));
     const input = await readInput(flags.f, {
       ...tableOptions(flags),
       encoding,
@@ -86,6 +91,11 @@ export const command = clientCommand({
       trees,
       trimsNewline: flags['trim-newline'],
       allowsEmpty,
+      readRegistered: async () =>
+        registeredOf(
+          (await readOnce()).map(({ Definition }) => Definition),
+          owner,
+        ),
     });
     if (input.services.length + input.keys.length === 0) {
       requireValid(io, input.problems, input.warnings);
@@ -98,10 +108,11 @@ export const command = clientCommand({
       owner,
       prune,
       takeOver: flags['take-over'],
-      hidesValues: flags['hide-values'],
+      hidesValues: flags['hide-values'] || input.hasSettings,
+      allowsAgentAddress: flags['allow-agent-address'],
       validate,
     };
-    const instances = input.services.length > 0 || prune ? await readInstances(senderFor(client)) : [];
+    const instances = input.services.length > 0 || prune ? await readOnce() : [];
     const services = planServices(input.services, instances, options);
     const keys = await planKeys(client, input.keys, options);
     const plan: Plan = {
@@ -116,7 +127,7 @@ export const command = clientCommand({
     );
     const ownInstances = instances.filter(({ Definition }) => ownerOf(Definition) === owner).length;
     // Warnings follow the plan, where a long one cannot push them off the screen.
-    warn(io, [...input.warnings, ...services.steps.flatMap((step) => step.warnings ?? [])]);
+    warn(io, [...input.warnings, ...services.warnings]);
     warn(io, [
       ...pruneWarning(
         services.steps.filter(({ action }) => action === 'remove').length,

@@ -1,8 +1,8 @@
 /** Finds, decodes and parses the input files of `apply`. */
 
 import { isAscii, isUtf8 } from 'node:buffer';
-import { createReadStream, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
-import { join, relative, sep } from 'node:path';
+import { createReadStream, existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { dirname, join, relative, sep } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import {
   declaredEncoding,
@@ -18,6 +18,7 @@ import {
   TOO_MANY,
 } from '../../../../shared/apply/input.ts';
 import { type InputFile, parseFiles } from '../../../../shared/apply/readers.ts';
+import type { Registered } from '../../../../shared/apply/registered.ts';
 import type { Table } from '../../../../shared/apply/tables/cells.ts';
 import { layoutOf } from '../../../../shared/apply/tables/layout.ts';
 import {
@@ -43,10 +44,17 @@ export interface InputOptions extends TableOptions {
   readonly prefix?: string;
   /** Accepts a directory that has files, but none to read. */
   readonly allowsEmpty?: boolean;
+  /** Called only if a file has rows. */
+  readonly readRegistered?: () => Promise<Registered>;
+}
+
+export interface FileInput extends Input {
+  /** One of the files is a `.env` or `.properties` file. */
+  readonly hasSettings: boolean;
 }
 
 /** @throws Error if a file cannot be read or the input is too large */
-export async function readInput(paths: readonly string[], options: InputOptions = {}): Promise<Input> {
+export async function readInput(paths: readonly string[], options: InputOptions = {}): Promise<FileInput> {
   const { sheet = '', prefix = '' } = options;
   const own = emptyInput();
   const { files, keys } = await readFiles(paths, options, own.warnings).catch(
@@ -58,11 +66,22 @@ export async function readInput(paths: readonly string[], options: InputOptions 
   if (parsed.reduce((sum, { entries }) => sum + entries, keys.length) > MAX_ENTRIES)
     throw new Error(TOO_MANY);
   const tables = parsed.flatMap(({ table }) => table ?? []);
-  own.problems.push(...unusedColumns(tables, options), ...unclearRows(tables, options));
-  if (options.check && tables.length === 0)
-    own.problems.push('-add-check: only CSV files and workbooks have rows');
+  const inventories = parsed.flatMap(({ inventory }) => inventory ?? []);
+  const lists = [...tables, ...inventories];
+  own.warnings.push(...inventories.flatMap(unreadVariables));
+  own.problems.push(...unusedColumns(tables, options), ...unclearRows(lists, options));
+  if (options.check && lists.length === 0)
+    own.problems.push('-add-check: only CSV files, workbooks and inventories have rows');
+  // The files' own problems are reported even if no agent responds.
+  const registered = await (lists.length > 0 ? options.readRegistered?.() : undefined)?.catch(
+    (error: unknown) => {
+      own.problems.push(messageOf(error));
+      return undefined;
+    },
+  );
   const inputs = parsed.map(({ table, read }) => {
-    if (table === undefined || table.sheets.length < 2 || sheet !== '') return read(options);
+    if (table === undefined || table.sheets.length < 2 || sheet !== '')
+      return read({ ...options, registered });
     const choices = table.sheets.map((name) => `-sheet ${shellWord(name)}`).join(' or ');
     return {
       ...emptyInput(),
@@ -71,7 +90,17 @@ export async function readInput(paths: readonly string[], options: InputOptions 
   });
   const input = mergeInputs([{ ...own, keys }, ...inputs]);
   const folder = prefix.replace(/[^/]$/, '$&/');
-  return { ...input, keys: input.keys.map((each) => ({ ...each, key: folder + each.key })) };
+  return {
+    ...input,
+    keys: input.keys.map((each) => ({ ...each, key: folder + each.key })),
+    hasSettings: parsed.some(({ isSettings }) => isSettings),
+  };
+}
+
+function unreadVariables({ file }: Table): string[] {
+  return ['host_vars', 'group_vars']
+    .filter((name) => existsSync(join(dirname(file), name)))
+    .map((name) => `${file}: ${name} is not read, so an ansible_host there has no effect`);
 }
 
 /** A mistyped title would otherwise leave its column to `-other-columns`. */
@@ -148,7 +177,10 @@ function inputFilesIn(directory: string, allowsEmpty: boolean, warnings: string[
   const all = new Set(filesIn(directory));
   const files = [...all].filter((path) => {
     const isCopied = formatOfName(path) === 'xlsx' && all.has(path.replace(/\w+$/, 'csv'));
-    const reason = isCopied ? 'its CSV file is read instead' : !formatOfName(path) && 'unsupported file type';
+    const unread = /\.(ini|env|properties)$/i.test(path)
+      ? 'read only if named with -f'
+      : 'unsupported file type';
+    const reason = isCopied ? 'its CSV file is read instead' : !formatOfName(path) && unread;
     if (reason) warnings.push(`Skipped ${path}: ${reason}`);
     return !reason;
   });

@@ -16,6 +16,7 @@ import {
 } from '../../../../shared/apply/plan.ts';
 import { statusOf } from '../../../../shared/apply/registry.ts';
 import { valueText } from '../../../../shared/client/kv.ts';
+import { isCredentialName } from '../../../../shared/instances/passwords.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';
 import type { Change } from '../migration/changes.ts';
@@ -131,17 +132,21 @@ function planKey(
     return `${location}: the value exceeds ${MAX_VALUE_BYTES / 1024} KiB; split it into several keys`;
   const shown = isSameValue
     ? { details: [] }
-    : valueChange(present && bytesOf(present), bytes, options.hidesValues);
+    : valueChange(present && bytesOf(present), bytes, isHidden(key, options));
   const details = [...shown.details, ...(isSameFlags ? [] : [`flags: ${present?.Flags ?? 0} -> ${flags}`])];
   return { ...step, ...shown, details, change: changeOf(key, { Value, Flags: flags }, present) };
 }
 
-function planRemoval(marker: Marker, present: KvEntry | undefined, { hidesValues }: KeyPlanOptions): KeyStep {
+function planRemoval(marker: Marker, present: KvEntry | undefined, options: KeyPlanOptions): KeyStep {
   const step = { action: 'remove', markers: [marker], present } as const;
   if (present === undefined || keyOwner(present, [marker]) === '')
     return { ...step, name: marker.entry.Key, details: ['outdated owner marker'], change: undefined };
-  const shown = valueChange(bytesOf(present), undefined, hidesValues);
+  const shown = valueChange(bytesOf(present), undefined, isHidden(marker.key, options));
   return { ...step, ...shown, name: marker.key, change: changeOf(marker.key, undefined, present) };
+}
+
+function isHidden(key: string, { hidesValues }: KeyPlanOptions): boolean {
+  return hidesValues || isCredentialName(key.slice(key.lastIndexOf('/') + 1));
 }
 
 function bytesOf({ Value }: KvEntry): Buffer {

@@ -6,8 +6,10 @@ import type { RowCheck, TableOptions } from '../../../../shared/apply/tables/opt
 import { bool, type Call, list, pairs, text } from '../../command.ts';
 
 export const TABLE_FLAGS = {
-  service: text('Service name for rows without one, and for file_sd targets without a job label.'),
-  port: text('Port for rows without one.'),
+  service: text(
+    'Service name for rows without one, inventory hosts, and file_sd targets without a job label.',
+  ),
+  port: text('Port for rows without one, and for inventory hosts.'),
   column: pairs(
     'Map a column, by its title or number, to a field or to "ignore": Team=meta.team, 2=address. Repeatable.',
   ),
@@ -19,7 +21,7 @@ export const TABLE_FLAGS = {
   'add-check': text(
     'Give every row a check of its own address and port: tcp, http or https, optionally with a path: http/health.',
   ),
-  'allow-agent-address': bool("Give rows without an address their agent's address."),
+  'allow-agent-address': bool("Give instances without an address their agent's address."),
   'allow-credentials': bool(
     'Store columns that look like passwords or tokens. Everyone who can read the service sees them.',
   ),

@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import { structuredPatch } from 'diff';
 import type { Step } from '../../../../shared/apply/plan.ts';
-import { hidePasswords } from '../../../../shared/instances/passwords.ts';
+import { hideSecrets } from '../../../../shared/instances/passwords.ts';
 
 const MAX_DIFF_LINES = 200;
 const MAX_LINE_LENGTH = 1000;
@@ -49,7 +49,7 @@ function diffOf(before: string, after: string): string[] {
 }
 
 function shortened(text: string): string {
-  const shown = hidePasswords(text.slice(0, 2 * MAX_LINE_LENGTH));
+  const shown = hideSecrets(text.slice(0, 2 * MAX_LINE_LENGTH));
   return shown.length > MAX_LINE_LENGTH
     ? `${shown.slice(0, MAX_LINE_LENGTH)}… (${text.length} characters)`
     : shown;

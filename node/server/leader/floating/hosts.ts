@@ -1,6 +1,7 @@
 /** Ranks the agents that can run a floating service: as a witness, after a failure, and for balance. Pure. */
 
 import { isLoopbackHost } from '../../../../shared/cross-origin.ts';
+import { probesLocalhost } from '../../../../shared/instances/local-checks.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import { byRendezvous } from '../../../../shared/rendezvous.ts';
 import type { GossipMember } from '../../../gossip/types.ts';
@@ -15,7 +16,6 @@ import {
 import { nameKey } from '../../../state/byte-text.ts';
 import { passes } from '../../../state/checks.ts';
 import { clusterLevel } from '../../../state/cluster-level.ts';
-import { probesLocalhost } from '../../../state/host-bound.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
 import { localAliasOf } from './pins.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { probesLocalhost } from './host-bound.ts';
+import { probesLocalhost } from './local-checks.ts';
 
 test.each([
   [{ HTTP: 'http://localhost/health' }, true],

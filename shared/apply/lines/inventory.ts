@@ -1,0 +1,58 @@
+/** Converts the hosts of an Ansible INI inventory to instances of one service. */
+
+import { EXPECTED_ADDRESS, isHost } from '../../instances/address.ts';
+import { lineFinder, MAX_VALUES, TOO_MANY_VALUES } from '../documents/node.ts';
+import { emptyInput, type Input, LimitError, nameOfFile } from '../input.ts';
+import { EMPTY_ROW, formatTags, rowId } from '../row.ts';
+import type { Table, TableRow } from '../tables/cells.ts';
+import { selectedRows, type TableOptions } from '../tables/options.ts';
+import { withCheck } from '../tables/read-row.ts';
+import { SKIPPED_ON_REQUEST } from '../tables/sections.ts';
+import { inventoryHosts } from './inventory-hosts.ts';
+
+/** The lines other than comments, as rows of one cell that `skippedRows` can select. @throws LimitError */
+export function inventoryLines(content: string, file: string): Table {
+  const text = content.replace(/\r\n?/g, '\n');
+  const lineAt = lineFinder(text);
+  const rows: TableRow[] = [];
+  for (const { 0: line, index } of text.matchAll(/\S[^\n]*/g)) {
+    if (/^[#;]/.test(line)) continue;
+    if (rows.push({ number: lineAt(index), cells: [line.trim()], isMarked: false }) > MAX_VALUES)
+      throw new LimitError(TOO_MANY_VALUES);
+  }
+  return { file, name: file, rows, sheets: [], unreadSheets: [] };
+}
+
+/** @throws DocumentError */
+export function readInventory(lines: Table, options: TableOptions): Input {
+  const { file, rows } = lines;
+  const { port = '', check, registered, skippedRows = [] } = options;
+  const input = emptyInput();
+  const skipped = new Set(skippedRows.flatMap((selector) => selectedRows(selector, lines)));
+  for (const { number } of skipped) input.skipped.push(`${file}, line ${number}: ${SKIPPED_ON_REQUEST}`);
+  const service = options.service || nameOfFile(file);
+  for (const { name, line, address, sshPort, groups } of inventoryHosts(
+    rows.filter((row) => !skipped.has(row)),
+  )) {
+    const location = `${file}, line ${line}`;
+    if (name.includes('=') || !isHost(address)) {
+      const subject = address === name || name.includes('=') ? 'the first word' : 'its ansible_host';
+      input.problems.push(`${location}: ${subject} is not ${EXPECTED_ADDRESS}; templates are not evaluated`);
+      continue;
+    }
+    // The ID has the inventory name, because several hosts may share an address.
+    const named = { ...EMPTY_ROW, name: service, address: name, port };
+    // A list of `host:port` under headings keeps the ports that it is registered with.
+    if (sshPort !== '' && registered?.owned({ ...named, port: sshPort })) named.port = sshPort;
+    const meta = address === name ? {} : { hostname: name };
+    const plain = { ...named, id: rowId(named), address, tags: formatTags(groups), meta };
+    const row = check ? withCheck(plain, check, '') : plain;
+    if (typeof row === 'string') input.problems.push(location + row);
+    else input.services.push({ location, row });
+  }
+  if (input.services.some((each) => 'row' in each && each.row.port === ''))
+    input.warnings.push(
+      `${file}: no port, because an inventory has only SSH ports; to set one, add -port NUMBER`,
+    );
+  return input;
+}

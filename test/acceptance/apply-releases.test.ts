@@ -1,0 +1,145 @@
+/** Unchanged `apply` jobs of earlier releases, and their exports, plan no change on the cluster that they filled. */
+
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { runInNewContext } from 'node:vm';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { startProcess } from '../../launch/process.ts';
+import { freePorts, portFlags } from '../../launch/programs.ts';
+import { runCli } from '../../node/cli/testing/run-cli.ts';
+import { type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
+import { RELEASES, releaseBuild } from '../releases.ts';
+
+const VERSIONS = Object.keys(RELEASES).slice(-2);
+const FLAGS = [[], ['-service=x', '-other-columns=meta'], ['-service=x', '-other-columns=ignore', '-port=9']];
+
+const TABLES = [
+  'Hostname,Private IP,Port\nweb1,10.0.0.1,80\nweb2,10.0.0.2,80',
+  'Domain,Hostname,Port\na.example.com,web1,80\nb.example.com,web2,80',
+  'ID,Hostname,IP\n1,web1,\n2,web2,',
+  'name,address,meta.snmp_community\nswitch,10.0.0.1,example',
+  'name,address,tags\ndb,10.0.0.1,"token=example; b"',
+  'name,host\nsecret-store,alpha\nweb,beta',
+  'Gateway,10.0.0.254\nHostname,Private IP\nweb1,10.0.0.1',
+  '10.0.0.1 env=prod\n10.0.0.2 env=test',
+  'env=prod,10.0.0.1\nenv=test,10.0.0.2',
+  '[Production]\nname,address\nweb,10.0.0.1',
+  'env=prod\nname,address\nweb,10.0.0.1',
+  '[::1]\n[fd00::2]:80',
+];
+
+/** Samples of which a release dropped hosts, which are now added. */
+const CORRECTED = {
+  '0.4.0': [
+    'Service,Host\nweb,alpha\nService,Host,Port\ndb,beta,1',
+    'Service,IP\nweb,10.0.0.1\n\nService,IP,Port\ndb,10.0.0.3,5432',
+    'web01\nweb02\nserver\nweb03',
+  ],
+};
+
+/** Registered through the API, which accepts more than `apply` does. */
+const REGISTRATIONS = [
+  { Name: 'app', ID: 'server' },
+  { Name: 'Total' },
+  { Name: 'token' },
+  { Name: 'switch', Address: '10.0.0.1', Meta: { snmp_community: 'example', dsn: 'pg://a:example@db/x' } },
+  { Name: 'url', Address: 'https://a.example/up' },
+  { Name: 'with-port', Address: 'db:5432', Tags: ['password=example'] },
+];
+
+/** A release's workbooks, the examples in its guide, and the strings in its readers' tests that could be files. */
+function samplesOf(root: string): (string | Buffer)[] {
+  const read = (pattern: string) =>
+    globSync(pattern, { cwd: root }).map((path) => readFileSync(join(root, path)));
+  const literals = read('{shared/apply,node/cli/commands/apply}/**/*.test.ts')
+    .flatMap((source) => String(source).match(/'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"/g) ?? [])
+    .filter((literal) => /.\\n.{2}|^.(\[?\{|services?:|keys:)/.test(literal))
+    .map((literal) => runInNewContext(literal));
+  const examples = String(read('docs/**/apply.md')).match(
+    /(?<='EOF'\n).*?(?=EOF)|(?<=```yaml\n).*?(?=```)/gs,
+  );
+  // Checks must probe nothing but a closed local port.
+  const texts = [...literals, ...examples].map((text) =>
+    /check/i.test(text) ? text.replace(/\b(db1|10\.0\.0\.\d+):\d+/g, '127.0.0.1:1') : text,
+  );
+  return [...texts, ...read('shared/apply/testing/workbooks/*.{csv,xlsx}')];
+}
+
+describe.each(VERSIONS)('%s', (version) => {
+  const folder = temporaryFolder();
+  const { root, agent: program } = releaseBuild(version);
+  // Its CLI runs in this process, because there are hundreds of commands.
+  const released = createRequire(import.meta.url)(join(root, 'node/cli/testing/run-cli.ts'));
+  let agent: Pick<TestAgent, 'name' | 'url' | 'process'>;
+  const runReleased = (...args: string[]) => released.runCli(args, { address: agent.url });
+  const runCurrent = (...args: string[]) => runCli(args, { address: agent.url });
+
+  beforeAll(async () => {
+    const ports = (await freePorts(1))(0);
+    const args = [program, 'agent', '-dev', '-log-level=warn', ...portFlags(ports)];
+    agent = {
+      name: version,
+      url: `http://127.0.0.1:${ports.http}`,
+      process: startProcess({ name: version, args }),
+    };
+    await waitForLeader(agent);
+  });
+  afterAll(async () => {
+    await agent?.process.stop();
+    folder.remove();
+  });
+
+  function file(name: string, content: string | Buffer): string {
+    writeFileSync(join(folder.path, name), content);
+    return `-f=${join(folder.path, name)}`;
+  }
+
+  async function expectExportsUnchanged(label: string): Promise<void> {
+    for (const format of ['csv', 'yaml', 'json']) {
+      const exported = await runReleased('export', `-format=${format}`);
+      expect(exported.code).toBe(0);
+      const { code, out, err } = await runCurrent(
+        'apply',
+        file(`export.${format}`, exported.out),
+        '-owner=other',
+        '-check',
+      );
+      expect.soft(code, `${format} export of ${label}\n${out}${err}`).toBe(0);
+      expect.soft(out.match(/^Skipped .*, rows? (?!1:).*/m), label).toBeNull();
+    }
+  }
+
+  test('every sample that it applies, and its export, plans no change', async () => {
+    const samples = new Set([...TABLES, ...VERSIONS.flatMap((each) => samplesOf(releaseBuild(each).root))]);
+    const changed = new Set();
+    const plans = new Set();
+    let applied = 0;
+    for (const sample of samples)
+      for (const flags of FLAGS) {
+        const job = ['apply', file('sample', sample), '-owner=job', '-prune', ...flags];
+        const first = await runReleased(...job, '-yes');
+        if (first.code !== 0) continue;
+        applied++;
+        const label = typeof sample === 'string' ? sample : `a file of ${sample.length} bytes`;
+        const [old, current] = [await runReleased(...job, '-check'), await runCurrent(...job, '-check')];
+        // The list of skipped rows is new in 0.5.0.
+        const out = version === '0.4.0' ? current.out.replace(/^Skipped .*\n/gm, '') : current.out;
+        if (current.code !== 0 || out !== old.out) changed.add(label);
+        if (current.code !== 0) expect.soft(current.out, label).toContain('0 to change, 0 to remove');
+        if (!plans.has(first.out)) await expectExportsUnchanged(label);
+        plans.add(first.out);
+      }
+    expect([...changed].sort()).toEqual((CORRECTED[version] ?? []).toSorted());
+    expect(applied).toBeGreaterThan(150);
+  });
+
+  test('its export of API registrations plans no change', async () => {
+    await runReleased('apply', file('empty.yaml', ''), '-owner=job', '-prune', '-allow-empty', '-yes');
+    for (const service of REGISTRATIONS) {
+      const request = { method: 'PUT', body: JSON.stringify(service) };
+      expect((await fetch(`${agent.url}/v1/agent/service/register`, request)).status).toBe(200);
+    }
+    await expectExportsUnchanged('API registrations');
+  });
+});
