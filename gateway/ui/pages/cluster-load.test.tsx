@@ -15,7 +15,7 @@ test('lists callers and prefixes, and never shows a failure as an empty list', a
     Gaps: ['A gap.'],
   });
   expect(page.text()).toMatch(
-    /a1 900.0 2.5 7 3 10.0.0.9 <b>batch<\/b> .* 10.0.0.9 900.0 .* jobs\/ 2 4.0 Callers are .* ago. A gap.$/,
+    /a1 900.0 2.5 7 3 10.0.0.9 <b>batch<\/b> .* 10.0.0.9 900.0 .* jobs\/ 2 4.0 Callers are .* minute. A gap.$/,
   );
   await page.respond(PATH, undefined);
   expect(page.text()).toMatch(/^The load could not be determined: .*0\.6\.0/);
