@@ -71,7 +71,7 @@ import { SESSION_FIELDS, Session } from '../../shared/model/session.ts';
 import { TxnOp, type TxnOutcome } from '../../shared/model/txn.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../../shared/model/ui.ts';
 import type { ResolvedToken } from '../acl/authorizer-cache.ts';
-import { background, essential, followable, readEndpoint, writeEndpoint } from './endpoint.ts';
+import { background, essential, followable, readEndpoint, routine, writeEndpoint } from './endpoint.ts';
 import {
   ExchangeRequest,
   ExchangeResponse,
@@ -144,8 +144,8 @@ export const catalogServiceChanges = readEndpoint(
   4,
 );
 /** null when the node is unknown. */
-export const catalogNodeServices = followable(
-  readEndpoint('Catalog.NodeServices', nodeArgs, orNull(NodeWithServices)),
+export const catalogNodeServices = routine(
+  followable(readEndpoint('Catalog.NodeServices', nodeArgs, orNull(NodeWithServices))),
 );
 export const catalogNodeServiceList = readEndpoint('Catalog.NodeServiceList', nodeArgs, NodeWithServiceList);
 /** Never blocks and needs no leader. */
@@ -156,7 +156,7 @@ export const catalogReportChecks = essential(
   writeEndpoint('Catalog.ReportChecks', CheckReport, CheckReportOutcome, 5),
 );
 
-export const healthNodeChecks = readEndpoint('Health.NodeChecks', nodeArgs, listOf(HealthCheck));
+export const healthNodeChecks = routine(readEndpoint('Health.NodeChecks', nodeArgs, listOf(HealthCheck)));
 export const healthServiceChecks = readEndpoint(
   'Health.ServiceChecks',
   { ...modifiers, service: text() },
@@ -407,8 +407,8 @@ export const floatingInventory = background(
   readEndpoint('Floating.Inventory', { node: text() }, orNull(NodeInventory), 5),
 );
 /** The full definitions of the requested services that are placed on the node. */
-export const floatingGet = essential(
-  readEndpoint('Floating.Get', { node: text(), ids: listOf(text()) }, listOf(PlacedService)),
+export const floatingGet = background(
+  essential(readEndpoint('Floating.Get', { node: text(), ids: listOf(text()) }, listOf(PlacedService))),
 );
 /** The nodes that have a service or check with this ID, floating or not. */
 export const catalogHolders = essential(

@@ -77,7 +77,12 @@ function entering(callers: CallerTable, address: string): Enter {
   return (request, bytes) => {
     const endpoint = ENDPOINTS.get(request.name);
     if (endpoint === undefined || endpoint.isBackground) return undefined;
-    return callers.enter(callers.of(request.token, address), endpoint, laneKindOf(request, bytes));
+    return callers.enter(
+      callers.of(request.token, address),
+      endpoint,
+      laneKindOf(request, bytes),
+      endpoint.isRoutine,
+    );
   };
 }
 
