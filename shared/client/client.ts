@@ -12,7 +12,7 @@ import { type Calls, createCalls, pathSegment } from './calls.ts';
 import { type Change, type ChangesOptions, changes, type Topics } from './changes.ts';
 import { type ConfigOptions, type LiveConfig, liveConfig } from './config.ts';
 import type { ConfigTree } from './config-tree.ts';
-import { Congestion } from './congestion.ts';
+import { createCongestion } from './congestion.ts';
 import {
   type CatalogClient,
   createCatalogClient,
@@ -253,7 +253,7 @@ export function createClient(options: ConnectOptions = {}): ProconsulClient {
     lastToken = await next();
     return lastToken;
   };
-  const congestion = new Congestion(env);
+  const congestion = createCongestion(env);
   const registry = { addresses, congestion, fetch: options.fetch, lastToken: () => lastToken };
   const transport = createTransport({
     addresses,

@@ -22,8 +22,21 @@ const FORGET_MS = 600_000;
 /** Lets pending I/O arrive before a decision: a response after an event-loop stall, or the end of a dead server's streams. */
 const SETTLE_MS = 100;
 
-/** Shared by all registrations of a client. Invariant: no request is held before `#resumeMs`. */
-export class Congestion {
+/** Shared by all registrations of a client. */
+export interface Congestion {
+  readonly holds: { add(hold: Hold): void; delete(hold: Hold): void };
+  /** How long to wait before holding a request, ≥ 0. */
+  readonly pauseMs: number;
+  observing(transport: Transport): Transport;
+}
+
+/** Keeps the class out of the declarations, where its private fields would fail TypeScript 5's default target. */
+export function createCongestion(env: Env): Congestion {
+  return new CongestionTracker(env);
+}
+
+/** Invariant: no request is held before `#resumeMs`. */
+class CongestionTracker implements Congestion {
   readonly holds = new Set<Hold>();
   readonly #env: Env;
   #resumeMs = Number.NEGATIVE_INFINITY;
@@ -38,7 +51,6 @@ export class Congestion {
     this.#env = env;
   }
 
-  /** How long to wait before holding a request, ≥ 0. */
   get pauseMs(): number {
     return Math.max(0, this.#resumeMs - this.#env.clock.monotonicMs());
   }
