@@ -29,7 +29,7 @@ RUN chmod 0755 packaging/proconsul.cjs \
   && ln -s /opt/proconsul/packaging/proconsul.cjs /usr/local/bin/proconsul \
   && ln -s proconsul /usr/local/bin/consul \
   && ln -s proconsul /usr/local/bin/proconsul-gateway \
-  && mkdir -p /consul/data /consul/config /consul/cluster /consul/prometheus \
+  && mkdir -p /consul/data /consul/backups /consul/config /consul/cluster /consul/prometheus \
   && for role in server1 server2 server3 client gateway prometheus; do mkdir -p /consul/secrets/$role; done \
   && chown -R 1000:1000 /consul
 USER 1000:1000

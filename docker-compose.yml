@@ -29,6 +29,8 @@ x-agent: &agent
     start_period: 10s
 
 x-acls: &acls "-hcl=acl { enabled = ${PROCONSUL_ACLS:-true} }"
+# The files of a new cluster enable hourly backups. For an older cluster, add `enabled = true`.
+x-backups: &backups '-hcl=snapshot_agent { default_storage { path = "/consul/backups" } }'
 # Like the servers, a stopped client stays a member and exits with status 1, so that Docker starts it with its daemon.
 x-stay: &stay "-hcl=leave_on_terminate = false"
 
@@ -58,28 +60,28 @@ services:
   server1:
     <<: *agent
     hostname: server1
-    command: ["agent", *acls]
+    command: ["agent", *acls, *backups]
     environment: &server1
       CONSUL_CONFIG_DIR: /consul/cluster/server1
       # For commands: `docker compose exec server1 proconsul doctor`.
       CONSUL_HTTP_TOKEN_FILE: /consul/cluster/management.token
       CONSUL_CACERT: /consul/cluster/consul-agent-ca.pem
       CONSUL_TLS_SERVER_NAME: server.dc1.consul
-    volumes: ["server1-secrets:/consul/cluster:ro", "server1-data:/consul/data"]
+    volumes: ["server1-secrets:/consul/cluster:ro", "server1-data:/consul/data", "backups:/consul/backups"]
 
   server2:
     <<: *agent
     hostname: server2
-    command: ["agent", *acls]
+    command: ["agent", *acls, *backups]
     environment: { <<: *server1, CONSUL_CONFIG_DIR: /consul/cluster/server2 }
-    volumes: ["server2-secrets:/consul/cluster:ro", "server2-data:/consul/data"]
+    volumes: ["server2-secrets:/consul/cluster:ro", "server2-data:/consul/data", "backups:/consul/backups"]
 
   server3:
     <<: *agent
     hostname: server3
-    command: ["agent", *acls]
+    command: ["agent", *acls, *backups]
     environment: { <<: *server1, CONSUL_CONFIG_DIR: /consul/cluster/server3 }
-    volumes: ["server3-secrets:/consul/cluster:ro", "server3-data:/consul/data"]
+    volumes: ["server3-secrets:/consul/cluster:ro", "server3-data:/consul/data", "backups:/consul/backups"]
 
   client1:
     <<: *agent
@@ -178,6 +180,7 @@ volumes:
   server1-data: {}
   server2-data: {}
   server3-data: {}
+  backups: {}
   client1-data: {}
   client2-data: {}
   gateway-data: {}

@@ -124,6 +124,22 @@ groups:
           summary: '{{ $labels.instance }} cannot save snapshots.'
           description: Check the server log, the snapshot destination and its credentials.
 
+      - alert: ProconsulNoBackup
+        expr: max(consul_snapshot_agent_age) < 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: No server knows of a backup that loads.
+          description: Enable scheduled snapshots, or check the leader's log. Remove this rule if you take backups in another way. See docs/operate/backups.md.
+
+      - alert: ProconsulBackupOld
+        expr: min(consul_snapshot_agent_age >= 0) > 2 * max(consul_snapshot_agent_interval) + 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The newest backup that loaded is {{ $value | humanizeDuration }} old.'
+          description: Check the leader's log, its `snapshot_agent` settings and the free space of the destination.
+
       - alert: ProconsulAuditLosesLines
         expr: increase(consul_audit_dropped[10m]) > 0
         labels: { severity: critical }

@@ -297,8 +297,10 @@ function warningsFor(config: Config, tree: Tree): string[] {
     warnings.push(
       'ports.https cannot accept connections without a certificate. Set tls.https.cert_file and tls.https.key_file, or cert_file and key_file in tls.defaults',
     );
-  const { awsStorage, backupDestinations, localStorage } = config.snapshotAgent;
-  const hasDestinations = Object.values(backupDestinations).flat().length > 0;
+  const { awsStorage, backupDestinations, defaultStorage, localStorage } = config.snapshotAgent;
+  if (defaultStorage.enabled && defaultStorage.path === '' && config.dataDir === undefined)
+    warnings.push('snapshot_agent.default_storage has no effect without a path or a data directory');
+  const hasDestinations = defaultStorage.enabled || Object.values(backupDestinations).flat().length > 0;
   if (!config.isServer && (hasDestinations || awsStorage.s3Bucket !== '' || localStorage.path !== ''))
     warnings.push('snapshot_agent has no effect: only servers save snapshots');
   const expect = config.bootstrapExpect;

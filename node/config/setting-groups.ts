@@ -197,6 +197,17 @@ export const SNAPSHOT_AGENT = struct(
         stale: bool(''),
       }),
     }),
+    defaultStorage: struct('', {
+      enabled: bool('Saves snapshots in a directory of limited size, unless another destination is set.'),
+      path: text('That directory. Defaults to `backups` in `data_dir`.'),
+      maxBytes: int(
+        'Total size above which its oldest snapshots are deleted. The newest is always retained.',
+        {
+          default: 1024 ** 3,
+          min: 1,
+        },
+      ),
+    }),
     localStorage: LOCAL_STORAGE,
     awsStorage: AWS_STORAGE,
     ...OTHER_STORAGE,

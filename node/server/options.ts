@@ -18,7 +18,7 @@ import type { ServerCluster } from '../rpc/identity/server-cluster.ts';
 import type { RpcNetwork } from '../rpc/network.ts';
 import type { RpcSecurity } from '../rpc/secure-network.ts';
 import type { SnapshotAccess } from '../rpc/snapshots.ts';
-import type { SnapshotStore } from './snapshot/snapshot-store.ts';
+import type { SnapshotDestination } from './snapshot/snapshot-store.ts';
 
 /** The server's platform dependencies. The simulator substitutes its own network and disk. */
 export interface ServerPlatform {
@@ -54,8 +54,8 @@ export interface ServerOptions extends Config {
   readonly security?: RpcSecurity;
   /** Generates the built-in CA for a new cluster. Without it, no CA is created. */
   readonly newAuthority?: (spec: CaSpec) => Promise<CertificateAuthority>;
-  /** The destination of scheduled snapshots. Without it, they are disabled. */
-  readonly snapshotStores?: readonly (() => Promise<SnapshotStore>)[];
+  /** The destinations of scheduled snapshots. Without any, they are disabled. */
+  readonly snapshotStores?: readonly SnapshotDestination[];
   /** Defaults to the real network and disk. */
   readonly platform?: ServerPlatform;
 }

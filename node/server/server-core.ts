@@ -41,6 +41,7 @@ import { createReplicas, type Replicas } from './replicas/replicas.ts';
 import { Routing } from './routing.ts';
 import { collectServerGauges } from './server-gauges.ts';
 import { createServerMetrics, type ServerMetrics } from './server-metrics.ts';
+import { type BackupMonitor, monitorBackups } from './snapshot/backup-monitor.ts';
 import { RestoreRun } from './snapshot/restore-run.ts';
 import { SnapshotPath } from './snapshot/snapshot-path.ts';
 import { createStateMachine } from './writes/fsm.ts';
@@ -67,6 +68,7 @@ export class ServerCore {
   readonly #readCache: ReadCache;
   readonly #replicas: Replicas;
   readonly #restoreRun: RestoreRun;
+  readonly #backups: BackupMonitor;
   readonly #options: ServerOptions;
   readonly #tokens: AgentTokens;
   readonly #readHandlers: ReadonlyMap<string, AnyReadHandler>;
@@ -187,6 +189,7 @@ export class ServerCore {
       restored: () => this.#duties?.stateReplaced(),
     });
     this.snapshots = new SnapshotPath({ ...shared, pool, store, restoreRun: this.#restoreRun });
+    this.#backups = monitorBackups(options, () => leadership.isLeader);
     collectServerGauges(options.metrics, {
       datacenter,
       clock: env.clock,
@@ -200,6 +203,7 @@ export class ServerCore {
     const standby = repeat(env.clock, STANDBY_CONNECT_MS, () => this.#connectToVoters());
     this.#unsubscribe = [
       () => standby.cancel(),
+      this.#backups.stop,
       store.watches.watch([topic.identity], () => {
         const identity = clusterIdentity(store.tables);
         if (identity !== undefined) options.cluster?.applied(identity);
@@ -333,6 +337,7 @@ export class ServerCore {
       read: this.#read,
       agentTokens: this.#tokens,
       saveSnapshot: () => this.snapshots.saveOwn(),
+      backups: this.#backups.inventories,
       propose: (command) => this.writes.propose(command),
       settings: () => this.#autopilot(),
       servers: () => this.datacenters.localServers(),

@@ -141,3 +141,16 @@ function loaderOf(tables: Tables, name: string): RowLoader {
     loadBytes: (bytes, start, end) => section.loadBytes?.(tables, bytes, start, end) === true,
   };
 }
+
+/** Loads every row, but retains no keys: they can be most of the state, and no other table needs them to load. */
+export function trialLoaderOf(tables: Tables, name: string): RowLoader {
+  const loader = loaderOf(tables, name);
+  if (name !== 'kv') return loader;
+  return {
+    load: loader.load,
+    loadBytes(bytes, start, end) {
+      tables.kv.clear();
+      return loader.loadBytes?.(bytes, start, end) === true;
+    },
+  };
+}

@@ -14,6 +14,7 @@ import { TOKENS } from '../secured-config.ts';
 useSecuredCluster();
 
 const RULES = 'operator = "read" agent_prefix "" { policy = "read" } node_prefix "" { policy = "read" }';
+const NO_BACKUP = { Name: 'no-backup', Text: 'scheduled snapshots are off on server' };
 
 const folder = temporaryFolder();
 let server: TestAgent;
@@ -103,11 +104,14 @@ test('warns about a service that does not fit in a default DNS answer', async ()
   const report = async (agent: TestAgent, secret: string) =>
     JSON.parse((await cli(agent, 'doctor', '-format=json', `-token=${secret}`)).stdout);
   const Text = 'service "large" has 4 healthy instances, but a default DNS answer holds 3';
-  expect((await report(server, token)).Warnings).toMatchObject([{ Name: 'dns-answer-size', Text }]);
+  expect((await report(server, token)).Warnings).toMatchObject([
+    { Name: 'dns-answer-size', Text },
+    NO_BACKUP,
+  ]);
   expect(await findings('dns-')).toEqual([]);
   expect((await cli(server, 'doctor')).stdout).toContain(`Warning: dns-answer-size: ${Text}\n`);
   expect(await report(server, (await createToken(server.url, RULES)).secret)).toMatchObject({
-    Warnings: [],
+    Warnings: [NO_BACKUP],
     Unseen: [
       'DNS answer sizes of the services that the token cannot read',
       expect.stringMatching(/^lookups of services .*'service:read'/),
@@ -120,7 +124,7 @@ test('warns about a service that does not fit in a default DNS answer', async ()
     '-hcl=dns_config { enable_truncate = true }',
   ]);
   await waitForLeader(client);
-  expect(await report(client, token)).toMatchObject({ Warnings: [], Unseen: [] });
+  expect(await report(client, token)).toMatchObject({ Warnings: [NO_BACKUP], Unseen: [] });
 });
 
 // Mounting takes the same privilege as creating namespaces.

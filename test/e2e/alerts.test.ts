@@ -29,6 +29,11 @@ const HEALTHY_SERIES: Readonly<Record<string, string>> = {
   [`consul_raft_disk_full${agent}`]: '0x60',
   [`consul_raft_disk_stalled${agent}`]: '0x60',
   [`consul_snapshot_agent_failure${agent}`]: '2x60',
+  [`consul_snapshot_agent_interval${agent}`]: '3600x60',
+  [`consul_snapshot_agent_age${agent}`]: '3000+60x60',
+  // A former leader, and a server that has never led.
+  'consul_snapshot_agent_age{instance="n2"}': '90000+60x60',
+  'consul_snapshot_agent_age{instance="n3"}': '-1x60',
   [`consul_agent_tls_cert_expiry${agent}`]: '8640000-60x60',
   [`consul_serf_member_failed${agent}`]: '1x60',
   [`consul_memberlist_health_score${agent}`]: '0x60',
@@ -62,6 +67,11 @@ const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>,
   ProconsulManyAgentsFail: [{ [`consul_serf_member_failed${agent}`]: '0+1x60' }, ''],
   ProconsulLateGossip: [{ [`consul_memberlist_health_score${agent}`]: '3x60' }, 'instance="n1"'],
   ProconsulNoSnapshots: [{ [`consul_snapshot_agent_failure${agent}`]: '0+1x60' }, 'instance="n1"'],
+  ProconsulNoBackup: [
+    { [`consul_snapshot_agent_age${agent}`]: '-1x60', 'consul_snapshot_agent_age{instance="n2"}': '-1x60' },
+    '',
+  ],
+  ProconsulBackupOld: [{ [`consul_snapshot_agent_age${agent}`]: '7000+60x60' }, ''],
   ProconsulAuditLosesLines: [{ [`consul_audit_dropped${agent}`]: '0+5x60' }, 'instance="n1"'],
   ProconsulAgentDisagrees: [
     { 'consul_floating_broken_link{instance="n1",kind="checks-disagree",node="c1"}': '4x60' },

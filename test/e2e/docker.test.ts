@@ -277,7 +277,7 @@ describe.runIf(canRun)('Docker', () => {
       written without the leader: true
       left by down: 0 containers, 0 endpoints
       kept: ["kept"]
-      volumes: 14
+      volumes: 15
       open, without a token: true
       "
     `);

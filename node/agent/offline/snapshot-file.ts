@@ -3,7 +3,7 @@
 import { open } from 'node:fs/promises';
 import { messageOf } from '../../../shared/errors.ts';
 import { type ArchiveMeta, readArchive } from '../../server/snapshot/archive-reader.ts';
-import { SnapshotReader } from '../../state/snapshot.ts';
+import { SnapshotReader, trialLoaderOf } from '../../state/snapshot.ts';
 import { SnapshotStats } from '../../state/snapshot-stats.ts';
 
 /** Reads the file in one pass. @throws the errors of `readArchive`, or a file system error */
@@ -38,6 +38,24 @@ export async function dryRunRestore(
       'ACL roles': tables.aclRoles.size,
     },
   };
+}
+
+let lastTrial: Promise<unknown> = Promise.resolve();
+
+/**
+ * Like `dryRunRestore`, for a running server: it discards keys once they have loaded, and loads one file at a time.
+ *
+ * @throws like `dryRunRestore`
+ */
+export function trialLoad(path: string): Promise<void> {
+  const trial = lastTrial.then(async () => {
+    const reader = new SnapshotReader(trialLoaderOf);
+    await readArchive((await open(path)).createReadStream(), async (chunk) => reader.push(chunk));
+    reader.finish();
+  });
+  // The caller receives the error.
+  lastTrial = trial.catch(() => undefined);
+  return trial;
 }
 
 export interface SnapshotContents {

@@ -1,27 +1,58 @@
 /** A snapshot store in a local directory. */
 
-import { open, readdir, rename, rm } from 'node:fs/promises';
+import { open, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../../raft/wal/node-disk.ts';
 import type { SnapshotStore } from '../../server/snapshot/snapshot-store.ts';
 import { makeFolder } from '../data-dir.ts';
-import { verifySnapshot } from '../offline/snapshot-file.ts';
+import { trialLoad } from '../offline/snapshot-file.ts';
 
 const PARTIAL = '.partial';
 
-export function folderStore(path: string): SnapshotStore {
+/** @param reservedBytes a snapshot fails instead of leaving less free space than this */
+export function folderStore(path: string, reservedBytes?: number): SnapshotStore {
   return {
     async names() {
       makeFolder(path, 0o700);
       return readdir(path);
     },
-    save: (name, archive) =>
-      withVerifiedArchive(path, name, archive, async (file) => {
+    save(name, archive) {
+      const limited = async () =>
+        reservedBytes === undefined ? archive() : withinFreeSpace(path, reservedBytes, archive);
+      return withVerifiedArchive(path, name, limited, async (file) => {
         await rename(file, join(path, name));
         await syncDirectory(path);
-      }),
-    remove: (name) => rm(join(path, name)),
+      });
+    },
+    remove: (name) => rm(join(path, name), { force: true }),
+    files: {
+      async stat(name) {
+        try {
+          const { ctimeMs, size } = await stat(join(path, name));
+          return { bytes: size, version: `${size} ${ctimeMs}` };
+        } catch (error) {
+          if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
+          throw error;
+        }
+      },
+      load: (name) => trialLoad(join(path, name)),
+    },
   };
+}
+
+async function* withinFreeSpace(
+  folder: string,
+  reservedBytes: number,
+  archive: () => Promise<AsyncIterable<Uint8Array>>,
+): AsyncGenerator<Uint8Array> {
+  const { bavail, bsize } = await statfs(folder);
+  let freeBytes = bavail * bsize;
+  for await (const chunk of await archive()) {
+    freeBytes -= chunk.length;
+    if (freeBytes < reservedBytes)
+      throw new Error(`the snapshot would leave less than ${reservedBytes / 2 ** 20} MiB free in ${folder}`);
+    yield chunk;
+  }
 }
 
 /**
@@ -47,7 +78,7 @@ export async function withVerifiedArchive(
     } finally {
       await file.close();
     }
-    await verifySnapshot(path);
+    await trialLoad(path);
     await use(path);
   } finally {
     await rm(path, { force: true });

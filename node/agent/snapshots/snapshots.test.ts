@@ -3,13 +3,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
+import { silentLogger } from '../../../shared/log.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import type { OutboundRequest } from '../../lib/http-client.ts';
 import { writeArchive } from '../../server/snapshot/archive-writer.ts';
+import { BackupInventory } from '../../server/snapshot/backup-inventory.ts';
 import type { SnapshotStore } from '../../server/snapshot/snapshot-store.ts';
+import { Store } from '../../state/store.ts';
 import { type ObjectStore, startObjectStore } from '../testing/object-store.ts';
 import { folderStore } from './folder.ts';
 import { s3Store } from './s3.ts';
+import { snapshotStoresOf } from './snapshot-store.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'proconsul-snapshots-'));
 const [folder, scratch] = [join(root, 'kept'), join(root, 'scratch')];
@@ -28,11 +33,11 @@ afterAll(() => {
 
 const NAMES = ['consul-1.snap', 'consul-2.snap', 'consul-3.snap'];
 
-async function* stateChunks(): AsyncGenerator<Uint8Array> {
+async function* foreignState(): AsyncGenerator<Uint8Array> {
   yield Buffer.alloc(100_000, 'state');
 }
 const source = { index: 7, term: 1, peers: [], configurationIndex: 1, timeMs: 0, release: () => {} };
-const archive = async () => writeArchive({ ...source, chunks: stateChunks });
+const archive = async () => writeArchive({ ...source, chunks: () => new Store().snapshot().chunks() });
 async function* cut(): AsyncGenerator<Uint8Array> {
   for await (const chunk of await archive()) {
     yield chunk.subarray(0, 50);
@@ -71,6 +76,8 @@ test.each<[string, () => SnapshotStore, () => string[]]>([
   await store.remove('consul-1.snap');
   await expect(store.save('consul-4.snap', async () => broken())).rejects.toThrow('the state went away');
   await expect(store.save('consul-5.snap', async () => cut())).rejects.toThrow('unexpected EOF');
+  const unloadable = async () => writeArchive({ ...source, chunks: foreignState });
+  await expect(store.save('consul-6.snap', unloadable)).rejects.toThrow('is too long');
   expect(kept().toSorted()).toEqual(['consul-2.snap', 'consul-3.snap']);
 });
 
@@ -80,6 +87,57 @@ test('writes owner-only files and deletes leftover partial ones', async () => {
   await folderStore(folder).save('consul-1.snap', archive);
   expect(statSync(join(folder, 'consul-1.snap')).mode & 0o777).toBe(0o600);
   expect(readdirSync(folder)).toEqual(['consul-1.snap']);
+});
+
+test('leaves the reserved space free', async () => {
+  await expect(folderStore(folder, 2 ** 60).save('consul-1.snap', archive)).rejects.toThrow('MiB free in');
+  expect(readdirSync(folder)).toEqual([]);
+});
+
+function defaultDestinations(maxBytes: number, others = {}) {
+  const defaultStorage = { enabled: true, path: folder, maxBytes };
+  const snapshotAgent = { ...DEFAULT_CONFIG.snapshotAgent, defaultStorage, ...others };
+  return snapshotStoresOf({ dataDir: root, snapshotAgent }, realEnv.clock);
+}
+
+/** Saves three backups, 3 s, 2 s and 1 s ago. */
+async function threeBackups(maxBytes: number) {
+  const { clock } = simulatedEnv(1);
+  const [destination] = defaultDestinations(maxBytes);
+  const store = await destination.open();
+  const restart = () => new BackupInventory(destination, clock, silentLogger);
+  const inventory = restart();
+  const names: string[] = [];
+  for (let i = 0; i < 3; i++) {
+    names.push(await inventory.save(store, archive));
+    await inventory.prune(store, 30);
+    await clock.advanceAsync(1000);
+  }
+  return { inventory, names, restart, store };
+}
+
+test('another destination replaces the default directory', () => {
+  expect(defaultDestinations(1, { awsStorage: { s3Bucket: 'b' } })).toMatchObject([{ isDirectory: false }]);
+});
+
+test.each([
+  [2.5, 2],
+  [0.5, 1],
+])('room for %d backups retains the newest %d', async (room, retained) => {
+  const { names } = await threeBackups(room * Buffer.concat(await Array.fromAsync(await archive())).length);
+  expect(readdirSync(folder)).toEqual(names.slice(-retained));
+});
+
+test('the age ignores damaged and deleted backups, also after a restart', async () => {
+  const { inventory, names, restart, store } = await threeBackups(1e9);
+  const ages = () =>
+    Promise.all([inventory, restart()].map((each) => each.refresh(store).then(() => each.ageMs)));
+  expect(await ages()).toEqual([1000, 1000]);
+  writeFileSync(join(folder, names[2]), 'damaged');
+  expect(await ages()).toEqual([2000, 2000]);
+  for (const name of names.slice(0, 2)) rmSync(join(folder, name));
+  expect(await ages()).toEqual([undefined, undefined]);
+  expect([inventory.isUncertain, restart().isUncertain]).toEqual([false, true]);
 });
 
 test('fails instead of hanging when the directory cannot be created', async () => {

@@ -9,6 +9,7 @@ import type { ServerMember } from '../../rpc/server-members.ts';
 import type { SavedSnapshot } from '../../rpc/snapshots.ts';
 import type { Tables } from '../../state/tables.ts';
 import type { ServerOptions } from '../options.ts';
+import type { BackupInventory } from '../snapshot/backup-inventory.ts';
 import type { Command } from '../writes/commands.ts';
 
 /** Direct local reads and writes, without forwarding or ACL checks. */
@@ -27,6 +28,7 @@ export interface LeaderContext extends Omit<ServerOptions, 'raftTiming' | 'onFat
   readonly agentTokens: AgentTokens;
   /** Takes a snapshot without an ACL check. */
   readonly saveSnapshot: () => Promise<SavedSnapshot>;
+  readonly backups: readonly BackupInventory[];
   /** Proposes a command and resolves with the result of `apply`. */
   readonly propose: (command: Command) => Promise<unknown>;
   /** The current autopilot settings. */

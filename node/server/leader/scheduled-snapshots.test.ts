@@ -1,6 +1,8 @@
 import { beforeEach, expect, test } from 'vitest';
+import { silentLogger } from '../../../shared/log.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
+import { BackupInventory } from '../snapshot/backup-inventory.ts';
 import { fakeLeaderContext } from '../testing/leader-context.ts';
 import { ScheduledSnapshots } from './scheduled-snapshots.ts';
 
@@ -10,32 +12,41 @@ let kept: string[];
 /** How many of the next attempts fail. */
 let failures: number;
 let attempts: number;
+/** Newest first. */
+let saved: string[];
+let inventory: BackupInventory;
+let clockErrorMs: number;
 beforeEach(() => {
   env = simulatedEnv(1);
   kept = ['notes.txt', 'consul-old.snap'];
   failures = 0;
   attempts = 0;
+  saved = [];
+  clockErrorMs = 0;
+  const trueMs = env.clock.nowMs.bind(env.clock);
+  env.clock.nowMs = () => trueMs() + clockErrorMs;
 });
 
 function duty(retain = 2): ScheduledSnapshots {
   const { snapshot, ...agent } = DEFAULT_CONFIG.snapshotAgent;
+  const store = {
+    names: async () => kept,
+    async save(name) {
+      attempts++;
+      if (failures-- > 0) throw new Error('no room');
+      kept = [name, ...kept];
+      saved.unshift(name);
+    },
+    async remove(name) {
+      kept = kept.filter((each) => each !== name);
+    },
+  };
+  inventory = new BackupInventory({ open: async () => store, isDirectory: false }, env.clock, silentLogger);
   const started = new ScheduledSnapshots(
     fakeLeaderContext({
       env,
       snapshotAgent: { ...agent, snapshot: { ...snapshot, retain } },
-      snapshotStores: [
-        async () => ({
-          names: async () => kept,
-          async save(name) {
-            attempts++;
-            if (failures-- > 0) throw new Error('no room');
-            kept = [name, ...kept];
-          },
-          async remove(name) {
-            kept = kept.filter((each) => each !== name);
-          },
-        }),
-      ],
+      backups: [inventory],
     }),
   );
   started.start();
@@ -84,4 +95,32 @@ test('retains all snapshots if retain is 0', async () => {
   duty(0);
   await env.clock.advanceAsync(40 * HOUR_MS);
   expect(own()).toHaveLength(41);
+});
+
+test.each([8760, 3, -3, -8760])(
+  'a clock error of %d hours changes no schedule, retention or age',
+  async (hours) => {
+    duty();
+    await env.clock.advanceAsync(1.5 * HOUR_MS);
+    for (let hour = 2; hour < 10; hour++) {
+      clockErrorMs = hour < 5 ? hours * HOUR_MS + 1 : 0;
+      await env.clock.advanceAsync(HOUR_MS);
+      expect([attempts, own(), inventory.ageMs]).toEqual([hour + 1, saved.slice(0, 2), HOUR_MS / 2]);
+    }
+  },
+);
+
+test('backups that are dated in the future have no age, delay no other and are deleted in turn', async () => {
+  clockErrorMs = 8760 * HOUR_MS;
+  const former = duty();
+  await env.clock.advanceAsync(1.5 * HOUR_MS);
+  former.stop();
+  [clockErrorMs, failures] = [0, 1];
+  duty();
+  await env.clock.advanceAsync(1);
+  expect([inventory.ageMs, inventory.isUncertain]).toEqual([undefined, true]);
+  for (const count of [3, 4, 5]) {
+    await env.clock.advanceAsync(HOUR_MS);
+    expect([saved.length, own()]).toEqual([count, saved.slice(0, 2)]);
+  }
 });

@@ -6,14 +6,14 @@
 import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
 import { sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import type { SnapshotStore } from '../snapshot/snapshot-store.ts';
+import { type BackupInventory, DIRECTORY_CHECK_MS } from '../snapshot/backup-inventory.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_TIME, startTiming } from './leader-metrics.ts';
 
 const BACKOFF: Backoff = { initialMs: 10_000, maxMs: 3_600_000 };
 
 interface Destination {
-  readonly open: () => Promise<SnapshotStore>;
+  readonly inventory: BackupInventory;
   /** Consecutive failed attempts. */
   failures: number;
 }
@@ -29,7 +29,7 @@ export class ScheduledSnapshots {
 
   start(): void {
     // Each destination has its own schedule, so that a failing one does not delay the others.
-    for (const open of this.#options.snapshotStores ?? []) void this.#run({ open, failures: 0 });
+    for (const inventory of this.#options.backups) void this.#run({ inventory, failures: 0 });
   }
 
   stop(): void {
@@ -44,22 +44,24 @@ export class ScheduledSnapshots {
 
   /** @returns milliseconds until the next check */
   async #step(destination: Destination): Promise<number> {
-    const { env, log, metrics, snapshotAgent } = this.#options;
-    const { intervalMs } = snapshotAgent.snapshot;
+    const { log, metrics, snapshotAgent } = this.#options;
+    const { intervalMs, retain } = snapshotAgent.snapshot;
+    const { inventory } = destination;
+    const maxPauseMs = inventory.destination.isDirectory
+      ? Math.min(intervalMs, DIRECTORY_CHECK_MS)
+      : intervalMs;
     try {
-      const store = await destination.open();
-      const newestMs = (await this.#listStored(store)).at(-1)?.savedMs;
-      const leftMs = newestMs === undefined ? 0 : newestMs + intervalMs - env.clock.nowMs();
-      // Cap the delay, in case a wrong clock produced a timestamp far in the future.
-      if (leftMs > 0) return Math.min(leftMs, intervalMs);
+      const store = await inventory.destination.open();
+      await inventory.refresh(store);
+      const leftMs = intervalMs - (inventory.ageMs ?? intervalMs);
+      if (leftMs > 0 || this.#stopped.signal.aborted) return Math.min(Math.ceil(leftMs), maxPauseMs);
       const saved = startTiming(this.#options, SNAPSHOT_TIME);
-      const name = nameOf(env.clock.nowMs());
-      await store.save(name, async () => (await this.#options.saveSnapshot()).archive);
+      const name = await inventory.save(store, async () => (await this.#options.saveSnapshot()).archive);
       destination.failures = 0;
       saved();
       log.info('saved snapshot', { name });
-      await this.#dropOldest(store);
-      return intervalMs;
+      await inventory.prune(store, retain);
+      return maxPauseMs;
     } catch (error) {
       if (this.#stopped.signal.aborted) return 0;
       metrics.counter(SNAPSHOT_FAILURES).add();
@@ -68,31 +70,4 @@ export class ScheduledSnapshots {
       return retryMs;
     }
   }
-
-  async #dropOldest(store: SnapshotStore): Promise<void> {
-    const { retain } = this.#options.snapshotAgent.snapshot;
-    if (retain > 0)
-      for (const { name } of (await this.#listStored(store)).slice(0, -retain)) await store.remove(name);
-  }
-
-  /** Lists the stored snapshots oldest first, ignoring unrelated files. */
-  async #listStored(store: SnapshotStore): Promise<{ name: string; savedMs: number }[]> {
-    return (await store.names())
-      .flatMap((name) => {
-        const savedMs = savedAt(name);
-        return savedMs === undefined ? [] : [{ name, savedMs }];
-      })
-      .sort((a, b) => a.savedMs - b.savedMs);
-  }
-}
-
-/** Such as `consul-2026-12-24T06-30-00.000Z.snap`. Some file systems do not allow colons. */
-function nameOf(nowMs: number): string {
-  return `consul-${new Date(nowMs).toISOString().replaceAll(':', '-')}.snap`;
-}
-
-function savedAt(name: string): number | undefined {
-  const [, day, hour, rest] = /^consul-(\d{4}-\d\d-\d\d)T(\d\d)-(\d\d-\d\d\.\d{3}Z)\.snap$/.exec(name) ?? [];
-  const ms = Date.parse(`${day}T${hour}:${rest?.replace('-', ':')}`);
-  return Number.isNaN(ms) ? undefined : ms;
 }

@@ -31,6 +31,7 @@ export function fakeLeaderContext(parts: Partial<LeaderContext> = {}): LeaderCon
     read: () => Promise.reject(new Error('not used')),
     agentTokens: new AgentTokens(DEFAULT_CONFIG.acl.tokens),
     saveSnapshot: () => Promise.reject(new Error('not used')),
+    backups: [],
     metrics: new Metrics(),
     propose: async () => true,
     settings: () => DEFAULT_AUTOPILOT,

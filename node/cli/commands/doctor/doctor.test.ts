@@ -422,6 +422,27 @@ describe('doctor', () => {
     );
   });
 
+  test.each([
+    [{ age: 125 }, 'Backups: the newest backup that loaded is 2m5s old, according to n1.'],
+    [{ age: 9000 }, 'Warning: old-backup: the newest backup that loaded is 2h30m0s old, according to n1'],
+    [{ interval: 0 }, 'Warning: no-backup: scheduled snapshots are off on n1'],
+    [{}, 'Warning: no-backup: n1 found no backup that loads'],
+    [{ unchecked: 1 }, 'Not checked: backups (n1 could not list or date them; see the server log)'],
+    [{ age: 9000, isLeader: 0 }, 'Not checked: backups (no report from a leader)'],
+  ])(
+    'reports backups with %j, and exits with 0',
+    async ({ age = -1, interval = 3600, isLeader = 1, unchecked = 0 }, line) => {
+      const gauges = {
+        'snapshot_agent.age': age,
+        'snapshot_agent.interval': interval,
+        'snapshot_agent.unchecked': unchecked,
+        'server.isLeader': isLeader,
+      };
+      const { code, out } = await runCli(['doctor'], await start(server('n1', { gauges })));
+      expect([code, ...out.match(/^\w.*/gm)]).toEqual([0, 'All is well with n1.', line]);
+    },
+  );
+
   test('exits with 0 when healthy and with 1 when the agent is unreachable', async () => {
     const target = await start(server('n1'));
     expect(await runCli(['doctor'], target)).toEqual({ code: 0, out: 'All is well with n1.\n', err: '' });

@@ -9,6 +9,7 @@ import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.
 import { bool, type CliIo, command as defineCommand, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
 import { importerState } from '../migration/importer-state.ts';
+import { backupStatus, describeBackup } from './backups.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
 import { readFailingLookups } from './consumers.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
@@ -79,6 +80,8 @@ export const command = defineCommand({
     const isLoaded = [...findings, ...warnings].some(({ Name }) => LOAD_FINDINGS.includes(Name));
     const load = wantsLoad || isLoaded ? facts.load : undefined;
     if (wantsLoad && facts.leader === '') unseen.push('the busiest callers (no leader)');
+    const backup = backupStatus(facts);
+    if (backup?.kind === 'unknown') unseen.push(`backups (${backup.reason})`);
     if (format === 'json')
       io.out(
         renderJson(
@@ -87,6 +90,7 @@ export const command = defineCommand({
             Findings: findings,
             Warnings: warnings,
             Unseen: unseen,
+            ...(backup?.kind === 'found' && { Backup: { Node: backup.node, AgeSeconds: backup.ageS } }),
             ...(load && { Load: load }),
           },
           true,
@@ -107,7 +111,7 @@ function report(
   findings: readonly Finding[],
   warnings: readonly Finding[],
   unseen: readonly string[],
-  { agents }: ClusterFacts,
+  facts: ClusterFacts,
 ): string {
   const describe = (list: readonly Finding[], prefix: string) =>
     list.map(({ Name, Remedy, Text }, i) => {
@@ -116,7 +120,9 @@ function report(
     });
   const lines = describe(findings, '');
   if (lines.length === 0)
-    lines.push(`All is well with ${agents.map(({ self }) => self.Config.NodeName).join(', ')}.\n`);
+    lines.push(`All is well with ${facts.agents.map(({ self }) => self.Config.NodeName).join(', ')}.\n`);
+  const backup = backupStatus(facts);
+  if (backup?.kind === 'found' && !backup.isOld) lines.push(`Backups: ${describeBackup(backup)}.\n`);
   return [
     ...lines,
     ...describe(warnings, 'Warning: '),

@@ -90,3 +90,7 @@ export interface ClusterFacts {
       }
     | undefined;
 }
+
+export function gauge({ metrics }: AgentFacts, name: string): number | undefined {
+  return metrics.Gauges.find(({ Name }) => Name.endsWith(`.${name}`))?.Value;
+}

@@ -6,8 +6,9 @@ import {
   type LinkFinding,
 } from '../../../../shared/model/floating.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
+import { NO_BACKUP, OLD_BACKUP } from './backups.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
-import type { AgentFacts, ClusterFacts } from './facts.ts';
+import { type AgentFacts, type ClusterFacts, gauge } from './facts.ts';
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
 import { LARGE_SERVICES } from './large-services.ts';
 import { CALLER_OVERLOAD } from './load.ts';
@@ -437,6 +438,8 @@ export const WARNINGS: readonly FindingKind[] = [
   { ...HELD_REQUESTS, find: ({ gatewayWarnings = [] }) => gatewayWarnings.flatMap(heldRequestTexts) },
   { ...REGISTRATION_MISTAKE, find: ({ mistakes = [] }) => capped(mistakes) },
   { ...LARGE_SERVICES, find: ({ largeServices = [] }) => largeServices },
+  NO_BACKUP,
+  OLD_BACKUP,
   {
     name: 'min-quorum',
     when: 'Autopilot may reduce the cluster to two voters. After a second crash, the removed server then cannot restore the quorum.',
@@ -472,10 +475,6 @@ function diskUse({ host }: AgentFacts, from: number, below: number): string | un
 /** Returns Infinity if the agent has no certificate. */
 function certificateLeftS(agent: AgentFacts): number {
   return gauge(agent, 'agent.tls.cert.expiry') ?? Number.POSITIVE_INFINITY;
-}
-
-function gauge({ metrics }: AgentFacts, name: string): number | undefined {
-  return metrics.Gauges.find(({ Name }) => Name.endsWith(`.${name}`))?.Value;
 }
 
 /** Returns the API ports that are exposed to the network without authentication. */

@@ -1,0 +1,148 @@
+/** Tracks the backups in one destination: their ages, whether they load, and which to delete. */
+
+import type { Clock } from '../../../shared/env.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { Logger } from '../../../shared/log.ts';
+import type { SnapshotDestination, SnapshotStore } from './snapshot-store.ts';
+
+/** How often a directory is listed, to notice deleted and damaged backups. */
+export const DIRECTORY_CHECK_MS = 60_000;
+/** A name that is further in the future shows that its writer's clock or this one is wrong. */
+const MAX_SKEW_MS = 60_000;
+
+interface Backup {
+  readonly name: string;
+  /** On the monotonic clock. Without a plausible date, the time at which the backup was first listed. */
+  readonly takenMs: number;
+  readonly hasPlausibleDate: boolean;
+  /** The result of loading one version of the file. */
+  verdict?: { readonly version: string | undefined; readonly loads: boolean };
+}
+
+/**
+ * The wall clock dates a backup only once, when it is first listed, so a later jump changes no age and no order.
+ * Invariant: `#backups` is sorted newest first, and changes only inside `#inTurn`.
+ */
+export class BackupInventory {
+  readonly destination: SnapshotDestination;
+  readonly #clock: Clock;
+  readonly #log: Logger;
+  #backups: readonly Backup[] = [];
+  #newest: Backup | undefined;
+  #isListed = false;
+  #queue: Promise<unknown> = Promise.resolve();
+
+  constructor(destination: SnapshotDestination, clock: Clock, log: Logger) {
+    this.destination = destination;
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  /** The age of the newest backup that loaded, as of the last successful listing. */
+  get ageMs(): number | undefined {
+    return this.#newest && this.#clock.monotonicMs() - this.#newest.takenMs;
+  }
+
+  /** Whether a backup may exist that `ageMs` does not reflect. */
+  get isUncertain(): boolean {
+    const hasUndated = this.#backups.some(({ hasPlausibleDate }) => !hasPlausibleDate);
+    return !this.#isListed || (this.#newest === undefined && hasUndated);
+  }
+
+  /** Rejects if the store cannot be listed. */
+  refresh(store: SnapshotStore): Promise<void> {
+    return this.#inTurn(async () => {
+      const names = await store.names().catch((error: unknown) => {
+        this.#isListed = false;
+        throw error;
+      });
+      this.#backups = this.#dated(names);
+      this.#newest = await this.#newestThatLoads(store);
+      this.#isListed = true;
+    });
+  }
+
+  /** @returns the name of the new backup */
+  async save(store: SnapshotStore, archive: () => Promise<AsyncIterable<Uint8Array>>): Promise<string> {
+    const [name, takenMs] = [nameOf(this.#clock.nowMs()), this.#clock.monotonicMs()];
+    await store.save(name, archive);
+    await this.#inTurn(async () => {
+      const version = (await store.files?.stat(name))?.version;
+      this.#newest = { name, takenMs, hasPlausibleDate: true, verdict: { version, loads: true } };
+      this.#backups = [this.#newest, ...this.#backups.filter((backup) => backup.name !== name)];
+    });
+    return name;
+  }
+
+  /**
+   * Deletes the oldest backups beyond the count or the destination's size, but never the newest that loaded.
+   *
+   * @param retain 0 for any number
+   */
+  prune(store: SnapshotStore, retain: number): Promise<void> {
+    return this.#inTurn(async () => {
+      const { maxBytes } = this.destination;
+      let bytes = 0;
+      for (const [i, backup] of this.#backups.entries()) {
+        if (maxBytes !== undefined) bytes += (await store.files?.stat(backup.name))?.bytes ?? 0;
+        const isSurplus = (retain > 0 && i >= retain) || bytes > (maxBytes ?? 0);
+        if (isSurplus && backup !== this.#newest) await store.remove(backup.name);
+      }
+    });
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const done = this.#queue.then(work);
+    // The caller receives the error.
+    this.#queue = done.catch(() => undefined);
+    return done;
+  }
+
+  /** Ignores unrelated files. */
+  #dated(names: readonly string[]): Backup[] {
+    const [wallMs, nowMs] = [this.#clock.nowMs(), this.#clock.monotonicMs()];
+    const known = new Map(this.#backups.map((backup) => [backup.name, backup]));
+    return names
+      .flatMap((name) => {
+        const savedMs = savedAt(name);
+        if (savedMs === undefined) return [];
+        const takenMs = nowMs - Math.max(0, wallMs - savedMs);
+        return known.get(name) ?? { name, takenMs, hasPlausibleDate: savedMs <= wallMs + MAX_SKEW_MS };
+      })
+      .sort((a, b) => b.takenMs - a.takenMs || (a.name < b.name ? 1 : -1));
+  }
+
+  async #newestThatLoads(store: SnapshotStore): Promise<Backup | undefined> {
+    for (const backup of this.#backups)
+      if (backup.hasPlausibleDate && (await this.#loads(store, backup))) return backup;
+    return undefined;
+  }
+
+  async #loads({ files }: SnapshotStore, backup: Backup): Promise<boolean> {
+    if (files === undefined) return true;
+    const version = (await files.stat(backup.name))?.version;
+    if (version === undefined) return false;
+    if (backup.verdict?.version === version) return backup.verdict.loads;
+    try {
+      await files.load(backup.name);
+      backup.verdict = { version, loads: true };
+      return true;
+    } catch (error) {
+      this.#log.error('a backup does not load', { name: backup.name, error: messageOf(error) });
+      // A failed system call says nothing about the contents, so it is retried.
+      if (!(error instanceof Error && 'syscall' in error)) backup.verdict = { version, loads: false };
+      return false;
+    }
+  }
+}
+
+/** Such as `consul-2026-12-24T06-30-00.000Z.snap`. Some file systems do not allow colons. */
+function nameOf(nowMs: number): string {
+  return `consul-${new Date(nowMs).toISOString().replaceAll(':', '-')}.snap`;
+}
+
+function savedAt(name: string): number | undefined {
+  const [, day, hour, rest] = /^consul-(\d{4}-\d\d-\d\d)T(\d\d)-(\d\d-\d\d\.\d{3}Z)\.snap$/.exec(name) ?? [];
+  const ms = Date.parse(`${day}T${hour}:${rest?.replace('-', ':')}`);
+  return Number.isNaN(ms) ? undefined : ms;
+}

@@ -1,0 +1,67 @@
+/** Reports the age of a server's backups. Followers do so too, because a former leader may hold the newest. */
+
+import { repeat } from '../../../shared/env.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { defineMetric } from '../../lib/metrics.ts';
+import type { ServerOptions } from '../options.ts';
+import { BackupInventory, DIRECTORY_CHECK_MS } from './backup-inventory.ts';
+
+const AGE = defineMetric(
+  'gauge',
+  'snapshot_agent.age',
+  's',
+  "Age of the newest scheduled snapshot that loaded, in this server's directories and, on the leader, in buckets. -1 if none is known.",
+);
+const INTERVAL = defineMetric(
+  'gauge',
+  'snapshot_agent.interval',
+  's',
+  'Interval between scheduled snapshots. 0 if this server has no destination for them.',
+);
+const UNCHECKED = defineMetric(
+  'gauge',
+  'snapshot_agent.unchecked',
+  'destinations',
+  'Destinations that could not be listed yet, or whose snapshots are all dated in the future.',
+);
+
+/** Lets the server start before it loads a backup. */
+const FIRST_CHECK_MS = 2000;
+
+export interface BackupMonitor {
+  readonly inventories: readonly BackupInventory[];
+  stop(): void;
+}
+
+export function monitorBackups(
+  options: Pick<ServerOptions, 'env' | 'log' | 'metrics' | 'snapshotAgent' | 'snapshotStores'>,
+  isLeader: () => boolean,
+): BackupMonitor {
+  const { env, metrics, snapshotAgent, snapshotStores = [] } = options;
+  const log = options.log.named('snapshot');
+  const inventories = snapshotStores.map((destination) => new BackupInventory(destination, env.clock, log));
+  const directories = inventories.filter(({ destination }) => destination.isDirectory);
+  const check = async (inventory: BackupInventory) => {
+    try {
+      await inventory.refresh(await inventory.destination.open());
+    } catch (error) {
+      log.warn('failed to list backups', { error: messageOf(error) });
+    }
+  };
+  const timers = directories.map((each) =>
+    repeat(env.clock, DIRECTORY_CHECK_MS, () => check(each), FIRST_CHECK_MS),
+  );
+  metrics.onCollect(() => {
+    const watched = isLeader() ? inventories : directories;
+    const ages = watched.flatMap(({ ageMs }) => ageMs ?? []);
+    metrics.gauge(AGE).set(ages.length === 0 ? -1 : Math.floor(Math.min(...ages) / 1000));
+    metrics.gauge(INTERVAL).set(inventories.length === 0 ? 0 : snapshotAgent.snapshot.intervalMs / 1000);
+    metrics.gauge(UNCHECKED).set(watched.filter(({ isUncertain }) => isUncertain).length);
+  });
+  return {
+    inventories,
+    stop() {
+      for (const timer of timers) timer.cancel();
+    },
+  };
+}
