@@ -7,7 +7,7 @@ export interface ClusterIdentity {
   readonly createdMs: number;
   /** The number of manual quorum recoveries. */
   readonly recoveries: number;
-  /** A hash of the servers that the last recovery kept, which tells two separate recoveries apart. 0 without one. */
+  /** A hash of the servers or log that the last recovery kept, which tells separate recoveries apart. 0 without one. */
   readonly survivors: number;
 }
 

@@ -78,6 +78,7 @@ ${register}
 await '[ -n "$(service)" ]'
 say "by DNS: port $(service)"
 say "checks of localhost: $(proconsul doctor | grep -c localhost)"
+await 'docker compose exec -T server2 ls /consul/backups | grep -q snap$'
 for name in server2 client1 gateway; do say "$name sees:" $(docker compose exec -T $name ls -A /consul/cluster); done
 
 ${profiles}

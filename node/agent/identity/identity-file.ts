@@ -40,11 +40,16 @@ export function identityFile(
     },
     save: (record) => (record === undefined ? files.remove(path) : files.write(path, encodeRecord(record))),
     async setAside() {
-      const aside = `${folder}.dropped-${new Date(clock.nowMs()).toISOString().replace(/[-:.]/g, '')}`;
+      const aside = asidePath(folder, clock);
       await rename(folder, aside);
       makeFolder(folder, 0o700);
       await syncDirectory(dataDir);
       return aside;
     },
   };
+}
+
+/** The path at which a recovery keeps the original Raft directory. */
+export function asidePath(folder: string, clock: Clock): string {
+  return `${folder}.dropped-${new Date(clock.nowMs()).toISOString().replace(/[-:.]/g, '')}`;
 }

@@ -77,15 +77,16 @@ export async function recoverRaft(options: RecoveryOptions): Promise<RecoveryOut
   const plan = planRecovery(outline, wantedPeers(wanted, self, outline), self);
   if (!isDryRun) {
     await writePeersFile(disk, directory, plan.peers);
-    if (process.getuid?.() === 0) await giveToOwner(directory, ['peers.json', 'peers.info']);
+    await giveToOwner(directory, [`${directory}/peers.json`, `${directory}/peers.info`]);
   }
   return { self, plan, repairable: needed.filter(({ defects }) => defects.length > 0) };
 }
 
 /** The agent rarely runs as root and could not read files owned by root. */
-async function giveToOwner(directory: string, names: readonly string[]): Promise<void> {
+export async function giveToOwner(directory: string, paths: readonly string[]): Promise<void> {
+  if (process.getuid?.() !== 0) return;
   const { gid, uid } = await stat(directory);
-  for (const name of names) await chown(join(directory, name), uid, gid);
+  for (const path of paths) await chown(path, uid, gid);
 }
 
 function wantedPeers(wanted: WantedPeers, self: NodeId, outline: RaftOutline): readonly RaftPeer[] {

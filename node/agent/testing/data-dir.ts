@@ -6,7 +6,9 @@ import { encodePeers } from '../../raft/core/configuration.ts';
 import { asIndex, asNodeId, asTerm, type LogEntry } from '../../raft/core/entry.ts';
 import { createSnapshotStore } from '../../raft/snapshots/snapshot-store.ts';
 import type { RaftPeer } from '../../raft/types.ts';
+import type { StoredLog } from '../../raft/wal/log-storage.ts';
 import { createNodeDisk } from '../../raft/wal/node-disk.ts';
+import { salvageLog } from '../../raft/wal/salvage.ts';
 import { Wal } from '../../raft/wal/wal.ts';
 import { encodeCommand } from '../../server/writes/commands.ts';
 import { createStateMachine } from '../../server/writes/fsm.ts';
@@ -35,6 +37,35 @@ export async function writeServerData(dataDir: string): Promise<void> {
   writeFileSync(join(dataDir, 'node-id'), SERVER_IDS[0]);
   await writeRaft(join(dataDir, 'raft'));
   writeAgentFiles(dataDir);
+}
+
+export async function readLog(dataDir: string): Promise<StoredLog> {
+  return (await salvageLog(createNodeDisk(), join(dataDir, 'raft'), 0)).stored;
+}
+
+/**
+ * Appends committed commands to the log of a stopped server.
+ *
+ * @param leaderLog replaces the server's own entries first
+ */
+export async function appendCommands(
+  dataDir: string,
+  commands: readonly Uint8Array[],
+  leaderLog?: readonly LogEntry[],
+): Promise<void> {
+  const wal = new Wal(createNodeDisk(), join(dataDir, 'raft'), Number.POSITIVE_INFINITY);
+  const stored = await wal.load();
+  const { index = 0, term = asTerm(1) } = (leaderLog ?? stored.entries).at(-1) ?? {};
+  const added = commands.map(
+    (data, i): LogEntry => ({ index: asIndex(index + 1 + i), term, kind: 'command', data }),
+  );
+  if (term > stored.hardState.term)
+    await wal.append([{ kind: 'hard-state', hardState: { term, vote: undefined } }]);
+  await wal.append([
+    { kind: 'entries', entries: [...(leaderLog ?? []), ...added] },
+    { kind: 'commit', index: asIndex(index + added.length) },
+  ]);
+  await wal.close();
 }
 
 async function writeRaft(directory: string): Promise<void> {

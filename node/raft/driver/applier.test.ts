@@ -45,3 +45,26 @@ it('yields after its time slice, even in the middle of an entry', () => {
     [5, 4],
   ]);
 });
+
+it('never passes an entry that fails in a later time slice, and names its index', () => {
+  const log = new RaftLog();
+  log.append({ kind: 'command', index: asIndex(1), term: asTerm(1), data: Uint8Array.of(1) });
+  const core = { applicableIndex: 1, state: { log } };
+  let nowMs = 0;
+  function* apply(): Steps<void> {
+    nowMs += 10;
+    yield;
+    throw new Error('broken');
+  }
+  const applier = new Applier(
+    { apply },
+    new Requests().pending,
+    { monotonicMs: () => nowMs },
+    0,
+    '/my data/raft',
+  );
+  applier.run(core);
+  for (let attempt = 0; attempt < 2; attempt++)
+    expect(() => applier.run(core)).toThrow(/entry 1: broken.* -data-dir='\/my data' -drop-from=1$/);
+  expect(applier.appliedIndex).toBe(0);
+});

@@ -2,6 +2,7 @@
 
 import type { Clock } from '../../../shared/env.ts';
 import { isSteps, type Steps } from '../../lib/steps.ts';
+import { BadEntryError } from '../bad-entry.ts';
 import { applicableEntries, type RaftCore } from '../core/core.ts';
 import type { LogEntry } from '../core/entry.ts';
 import { asIndex, entryBytes } from '../core/entry.ts';
@@ -19,18 +20,24 @@ export class Applier {
   readonly #stateMachine: StateMachine;
   readonly #pending: PendingEntries;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #directory: string | undefined;
   #appliedIndex: LogIndex;
   #appliedBytes = 0;
   #replacing: Promise<void> | undefined;
   /** The remaining steps of a partly applied entry at `appliedIndex + 1`. */
   #inProgress: Steps<unknown> | undefined;
+  /** Final, because resuming steps that have thrown would report the entry as applied. */
+  #failure: BadEntryError | undefined;
 
+  /** @param directory the Raft directory, for the advice in errors */
   constructor(
     stateMachine: StateMachine,
     pending: PendingEntries,
     clock: Pick<Clock, 'monotonicMs'>,
     appliedIndex: LogIndex,
+    directory?: string,
   ) {
+    this.#directory = directory;
     this.#stateMachine = stateMachine;
     this.#pending = pending;
     this.#clock = clock;
@@ -54,14 +61,21 @@ export class Applier {
    * Applies entries for one time slice.
    *
    * @returns whether entries remain
-   * @throws any state machine error; the process must stop
+   * @throws BadEntryError; the process must stop
    */
   run(core: RaftCore): boolean {
+    if (this.#failure !== undefined) throw this.#failure;
     if (this.isReplacing || core.state.isDiverged || core.applicableIndex <= this.#appliedIndex) return false;
     const next = asIndex(this.#appliedIndex + 1);
     const endMs = this.#clock.monotonicMs() + RUN_MS;
-    for (const entry of applicableEntries(core, next, MAX_RUN_ENTRIES))
-      if (!this.#apply(entry, endMs) || this.#clock.monotonicMs() >= endMs) break;
+    for (const entry of applicableEntries(core, next, MAX_RUN_ENTRIES)) {
+      try {
+        if (!this.#apply(entry, endMs) || this.#clock.monotonicMs() >= endMs) break;
+      } catch (error) {
+        this.#failure = new BadEntryError(entry.index, error, this.#directory);
+        throw this.#failure;
+      }
+    }
     return core.applicableIndex > this.#appliedIndex;
   }
 

@@ -2,6 +2,7 @@
 
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { unreadableEntryAdvice } from '../bad-entry.ts';
 import { asIndex } from '../core/entry.ts';
 import { deletePeersFile, findPeersFile, PeersFileError, parsePeersFile } from '../recovery.ts';
 import { createSnapshotStore, type SnapshotStore, type StoredSnapshot } from '../snapshots/snapshot-store.ts';
@@ -11,7 +12,8 @@ import { createVolatileLog, type LogStorage, type StoredLog } from '../wal/log-s
 import { createMemoryDisk } from '../wal/memory-disk.ts';
 import { createNodeDisk } from '../wal/node-disk.ts';
 import { LogGapError, type Restored, restoreState } from '../wal/restore.ts';
-import { Wal } from '../wal/wal.ts';
+import { salvageLog } from '../wal/salvage.ts';
+import { LogDamagedError, Wal } from '../wal/wal.ts';
 import type { ResolvedOptions } from './options.ts';
 
 export interface OpenedStorage {
@@ -44,7 +46,13 @@ export async function openStorage(options: ResolvedOptions): Promise<OpenedStora
   await disk.makeDirectory(directory);
   const snapshots = createSnapshotStore({ disk, directory: `${directory}/snapshots`, nowMs });
   const storage = new Wal(disk, directory, options.segmentBytes);
-  const stored = await storage.load();
+  let stored: StoredLog;
+  try {
+    stored = await storage.load();
+  } catch (error) {
+    if (error instanceof LogDamagedError) error.message += await salvageAdvice(disk, directory, snapshots);
+    throw error;
+  }
   await snapshots.cleanUp();
   const newest = await restoreNewest(await snapshots.list(), snapshots, stored, options.stateMachine, log);
   let restored = restoreState(stored, newest?.meta);
@@ -53,6 +61,13 @@ export async function openStorage(options: ResolvedOptions): Promise<OpenedStora
   restored = await recover(disk, directory, storage, restored, options);
   const diverged = createSnapshotStore({ disk, directory: `${directory}/diverged`, nowMs, retain: 1 });
   return { storage, snapshots, diverged, restored };
+}
+
+/** @returns '' if nothing precedes the damage */
+async function salvageAdvice(disk: Disk, directory: string, snapshots: SnapshotStore): Promise<string> {
+  const [newest] = await snapshots.list();
+  const { nextIndex } = await salvageLog(disk, directory, newest?.meta.index ?? 0);
+  return nextIndex > 1 ? unreadableEntryAdvice(nextIndex, directory) : '';
 }
 
 /** Restores the latest valid snapshot. An older one is usable if the log reaches back to it. */

@@ -262,6 +262,7 @@ export class RaftDriver implements RaftNode {
       this.#requests.pending,
       env.clock,
       restored.snapshot?.index ?? asIndex(0),
+      this.#options.directory,
     );
     const context: SnapshotCoordinatorContext = {
       options: this.#options,

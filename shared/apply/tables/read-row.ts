@@ -3,6 +3,7 @@
 import { halfWidth, hostAndPort } from '../../instances/address.ts';
 import { hidePasswords, quoted } from '../../instances/passwords.ts';
 import { PROBE_TARGET_KEY, targetText } from '../../instances/prometheus-target.ts';
+import { shellWord } from '../../shell-word.ts';
 import { isSection } from '../lines/format.ts';
 import { COLUMNS, EMPTY_ROW, parsePort, type Row } from '../row.ts';
 import { cellText, FORMULA_ERROR, firstCell, type TableRow, uncalculatedCell } from './cells.ts';
@@ -10,7 +11,7 @@ import { isTotal, looksLikeUrl } from './content.ts';
 import { IGNORE, META } from './headers.ts';
 import type { ColumnLayout } from './layout.ts';
 import type { RowCheck, TableOptions } from './options.ts';
-import { shellWord, skipTotalFlag } from './remedy.ts';
+import { skipTotalFlag } from './remedy.ts';
 
 /** @returns the row, or the rest of a problem's location and its message */
 export function readRow(

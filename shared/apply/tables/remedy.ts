@@ -2,6 +2,7 @@
 
 import { isHost } from '../../instances/address.ts';
 import { quoted } from '../../instances/passwords.ts';
+import { shellWord } from '../../shell-word.ts';
 import { nameOfFile } from '../input.ts';
 import { firstCell, type Table, uncalculatedCell } from './cells.ts';
 import { isTotal, looksLikeAddress, looksLikeHost, looksLikeUrl, mostly } from './content.ts';
@@ -134,10 +135,6 @@ export function suggestedFlags(context: SectionContext): string[] {
 /** The flag that skips a total, whatever its number. */
 export function skipTotalFlag(label: string): string {
   return `-skip-row ${shellWord(label.replace(/\s*[:：\d].*/s, ''))}`;
-}
-
-export function shellWord(text: string): string {
-  return /^[\p{L}\p{N}_.:=/-]+$/u.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 export function locationOf({ table, section: { headerRow } }: SectionContext): string {

@@ -27,10 +27,10 @@ import {
   selectedRows,
   type TableOptions,
 } from '../../../../shared/apply/tables/options.ts';
-import { shellWord } from '../../../../shared/apply/tables/remedy.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { systemText } from '../../../../shared/go-errors.ts';
 import { decodeText } from '../../../../shared/node/text-file.ts';
+import { shellWord } from '../../../../shared/shell-word.ts';
 
 export interface InputOptions extends TableOptions {
   /** Of the files without a byte order mark. Default: UTF-8. */

@@ -1,14 +1,16 @@
-/** `operator raft recover`: replaces a stopped server's Raft membership after a permanent loss of quorum. */
+/** `operator raft recover`: replaces a stopped server's Raft membership, or drops its log from a bad entry on. */
 
+import { realEnv } from '../../../../shared/env.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { readTextFile } from '../../../../shared/node/text-file.ts';
 import type { RecoveryOutcome, WantedPeers } from '../../../agent/offline/raft-recovery.ts';
-import { bool, command as defineCommand, text } from '../../command.ts';
+import { bool, command as defineCommand, int, text } from '../../command.ts';
 import { table } from '../../table.ts';
 import { defectLine } from './storage.ts';
+import { truncationReport } from './truncation-report.ts';
 
 export const command = defineCommand({
-  synopsis: 'Recovers a stopped server after a permanent loss of quorum',
+  synopsis: 'Recovers a stopped server after a loss of quorum or a bad log entry',
   usage: `Usage: proconsul operator raft recover -data-dir=PATH [options]
 
   Recovers from a permanent loss of quorum. Inspects the data directory of a
@@ -25,20 +27,50 @@ export const command = defineCommand({
 
       $ proconsul operator raft recover -data-dir=/var/lib/proconsul -dry-run
       $ proconsul operator raft recover -data-dir=/var/lib/proconsul
-      $ proconsul operator raft recover -data-dir=/var/lib/proconsul -peers=peers.json`,
+      $ proconsul operator raft recover -data-dir=/var/lib/proconsul -peers=peers.json
+
+  With -drop-from, it instead recovers from a log entry that the servers cannot
+  read, decode or apply. It lists and drops that entry and all later ones, and
+  keeps the original files in raft.dropped-TIME. Take the index from the
+  server's error, and run the command on every server.
+
+      $ proconsul operator raft recover -data-dir=/var/lib/proconsul -drop-from=1042`,
   flags: {
     'data-dir': text('The data directory of the stopped server.'),
     id: text('The ID of the sole surviving server. Default: the node ID in the data directory.'),
     address: text('The ip:port of its server RPC listener. Default: the address in the Raft log.'),
     peers: text('A file in the form of peers.json that names all survivors.'),
+    'drop-from': int('The index of a bad log entry, which is dropped with all later ones.', 0),
+    force: bool('With -drop-from: drop the entry without checking that it fails.'),
     'dry-run': bool('Print the plan without changing anything.'),
   },
-  async run({ flags: { address, id, peers, 'data-dir': dataDir, 'dry-run': isDryRun } }) {
+  async run({ flags, isGiven }) {
+    const {
+      address,
+      force: isForced,
+      id,
+      peers,
+      'data-dir': dataDir,
+      'drop-from': from,
+      'dry-run': isDryRun,
+    } = flags;
     if (dataDir === '') throw new Error('Error recovering: must give the data directory with -data-dir');
     if (peers !== '' && (id !== '' || address !== ''))
       throw new Error('Error recovering: cannot give both -peers and -id or -address');
     const { DamagedDataError, recoverRaft } = await import('../../../agent/offline/raft-recovery.ts');
     try {
+      if (isGiven('drop-from')) {
+        if (peers + id + address !== '')
+          throw new Error('cannot give both -drop-from and -peers, -id or -address');
+        if (from < 2) throw new Error('-drop-from must be at least 2');
+        const { truncateLog } = await import('../../../agent/offline/log-truncation.ts');
+        return truncationReport(
+          dataDir,
+          from,
+          await truncateLog({ dataDir, from, isForced, isDryRun, env: realEnv }),
+        );
+      }
+      if (isForced) throw new Error('-force requires -drop-from');
       const wanted: WantedPeers =
         peers === ''
           ? { kind: 'alone', id: id || undefined, address: address || undefined }
