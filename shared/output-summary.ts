@@ -41,11 +41,6 @@ export function isUnreachable(output: string): boolean {
   return probedHost(output) !== undefined && UNREACHABLE.test(failureReason(output));
 }
 
-/** Whether the connection broke during the probe, as it does when the target stops at that moment. */
-export function isInterrupted(output: string): boolean {
-  return INTERRUPTED.test(failureReason(output));
-}
-
 /** Bounds the work of the patterns. It is the default size limit of a check's output. */
 const LONGEST_OUTPUT = 4096;
 const HTTP_RESPONSE = /^HTTP \S+ \S+: (\d{3})(.*?) Output:([\s\S]*)/;
@@ -53,7 +48,6 @@ const TARGET =
   /^(?:(?:HTTP \S+ |[A-Z][a-z]+ "?)https?:\/\/(?:[^\s/@]*@)?|TCP\S* connect |gRPC check |Failed to dial to |(?:rpc error: .*?)?dial (?:tcp|udp) )(\[[^\]]+\]|[^\s:/?"]+)/;
 const UNREACHABLE =
   /^(?:connection refused|no route to host|network is unreachable|host is down|no such host|name resolution timed out|timeout)$/;
-const INTERRUPTED = /^(?:Unavailable: .*)?(?:(?:unexpected )?EOF|connection reset by peer|broken pipe)$/;
 
 /** Applied in order, each to the result of the previous one. */
 const REWRITES: readonly (readonly [RegExp, string])[] = [

@@ -309,21 +309,18 @@ describe('changes', () => {
     expect(backend.checks.get('mem')?.Status).toBe('warning');
   });
 
-  it.each(['EOF', 'read tcp 10.0.0.1:4242->10.0.0.7:80: read: connection reset by peer'])(
-    'to output are sent immediately when a lasting error follows %s',
-    async (error) => {
-      const fail = async (reason) => {
-        state.report('mem', { status: 'critical', output: `Get "http://10.0.0.7/": ${reason}` }, 0);
-        await settle();
-        return backend.checks.get('mem')?.Output;
-      };
-      setCheck('mem', '', 'passing');
-      await fail(error);
-      expect(await fail(error.replace('4242', '4243'))).toContain(error);
-      expect(await fail('dial tcp 10.0.0.7:80: connect: connection refused')).toContain('refused');
-      expect(await fail('context deadline exceeded')).toContain('refused');
-    },
-  );
+  it('to output are sent immediately when a lasting error follows an interrupted probe', async () => {
+    const fail = async (output, isInterrupted = false) => {
+      state.report('mem', { status: 'critical', output, isInterrupted }, 0);
+      await settle();
+      return backend.checks.get('mem')?.Output;
+    };
+    setCheck('mem', '', 'passing');
+    await fail('closed', true);
+    expect(await fail('reset', true)).toBe('closed');
+    expect(await fail('refused')).toBe('refused');
+    expect(await fail('timeout')).toBe('refused');
+  });
 
   it('to output are sent with a subsequent status change', async () => {
     setCheck('mem', '', 'passing');

@@ -6,6 +6,7 @@ import { splitHostPort } from '../../../shared/go-errors.ts';
 import type { DialSettings } from './dial.ts';
 import { decodeHealthResponse, encodeHealthRequest } from './health-message.ts';
 import { openSession } from './http2-session.ts';
+import { EofError, markIfInterrupted } from './interruption.ts';
 import { isLookupTimeout } from './name-lookup.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { type CheckConnection, type CheckProbe, type CheckResult, critical, passing } from './types.ts';
@@ -61,7 +62,7 @@ export function grpcCheck(options: GrpcCheckOptions): CheckProbe {
     } catch (error) {
       if (limit.isOver() && !isLookupTimeout(error))
         return critical('rpc error: code = DeadlineExceeded desc = context deadline exceeded');
-      return critical(unavailable(messageOf(error)));
+      return markIfInterrupted(critical(unavailable(messageOf(error))), error);
     } finally {
       session?.destroy();
       limit.release();
@@ -155,7 +156,7 @@ function call(
         body: Buffer.concat(chunks),
       });
     });
-    stream.once('close', () => reject(new Error('EOF')));
+    stream.once('close', () => reject(new EofError('EOF')));
     stream.end(encodeHealthRequest(service));
   });
 }

@@ -5,6 +5,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { splitHostPort } from '../../../shared/go-errors.ts';
 import type { DialSettings } from './dial.ts';
 import { openSession } from './http2-session.ts';
+import { EofError, markIfInterrupted } from './interruption.ts';
 import { isLookupTimeout } from './name-lookup.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { type CheckProbe, critical, passing } from './types.ts';
@@ -30,11 +31,12 @@ export function h2pingCheck(options: H2PingCheckOptions): CheckProbe {
       return passing('HTTP2 ping was successful');
     } catch (error) {
       const text = limit.isOver() && !isLookupTimeout(error) ? 'context deadline exceeded' : messageOf(error);
-      return critical(
+      const failure = critical(
         session === undefined
           ? `Failed to dial to ${options.address}: ${text}`
           : `Failed to send HTTP2 ping: ${text}`,
       );
+      return markIfInterrupted(failure, error);
     } finally {
       session?.destroy();
       limit.release();
@@ -44,7 +46,7 @@ export function h2pingCheck(options: H2PingCheckOptions): CheckProbe {
 
 function ping(session: ClientHttp2Session): Promise<void> {
   return new Promise((resolve, reject) => {
-    session.once('close', () => reject(new Error('EOF')));
+    session.once('close', () => reject(new EofError('EOF')));
     session.ping((error) => (error === null ? resolve() : reject(error)));
   });
 }

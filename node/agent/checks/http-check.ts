@@ -18,6 +18,7 @@ import {
   redirected,
 } from './http-request.ts';
 import type { ResponseHead, ResponseListener } from './http1-response.ts';
+import { markIfInterrupted } from './interruption.ts';
 import { isLookupTimeout } from './name-lookup.ts';
 import { OutputBuffer } from './output-buffer.ts';
 import { startTimeLimit, type TimeLimit } from './time-limit.ts';
@@ -88,7 +89,7 @@ async function probe(
       request = redirected(first, request, head);
     }
   } catch (error) {
-    return failure(first.method, url, failureText(request, error, limit));
+    return markIfInterrupted(failure(first.method, url, failureText(request, error, limit)), error);
   }
 }
 

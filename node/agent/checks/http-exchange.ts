@@ -13,6 +13,7 @@ import {
   type ResponseHead,
   type ResponseListener,
 } from './http1-response.ts';
+import { EofError } from './interruption.ts';
 
 const PROTOCOLS = ['h2', 'http/1.1'];
 /** RFC 9113 §8.2.2. */
@@ -83,7 +84,7 @@ async function send(
           return sendHttp1(socket, request, recording, finish, responded);
         session = http2Session(socket, finish);
         const stream = sendHttp2(session, request, recording, finish);
-        const ended = () => finish(new Error('unexpected EOF'));
+        const ended = () => finish(new EofError('unexpected EOF'));
         if (responded === undefined) stream.once('end', ended).once('close', ended);
         else {
           session.once('close', ended);

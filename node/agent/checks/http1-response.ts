@@ -5,6 +5,7 @@
  */
 
 import { fromByteText } from '../../state/byte-text.ts';
+import { EofError } from './interruption.ts';
 
 /** All text is in binary strings. */
 export interface ResponseHead {
@@ -75,7 +76,7 @@ export class Http1ResponseParser {
 
   /** The error for a connection that closed before the head was complete. */
   endError(): Error {
-    return this.#headBytes === 0 ? new Error('EOF') : broken('unexpected EOF');
+    return this.#headBytes === 0 ? new EofError('EOF') : broken('unexpected EOF');
   }
 
   #readBody(bytes: Buffer, from: number): number {

@@ -4,6 +4,7 @@ import type { ClientHttp2Session } from 'node:http2';
 import { dialError, isDialError, joinHostPort, transportError } from '../../../shared/go-errors.ts';
 import { loadHttp2 } from '../../lib/builtin-http.ts';
 import { type DialTarget, dial } from './dial.ts';
+import { EofError } from './interruption.ts';
 import { isLookupTimeout } from './name-lookup.ts';
 
 const DEADLINE_EXCEEDED = 'context deadline exceeded';
@@ -31,7 +32,7 @@ export async function openSession(target: DialTarget, signal: AbortSignal): Prom
     session.on('error', (error) => reject(new Error(failureText(target, error), { cause: error })));
     session.once('close', () => {
       signal.removeEventListener('abort', onAbort);
-      reject(new Error('EOF'));
+      reject(new EofError('EOF'));
     });
     if (signal.aborted) onAbort();
   });

@@ -12,6 +12,7 @@ import {
 } from '../../../shared/go-errors.ts';
 import { type DialSettings, dial } from './dial.ts';
 import { closeGracefully } from './graceful-close.ts';
+import { markIfInterrupted } from './interruption.ts';
 import { isLookupTimeout } from './name-lookup.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { type CheckProbe, critical, passing } from './types.ts';
@@ -44,7 +45,7 @@ export function tcpCheck(options: TcpCheckOptions): CheckProbe {
       if (limit.signal.aborted && !isLookupTimeout(error)) return critical(dialTimeout('tcp', host, port));
       const isDial = tls === undefined || isDialError(error);
       const failure = critical(isDial ? dialError('tcp', host, port, error) : transportError(error));
-      return isConnectionRefused(error) ? { ...failure, isRefused: true } : failure;
+      return isConnectionRefused(error) ? { ...failure, isRefused: true } : markIfInterrupted(failure, error);
     } finally {
       limit.release();
     }

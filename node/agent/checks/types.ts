@@ -8,6 +8,8 @@ export interface CheckResult {
   readonly output: string;
   /** Set by a TCP probe of a closed port, as opposed to a timeout or an unreachable host. */
   readonly isRefused?: boolean;
+  /** Set if the connection broke during the probe, so that the next failure is likely to have another reason. */
+  readonly isInterrupted?: boolean;
   /** Set if a TTL check keeps its status because this gateway is down. Empty if the gateway is unknown. */
   readonly awaitedGateway?: string;
 }

@@ -107,6 +107,7 @@ function applyCheck(
     source: 'api',
     criticalSinceMs: before?.criticalSinceMs,
     awaitedGateway: before === undefined ? awaitedGatewayOf(check.Output) : before.awaitedGateway,
+    isInterrupted: before?.isInterrupted,
   };
   const restarts = before === undefined || !isDeepStrictEqual(before.definition, runs);
   const isKnown = wanted.Status === check.Status && wanted.Output === check.Output;

@@ -321,7 +321,5 @@ function noteOn({ kind, witnesses }: Verdict, node: string, own: CheckResult): s
 
 /** The note comes last, because the history and the UI show an output's first line. */
 function withNote(result: CheckResult, note: string): CheckResult {
-  return note === ''
-    ? result
-    : { status: result.status, output: `${result.output.trimEnd()}\n${note}`.trimStart() };
+  return note === '' ? result : { ...result, output: `${result.output.trimEnd()}\n${note}`.trimStart() };
 }

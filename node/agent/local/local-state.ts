@@ -6,7 +6,6 @@ import { type ConsulError, notFound } from '../../../shared/errors.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition, DefinitionSource } from '../../../shared/model/definitions.ts';
 import type { PlacementTotals } from '../../../shared/model/floating.ts';
-import { isInterrupted } from '../../../shared/output-summary.ts';
 import { isSameService } from '../anti-entropy/same.ts';
 import type { CheckResult } from '../checks/types.ts';
 
@@ -46,6 +45,7 @@ export interface CheckRecord {
   readonly criticalSinceMs: number | undefined;
   /** See `CheckResult`. */
   readonly awaitedGateway?: string | undefined;
+  readonly isInterrupted?: boolean | undefined;
 }
 
 /**
@@ -287,14 +287,13 @@ export class LocalState {
       return;
     }
     const changed = { ...check, Status: result.status, Output: result.output };
-    const { awaitedGateway } = result;
-    this.#replaceCheck({ ...record, check: changed, criticalSinceMs, awaitedGateway });
+    const { awaitedGateway, isInterrupted } = result;
+    this.#replaceCheck({ ...record, check: changed, criticalSinceMs, awaitedGateway, isInterrupted });
     // Checks start out critical, so a first failure changes nothing but the output.
     const isFirstFailure = check.Output === '' && result.status !== 'passing';
     const changesCurrency = (record.awaitedGateway === undefined) !== (awaitedGateway === undefined);
     // The error of a probe that was in flight when its target stopped would hide the lasting one.
-    const isLasting =
-      check.Status === 'critical' && isInterrupted(check.Output) && !isInterrupted(result.output);
+    const isLasting = check.Status === 'critical' && record.isInterrupted && !isInterrupted;
     const outputOnly = check.Status === result.status && !isFirstFailure && !changesCurrency && !isLasting;
     this.#emit({ kind: 'check-reported', id: checkId, serviceId: check.ServiceID, outputOnly });
   }
