@@ -52,6 +52,11 @@ export const RECOVERY_PAUSE_MS = 400;
 export const SUCCESS_SERIES_MS = 200;
 /** Each of those two phases ends this long after the check would have failed by itself. */
 export const RECOVERY_WINDOW_MS = 10 * 60_000;
+/**
+ * An open port restores a TTL check unless its gateway has been up for this long. The leader judges it like a TTL, so
+ * a silence of a quarter of it counts as an outage.
+ */
+export const RESTART_PATH_MS = 4 * SECOND_OPINION_MS;
 
 /** Some servers close each connection without announcing it. One that lasts this long after its response is held. */
 export const SETTLE_MS = 100;

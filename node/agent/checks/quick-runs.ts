@@ -14,8 +14,12 @@ export function recoveryPauseMs(count: number): number {
 }
 
 /** How long a restart is awaited. By then the check would be critical without crash detection too. */
-export function recoveryWindowMs({ FailuresBeforeCritical = 0, Interval = 0 }: CheckDefinition): number {
-  return RECOVERY_WINDOW_MS + (Math.max(1, FailuresBeforeCritical) * Interval) / NS_PER_MS;
+export function recoveryWindowMs({
+  FailuresBeforeCritical = 0,
+  Interval = 0,
+  TTL = 0,
+}: CheckDefinition): number {
+  return RECOVERY_WINDOW_MS + (TTL || Math.max(1, FailuresBeforeCritical) * Interval) / NS_PER_MS;
 }
 
 export class QuickRuns {

@@ -18,6 +18,10 @@ export interface CrashDetectorOptions
   readonly registry: () => Registry;
   /** Gets a second opinion on the port of the check's service. Never rejects. */
   readonly confirm: (checkId: string) => Promise<PortVerdict>;
+  /** The check would have this status if its instance had not crashed. */
+  readonly onOverridden: (checkId: string, status: string) => void;
+  /** The port of the check's service has accepted a probe. */
+  readonly onAccepted: (checkId: string) => void;
 }
 
 /** A gateway's crash or a proxy's reset sends a hint for every instance at once. */
@@ -35,7 +39,7 @@ export class CrashDetector {
   readonly #options: CrashDetectorOptions;
   /** Only the services that had a hint, or whose port this agent may connect to. */
   readonly #ports = new Map<string, Port>();
-  /** A possible crash goes before the ports of crashed instances, whose probes may all time out. */
+  /** A sign of a crash or restart goes before the other probes of crashed instances, which may all time out. */
   readonly #due = { first: new Set<Port>(), last: new Set<Port>() };
   /** The ports of crashed instances that are still probed. */
   readonly #awaited = new Set<Port>();
@@ -52,6 +56,10 @@ export class CrashDetector {
 
   probe(serviceId: string): void {
     this.#step(this.#portOf(serviceId), { kind: 'poll' });
+  }
+
+  probeForRestart(serviceId: string): void {
+    this.#step(this.#portOf(serviceId), { kind: 'no-path' });
   }
 
   connected(serviceId: string): void {
@@ -75,7 +83,9 @@ export class CrashDetector {
     if (port === undefined) return true;
     const isHeartbeat = this.#options.registry().runner.hasTtl(check);
     this.#step(port, { kind: 'result', check, result, isHeartbeat, mayConnect });
-    return result.status === 'critical' || port.watch.state !== 'crashed';
+    if (result.status === 'critical' || port.watch.state !== 'crashed') return true;
+    this.#options.onOverridden(check, result.status);
+    return false;
   }
 
   /** Whether the expiry of a TTL applies. The output of a crash says more. */
@@ -126,7 +136,7 @@ export class CrashDetector {
 
   #tick(port: Port): void {
     if (this.#probes.size < MAX_PROBES) this.#step(port, { kind: 'tick' });
-    else this.#due[port.watch.state === 'crashed' ? 'last' : 'first'].add(port);
+    else this.#due[port.watch.isUrgent ? 'first' : 'last'].add(port);
   }
 
   #apply(port: Port, effect: PortEffect): void {
@@ -165,6 +175,7 @@ export class CrashDetector {
       }
     const failure = isRefused ? 'refused' : 'unknown';
     this.#step(port, { kind: 'probed', outcome: status === 'passing' ? 'accepted' : failure });
+    if (status === 'passing') for (const checkId of this.#checksOf(port)) this.#options.onAccepted(checkId);
   }
 
   async #confirm(port: Port): Promise<void> {
@@ -181,7 +192,10 @@ export class CrashDetector {
     const result = critical(
       `Instance stopped listening on ${port.check.TCP}: connection refused\nObserved by ${observers}.`,
     );
-    for (const checkId of this.#checksOf(port)) registry().runner.force(checkId, result);
+    for (const checkId of this.#checksOf(port)) {
+      this.#options.onOverridden(checkId, registry().state.check(checkId)?.check.Status ?? 'critical');
+      registry().runner.force(checkId, result);
+    }
   }
 
   /** A TTL check is no consent to connections, except for one back to the sender of its heartbeats. */

@@ -3,7 +3,7 @@
  *
  * - `new [own-machine] [checked]` creates the watch with these facts, and a recovery window of 2 s.
  * - `port accepted|refused|unknown` sets the outcome of later probes.
- * - `hint`, `poll`, `connected`, `recheck`, `result STATUS [probed] [no-consent]` and `verdict KIND|none` are inputs.
+ * - `hint`, `poll`, `no-path`, `connected`, `recheck`, `result STATUS [probed] [no-consent]` and `verdict KIND|none` are inputs.
  * - `advance MS` lets time pass.
  */
 

@@ -26,6 +26,8 @@ export type PortInput =
   | { readonly kind: 'hint' }
   /** No hint can arrive at present, so the port is probed once. */
   | { readonly kind: 'poll' }
+  /** No heartbeat can announce a restart at present, so the port is probed now, even if it is unproven again. */
+  | { readonly kind: 'no-path' }
   /** A new connection to or from the instance shows that its process is running. */
   | { readonly kind: 'connected' }
   /** A user asks for the current state. */
@@ -79,7 +81,7 @@ type State =
 interface Crashed {
   readonly name: 'crashed';
   readonly sinceMs: number;
-  /** The window for a restart counts from the crash or the last recheck. */
+  /** The window for a restart counts from the crash, or the last recheck or pass. */
   awaitedSinceMs: number;
   /** When a connection that is still open was made, or `NEVER`. */
   connectedMs: number;
@@ -99,6 +101,8 @@ export class PortWatch {
   /** The times of the probes that are still to come, in ascending order. */
   #dueMs: number[] = [];
   #isProbing = false;
+  /** Whether an input since the last probe suggests that the port has changed. */
+  #expectsChange = false;
   /** The unexpired passing heartbeats since the probe that found the port closed. */
   readonly #deferred = new Map<string, CheckResult>();
   #confirmAttempts = 0;
@@ -122,6 +126,11 @@ export class PortWatch {
     return this.#state.name === 'crashed' && !this.#isIdle();
   }
 
+  /** False if the next probe is only one of the series that awaits a restart. */
+  get isUrgent(): boolean {
+    return this.#state.name !== 'crashed' || this.#expectsChange;
+  }
+
   step(input: PortInput, nowMs: number): PortEffect[] {
     const effects = this.#transition(input, nowMs);
     if (this.#state.name === 'crashed') this.#awaitRestart(this.#state, nowMs);
@@ -142,6 +151,9 @@ export class PortWatch {
       case 'poll':
         if (this.#dueMs.length === 0 && this.#isProven()) this.#dueMs = [nowMs];
         return [];
+      case 'no-path':
+        this.#dueMs = [nowMs, ...this.#dueMs.filter((dueMs) => dueMs > nowMs)];
+        return [];
       case 'connected':
         this.#connected(nowMs);
         return [];
@@ -160,6 +172,7 @@ export class PortWatch {
 
   #suspect(nowMs: number): void {
     this.#dueMs = HINT_DELAYS_MS.map((delayMs) => nowMs + delayMs);
+    this.#expectsChange = true;
   }
 
   #connected(nowMs: number): void {
@@ -195,6 +208,7 @@ export class PortWatch {
     }
     if (nowMs >= state.latePassMs + STALE_BURST_MS) return this.#recover(unproven());
     if (nowMs >= state.sinceMs + STALE_PASS_MS) state.latePassMs = Math.min(state.latePassMs, nowMs);
+    state.awaitedSinceMs = nowMs;
     this.#suspect(nowMs);
     return [];
   }
@@ -213,6 +227,7 @@ export class PortWatch {
     // One probe stands for all that are due.
     this.#dueMs = this.#dueMs.filter((dueMs) => dueMs > nowMs);
     this.#isProbing = true;
+    this.#expectsChange = false;
     return [{ kind: 'probe' }];
   }
 

@@ -11,7 +11,12 @@ import type { CheckRecord } from '../local/local-state.ts';
 import type { GatewayWaits } from './gateway-waits.ts';
 import type { HealthOptions } from './health-options.ts';
 import type { LeaderLink } from './leader-link.ts';
-import { type Contact, type OpinionRequestEffect, OpinionRequests } from './opinion-requests.ts';
+import {
+  type Contact,
+  type OpinionRequestEffect,
+  OpinionRequests,
+  type Subject,
+} from './opinion-requests.ts';
 
 const TICK_MS = 500;
 
@@ -47,9 +52,10 @@ export class FailureReview {
     return published;
   }
 
-  expired(checkId: string, result: CheckResult): CheckResult | undefined {
+  /** @param isSuspended the check is critical only because of a crash */
+  expired(checkId: string, result: CheckResult, isSuspended: boolean): CheckResult | undefined {
     const record = this.#floatingCheck(checkId);
-    if (record === undefined || record.check.Status === 'critical') return result;
+    if (record === undefined || (record.check.Status === 'critical' && !isSuspended)) return result;
     const published = this.#requests.expired(checkId, result, periodMs(record.definition), this.#nowMs());
     this.#flush();
     return published;
@@ -70,8 +76,13 @@ export class FailureReview {
     if (this.#floatingCheck(checkId) === undefined) return Promise.resolve({ kind: 'alone', witnesses: [] });
     if (contact === 'unsupported' || (contact === 'established' && level < CRASH_LEVEL))
       return Promise.resolve({ kind: 'unconfirmed', witnesses: [] });
+    return this.inquire(checkId, { isPortClosed: true });
+  }
+
+  /** Resolves to undefined if the leader could not be asked. */
+  inquire(checkId: string, subject: Subject): Promise<Verdict | undefined> {
     return new Promise((settle) => {
-      this.#requests.portClosed(checkId, settle);
+      this.#requests.inquire(checkId, subject, settle);
       this.#flush();
     });
   }

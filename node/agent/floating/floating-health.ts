@@ -17,6 +17,7 @@ import { HeartbeatDelivery } from './heartbeat-delivery.ts';
 import { Isolation } from './isolation.ts';
 import { LeaderLink } from './leader-link.ts';
 import type { Contact } from './opinion-requests.ts';
+import { SuspendedChecks } from './suspended-checks.ts';
 import { Witness } from './witness.ts';
 
 export class FloatingHealth implements CheckReview {
@@ -27,6 +28,7 @@ export class FloatingHealth implements CheckReview {
   readonly #link: LeaderLink;
   readonly #crashes: CrashDetector;
   readonly #connections: HeldConnections;
+  readonly #suspended: SuspendedChecks;
   readonly #witness: Witness;
   readonly #isolation: Isolation;
 
@@ -42,10 +44,18 @@ export class FloatingHealth implements CheckReview {
       onVerdict: (verdict) => this.failures.decided(verdict),
       run: (task) => this.#run(task),
     });
-    this.#crashes = new CrashDetector({ ...options, confirm: (id) => this.failures.confirmCrash(id) });
+    this.#crashes = new CrashDetector({
+      ...options,
+      confirm: (id) => this.failures.confirmCrash(id),
+      onOverridden: (id, status) => this.#suspended.suspend(id, status),
+      onAccepted: (id) => this.#suspended.accepted(id),
+    });
     this.#connections = new HeldConnections(options, this.#crashes);
     this.waits = new GatewayWaits(options, this.#link, this.#crashes);
     this.failures = new FailureReview(options, this.#link, this.waits);
+    this.#suspended = new SuspendedChecks(options, this.#crashes, this.waits, (id, path) =>
+      this.failures.inquire(id, { path }),
+    );
     this.heartbeats = new HeartbeatDelivery(options, this.#link, this.#crashes, this.waits.routes);
     this.#witness = new Witness((check) => registry().runner.createProbe(check), enableScriptChecks);
     this.#isolation = new Isolation(options);
@@ -75,6 +85,7 @@ export class FloatingHealth implements CheckReview {
     this.#link.stop();
     this.#connections.stop();
     this.#crashes.stop();
+    this.#suspended.stop();
     this.#isolation.stop();
     this.failures.stop();
     this.#witness.stop();
@@ -82,6 +93,8 @@ export class FloatingHealth implements CheckReview {
 
   changed(change: LocalChange): void {
     if (change.kind === 'check-reported') {
+      if (this.#options.registry().state.check(change.id)?.check.Status !== 'critical')
+        this.#suspended.forget(change.id);
       if (!change.outputOnly) this.#connections.statusChanged(change.serviceId, change.id);
       return;
     }
@@ -106,11 +119,17 @@ export class FloatingHealth implements CheckReview {
   }
 
   expired(checkId: string, result: CheckResult): CheckResult | undefined {
-    return this.#crashes.admitsExpiry(checkId, result) ? this.failures.expired(checkId, result) : undefined;
+    return this.failures.expired(checkId, result, this.#suspended.has(checkId));
+  }
+
+  admitsExpiry(checkId: string, result: CheckResult): boolean {
+    this.#suspended.forget(checkId);
+    return this.#crashes.admitsExpiry(checkId, result);
   }
 
   reset(checkId: string): void {
     this.failures.forget(checkId);
+    this.#suspended.forget(checkId);
   }
 
   resumedCritical(checkId: string): void {
@@ -118,7 +137,7 @@ export class FloatingHealth implements CheckReview {
   }
 
   stopped(checkId: string): void {
-    this.failures.forget(checkId);
+    this.reset(checkId);
     this.heartbeats.forget(checkId);
   }
 

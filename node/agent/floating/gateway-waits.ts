@@ -40,12 +40,15 @@ export class GatewayWaits {
 
   /** Marks the status as not current. Only its port can show that the instance has died meanwhile. */
   wait(checkId: string, gateway: string): void {
-    const { floatingHeartbeatWaitMs, registry } = this.#options;
-    const check = registry().state.floatingCheck(checkId)?.check;
-    if (check === undefined) return;
-    const output = notCurrentOutput(gateway, floatingHeartbeatWaitMs);
-    const status = check.Status === 'passing' ? 'passing' : 'warning';
-    registry().report(checkId, { status, output, awaitedGateway: gateway });
+    const check = this.#options.registry().state.floatingCheck(checkId)?.check;
+    if (check === undefined || check.Status === 'critical') return;
+    this.reportNotCurrent(checkId, check.Status === 'passing' ? 'passing' : 'warning', gateway);
     this.#crashes.probe(check.ServiceID);
+  }
+
+  reportNotCurrent(checkId: string, status: 'passing' | 'warning', gateway: string): void {
+    const { floatingHeartbeatWaitMs, registry } = this.#options;
+    const output = notCurrentOutput(gateway, floatingHeartbeatWaitMs);
+    registry().report(checkId, { status, output, awaitedGateway: gateway });
   }
 }

@@ -53,8 +53,12 @@ interface Failure {
   note: string;
 }
 
-interface PortRequest {
+/** A port that has refused a connection, or the path of a suspended check's heartbeats. */
+export type Subject = { readonly isPortClosed: true } | { readonly path: HeartbeatPath };
+
+interface Inquiry {
   readonly check: string;
+  readonly subject: Subject;
   readonly settle: (verdict: Verdict | undefined) => void;
   /** Undefined until it is sent. */
   expiresMs: number | undefined;
@@ -75,8 +79,8 @@ export class OpinionRequests {
   /** Requests that await their first verdict, with the time at which they are repeated. */
   readonly #open = new Map<string, number>();
   readonly #pathOf: PathOf;
-  /** Requests about ports by serial. They are neither repeated nor kept across a loss of contact. */
-  readonly #ports = new Map<number, PortRequest>();
+  /** Requests without a failure, by serial. They are neither repeated nor kept across a loss of contact. */
+  readonly #inquiries = new Map<number, Inquiry>();
   #contact: Contact = 'lost';
   #contactSinceMs = 0;
   #lastSerial = 0;
@@ -88,7 +92,7 @@ export class OpinionRequests {
 
   /** Whether `take` may return something later without another input. */
   get isPending(): boolean {
-    return this.#urgent.size + this.#rechecks.size + this.#open.size + this.#ports.size > 0;
+    return this.#urgent.size + this.#rechecks.size + this.#open.size + this.#inquiries.size > 0;
   }
 
   /**
@@ -125,13 +129,13 @@ export class OpinionRequests {
   }
 
   /**
-   * The port of the check's service has refused a connection.
+   * Requests one verdict, which does not affect the check's failure.
    *
    * @param settle called once, with undefined if there is no verdict
    */
-  portClosed(check: string, settle: PortRequest['settle']): void {
+  inquire(check: string, subject: Subject, settle: Inquiry['settle']): void {
     if (this.#contact !== 'established') settle(undefined);
-    else this.#ports.set(++this.#lastSerial, { check, settle, expiresMs: undefined });
+    else this.#inquiries.set(++this.#lastSerial, { check, subject, settle, expiresMs: undefined });
   }
 
   /** The check has passed, received a heartbeat or stopped. */
@@ -160,7 +164,7 @@ export class OpinionRequests {
   setContact(contact: Contact, nowMs: number): OpinionRequestEffect[] {
     this.#contact = contact;
     this.#contactSinceMs = nowMs;
-    for (const serial of this.#ports.keys()) this.#settlePort(serial, undefined);
+    for (const serial of this.#inquiries.keys()) this.#settleInquiry(serial, undefined);
     const deferred = [...this.#failures].filter(([, { isDeferred }]) => isDeferred);
     for (const [check, failure] of this.#failures) this.#withdraw(check, failure);
     if (contact !== 'unsupported') {
@@ -179,17 +183,17 @@ export class OpinionRequests {
       this.#open.delete(check);
       if (this.#failures.get(check)?.isDeferred) this.#urgent.add(check);
     }
-    const ports = this.#takePorts(nowMs);
-    const maxOpen = MAX_BATCH - ports.length;
+    const inquiries = this.#takeInquiries(nowMs);
+    const maxOpen = MAX_BATCH - inquiries.length;
     return [
-      ...ports,
+      ...inquiries,
       ...this.#takeFrom(this.#urgent, maxOpen, nowMs),
       ...this.#takeFrom(this.#rechecks, Math.min(maxOpen, MAX_OPEN_RECHECKS), nowMs),
     ];
   }
 
   decided(verdict: Verdict, nowMs: number): OpinionRequestEffect[] {
-    this.#settlePort(verdict.serial, verdict);
+    this.#settleInquiry(verdict.serial, verdict);
     const { check, kind, result } = verdict;
     const failure = this.#failures.get(check);
     if (failure?.serial !== verdict.serial) return [];
@@ -216,23 +220,23 @@ export class OpinionRequests {
     return [{ kind: 'remove', check }];
   }
 
-  #takePorts(nowMs: number): OpinionRequest[] {
+  #takeInquiries(nowMs: number): OpinionRequest[] {
     const requests: OpinionRequest[] = [];
     let open = 0;
-    for (const [serial, request] of this.#ports) {
-      if (nowMs >= (request.expiresMs ?? Number.POSITIVE_INFINITY)) this.#settlePort(serial, undefined);
+    for (const [serial, request] of this.#inquiries) {
+      if (nowMs >= (request.expiresMs ?? Number.POSITIVE_INFINITY)) this.#settleInquiry(serial, undefined);
       else if (++open > MAX_BATCH) break;
       if (request.expiresMs !== undefined) continue;
       request.expiresMs = nowMs + VERDICT_MS;
-      const { check } = request;
-      requests.push({ serial, check, status: 'critical', attempt: 0, isUrgent: true, isPortClosed: true });
+      const { check, subject } = request;
+      requests.push({ serial, check, status: 'critical', attempt: 0, isUrgent: true, ...subject });
     }
     return requests;
   }
 
-  #settlePort(serial: number, verdict: Verdict | undefined): void {
-    const request = this.#ports.get(serial);
-    this.#ports.delete(serial);
+  #settleInquiry(serial: number, verdict: Verdict | undefined): void {
+    const request = this.#inquiries.get(serial);
+    this.#inquiries.delete(serial);
     request?.settle(verdict);
   }
 

@@ -20,6 +20,8 @@ export interface CheckReview {
   /** @param status what the result would report, or undefined if it stays below its threshold */
   probed(checkId: string, result: CheckResult, status: CheckStatus | undefined): CheckResult | undefined;
   expired(checkId: string, result: CheckResult): CheckResult | undefined;
+  /** Whether an expiry, deferred or not, is reported. */
+  admitsExpiry(checkId: string, result: CheckResult): boolean;
   /** A heartbeat or a restart has superseded the check's earlier results. */
   reset(checkId: string): void;
   /** The check was critical on its previous agent, and now runs here. */
@@ -73,6 +75,7 @@ export function createCheckRunner(
   const view = localView(state);
   const probeOf = options.createProbe ?? ((definition: CheckDefinition) => createProbe(definition, settings));
   const expire = (checkId: string, result: CheckResult) => {
+    if (!review.admitsExpiry(checkId, result)) return;
     options.log.warn('Check missed TTL, is now critical', { check: checkId });
     report(checkId, result);
   };
@@ -124,7 +127,8 @@ export function createCheckRunner(
       else monitor.count(checkId, result);
     },
     force(checkId, result) {
-      review.reset(checkId);
+      // A TTL keeps running, and so does the review of its expiry.
+      if (!monitor.hasTtl(checkId)) review.reset(checkId);
       monitor.markCritical(checkId);
       report(checkId, result);
     },

@@ -83,7 +83,7 @@ class Process {
     this.#instance = instance;
     this.#call = { via, token };
     if (!instance.isUp) instance.set(true, world.cluster.nowMs);
-    instance.readyMs = instance.hasTtl ? Number.POSITIVE_INFINITY : world.cluster.nowMs + warmUpMs;
+    instance.readyMs = world.cluster.nowMs + warmUpMs;
     if (instance.hasTtl) void this.#run(warmUpMs);
     else if (!instance.isHttp) void this.#recheck();
   }
@@ -128,7 +128,6 @@ class Process {
     void proxy.put(`agent/check/pass/service:${this.#instance.twinId}`, this.#call, TTL_MS / 3);
     const isDelivered = await proxy.put(path, this.#call, TTL_MS / 3);
     if (isDelivered) this.#instance.heartbeatMs = cluster.nowMs;
-    if (isDelivered) this.#instance.readyMs = Math.min(this.#instance.readyMs, cluster.nowMs);
     return isDelivered;
   }
 

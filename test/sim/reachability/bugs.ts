@@ -249,7 +249,7 @@ export const BUGS: readonly ReachabilityBug[] = [
   ),
   bug(
     'no-ttl-after-return',
-    44,
+    95,
     /healthy \S+ is failing/,
     PATHS,
     'upSinceMs + path.ttlMs - nowMs',
@@ -302,6 +302,14 @@ export const BUGS: readonly ReachabilityBug[] = [
     `${LEADER}/disagreements.ts`,
     '[1, 3, 4, 4]',
     '[1]',
+  ),
+  bug(
+    'restart-needs-gateway',
+    27,
+    /ready crashing\S+ is hidden/,
+    HEALTH,
+    'this.#suspended.accepted(id)',
+    'id',
   ),
   bug('restart-unnoticed', 49, /rolling\S+ is (not back|hidden)/, WATCH, '!facts.hasProbedCheck()', 'true'),
   bug(

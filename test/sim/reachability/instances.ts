@@ -61,7 +61,7 @@ export class Instance {
   isUp = true;
   /** When `isUp` last changed. */
   sinceMs = 0;
-  /** When its warm-up ends. With a TTL check, when its first passing heartbeat was acknowledged. */
+  /** When its warm-up ends. With a TTL check, it sends heartbeats from then on, whether or not they arrive. */
   readyMs = 0;
   /** The passing results of its HTTP check since `isUp` last changed. */
   passes = 0;

@@ -16,6 +16,8 @@ const PROBE_BOUND_MS = INTERVAL_MS + TIMEOUT_MS + 2000 + 500;
 const TTL_BOUND_MS = TTL_MS + 500;
 /** For a gateway's first poll, the agent's next request, and the applications' held requests. */
 const PATH_RETURN_MS = 3000;
+/** The leader takes a gateway for down after this silence. */
+const GATEWAY_SILENCE_MS = 2000;
 /** A verdict on a crash may arrive this long after the restart. */
 const VERDICT_MS = 1000;
 /** After a fault of an agent or server: a dead connection's keepalive, and the longest anti-entropy backoff. */
@@ -47,6 +49,7 @@ export class Oracle {
   /** Until when a fault may keep a crash from being detected at once. */
   #unsettledUntilMs = 0;
   #pathBackMs = 0;
+  #silentLossMs = 0;
   /** When the servers last had no leader after an outage. */
   serversBackMs = Number.NEGATIVE_INFINITY;
   /** No fault so far justifies a move. */
@@ -81,6 +84,12 @@ export class Oracle {
   losePath(forMs: number): void {
     this.#pathBackMs = this.#nowMs() + forMs + PATH_RETURN_MS;
     this.unsettle(forMs + PATH_RETURN_MS);
+    this.loseHeartbeatsSilently(GATEWAY_SILENCE_MS);
+  }
+
+  /** Announces a loss of heartbeats that the cluster cannot observe. */
+  loseHeartbeatsSilently(forMs: number): void {
+    this.#silentLossMs = this.#nowMs() + forMs;
   }
 
   /** Whether no fault has had an effect for this long. */
@@ -126,7 +135,7 @@ export class Oracle {
 
   /** Call often. */
   checkBounds(): void {
-    for (const violation of this.#twins.violations(this.#disturbedUntilMs, this.#nowMs()))
+    for (const violation of this.#twins.violations(this.#disturbedUntilMs, this.#silentLossMs, this.#nowMs()))
       this.report(violation);
     for (const instance of this.#instances) {
       if (instance.isHttp) this.#checkHarm(instance);
@@ -179,14 +188,15 @@ export class Oracle {
   }
 
   #checkChange(
-    { id, isHttp, isUp, passes, readyMs, sinceMs }: Instance,
+    { hasTtl, heartbeatMs, id, isHttp, isUp, passes, readyMs, sinceMs }: Instance,
     { node, output, status }: Published,
   ): void {
     if (isHttp && status === 'passing' && passes < SUCCESSES_BEFORE_PASSING)
       this.report(`${id} is back below its threshold`);
     if (this.#nowMs() - sinceMs < VERDICT_MS && (isUp || !this.isCalm(VERDICT_MS))) return;
-    // Until the new process's first heartbeat, the old one's last may expire, as it does for the twin.
-    if (isUp && this.#nowMs() >= readyMs && status === 'critical')
+    // Until the new process's first heartbeat arrives, the old one's last may expire, as it does for the twin.
+    const hasPassed = hasTtl ? heartbeatMs > readyMs : this.#nowMs() >= readyMs;
+    if (isUp && hasPassed && status === 'critical')
       this.report(`healthy ${id} is failing on ${node}: ${output}`);
     if (!isUp && status === 'passing') this.report(`dead ${id} is back in discovery`);
   }

@@ -17,6 +17,8 @@ export const proxyOutage: Fault = async ({ cluster, oracle, proxy, random, trace
   const forMs = between(random, 1000, TTL_MS / 2);
   trace(`the proxy is down for ${Math.round(forMs)} ms`);
   oracle.unsettle(forMs + 1500);
+  // Applications retry a heartbeat after a second.
+  oracle.loseHeartbeatsSilently(forMs + 1000);
   proxy.isUp = false;
   proxy.reset();
   await cluster.sleep(forMs);

@@ -30,11 +30,12 @@ export class Twins {
    * Judges the time since each application last died or became ready.
    *
    * @param notBeforeMs until when a fault of an agent or server may have delayed any publication
+   * @param silentLossMs until when the cluster cannot tell lost heartbeats from a warm-up
    */
-  violations(notBeforeMs: number, nowMs: number): string[] {
+  violations(notBeforeMs: number, silentLossMs: number, nowMs: number): string[] {
     return this.#applications.flatMap(
       ({ behaviour, hasTtl, id, intervalMs, isUp, readyMs, sinceMs, twinId }) => {
-        const fromMs = Math.max(notBeforeMs, isUp ? readyMs : sinceMs);
+        const fromMs = Math.max(notBeforeMs, isUp ? readyMs : sinceMs, isUp && hasTtl ? silentLossMs : 0);
         const wrongMs = (each: string) => this.#durationMs(each, !isUp, fromMs, nowMs);
         // Only the checks notice a vanished host, and each starts at a random point of its interval.
         const staggerMs = behaviour === 'vanishing' && !hasTtl && !isUp ? intervalMs : 0;
