@@ -122,8 +122,11 @@ export function serveFromViews({ views, tokens }: ReadCaches, { keep, markInOuta
 function blockingCapacity({ pool, poller, settings, transport, clock }: Upstream): number {
   // An outage must not evict the views, which then hold the last known state.
   if (poller.isOutage()) return Number.POSITIVE_INFINITY;
-  const ofAgents = pool
-    .usable(clock.monotonicMs())
-    .reduce((sum, node) => sum + Math.max(settings.maxBlockingQueries, node.multiplexedCapacity), 0);
+  const usable = pool.usable(clock.monotonicMs());
+  // Nor must one failed connection, which ejects a sole agent for a moment.
+  const ofAgents = (usable.length > 0 ? usable : pool.nodes()).reduce(
+    (sum, node) => sum + Math.max(settings.maxBlockingQueries, node.multiplexedCapacity),
+    0,
+  );
   return Math.min(ofAgents, blockingShare(transport.maxConcurrency ?? Number.POSITIVE_INFINITY));
 }

@@ -229,7 +229,12 @@ describe.runIf(withHttp !== undefined)('http_sd_configs', () => {
         },
       );
     expect((await scrape()).length).toBe(SERVICES + 1);
-    await eventually(async () => proxy.waits().size === SERVICES + 2, 'views of all');
+    // A scrape opens no views while the agent does not respond. Prometheus would scrape again too.
+    await eventually(async () => {
+      if (proxy.waits().size === SERVICES + 2) return true;
+      await scrape();
+      throw new Error(`${proxy.waits().size} views so far`);
+    }, 'views of all');
     const before = proxy.requests();
     for (let i = 0; i < 5; i++) await scrape();
     // Views are refreshed about once a minute; scrapes add no upstream requests.
