@@ -127,3 +127,6 @@ export function listErrors(texts: readonly string[]): string {
 export const SERVICE_MODIFIED = 'The service was created, modified or removed concurrently';
 
 export const serviceModified = (): ConsulError => new ConsulError('conflict', 409, SERVICE_MODIFIED);
+
+/** Refuses the conditional update of a policy, role or prepared query. */
+export const INDEX_IS_STALE = 'The object was modified: the cas index is stale';

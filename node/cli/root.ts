@@ -50,6 +50,7 @@ export const rootCommand: CommandGroup = {
     sync: () => import('./commands/sync/sync.ts'),
     tls: () => import('./commands/tls.ts'),
     troubleshoot: () => import('./commands/troubleshoot.ts'),
+    undo: () => import('./commands/undo/undo.ts'),
     upgrade: () => import('./commands/upgrade.ts'),
     validate: () => import('./commands/validate.ts'),
     version: () => import('./commands/version.ts'),

@@ -332,6 +332,21 @@ export const SETTINGS = struct('', {
       min: 0,
     },
   ),
+  undoWindowMs: checked(
+    durationMs(
+      "How long servers keep deleted and overwritten values, secrets included, for `proconsul undo`. The leader's value applies. 0 keeps none.",
+      { default: 0 },
+    ),
+    (ms, key) => ms !== 0 && ms < 1000 && `${key} must be 0, or at least 1s`,
+  ),
+  undoBytes: int(
+    'Memory budget in bytes, per server, for those values. A burst may briefly use twice as much.',
+    {
+      default: 64 * 1024 * 1024,
+      min: 64 * 1024,
+    },
+  ),
+  undoExclude: listOf(text(''), 'Key prefixes whose previous values are never kept for undo.'),
   consumerReportIntervalMs: checked(
     durationMs(
       'How often the agent reports the lookups that it has counted, for `proconsul consumers`: from 1s to 5m. 0 turns counting off, and on the leader also the list.',

@@ -140,6 +140,8 @@ export const HTTP_PERMISSIONS = {
   queryExplain: 'servers',
   eventFire: 'servers',
   history: 'servers',
+  undoList: 'servers',
+  undoStatus: 'servers',
   consumersAll: 'servers',
   consumersOfService: 'servers',
   coordinateDatacenters: 'servers',

@@ -16,9 +16,10 @@ import {
   OidcMethod,
   ReplicationStatus,
 } from '../../shared/model/acl.ts';
-import { bool, listOf, mapOf, orNull, struct, text } from '../../shared/model/schema.ts';
+import { bool, int, listOf, mapOf, optional, orNull, struct, text } from '../../shared/model/schema.ts';
 import { essential, readEndpoint, writeEndpoint } from './endpoint.ts';
 
+const cas = optional(int('The `ModifyIndex` that an update expects.', { level: 6 }));
 const isNew = bool('Whether to create the object. If false, it must exist.');
 /** By ID, or by name where the ID is ''. */
 const idOrName = { id: text(), name: text() };
@@ -65,7 +66,7 @@ export const aclPolicyList = readEndpoint('ACL.PolicyList', {}, listOf(AclPolicy
 /** Returns null if the policy does not exist. */
 export const aclPolicyRead = essential(readEndpoint('ACL.PolicyRead', idOrName, orNull(AclPolicy)));
 export const aclPolicySet = essential(
-  writeEndpoint('ACL.PolicySet', { policy: AclPolicyRequest, isNew }, AclPolicy),
+  writeEndpoint('ACL.PolicySet', { policy: AclPolicyRequest, isNew, cas }, AclPolicy),
 );
 export const aclPolicyDelete = essential(writeEndpoint('ACL.PolicyDelete', { id: text() }, bool()));
 
@@ -76,7 +77,9 @@ export const aclRoleList = readEndpoint(
 );
 /** Returns null if the role does not exist. */
 export const aclRoleRead = essential(readEndpoint('ACL.RoleRead', idOrName, orNull(AclRole)));
-export const aclRoleSet = essential(writeEndpoint('ACL.RoleSet', { role: AclRoleRequest, isNew }, AclRole));
+export const aclRoleSet = essential(
+  writeEndpoint('ACL.RoleSet', { role: AclRoleRequest, isNew, cas }, AclRole),
+);
 export const aclRoleDelete = essential(writeEndpoint('ACL.RoleDelete', { id: text() }, bool()));
 
 /** Creates the initial management token. An empty `secret` generates one. */

@@ -70,6 +70,7 @@ import {
 import { SESSION_FIELDS, Session } from '../../shared/model/session.ts';
 import { TxnOp, type TxnOutcome } from '../../shared/model/txn.ts';
 import { Lock, NodeInfo, ServiceSummary } from '../../shared/model/ui.ts';
+import { UndoItem, UndoQuery, UndoStatus } from '../../shared/model/undo.ts';
 import type { ResolvedToken } from '../acl/authorizer-cache.ts';
 import { background, essential, followable, readEndpoint, routine, writeEndpoint } from './endpoint.ts';
 import {
@@ -378,6 +379,8 @@ export const catalogServiceAtAddress = followable(
 
 /** History entries, newest first. */
 export const historyList = readEndpoint('History.List', HistoryQuery, listOf(HistoryEntry));
+export const undoList = readEndpoint('Undo.List', UndoQuery, listOf(UndoItem), 6);
+export const undoStatusGet = readEndpoint('Undo.Status', { sinceMs: int() }, UndoStatus, 6);
 
 /** Adds to the leader's memory. Nothing is logged. */
 export const consumersReport = background(
@@ -505,6 +508,7 @@ const QueryApplyArgs = unionOf(
     op: choice('`create` requires an empty ID unless `keepsId` is set.', 'create', 'update'),
     query: PreparedQueryDefinition,
     keepsId: optional(bool()),
+    cas: optional(int('The `ModifyIndex` that an update expects.', { level: 6 })),
   }),
   struct('', { op: choice('', 'delete'), id: text() }),
 );

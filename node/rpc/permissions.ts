@@ -52,6 +52,7 @@ import {
   visibleVersions,
   withoutToken,
 } from './visible.ts';
+import { visibleUndoItems } from './visible-undo.ts';
 
 /** `secrets` is the permission to see token secrets embedded in objects; `service-write` reveals check secrets. */
 type Dependence = Resource | 'secrets' | 'service-write';
@@ -413,6 +414,29 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
     filter: {
       by: ['acl', 'intention', 'key', 'mesh', 'node', 'operator', 'query', 'service', 'session'],
       keep: visibleHistory,
+    },
+  },
+  undoList: {
+    needs: ({ author, key, kinds, node, service }, facts, accessor) => [
+      // Selecting by another author would reveal who made a change.
+      ...(author === '' || author === accessor ? [] : [reading('acl')]),
+      ...(/(?:^|\/)$/.test(key) && node + service === '' && (kinds.length === 0 || kinds.includes('key'))
+        ? listing(key, facts)
+        : []),
+    ],
+    filter: {
+      by: ['acl', 'key', 'node', 'query', 'secrets', 'service', 'service-write'],
+      keep: visibleUndoItems,
+    },
+  },
+  undoStatusGet: {
+    filter: {
+      by: ['key', 'operator'],
+      keep: (status, aclFilter) => ({
+        ...status,
+        Bytes: aclFilter.canRead('operator', '') ? status.Bytes : 0,
+        Excluded: aclFilter.list(status.Excluded, (prefix) => aclFilter.canRead('key', prefix)),
+      }),
     },
   },
 

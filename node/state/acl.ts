@@ -18,6 +18,7 @@ import type { OrderedMap } from './ordered-map.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { type AclTable, topic } from './topics.ts';
+import { captureNamed } from './undo/capture.ts';
 
 /** An object without its Raft indexes. */
 export type Unindexed<T> = Omit<T, 'CreateIndex' | 'ModifyIndex'>;
@@ -153,6 +154,7 @@ export function setNamed<T extends Named>(change: Change, kind: NamedKind<T>, gi
     throw new Refusal(`Invalid ${kind.word}: A ${kind.word} with Name "${given.Name}" already exists`);
   if (existing !== undefined) kind.byName(tables).delete(nameKey(existing.Name));
   const stored = indexed<T>(change, given, existing);
+  if (existing !== undefined) captureNamed(change, existing, stored);
   storeNamed(tables, kind, stored);
   touch(change, kind.table, given.ID, existing, stored);
   return withResolvedLinks(tables, stored);
@@ -162,6 +164,7 @@ export function setNamed<T extends Named>(change: Change, kind: NamedKind<T>, gi
 export function deleteNamed<T extends Named>(change: Change, kind: NamedKind<T>, id: string): void {
   const existing = kind.byId(change.tables).delete(idKey(id));
   if (existing === undefined) return;
+  captureNamed(change, existing);
   kind.byName(change.tables).delete(nameKey(existing.Name));
   touch(change, kind.table, id, existing);
 }

@@ -49,6 +49,7 @@ import {
 import { markRemoved, raiseNode, raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
+import { captureEntry, captureNodeAddress } from './undo/capture.ts';
 
 /**
  * Writes a node, its service and its checks. Unchanged parts keep their indexes.
@@ -185,6 +186,8 @@ export function* ensureNode(change: Change, request: RegisterRequest): Steps<voi
   if (byName !== undefined && (request.SkipNodeUpdate || isSameNode(byName.node, request))) return;
   const existing = (yield* claimName(change, request)) ?? byName;
   const node = nodeRecord(request, { CreateIndex: existing?.node.CreateIndex ?? index, ModifyIndex: index });
+  if (byName !== undefined && byName.node.Address !== node.Address)
+    yield* captureNodeAddress(change, byName.key);
   if (byName !== undefined && byName.node.ID !== '') tables.nodesById.delete(byName.node.ID.toLowerCase());
   // Watchers know the instances under the previous spelling.
   if (byName !== undefined && byName.node.Node !== node.Node) yield* touchNode(change, byName.node.Node);
@@ -300,6 +303,7 @@ export function ensureService(change: Change, nodeName: string, registration: Se
   ) {
     return;
   }
+  captureEntry(change, existing, false);
   storeInstance(change, { nodeKey: node.key, service, checks: existing?.checks ?? [] }, existing, nodeName);
   record(change, 'service', existing === undefined ? 'created' : 'changed', {
     Node: nodeName,
@@ -313,6 +317,7 @@ export function ensureService(change: Change, nodeName: string, registration: Se
 /** Removes a service with its checks, and its floating placement if that is on this node. */
 export function* deleteService(change: Change, nodeKey: string, serviceId: string): Steps<void> {
   const placed = placedHere(change.tables, nodeKey, serviceId);
+  captureEntry(change, change.tables.instances.get(compoundKey(nodeKey, nameKey(serviceId))), true);
   const ids = placed === undefined ? [serviceId] : withoutService(change, placed, serviceId);
   for (const id of ids) yield* removeEntry(change, nodeKey, id);
 }
@@ -354,8 +359,9 @@ export function* deleteNode(change: Change, nodeKey: string): Steps<void> {
   // Every release stores them in ID order, which decides who is indexed under a shared check ID.
   for (const placed of floatingOn(tables, nodeKey).sort((a, b) => (nameKey(a.id) < nameKey(b.id) ? -1 : 1)))
     storeFloating(change, { ...placed, parts: currentParts(tables, placed) });
-  for (const { service } of yield* tables.instances.valuesInSteps(keysUnder(nodeKey))) {
-    yield* removeEntry(change, nodeKey, service.ID);
+  for (const instance of yield* tables.instances.valuesInSteps(keysUnder(nodeKey))) {
+    captureEntry(change, instance, true);
+    yield* removeEntry(change, nodeKey, instance.service.ID);
     yield;
   }
   // Remove the node before its checks, to avoid copying its check list.

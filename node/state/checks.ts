@@ -27,6 +27,7 @@ import {
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
+import { captureCheck } from './undo/capture.ts';
 
 export const CRITICAL = 'critical';
 export const PASSING = 'passing';
@@ -95,6 +96,7 @@ function* storeCheck(change: Change, registration: CheckRegistration): Steps<rea
       yield* invalidateSessionsOfCheck(change, CLUSTER, check.CheckID);
   }
   if (isUnchanged) return ended;
+  if (existing !== undefined) captureCheck(change, nodeKey, existing, check);
   if (existing !== undefined && hasSameOwner(existing, check)) {
     if (!passes(existing)) tables.checksNotPassing.delete(stateKey(existing, key));
     change.watches.touch(topic.checksInState(existing.Status));
@@ -119,6 +121,7 @@ function hasSameOwner(a: HealthCheck, b: HealthCheck): boolean {
 export function* deleteCheck(change: Change, nodeKey: string, checkId: string): Steps<void> {
   const existing = change.tables.checks.get(compoundKey(nodeKey, nameKey(checkId)));
   if (existing === undefined) return;
+  captureCheck(change, nodeKey, existing);
   yield* removeCheck(change, nodeKey, existing);
   recordStatusChange(change, existing, undefined);
 }

@@ -29,6 +29,8 @@ import { CLUSTER, invalidateSessionsOfCheck } from './sessions.ts';
 import { raiseTable, restoredIndex } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
+import { captureFloating } from './undo/capture.ts';
+import { addRevision } from './undo/revisions.ts';
 
 const NO_PLACEMENTS: PlacementTotals = { count: 0, generationSum: 0 };
 
@@ -76,14 +78,23 @@ function unindexFloating(tables: Tables, record: FloatingRecord): void {
 /**
  * Removes a service, or only its sidecar, from a placement.
  *
+ * @param isReleased the service lives on as its agent's own, so there is nothing to undo
  * @returns the removed service IDs
  */
-export function withoutService(change: Change, record: FloatingRecord, serviceId: string): string[] {
+export function withoutService(
+  change: Change,
+  record: FloatingRecord,
+  serviceId: string,
+  isReleased = false,
+): string[] {
   if (nameKey(record.id) === nameKey(serviceId)) {
+    if (isReleased) addRevision(change, 'floating', nameKey(record.id), null, true);
+    else captureFloating(change, record);
     removeFloating(change, record);
     return record.parts.map(({ service }) => service.ID);
   }
   const parts = record.parts.filter(({ service }) => nameKey(service.ID) !== nameKey(serviceId));
+  captureFloating(change, record, parts);
   storeFloating(change, { ...record, generation: change.index, parts });
   return [serviceId];
 }

@@ -37,6 +37,7 @@ import type { FloatingRecord, InstanceRecord } from './records.ts';
 import { replacementFields } from './replacements.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
+import { captureFloating } from './undo/capture.ts';
 
 /**
  * Places a service on the registering agent's node, moving it unless `stays` is set. Existing checks keep
@@ -70,6 +71,7 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
     since: isSameNode ? before.since : index,
     parts: before === undefined ? parts : mergedParts(tables, before, parts, registration),
   };
+  if (before !== undefined) captureFloating(change, before, record.parts);
   place(registration.cas ? { ...change, isEdit: true } : change, record, before);
   if (before !== undefined || !registration.isClaim) return placedService(tables, record);
   return { id, node, generation: index, since: index, parts: [] };
@@ -101,6 +103,7 @@ export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange
     return { ...part, checks: isTarget ? [...retained, ...set] : retained };
   });
   const record: FloatingRecord = { ...before, generation: index, parts };
+  captureFloating(change, before, parts);
   place(change, record, before);
   for (const check of replaced) takeCheck(change, record, check);
   return placedService(tables, record);
@@ -114,6 +117,7 @@ function takeCheck(change: Change, taker: FloatingRecord, { CheckID, ServiceID }
     ...part,
     checks: part.checks.filter(({ check }) => nameKey(check.CheckID) !== nameKey(CheckID)),
   }));
+  captureFloating(change, former, parts);
   storeFloating(change, { ...former, generation: change.index, parts });
 }
 
@@ -171,7 +175,7 @@ export function deregisterFloating(change: Change, request: FloatingDeregistrati
   const record = change.tables.floatingByService.get(nameKey(request.id));
   if (record === undefined) return 0;
   if (request.generation !== 0 && request.generation !== record.generation) return 0;
-  const gone = withoutService(change, record, request.id);
+  const gone = withoutService(change, record, request.id, request.release);
   if (!request.release) for (const id of gone) runToCompletion(removeEntry(change, nameKey(record.node), id));
   return change.index;
 }

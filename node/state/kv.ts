@@ -4,7 +4,7 @@ import type { Uint64 } from '../../shared/model/schema.ts';
 import type { Steps } from '../lib/steps.ts';
 import { byteText, compoundKey, fromByteText, keysFrom, keysUnder } from './byte-text.ts';
 import type { Change } from './change.ts';
-import { BULK_THRESHOLD, Refusal } from './change.ts';
+import { BULK_THRESHOLD, BULK_TOUCH_THRESHOLD, Refusal } from './change.ts';
 import { RECURSIVE_DELETE, record } from './history.ts';
 import { intern } from './interning.ts';
 import { requireHome, requireHomeOfTree } from './key-homes.ts';
@@ -16,6 +16,8 @@ import type { KvRecord } from './records.ts';
 import { raiseReaped, raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
+import { captureKey, captureTree } from './undo/capture.ts';
+import { undoState } from './undo/revisions.ts';
 
 /** The caller-supplied fields of a write. The lock holder and indexes come from the state. */
 export interface KvWrite {
@@ -66,7 +68,7 @@ export function lockKey(change: Change, write: KvWrite, session: string): boolea
   }
   if (existing.session !== holder.ID && existing.session !== '') return false;
   const lockIndex = existing.session === holder.ID ? existing.lockIndex : existing.lockIndex + 1;
-  put(change, key, existing, write, holder.ID, lockIndex);
+  put({ ...change, isLockOperation: true }, key, existing, write, holder.ID, lockIndex);
   return true;
 }
 
@@ -86,7 +88,7 @@ export function unlockKey(change: Change, write: KvWrite, session: string): bool
   const key = byteText(write.key);
   const existing = change.tables.kv.get(key);
   if (existing === undefined || existing.session !== session.toLowerCase()) return false;
-  put(change, key, existing, write, '', existing.lockIndex);
+  put({ ...change, isLockOperation: true }, key, existing, write, '', existing.lockIndex);
   return true;
 }
 
@@ -108,6 +110,7 @@ export function copyKey(change: Change, key: string, write: KvWrite | undefined)
   if (write !== undefined) put(change, bytes, existing, write, existing?.session ?? '', 0);
   else if (existing !== undefined) {
     retainValue(change, bytes, existing, true);
+    captureKey(change, bytes, existing, true);
     remove(change, bytes, existing);
     record(change, 'key', 'deleted', { Key: existing.key }, existing.modifyIndex);
     addTombstone(change, bytes);
@@ -121,10 +124,11 @@ export function deleteKeyIfUnchanged(change: Change, key: string, modifyIndex: n
   return deleteKey(change, key);
 }
 
-/** Whether deleting the prefix has to retain so many versions that it should run in steps. */
+/** Whether deleting the prefix has to retain so many values that it should run in steps. */
 export function isLongTreeDelete(tables: Tables, prefix: string): boolean {
   const bytes = byteText(prefix);
-  return overlapping(tables, bytes).length > 0 && tables.kv.hasMoreThan(BULK_THRESHOLD, keysFrom(bytes));
+  if (overlapping(tables, bytes).length > 0) return tables.kv.hasMoreThan(BULK_THRESHOLD, keysFrom(bytes));
+  return undoState(tables) !== undefined && tables.kv.hasMoreThan(BULK_TOUCH_THRESHOLD, keysFrom(bytes));
 }
 
 /** Deletes all keys with the prefix. '' deletes every key. */
@@ -133,6 +137,7 @@ export function* deleteTree(change: Change, prefix: string): Steps<true> {
   requireHomeOfTree(tables, prefix);
   const bytes = byteText(prefix);
   yield* retainTree(change, bytes);
+  yield* captureTree(change, bytes);
   const tree = keysFrom(bytes);
   const before = tables.kv.snapshot();
   const Count = tables.kv.deleteRange(tree);
@@ -231,7 +236,10 @@ function put(
   if (existing !== undefined && existing.session !== '' && existing.session !== session) {
     tables.kvBySession.delete(compoundKey(existing.session, key));
   }
-  if (existing !== undefined && !isSameValue(existing, write)) retainValue(change, key, existing, false);
+  if (existing !== undefined && !isSameValue(existing, write)) {
+    retainValue(change, key, existing, false);
+    captureKey(change, key, existing, false);
+  }
   const Key = existing?.key ?? fromByteText(key);
   storeKey(tables, key, {
     key: Key,

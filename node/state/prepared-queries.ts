@@ -13,6 +13,7 @@ import type { PreparedQueryRecord, RenderTemplate } from './records.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { topic } from './topics.ts';
+import { captureQuery } from './undo/capture.ts';
 
 const UUID_LENGTH = 36;
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
@@ -34,7 +35,10 @@ export function setQuery(change: Change, definition: PreparedQueryDefinition): v
     CreateIndex: existing?.query.CreateIndex ?? index,
     ModifyIndex: index,
   });
-  if (existing !== undefined) unindex(tables, existing.query);
+  if (existing !== undefined) {
+    captureQuery(change, existing.query, made.query);
+    unindex(tables, existing.query);
+  }
   storeQuery(tables, made);
   touchQuery(change, key);
   recordHistory(change, existing === undefined ? 'created' : 'changed', made.query);
@@ -46,6 +50,7 @@ export function deleteQuery(change: Change, id: string): void {
   const key = id.toLowerCase();
   const deleted = tables.preparedQueries.delete(key);
   if (deleted === undefined) return;
+  captureQuery(change, deleted.query);
   unindex(tables, deleted.query);
   touchQuery(change, key);
   recordHistory(change, 'deleted', deleted.query);

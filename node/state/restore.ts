@@ -18,6 +18,7 @@ import { keepHistory } from './history.ts';
 import { SnapshotReader } from './snapshot.ts';
 import { highestIndex, indexOffset, markRestored } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
+import { keepUndoSettings } from './undo/revisions.ts';
 import { keepWriteSessions } from './write-sessions.ts';
 
 /** Exceeds any state that fits in memory twice, and keeps sequence numbers within eight digits. */
@@ -77,6 +78,7 @@ export class Restore {
     pieces: number,
     snapshotIndex: number,
     logIndex: number,
+    nowMs: number,
   ): Steps<Tables> {
     yield* this.#catchUp(tables, id);
     if (this.#taken !== pieces) throw new Refusal(`restore has ${this.#taken} pieces instead of ${pieces}`);
@@ -89,6 +91,7 @@ export class Restore {
     keepWriteSessions(tables, restored);
     keepHistory(tables, restored);
     keepIdentity(tables, restored);
+    keepUndoSettings(tables, restored, nowMs);
     raiseClusterLevel(restored, clusterLevel(tables));
     this.#follow('');
     return restored;

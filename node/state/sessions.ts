@@ -137,7 +137,7 @@ function entryOf({ ID, Name, Node }: SessionRecord): HistoryFields {
 function* freeLocks(change: Change, session: SessionRecord): Steps<void> {
   const delayMs = Math.min(session.LockDelay / 1e6, MAX_LOCK_DELAY_MS);
   for (const record of lockedKeys(change.tables, session.ID)) {
-    if (session.Behavior === 'delete') deleteKey(change, record.key);
+    if (session.Behavior === 'delete') deleteKey({ ...change, isLockOperation: true }, record.key);
     else releaseKey(change, record);
     if (delayMs > 0) delayLock(change, record.key, delayMs);
     yield;

@@ -42,6 +42,8 @@ import type {
 } from './records.ts';
 import { storeSession } from './sessions.ts';
 import type { Tables } from './tables.ts';
+import { storeUndoState } from './undo/revisions.ts';
+import { loadRevision, type RevisionRow, revisionRows } from './undo/rows.ts';
 
 export const packr = createPackr(AUTO_INT64);
 
@@ -308,6 +310,18 @@ export const SECTIONS: readonly Section[] = [
     level: 2,
     rows: (tables) => historyRows(tables.history.snapshot()),
     load: loadHistory,
+  },
+  {
+    name: 'undo-settings',
+    level: 6,
+    rows: (tables) => valuesOf(tables.undoSettings.snapshot(), (state) => state),
+    load: storeUndoState,
+  },
+  {
+    name: 'undo',
+    level: 6,
+    rows: (tables) => revisionRows(tables.undo.snapshot().entries()),
+    load: (tables, row: RevisionRow) => loadRevision(tables, byteCopy(row[0]), row),
   },
   {
     name: 'restore-pieces',

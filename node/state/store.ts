@@ -102,8 +102,14 @@ export class Store {
    *
    * @returns the index of this change
    */
-  *finishRestore(id: string, pieces: number, snapshotIndex: number, logIndex: number): Steps<number> {
-    this.#replace(yield* this.#restore.finish(this.#tables, id, pieces, snapshotIndex, logIndex));
+  *finishRestore(
+    id: string,
+    pieces: number,
+    snapshotIndex: number,
+    logIndex: number,
+    nowMs = 0,
+  ): Steps<number> {
+    this.#replace(yield* this.#restore.finish(this.#tables, id, pieces, snapshotIndex, logIndex, nowMs));
     return this.#lowestIndex;
   }
 

@@ -18,6 +18,7 @@ export type TableName =
   | 'prepared-queries'
   | 'config-entries'
   | 'migration'
+  | 'undo'
   | 'floating';
 
 /** When a service last lost its last instance. */

@@ -35,6 +35,7 @@ import type {
   TagRecord,
   WriteSession,
 } from './records.ts';
+import { type Revision, revisionsSize, type UndoState } from './undo/records.ts';
 
 /**
  * The comments give each key as (part, part). Parts are `nameKey`s unless noted, joined by `compoundKey`.
@@ -162,6 +163,11 @@ export class Tables {
   /** One record under `bytes`: the history's size limit. */
   readonly historyLimit = new OrderedMap<number>();
 
+  /** At most one record, see `undo/revisions`. */
+  readonly undoSettings = new OrderedMap<UndoState>();
+  /** The object's type and its key in its own table → its revisions. */
+  readonly undo = new OrderedMap<readonly Revision[]>(revisionsSize);
+
   /** (sequence number), the chunks received so far for a `restore`. */
   readonly restorePieces = new OrderedMap<RestorePiece>();
 
@@ -183,9 +189,9 @@ export function snapshotOf(tables: Tables): Tables {
   return Object.fromEntries(views) as Tables;
 }
 
-/** Estimated memory of the tables that users can grow. History and idempotency keys have bounds of their own. */
+/** Estimated memory of the tables that users can grow. History, undo and idempotency keys have bounds of their own. */
 export function stateBytes(tables: Tables): number {
   let bytes = 0;
   for (const table of Object.values(tables)) bytes += table.bytes;
-  return bytes;
+  return bytes - tables.undo.bytes;
 }

@@ -36,6 +36,8 @@ export const topic = {
   reaped: 'reaped',
   /** KV versions changed without a write to their key: by eviction, purge or configuration. */
   kvVersions: 'kv-versions',
+  /** Previous values changed without a write to their object: by expiry, eviction, purge or configuration. */
+  undo: 'undo',
   /** The cluster's identity. */
   identity: 'identity',
   /** The leader changed. */

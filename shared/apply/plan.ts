@@ -283,7 +283,7 @@ export function obstacleOf(instance: RegisteredInstance): string | undefined {
   );
 }
 
-function outline(definition: ServiceDefinition, secretKeys: readonly string[]): string[] {
+export function outline(definition: ServiceDefinition, secretKeys: readonly string[]): string[] {
   const { Name, Address, Port, Tags = [], Meta = {} } = definition;
   const parts = [
     `${Name} at ${Address || "the assigned agent's address"}${Port ? ` port ${Port}` : ''}`,

@@ -8,11 +8,11 @@ import { isNomadId } from '../nomad.ts';
 import { ASSIGNED_NODE_HEADER } from '../placement-headers.ts';
 
 export interface RegistryRequest {
-  readonly method: 'GET' | 'PUT';
+  readonly method: 'GET' | 'POST' | 'PUT';
   readonly path: string;
-  readonly query: Readonly<Record<string, string | number>>;
+  readonly query: Readonly<Record<string, string | number | readonly string[]>>;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string;
+  readonly body?: string | Uint8Array<ArrayBuffer>;
 }
 
 /** Resolves to the body of a 200 response. Otherwise rejects with an error whose `status` is 0 without a response. */
@@ -71,7 +71,11 @@ export function mergeInstances(
 }
 
 /** Why no token can change the instance through this address, or undefined. */
-export function unmanagedReason({ Source, Node, Definition }: InstanceDefinition): string | undefined {
+export function unmanagedReason({
+  Source,
+  Node,
+  Definition,
+}: Pick<InstanceDefinition, 'Source' | 'Node' | 'Definition'>): string | undefined {
   if (isNomadId(idOf(Definition))) return 'It is managed by Nomad. Change its job instead.';
   if (ownerOf(Definition) === DOCKER_OWNER)
     return "It is managed by Docker. Change its container's labels instead.";

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
+import { LOCK_FLAGS } from '../lock-flags.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { createClient } from './client.ts';
-import { LOCK_FLAGS } from './lock.ts';
 import { elapse, fakeServer } from './testing/fake-server.ts';
 
 /** Acquires a lock from a registry that then stops responding. */

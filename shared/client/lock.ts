@@ -1,6 +1,7 @@
 /** Distributed locks and leader election, with the key format of Consul's Go client. */
 
 import { type Clock, pause, sleep, type Timer } from '../env.ts';
+import { LOCK_FLAGS } from '../lock-flags.ts';
 import type { KvEntry } from '../model/kv.ts';
 import { type Calls, errorReporter } from './calls.ts';
 import { isTimeout } from './errors.ts';
@@ -9,9 +10,6 @@ import { type Resource, requirePositive, resource, withTimeout } from './resourc
 import { createSessionClient, type SessionClient } from './session.ts';
 import { RequestError } from './transport.ts';
 import { isRetryable } from './watch.ts';
-
-/** The KV flags value that marks lock keys. Keys with other flags are never modified. */
-export const LOCK_FLAGS = 3304740253564472344n;
 
 export interface LockOptions {
   /** Stored in the key, for example the leader's address. */

@@ -26,7 +26,7 @@ export function useSend(): Send {
     async ({ body, ...request }) => {
       const response = await call({
         ...request,
-        ...(body !== undefined && { body: new TextEncoder().encode(body) }),
+        ...(body !== undefined && { body: typeof body === 'string' ? new TextEncoder().encode(body) : body }),
       });
       if (!response.isFound) throw new ApiError(404, response.text || 'Not found');
       return response.text;

@@ -2,9 +2,12 @@
 
 import { open } from 'node:fs/promises';
 import { messageOf } from '../../../shared/errors.ts';
+import type { ObjectSelectors } from '../../../shared/undo/selection.ts';
 import { type ArchiveMeta, readArchive } from '../../server/snapshot/archive-reader.ts';
 import { SnapshotReader, trialLoaderOf } from '../../state/snapshot.ts';
 import { SnapshotStats } from '../../state/snapshot-stats.ts';
+import type { Tables } from '../../state/tables.ts';
+import { selectedObjects } from '../../state/undo/objects.ts';
 
 /** Reads the file in one pass. @throws the errors of `readArchive`, or a file system error */
 export async function verifySnapshot(path: string): Promise<ArchiveMeta> {
@@ -20,9 +23,7 @@ export async function verifySnapshot(path: string): Promise<ArchiveMeta> {
 export async function dryRunRestore(
   path: string,
 ): Promise<{ meta: ArchiveMeta; counts: Record<string, number> }> {
-  const reader = new SnapshotReader();
-  const meta = await readArchive((await open(path)).createReadStream(), async (chunk) => reader.push(chunk));
-  const tables = reader.finish();
+  const { meta, tables } = await loadSnapshot(path);
   return {
     meta,
     counts: {
@@ -56,6 +57,23 @@ export function trialLoad(path: string): Promise<void> {
   // The caller receives the error.
   lastTrial = trial.catch(() => undefined);
   return trial;
+}
+
+/** The objects that `undo -snapshot` restores. @throws like `dryRunRestore` */
+export async function readSnapshotObjects(
+  path: string,
+  selectors: ObjectSelectors,
+): Promise<ReturnType<typeof selectedObjects>> {
+  const { tables } = await loadSnapshot(path);
+  // Roles must not link to policies that had been deleted by then.
+  tables.undo.clear();
+  return selectedObjects(tables, selectors);
+}
+
+async function loadSnapshot(path: string): Promise<{ meta: ArchiveMeta; tables: Tables }> {
+  const reader = new SnapshotReader();
+  const meta = await readArchive((await open(path)).createReadStream(), async (chunk) => reader.push(chunk));
+  return { meta, tables: reader.finish() };
 }
 
 export interface SnapshotContents {

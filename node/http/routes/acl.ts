@@ -50,7 +50,14 @@ import { aclAuthorizeHandlers } from './acl-authorize.ts';
 import { aclLoginHandlers, type LoginOperation } from './acl-logins.ts';
 import { aclDisabled, bodyOf, requiringAcls, sameId, serveOne } from './acl-parts.ts';
 import { aclTemplateHandlers, asPolicy } from './acl-templates.ts';
-import { decodeBytes, forAll, requiredPathParameter, withoutNamespaces, write } from './parts.ts';
+import {
+  conditionalUpdate,
+  decodeBytes,
+  forAll,
+  requiredPathParameter,
+  withoutNamespaces,
+  write,
+} from './parts.ts';
 
 const objectHandlers: Handlers<
   Exclude<
@@ -115,7 +122,10 @@ const objectHandlers: Handlers<
     const id = requiredPathParameter(request, 'Missing policy ID');
     const given = await bodyOf(request, AclPolicyRequest, 'Policy');
     const policy = { ...given, ID: sameId(given.ID, id, 'Policy ID') };
-    return jsonReply(await write(request, aclPolicySet, { policy, isNew: false }), request.isPretty);
+    const stored = await conditionalUpdate(request, (condition) =>
+      write(request, aclPolicySet, { policy, isNew: false, ...condition }),
+    );
+    return jsonReply(stored, request.isPretty);
   },
   aclPolicyDelete: async (request) => {
     const id = requiredPathParameter(request, 'Missing policy ID');
@@ -148,7 +158,10 @@ const objectHandlers: Handlers<
     const id = requiredPathParameter(request, 'Missing role ID');
     const given = await bodyOf(request, AclRoleRequest, 'Role');
     const role = { ...given, ID: sameId(given.ID, id, 'Role ID') };
-    return jsonReply(await write(request, aclRoleSet, { role, isNew: false }), request.isPretty);
+    const stored = await conditionalUpdate(request, (condition) =>
+      write(request, aclRoleSet, { role, isNew: false, ...condition }),
+    );
+    return jsonReply(stored, request.isPretty);
   },
   aclRoleDelete: async (request) => {
     const id = requiredPathParameter(request, 'Missing role ID');

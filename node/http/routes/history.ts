@@ -2,7 +2,7 @@
 
 import { parseDurationMs } from '../../../shared/durations.ts';
 import { badRequest } from '../../../shared/errors.ts';
-import { HISTORY_KINDS, isHistoryKind } from '../../../shared/model/history.ts';
+import { HISTORY_KINDS, type HistoryQuery, isHistoryKind } from '../../../shared/model/history.ts';
 import { historyList } from '../../rpc/endpoints.ts';
 import { PLAIN_READ, serveRead } from '../read.ts';
 import type { Reply } from '../reply.ts';
@@ -20,10 +20,14 @@ export function history(request: HttpRequest): Promise<Reply> {
   const limit = Number(query.text('limit') || DEFAULT_LIMIT);
   if (!/^\d*$/.test(query.text('limit')) || limit < 1 || limit > MAX_LIMIT)
     throw badRequest(`limit must be a number from 1 to ${MAX_LIMIT}`);
+  return serveRead(request, historyList, { ...historySelectors(request), kinds, limit }, PLAIN_READ);
+}
+
+/** @throws ConsulError 400 */
+export function historySelectors(request: HttpRequest): Omit<HistoryQuery, 'kinds' | 'limit'> {
+  const { query } = request;
   const [service, node, key] = [query.text('service'), query.text('node'), query.text('key')];
-  const [sinceMs, untilMs] = [timeMs(request, 'since'), timeMs(request, 'until')];
-  const args = { service, node, key, kinds, sinceMs, untilMs, limit };
-  return serveRead(request, historyList, args, PLAIN_READ);
+  return { service, node, key, sinceMs: timeMs(request, 'since'), untilMs: timeMs(request, 'until') };
 }
 
 const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i;

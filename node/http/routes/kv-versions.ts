@@ -1,6 +1,6 @@
 /** `/v1/kv-versioning`, `/v1/kv-versions`, `/v1/kv-deleted` and `/v1/kv-rollback`. */
 
-import { badRequest, ConsulError } from '../../../shared/errors.ts';
+import { ConsulError } from '../../../shared/errors.ts';
 import {
   kvDeletedKeys,
   kvRollback,
@@ -13,7 +13,7 @@ import {
 import { KV_READ, serveRead } from '../read.ts';
 import { booleanReply, jsonReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { requiredPathParameter, withoutNamespaces, write } from './parts.ts';
+import { integerParameter, requiredPathParameter, withoutNamespaces, write } from './parts.ts';
 
 export const kvVersionHandlers = withoutNamespaces({
   kvVersioningList: (request) => serveRead(request, kvVersioningList, {}, KV_READ),
@@ -46,13 +46,4 @@ export const kvVersionHandlers = withoutNamespaces({
 
 function keyOf(request: HttpRequest): string {
   return requiredPathParameter(request, 'Missing key name');
-}
-
-/** @returns null if the parameter is absent @throws ConsulError 400 */
-function integerParameter({ query }: HttpRequest, name: string): number | null {
-  const text = query.get(name);
-  if (text === undefined) return null;
-  if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text)))
-    throw badRequest(`${name} must be a non-negative integer`);
-  return Number(text);
 }

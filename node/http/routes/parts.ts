@@ -2,7 +2,7 @@
 
 import { isIP } from 'node:net';
 import { unescape as unescapeQuery } from 'node:querystring';
-import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
+import { badRequest, ConsulError, INDEX_IS_STALE, messageOf, refused } from '../../../shared/errors.ts';
 import { plainAddress } from '../../../shared/ip.ts';
 import type { Schema, Uint64 } from '../../../shared/model/schema.ts';
 import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/placement-headers.ts';
@@ -181,4 +181,26 @@ export function parseGoUint(text: string): Uint64 {
   if (value >= 1n << 64n)
     throw refused(`strconv.ParseUint: parsing ${JSON.stringify(text)}: value out of range`);
   return asUint64(value);
+}
+
+/** @returns null if the parameter is absent @throws ConsulError 400 */
+export function integerParameter({ query }: HttpRequest, name: string): number | null {
+  const text = query.get(name);
+  if (text === undefined) return null;
+  if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text)))
+    throw badRequest(`${name} must be a non-negative integer`);
+  return Number(text);
+}
+
+/** Passes the request's `cas` parameter, if any, to an update. Rejects with ConsulError 409 if it is outdated. */
+export async function conditionalUpdate<Result>(
+  request: HttpRequest,
+  update: (condition: { cas?: number }) => Promise<Result>,
+): Promise<Result> {
+  const cas = request.query.text('cas') === '' ? null : integerParameter(request, 'cas');
+  try {
+    return await update(cas === null ? {} : { cas });
+  } catch (error) {
+    throw messageOf(error).endsWith(INDEX_IS_STALE) ? new ConsulError('refused', 409, INDEX_IS_STALE) : error;
+  }
 }

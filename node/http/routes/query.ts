@@ -32,7 +32,7 @@ import {
 } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { translatesWan, withWanAddresses } from '../wan-addresses.ts';
-import { decodeBody, sourceAddress, write } from './parts.ts';
+import { conditionalUpdate, decodeBody, sourceAddress, write } from './parts.ts';
 
 const QUERY_READ: ServeStyle = { meta: true, effectiveConsistency: true, noMetaOnMiss: true };
 
@@ -95,7 +95,9 @@ async function update(request: HttpRequest, id: string): Promise<Reply> {
   const body = hasBody
     ? await decodeBody(request, PreparedQueryDefinition)
     : emptyJson(PreparedQueryDefinition);
-  await write(request, preparedQueryApply, { op: 'update', query: { ...body, ID: id } });
+  await conditionalUpdate(request, (condition) =>
+    write(request, preparedQueryApply, { op: 'update', query: { ...body, ID: id }, ...condition }),
+  );
   return EMPTY_OK;
 }
 

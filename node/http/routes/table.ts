@@ -20,6 +20,7 @@ import { operatorHandlers } from './operator.ts';
 import { queryHandlers } from './query.ts';
 import { sessionHandlers } from './session.ts';
 import { transact } from './txn.ts';
+import { undoHandlers } from './undo.ts';
 
 const HANDLERS: Handlers<keyof typeof OPERATIONS> = {
   ...aclHandlers,
@@ -38,6 +39,7 @@ const HANDLERS: Handlers<keyof typeof OPERATIONS> = {
   ...queryHandlers,
   ...sessionHandlers,
   history,
+  ...undoHandlers,
   txn: transact,
 };
 

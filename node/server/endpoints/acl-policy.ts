@@ -15,12 +15,20 @@ import {
   aclRoleRead,
   aclRoleSet,
 } from '../../rpc/acl-endpoints.ts';
-import { type NamedKind, POLICIES, ROLES, withId, withName, withResolvedLinks } from '../../state/acl.ts';
+import {
+  type NamedKind,
+  POLICIES,
+  ROLES,
+  type Unindexed,
+  withId,
+  withName,
+  withResolvedLinks,
+} from '../../state/acl.ts';
 import { resultFrom } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
 import type { HandlerContext } from '../handlers.ts';
-import { ACL_COMMANDS, deleteObjects, setObjects } from '../writes/acl-commands.ts';
+import { ACL_COMMANDS, deleteObjects, setNamedObject } from '../writes/acl-commands.ts';
 import type { Command } from '../writes/commands.ts';
 import {
   checkedId,
@@ -46,8 +54,8 @@ export const aclPolicyHandlers = [
   readFromTables(aclPolicyRead, (tables, args) =>
     resultFrom(['acl-policies'], [topic.acl('acl-policies')], found(tables, POLICIES, args) ?? null),
   ),
-  writeByCommand(aclPolicySet, ACL_COMMANDS, ({ policy, isNew }, context, tables) =>
-    storedPolicy(policy, isNew, context, tables),
+  writeByCommand(aclPolicySet, ACL_COMMANDS, ({ policy, isNew, cas }, context, tables) =>
+    setNamedObject('acl-policies', storedPolicy(policy, isNew, context, tables), cas),
   ),
   writeByCommand(aclPolicyDelete, ACL_COMMANDS, ({ id }, _, tables) => {
     const builtIn = BUILT_IN_POLICIES.find(({ ID }) => ID === id);
@@ -72,8 +80,8 @@ export const aclPolicyHandlers = [
       role === undefined ? null : withResolvedLinks(tables, role),
     );
   }),
-  writeByCommand(aclRoleSet, ACL_COMMANDS, ({ role, isNew }, context, tables) =>
-    storedRole(role, isNew, context, tables),
+  writeByCommand(aclRoleSet, ACL_COMMANDS, ({ role, isNew, cas }, context, tables) =>
+    setNamedObject('acl-roles', storedRole(role, isNew, context, tables), cas),
   ),
   writeByCommand(aclRoleDelete, ACL_COMMANDS, ({ id }, _, tables) => deleted(tables, ROLES, id)),
 ];
@@ -103,7 +111,7 @@ function storedPolicy(
   isNew: boolean,
   context: HandlerContext,
   tables: Tables,
-): Command<AclPolicy> {
+): Unindexed<AclPolicy> {
   const { Datacenters, Description, Name, Rules } = given;
   const problem = policyNameProblem(Name);
   if (problem !== undefined) throw refused(`Invalid Policy: ${problem}`);
@@ -115,7 +123,7 @@ function storedPolicy(
     throw refused(`Changing the Rules for the builtin ${builtIn.Name} policy is not permitted`);
   parseRules(Rules);
   const Hash = policyHash(given);
-  return setObjects('acl-policies', withoutEmpty({ ID, Name, Description, Rules, Datacenters, Hash }));
+  return withoutEmpty({ ID, Name, Description, Rules, Datacenters, Hash });
 }
 
 function policyNameProblem(name: string): string | undefined {
@@ -132,7 +140,7 @@ function storedRole(
   isNew: boolean,
   context: HandlerContext,
   tables: Tables,
-): Command<AclRole> {
+): Unindexed<AclRole> {
   const { Description, Name } = given;
   if (Name === '') throw refused('Invalid Role: no Name is set');
   if (!ROLE_NAME.test(Name))
@@ -145,7 +153,7 @@ function storedRole(
     TemplatedPolicies: storedTemplates(given.TemplatedPolicies ?? [], 'role'),
   };
   const Hash = roleHash({ Name, Description, ...grants });
-  return setObjects('acl-roles', withoutEmpty({ ID, Name, Description, ...grants, Hash }));
+  return withoutEmpty({ ID, Name, Description, ...grants, Hash });
 }
 
 /**

@@ -20,6 +20,7 @@ import { migrationHandlers } from './migration.ts';
 import { preparedQueryHandlers } from './prepared-query.ts';
 import { sessionHandlers } from './session.ts';
 import { txnHandlers } from './txn.ts';
+import { undoHandlers } from './undo.ts';
 import { writeSessionHandlers } from './write-session.ts';
 
 const HANDLERS: readonly AnyHandler[] = [
@@ -38,6 +39,7 @@ const HANDLERS: readonly AnyHandler[] = [
   ...historyHandlers,
   ...kvHandlers,
   ...kvVersionHandlers,
+  ...undoHandlers,
   ...migrationHandlers,
   ...preparedQueryHandlers,
   ...sessionHandlers,

@@ -18,7 +18,7 @@ import {
   kvVersionsPurge,
 } from '../../rpc/endpoints.ts';
 import { byteText, fromByteText, keysFrom } from '../../state/byte-text.ts';
-import { BULK_THRESHOLD } from '../../state/change.ts';
+import { BULK_THRESHOLD, BULK_TOUCH_THRESHOLD } from '../../state/change.ts';
 import { setKey } from '../../state/kv.ts';
 import {
   disableVersioning,
@@ -34,6 +34,7 @@ import { kvVersionsSize } from '../../state/record-size.ts';
 import { tableIndex } from '../../state/table-indexes.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';
+import { purgeKeys } from '../../state/undo/revisions.ts';
 import { logCommand } from '../writes/commands.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 
@@ -57,8 +58,12 @@ const disable = logCommand('kv-versioning-disable', 3, (change, { prefix }: { pr
 const purge = logCommand(
   'kv-versions-purge',
   3,
-  (change, keys: KeySelection) => purgeVersions(change, rangeOf(keys)),
-  (tables, keys) => tables.kvVersions.hasMoreThan(BULK_THRESHOLD, rangeOf(keys)),
+  function* (change, keys: KeySelection) {
+    return (yield* purgeKeys(change, rangeOf(keys))) + (yield* purgeVersions(change, rangeOf(keys)));
+  },
+  (tables, keys) =>
+    tables.kvVersions.hasMoreThan(BULK_THRESHOLD, rangeOf(keys)) ||
+    (keys.isPrefix && tables.undo.size > BULK_TOUCH_THRESHOLD),
 );
 
 const rollback = logCommand(

@@ -1,7 +1,7 @@
 /** `PreparedQuery.*`. */
 
 import { DurationSyntaxError, parseDurationNs } from '../../../shared/durations.ts';
-import { notFound, refused } from '../../../shared/errors.ts';
+import { INDEX_IS_STALE, notFound, refused } from '../../../shared/errors.ts';
 import { metadataProblem } from '../../../shared/metadata.ts';
 import type { PreparedQuery, PreparedQueryDefinition } from '../../../shared/model/prepared-query.ts';
 import {
@@ -37,10 +37,16 @@ const REDACTED_TOKEN = '<hidden>';
 /** Distance sorting applies only in the originating datacenter. */
 const NOT_NEAR = { near: '', agentNode: '', sourceAddress: '' };
 
-const querySet = logCommand('query-set', 2, (change, { query }: { query: PreparedQueryDefinition }) => {
-  prefixed('raft apply failed: ', () => setQuery(change, query));
-  return query.ID;
-});
+const querySet = logCommand(
+  'query-set',
+  2,
+  (change, { query, cas }: { query: PreparedQueryDefinition; cas?: number }) => {
+    if (cas !== undefined && findQuery(change.tables, query.ID)?.ModifyIndex !== cas)
+      throw new Refusal(INDEX_IS_STALE);
+    prefixed('raft apply failed: ', () => setQuery(change, query));
+    return query.ID;
+  },
+);
 const queryDeleted = logCommand('query-delete', 2, (change, { id }: { id: string }) => {
   deleteQuery(change, id);
   return id;
@@ -80,7 +86,7 @@ function applyCommand(args: QueryApplyArgs, context: HandlerContext, tables: Tab
     refuseUnknown(tables, args.id);
     return queryDeleted({ id: args.id });
   }
-  const { keepsId = false, op, query } = args;
+  const { cas, keepsId = false, op, query } = args;
   if (op === 'create' && query.ID !== '' && !keepsId) {
     throw refused('ID must be empty when creating a new prepared query');
   }
@@ -90,7 +96,7 @@ function applyCommand(args: QueryApplyArgs, context: HandlerContext, tables: Tab
   // Apply checks this again. Checking here keeps requests that need no permission from growing the log.
   const ofSession = sessionProblem(tables, query.Session);
   if (ofSession !== undefined) throw refused(`raft apply failed: ${ofSession}`);
-  if (op === 'update') return querySet({ query });
+  if (op === 'update') return querySet({ query, ...(cas !== undefined && { cas }) });
   const isTaken = (id: string) => tables.preparedQueries.get(id) !== undefined;
   const ID = freeId(query.ID, 'Prepared Query: ID', isTaken, context.env.random);
   return querySet({ query: { ...query, ID } });

@@ -40,6 +40,7 @@ import { ServerHealthMonitor } from './server-health.ts';
 import { SessionTimers } from './session-timers.ts';
 import { TokenReaper } from './token-reaper.ts';
 import { TombstoneReaper } from './tombstone-reaper.ts';
+import { UndoRetention } from './undo-retention.ts';
 
 const BARRIER_RETRY_MS = 500;
 /** An upgraded cluster gets its identity when its protocol level rises. */
@@ -78,6 +79,7 @@ export class LeaderDuties {
   readonly #sessions: SessionTimers;
   readonly #tombstones: TombstoneReaper;
   readonly #tokens: TokenReaper;
+  readonly #undo: UndoRetention;
   readonly #replicas: ReplicaMonitor;
   readonly #health: ServerHealthMonitor;
   readonly #deadServers: DeadServers;
@@ -100,6 +102,7 @@ export class LeaderDuties {
     this.#deadServers = new DeadServers(parts, this.#membership);
     this.#members = new ReconcileQueue(parts, this.#membership, () => void this.#deadServers.check());
     this.#tombstones = new TombstoneReaper(parts);
+    this.#undo = new UndoRetention(parts);
     this.#tokens = new TokenReaper(parts);
     this.#sessions = new SessionTimers(parts, () => this.#tombstones.noteDeletion());
     this.#replicas = new ReplicaMonitor(parts, replicas);
@@ -122,7 +125,7 @@ export class LeaderDuties {
     this.#health.start();
     this.#deadServers.start();
     await this.#membership.raiseLevel();
-    await initializeAcls(this.#options);
+    await Promise.all([this.#undo.start(), initializeAcls(this.#options)]);
     // Clients and gateways follow a new cluster once it has an identity, and their tokens must exist by then.
     await commitIdentity(this.#options);
     if (!this.#isStopped && this.#options.cluster !== undefined)
@@ -156,6 +159,7 @@ export class LeaderDuties {
     this.#sessions.stop();
     this.#tombstones.stop();
     this.#tokens.stop();
+    this.#undo.stop();
     this.#membership.stop();
     this.#replicas.stop();
     this.#health.stop();

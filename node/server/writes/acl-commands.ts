@@ -1,5 +1,6 @@
 /** The log commands that change ACL objects, shared by all ACL tables. */
 
+import { INDEX_IS_STALE } from '../../../shared/errors.ts';
 import type { AclToken } from '../../../shared/model/acl.ts';
 import type { Steps } from '../../lib/steps.ts';
 import {
@@ -11,6 +12,7 @@ import {
   setLoginToken,
   type Unindexed,
 } from '../../state/acl.ts';
+import { Refusal } from '../../state/change.ts';
 import type { AclTable } from '../../state/topics.ts';
 import { type Command, logCommand } from './commands.ts';
 
@@ -19,6 +21,22 @@ const objectsSet = logCommand(
   2,
   (change, { table, objects }: { table: AclTable; objects: Unindexed<AclObjects[AclTable]>[] }) =>
     objects.map((object) => setAclObject(change, table, object)).at(-1),
+);
+
+type NamedTable = 'acl-policies' | 'acl-roles';
+
+const objectReplaced = logCommand(
+  'acl-replace',
+  6,
+  (
+    change,
+    { table, object, cas }: { table: NamedTable; object: Unindexed<AclObjects[NamedTable]>; cas: number },
+  ) => {
+    const { aclPolicies, aclRoles } = change.tables;
+    const stored = (table === 'acl-policies' ? aclPolicies : aclRoles).get(object.ID.toLowerCase());
+    if (stored?.ModifyIndex !== cas) throw new Refusal(INDEX_IS_STALE);
+    return setAclObject(change, table, object);
+  },
 );
 
 const objectsDeleted = logCommand(
@@ -50,9 +68,20 @@ export function setObjects<T extends AclTable>(
   return objectsSet({ table, objects }) as Command<never>;
 }
 
+/** @param cas the `ModifyIndex` that the stored policy or role must have, if any */
+export function setNamedObject<T extends NamedTable>(
+  table: T,
+  object: Unindexed<AclObjects[T]>,
+  cas: number | undefined,
+): Command<AclObjects[T]> {
+  return cas === undefined
+    ? setObjects(table, object)
+    : (objectReplaced({ table, object, cas }) as Command<never>);
+}
+
 /** @param ids accessors of tokens, names of auth methods */
 export function deleteObjects(table: AclTable, ...ids: string[]): Command<true> {
   return objectsDeleted({ table, ids });
 }
 
-export const ACL_COMMANDS = [objectsSet, objectsDeleted, bootstrapped, loggedIn];
+export const ACL_COMMANDS = [objectsSet, objectReplaced, objectsDeleted, bootstrapped, loggedIn];

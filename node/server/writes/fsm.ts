@@ -11,6 +11,7 @@ import type { Store } from '../../state/store.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { CA_COMMANDS } from '../endpoints/connect.ts';
 import { leaderRecorded, nodeNoted } from '../endpoints/history.ts';
+import { undoConfigured, undoDropped } from '../endpoints/undo.ts';
 import { identified } from '../leader/identity.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
 import { levelRaised } from '../level-gate.ts';
@@ -32,6 +33,8 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
     checkpointTaken,
     checkpointCompared,
     tombstonesReaped,
+    undoConfigured,
+    undoDropped,
   ].map((each) => [each.type, each]),
 );
 

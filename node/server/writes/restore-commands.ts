@@ -34,7 +34,13 @@ export const finishRestore = storeCommand(
     fields: { id: string; pieces: number; snapshotIndex: number } & Stamp,
     index,
   ): Steps<number> {
-    const restored = yield* store.finishRestore(fields.id, fields.pieces, fields.snapshotIndex, index);
+    const restored = yield* store.finishRestore(
+      fields.id,
+      fields.pieces,
+      fields.snapshotIndex,
+      index,
+      fields.nowMs,
+    );
     store.change(index, fields.nowMs ?? 0, (change) =>
       record(change, 'config', 'changed', { Key: 'snapshot', Detail: 'restored' }),
     );

@@ -144,10 +144,17 @@ export const ACL_OPERATIONS = {
     ACL_ERRORS_WITH_404,
   ),
   aclPolicy: get('/v1/acl/policy/{id}', 'no-store', 'One policy.', AclPolicy, READ, ACL_ERRORS_WITH_404),
-  aclPolicyUpdate: put('/v1/acl/policy/{id}', 'key', 'Updates a policy.', AclPolicy, DC, {
-    body: AclPolicyRequest,
-    otherwise,
-  }),
+  aclPolicyUpdate: put(
+    '/v1/acl/policy/{id}',
+    'key',
+    'Updates a policy. Responds with 409 if the `cas` condition fails.',
+    AclPolicy,
+    [...DC, 'cas'],
+    {
+      body: AclPolicyRequest,
+      otherwise,
+    },
+  ),
   aclPolicyDelete: remove(
     '/v1/acl/policy/{id}',
     'idempotent-with-key',
@@ -171,10 +178,17 @@ export const ACL_OPERATIONS = {
     ACL_ERRORS_WITH_404,
   ),
   aclRole: get('/v1/acl/role/{id}', 'no-store', 'One role.', AclRole, READ, ACL_ERRORS_WITH_404),
-  aclRoleUpdate: put('/v1/acl/role/{id}', 'key', 'Updates a role.', AclRole, DC, {
-    body: AclRoleRequest,
-    otherwise,
-  }),
+  aclRoleUpdate: put(
+    '/v1/acl/role/{id}',
+    'key',
+    'Updates a role. Responds with 409 if the `cas` condition fails.',
+    AclRole,
+    [...DC, 'cas'],
+    {
+      body: AclRoleRequest,
+      otherwise,
+    },
+  ),
   aclRoleDelete: remove(
     '/v1/acl/role/{id}',
     'idempotent-with-key',

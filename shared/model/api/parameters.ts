@@ -42,6 +42,11 @@ export const QUERY_PARAMETERS = {
   'health-summary': presence('Omits the series of single instances and checks.', { json: 'summary' }),
   'history-until': text('End of the time range, in the same format as `since`.', { json: 'until' }),
   'history-limit': int('Maximum number of entries, up to 1000. Default: 100.', { json: 'limit' }),
+  'undo-kind': several('Filters by kind: `key`, `service`, `query`, `policy` or `role`.', { json: 'kind' }),
+  'undo-at': int('Selects the write with this Raft index.', { json: 'at' }),
+  'undo-author': text("Filters by accessor ID, or by the history's `By`. Another token's needs `acl:read`.", {
+    json: 'author',
+  }),
   'meta-labels': presence(
     'Adds service metadata as target labels, and restores targets applied from a `file_sd` file.',
   ),

@@ -22,6 +22,7 @@ import { PreparedQuery, PreparedQueryDefinition, QueryExplanation, QueryResult }
 import { anything, bool, listOf, mapOf, orNull, struct, text, unionOf } from '../schema.ts';
 import { Session, SessionRequest } from '../session.ts';
 import { TxnAnswer, TxnOperation } from '../txn.ts';
+import { UndoItem, UndoStatus } from '../undo.ts';
 import { EventEntry } from '../user-event.ts';
 import { KV_VERSION_OPERATIONS } from './kv-version-operations.ts';
 import {
@@ -244,9 +245,16 @@ export const SERVER_OPERATIONS = {
   queryGet: get('/v1/query/{id}', 'no-store', 'One prepared query.', listOf(PreparedQuery), READ, {
     otherwise: MISSING,
   }),
-  queryUpdate: put('/v1/query/{id}', 'key', 'Replaces a prepared query.', undefined, ['dc'], {
-    body: PreparedQueryDefinition,
-  }),
+  queryUpdate: put(
+    '/v1/query/{id}',
+    'key',
+    'Replaces a prepared query. Responds with 409 if the `cas` condition fails.',
+    undefined,
+    ['dc', 'cas'],
+    {
+      body: PreparedQueryDefinition,
+    },
+  ),
   queryDelete: remove('/v1/query/{id}', 'key', 'Deletes a prepared query.', undefined, ['dc']),
   queryExecute: get(
     '/v1/query/{query}/execute',
@@ -290,6 +298,27 @@ export const SERVER_OPERATIONS = {
     'history-since',
     'history-until',
     'history-limit',
+  ]),
+  undoList: get(
+    '/v1/undo',
+    'no-store',
+    'The objects that the selected writes deleted or overwrote, with their previous values.',
+    listOf(UndoItem),
+    [
+      ...READ,
+      'history-service',
+      'history-node',
+      'history-key',
+      'undo-kind',
+      'history-since',
+      'history-until',
+      'undo-at',
+      'undo-author',
+    ],
+  ),
+  undoStatus: get('/v1/undo/status', 'no-store', 'Which previous values are kept.', UndoStatus, [
+    ...READ,
+    'history-since',
   ]),
 
   consumersAll: get('/v1/consumers', 'no-store', 'Which services look up which.', ConsumerList, ['dc']),

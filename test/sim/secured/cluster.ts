@@ -67,6 +67,7 @@ export interface ClusterOptions {
   readonly seed?: number;
   readonly hasSecondGateway?: boolean;
   readonly gatewaySettings?: Readonly<Record<string, string>>;
+  readonly agentSettings?: Partial<Config>;
   /** Enables the Connect CA and network coordinates. */
   readonly hasAllFeatures?: boolean;
   /** Replaces the probes of all agents. */
@@ -344,7 +345,11 @@ export class SecuredCluster {
     const env = host.boot();
     const { hasAllFeatures = false } = this.#options;
     const nodeId = kept?.nodeId ?? randomUuid(this.#random);
-    const config = { ...configOf(host, nodeId, isServer), disableCoordinates: !hasAllFeatures };
+    const config = {
+      ...configOf(host, nodeId, isServer),
+      disableCoordinates: !hasAllFeatures,
+      ...this.#options.agentSettings,
+    };
     if (kept !== undefined) announceRestart(host, this.#around);
     const tags = isServer
       ? serverTags(config.nodeId, config.ports.server, SERVERS.length)

@@ -17,12 +17,12 @@ import { removalWarnings } from '../../../../shared/consumers/describe.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { requireAddressable } from '../../../../shared/id-paths.ts';
 import { ownerOf } from '../../../../shared/instances/canonical-definition.ts';
-import { hidePasswords } from '../../../../shared/instances/passwords.ts';
 import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import { validateApiService, validateTaggedAddresses } from '../../../agent/local/service-validation.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CliIo, list, text } from '../../command.ts';
+import { confirm, line, problemLines, startProgress, warn } from '../../plan-prompt.ts';
 import { readInput } from './files.ts';
 import { type KeyStep, planKeys, writeKeys } from './keys.ts';
 import { senderFor } from './send.ts';
@@ -30,8 +30,6 @@ import { TABLE_FLAGS, tableOptions } from './table-flags.ts';
 
 const EXIT_DRIFT = 2;
 const CONCURRENCY = 32;
-const PROGRESS_INTERVAL_MS = 1000;
-const MAX_LISTED_PROBLEMS = 200;
 const SIGNS: Readonly<Record<Action, string>> = { add: '+', change: '~', remove: '-', adopt: '=' };
 
 export const command = clientCommand({
@@ -175,21 +173,10 @@ function requireValid(io: CliIo, problems: readonly string[], warnings: readonly
   throw new Error(`${problemLines(problems)}${hint}Nothing was changed.`);
 }
 
-function warn(io: CliIo, warnings: readonly string[]): void {
-  if (warnings.length > 0) io.err(problemLines(warnings.map((warning) => `Warning: ${warning}`)));
-}
-
 function pruneWarning(removed: number, owned: number, what: string): string[] {
   return removed > owned / 2
     ? [`-prune removes ${removed} of the ${owned} ${what}; check that the input is complete`]
     : [];
-}
-
-async function confirm(io: CliIo): Promise<void> {
-  io.err('Apply this plan? [y/N] ');
-  const reply = (await io.readLine?.()) ?? '';
-  if (!/^y(es)?$/i.test(reply.trim()))
-    throw new Error('Nothing was changed. Use -yes to apply without asking.');
 }
 
 async function execute(
@@ -202,14 +189,7 @@ async function execute(
   const { clock, interrupted: signal } = io;
   const send = senderFor(client);
   const total = services.length + keys.length;
-  let written = 0;
-  let reportedMs = clock.monotonicMs();
-  const onWritten = (): void => {
-    written++;
-    if (clock.monotonicMs() - reportedMs < PROGRESS_INTERVAL_MS) return;
-    reportedMs = clock.monotonicMs();
-    io.err(`Progress: ${written} of ${total}\n`);
-  };
+  const { onWritten, written } = startProgress(io, total);
   const options = { concurrency: CONCURRENCY, clock, signal, onWritten };
   let isInDoubt = false;
   const write = (step: ServiceStep): Promise<unknown> =>
@@ -225,11 +205,11 @@ async function execute(
       ...(await writeKeys(client, keys.filter(isDue), owner, options)),
       ...(await writeAll(services.filter(isDue), write, options)),
     ];
-    if (failures.length === 0 && (!signal.aborted || written === total)) continue;
+    if (failures.length === 0 && (!signal.aborted || written() === total)) continue;
     const lines = problemLines(failures.map(({ item, reason }) => `Failed: ${item.name}: ${reason}`));
     const doubt = isInDoubt ? ' Failed writes may also have taken effect.' : '';
     throw new Error(
-      `${lines}Applied ${written} of ${total} changes.${doubt} Repeat the command to apply the rest.`,
+      `${lines}Applied ${written()} of ${total} changes.${doubt} Repeat the command to apply the rest.`,
     );
   }
   return `Applied ${total} ${total === 1 ? 'change' : 'changes'}.\n`;
@@ -243,17 +223,4 @@ function stepLines(kind: string, { steps }: Plan): string {
     ])
     .map(line)
     .join('');
-}
-
-function problemLines(problems: readonly string[]): string {
-  const omitted = problems.length - MAX_LISTED_PROBLEMS;
-  return (
-    problems.slice(0, MAX_LISTED_PROBLEMS).map(hidePasswords).map(line).join('') +
-    (omitted > 0 ? `... and ${omitted} more\n` : '')
-  );
-}
-
-/** Control characters in a name or value could forge or hide lines of the plan. */
-function line(content: string): string {
-  return `${content.replace(/\p{Cc}/gu, ' ')}\n`;
 }

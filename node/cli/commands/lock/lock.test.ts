@@ -2,12 +2,11 @@ import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { LOCK_FLAGS } from '../../../../shared/client/lock.ts';
+import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../../shared/lock-flags.ts';
 import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
 import { type FakeAgent, startFakeAgent } from '../../testing/fake-agent.ts';
 import { createFakeKv, type FakeKv } from '../../testing/fake-kv.ts';
 import { runCli } from '../../testing/run-cli.ts';
-import { SEMAPHORE_FLAGS } from './semaphore.ts';
 
 let kv: FakeKv;
 let agent: FakeAgent;

@@ -4,13 +4,11 @@
  */
 
 import { messageOf } from '../../../../shared/errors.ts';
+import { SEMAPHORE_FLAGS } from '../../../../shared/lock-flags.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { withErrorPrefix } from '../../command.ts';
 import type { LockKind } from './hold.ts';
-
-/** The KV flags value that marks semaphore keys. */
-export const SEMAPHORE_FLAGS = 16210313421097356768n;
 
 /**
  * Each failed CAS means that another holder joined or left. This many in a row indicates a fault, not

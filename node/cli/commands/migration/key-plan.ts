@@ -6,10 +6,9 @@
  */
 
 import { createHash } from 'node:crypto';
-import { LOCK_FLAGS } from '../../../../shared/client/lock.ts';
+import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../../shared/lock-flags.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import { type Home, homeOf, type KeyHome, type LedgerEntry } from '../../../../shared/model/migration.ts';
-import { SEMAPHORE_FLAGS } from '../lock/semaphore.ts';
 import type { Ledger } from './ledger.ts';
 
 export type Content = Pick<KvEntry, 'Flags' | 'Value'>;

@@ -10,9 +10,9 @@ import {
   NO_MIGRATION,
 } from '../../../../shared/model/migration.ts';
 import type { Input } from '../../../../shared/model/schema.ts';
+import { batches } from '../../../../shared/transaction-batches.ts';
 import { UPGRADE_REQUIRED } from '../../../../shared/wire/protocol-level.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { batches } from '../../transactions.ts';
 
 type Update = Input<typeof MigrationUpdate>;
 

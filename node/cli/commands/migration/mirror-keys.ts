@@ -3,8 +3,9 @@
 import { readEntries, valueBytes } from '../../../../shared/client/kv.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import { homeOf } from '../../../../shared/model/migration.ts';
+import { batches } from '../../../../shared/transaction-batches.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { batches, CHANGED, transact } from '../../transactions.ts';
+import { CHANGED, transact } from '../../transactions.ts';
 import type { Fields } from './contents.ts';
 import { cancelled, completed, isMoving } from './homes.ts';
 import { type KeyPlan, type KeyWrite, planKeys } from './key-plan.ts';

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { LOCK_FLAGS } from '../../../../shared/client/lock.ts';
+import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../../shared/lock-flags.ts';
 import { ANONYMOUS_ACCESSOR } from '../../../../shared/model/acl.ts';
-import { SEMAPHORE_FLAGS } from '../lock/semaphore.ts';
 import { planCopies } from './catalog-plan.ts';
 import { cancelled, completed, requested } from './homes.ts';
 import { planKeys, unguarded } from './key-plan.ts';

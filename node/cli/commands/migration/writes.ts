@@ -3,8 +3,9 @@
 import { valueBytes } from '../../../../shared/client/kv.ts';
 import { RequestError } from '../../../../shared/client/transport.ts';
 import { isPlainObject, type Uint64 } from '../../../../shared/model/schema.ts';
+import { batches, MAX_TXN_OPERATIONS } from '../../../../shared/transaction-batches.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { batches, CHANGED, MAX_TXN_OPERATIONS, reasonOf, transact } from '../../transactions.ts';
+import { CHANGED, reasonOf, transact } from '../../transactions.ts';
 import type { Change } from './changes.ts';
 import { type Fields, type Item, type Kind, list } from './contents.ts';
 import { inParallel } from './sources.ts';

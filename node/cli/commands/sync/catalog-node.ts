@@ -4,10 +4,11 @@ import { pathSegment } from '../../../../shared/client/calls.ts';
 import { withTimeout } from '../../../../shared/client/resource.ts';
 import { OWNER_KEY } from '../../../../shared/instances/canonical-definition.ts';
 import type { HealthCheck, NodeWithServiceList, Service } from '../../../../shared/model/catalog.ts';
+import { batches, MAX_TXN_LENGTH, MAX_TXN_OPERATIONS } from '../../../../shared/transaction-batches.ts';
 import { isSameCheck, isSameService } from '../../../agent/anti-entropy/same.ts';
 import type { Entry, Refusals, Target, Write } from '../../../agent/sources/reconciler.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { batches, MAX_TXN_LENGTH, MAX_TXN_OPERATIONS, transact } from '../../transactions.ts';
+import { transact } from '../../transactions.ts';
 import { type CatalogInstance, SOURCE_META, type SyncScope } from './kubernetes-instances.ts';
 
 export const REQUEST_TIMEOUT_MS = 30_000;

@@ -1,0 +1,41 @@
+/** The ACL filter for previous values. Each needs the permissions that it needed while it was current. */
+
+import type { UndoItem, UndoQuery, UndoValue } from '../../shared/model/undo.ts';
+import type { AclFilter } from '../acl/caller.ts';
+import { isNamed, visibleDefinitions, visibleEntries, withoutToken } from './visible.ts';
+
+/** @param node selects floating services too, whose node the caller may not be allowed to learn */
+export function visibleUndoItems(items: UndoItem[], filter: AclFilter, { node }: UndoQuery): UndoItem[] {
+  return filter
+    .list(items, (item) => canReadObject(item, filter) && (node === '' || filter.canRead('node', node)))
+    .map(({ Accessor, By, Before: before, After: after, ...item }) => {
+      const [Before, After] = [before, after].map((value) => value && visibleValue(value, filter));
+      const author = filter.canRead('acl', '') && { ...(Accessor && { Accessor }), ...(By && { By }) };
+      return { ...item, ...author, ...(Before && { Before }), ...(After && { After }) };
+    });
+}
+
+function canReadObject({ Kind, Name, Node, Service = '' }: UndoItem, filter: AclFilter): boolean {
+  switch (Kind) {
+    case 'key':
+      return filter.canRead('key', Name);
+    case 'query':
+      return filter.canRead('query', Name);
+    case 'service':
+      return filter.canRead('service', Service) && (Node === undefined || filter.canRead('node', Node));
+    case 'policy':
+    case 'role':
+      return filter.canRead('acl', '');
+    default:
+      return Kind satisfies never;
+  }
+}
+
+/** An overwrite may have given an instance or a query a name that the caller cannot read. */
+function visibleValue(value: UndoValue, filter: AclFilter): UndoValue | undefined {
+  const { Entry, Instance, Query } = value;
+  if (Entry) return visibleEntries([Entry], filter).length > 0 ? value : undefined;
+  if (Instance) return visibleDefinitions([Instance], filter).map((visible) => ({ Instance: visible }))[0];
+  if (Query === undefined || filter.canReadSecrets) return value;
+  return isNamed(Query) && filter.canRead('query', Query.Name) ? { Query: withoutToken(Query) } : undefined;
+}

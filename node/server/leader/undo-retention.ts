@@ -1,0 +1,142 @@
+/**
+ * Commits the leader's undo settings, and chooses the previous values that expire or are evicted. The log names each
+ * value, so the policy is not part of the protocol.
+ */
+
+import { repeat, type Timer } from '../../../shared/env.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { type Steps, sorted } from '../../lib/steps.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
+import { isSameData } from '../../state/interning.ts';
+import { ALL, type MapSnapshot } from '../../state/ordered-map.ts';
+import { type Revision, writtenIndex } from '../../state/undo/records.ts';
+import { type RevisionId, undoState } from '../../state/undo/revisions.ts';
+import { undoConfigured, undoDropped } from '../endpoints/undo.ts';
+import { TimeSlicer } from '../reads/time-slicer.ts';
+import type { LeaderContext } from './leader-context.ts';
+
+const CHECK_MS = 1000;
+const EXPIRY_INTERVAL_MS = 60_000;
+/** Shares of the budget: the latest changes that are never evicted, and the room that an eviction frees. */
+const PROTECTED_SHARE = 1 / 4;
+const FREED_SHARE = 1 / 4;
+const MAX_BATCH_VALUES = 512;
+const MAX_BATCH_BYTES = 128 * 1024;
+
+type Revisions = MapSnapshot<readonly Revision[]>;
+
+export class UndoRetention {
+  readonly #context: LeaderContext;
+  readonly #slicer: TimeSlicer;
+  #lastExpiry: { readonly monotonicMs: number; readonly nowMs: number };
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(context: LeaderContext) {
+    const { clock } = context.env;
+    this.#context = context;
+    this.#slicer = new TimeSlicer(clock);
+    this.#lastExpiry = { monotonicMs: clock.monotonicMs(), nowMs: clock.nowMs() };
+  }
+
+  /** Resolves once the settings are committed, or that has failed. */
+  async start(): Promise<void> {
+    const { env, log, tables, undoWindowMs } = this.#context;
+    if (undoWindowMs === 0 && undoState(tables()) === undefined) return;
+    const report = (error: unknown): void => {
+      if (!this.#isStopped) log.error('failed to maintain previous values', { error: messageOf(error) });
+    };
+    await this.#configure().catch(report);
+    if (!this.#isStopped) this.#timer = repeat(env.clock, CHECK_MS, () => this.#step().catch(report));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
+
+  async #configure(): Promise<void> {
+    const { log, propose, tables, undoBytes, undoExclude, undoWindowMs } = this.#context;
+    const stored = undoState(tables());
+    const isEnabled = undoWindowMs > 0;
+    if (clusterLevel(tables()) < undoConfigured.level || (!isEnabled && stored === undefined)) return;
+    // One server without the setting must not erase everything by winning an election.
+    const settings =
+      isEnabled || stored === undefined
+        ? { isEnabled, windowMs: Math.ceil(undoWindowMs), maxBytes: undoBytes, excluded: undoExclude }
+        : { ...stored, isEnabled };
+    if (stored?.isEnabled && !isEnabled) log.warn('undo is now off, because this leader has no undo_window');
+    if (!isEnabled && tables().undo.size === 0) await propose(undoConfigured({ settings: null }));
+    else if (!isSameData(stored, { ...stored, ...settings })) await propose(undoConfigured({ settings }));
+  }
+
+  async #step(): Promise<void> {
+    await this.#configure();
+    const { env, tables } = this.#context;
+    const state = undoState(tables());
+    if (state === undefined) return;
+    const { maxBytes, windowMs } = state;
+    const [last, now] = [
+      this.#lastExpiry,
+      { monotonicMs: env.clock.monotonicMs(), nowMs: env.clock.nowMs() },
+    ];
+    if (now.monotonicMs - last.monotonicMs >= Math.min(EXPIRY_INTERVAL_MS, windowMs / 4)) {
+      this.#lastExpiry = now;
+      // Two readings must agree, so that a clock that is briefly wrong deletes nothing.
+      const [fromMs, toMs] = [Math.min(last.nowMs, now.nowMs), Math.max(last.nowMs, now.nowMs)];
+      await this.#drop(valuesOutside(tables().undo.snapshot(), fromMs - windowMs, toMs + windowMs));
+    }
+    const { undo } = tables();
+    if (undo.bytes > maxBytes) await this.#drop(valuesToEvict(undo.snapshot(), undo.bytes, maxBytes));
+  }
+
+  async #drop(search: Steps<RevisionId[]>): Promise<void> {
+    const found = this.#slicer.tryOnce(search)?.made ?? (await this.#slicer.run(search));
+    while (found.length > 0 && !this.#isStopped) {
+      let bytes = 0;
+      const next = found.slice(-MAX_BATCH_VALUES);
+      const tooMany = next.findLastIndex(([objectKey]) => {
+        bytes += objectKey.length;
+        return bytes > MAX_BATCH_BYTES;
+      });
+      await this.#context.propose(undoDropped({ ids: found.splice(Math.max(0, tooMany) - next.length) }));
+    }
+  }
+}
+
+function* valuesOutside(table: Revisions, fromMs: number, toMs: number): Steps<RevisionId[]> {
+  const ids: RevisionId[] = [];
+  yield* table.scanInSteps(ALL, (revisions, objectKey) => {
+    for (const { index, timeMs, value } of revisions)
+      if (value !== null && (timeMs < fromMs || timeMs > toMs)) ids.push([objectKey, index]);
+  });
+  return ids;
+}
+
+/**
+ * Spares the latest changes, and otherwise evicts the most recently written values. Only a stream of new values can keep
+ * filling the budget, so it evicts itself, and never a value that was deleted before it.
+ */
+function* valuesToEvict(table: Revisions, usedBytes: number, maxBytes: number): Steps<RevisionId[]> {
+  const values: { objectKey: string; index: number; written: number; bytes: number }[] = [];
+  yield* table.scanInSteps(ALL, (revisions, objectKey) => {
+    for (const { bytes, index, value } of revisions)
+      if (value !== null) values.push({ objectKey, index, written: writtenIndex(value), bytes });
+  });
+  // Gaps and table entries go with their values.
+  const scale = usedBytes / values.reduce((sum, { bytes }) => sum + bytes, 0);
+  const countWithin = (list: typeof values, limitBytes: number): number => {
+    let total = 0;
+    const count = list.findIndex(({ bytes }) => {
+      total += scale * bytes;
+      return total > limitBytes;
+    });
+    return count === -1 ? list.length : count;
+  };
+  const latestFirst = yield* sorted(values, (a, b) => b.index - a.index);
+  const others = latestFirst.slice(countWithin(latestFirst, PROTECTED_SHARE * maxBytes));
+  const order = yield* sorted(others, (a, b) => b.written - a.written);
+  return order
+    .slice(0, countWithin(order, usedBytes - (1 - FREED_SHARE) * maxBytes) + 1)
+    .map(({ objectKey, index }) => [objectKey, index]);
+}
