@@ -69,13 +69,21 @@ export async function startTargetsCluster(
 export async function startAclCluster(
   release: ReleaseBuild | undefined,
   cleanup: AsyncDisposableStack,
+  settings: object = {},
 ): Promise<TargetsCluster & { readonly gatewayPid: number }> {
   const token = '5b1f0c1e-7a54-4c0e-9d53-1d6f3c2b8a47';
   process.env.PROCONSUL_OPERATOR_TOKEN = token;
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: token, agent: token } };
   const gatewayEnv = { GATEWAY_TOKEN: token, GATEWAY_PROCESSES: '1' };
   const cluster = cleanup.use(
-    await startCluster({ release, servers: 3, clients: 2, token, settings: { acl }, gatewayEnv }),
+    await startCluster({
+      release,
+      servers: 3,
+      clients: 2,
+      token,
+      settings: { ...settings, acl },
+      gatewayEnv,
+    }),
   );
   const { servers, clients, firstGateway } = cluster;
   return {

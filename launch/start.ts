@@ -33,6 +33,7 @@ function agentArgs(): string[] {
     `-dns-port=${DNS_PORT}`,
     '-log-level=INFO',
     '-ui',
+    '-hcl=undo_window = "24h"',
     '-hcl=http_config { block_cross_origin = true }',
   ];
   return keepsData ? ['-server', '-bootstrap', ...common, ...extra] : ['-dev', ...common, ...extra];

@@ -335,7 +335,7 @@ export const SETTINGS = struct('', {
   undoWindowMs: checked(
     durationMs(
       "How long servers keep deleted and overwritten values, secrets included, for `proconsul undo`. The leader's value applies. 0 keeps none.",
-      { default: 0 },
+      { default: 0, self: 'UndoWindow' },
     ),
     (ms, key) => ms !== 0 && ms < 1000 && `${key} must be 0, or at least 1s`,
   ),

@@ -145,11 +145,11 @@ function loaderOf(tables: Tables, name: string): RowLoader {
 /** Loads every row, but retains no keys: they can be most of the state, and no other table needs them to load. */
 export function trialLoaderOf(tables: Tables, name: string): RowLoader {
   const loader = loaderOf(tables, name);
-  if (name !== 'kv') return loader;
+  if (name !== 'kv' && name !== 'undo') return loader;
   return {
     load: loader.load,
     loadBytes(bytes, start, end) {
-      tables.kv.clear();
+      tables[name].clear();
       return loader.loadBytes?.(bytes, start, end) === true;
     },
   };

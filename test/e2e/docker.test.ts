@@ -98,6 +98,9 @@ await '[ -z "$(docker ps -q --filter name=monitoring-token)" ]'
 say "restarts after failures:" $(docker inspect -f '{{.RestartCount}}' $(docker ps -q))
 say "endpoints: $(endpoints)"
 
+since=$(date -u +%FT%TZ)
+${process.execPath} ${import.meta.dirname}/bulk-mistake.ts
+
 docker compose kill client1
 docker compose kill $(proconsul operator raft list-peers | awk '$4 == "leader" { print $1 }')
 say "written without the leader: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/kept)"
@@ -107,6 +110,11 @@ say "left by down: $(docker ps -aq | wc -l) containers, $(endpoints) endpoints"
 ${profiles}
 await_profiles
 say "kept: $(curl 'http://127.0.0.1:8500/v1/kv/?keys')"
+targets() { curl 'http://127.0.0.1:9090/api/v1/targets?state=active' | grep -o '"scrapeUrl":"http://127.0.0.9:' | wc -l; }
+say "targets after the mistake: $(targets)"
+say "$(proconsul undo -since=$since -yes | tail -1)"
+await '[ $(targets) = 1000 ]'
+say "keys: $(proconsul kv get -recurse | grep -c ':value$'), checks: $(curl http://127.0.0.1:8500/v1/health/checks/hosts | grep -o '"tcp"' | wc -l), later write: $(proconsul kv get kept)"
 say "volumes: $(docker volume ls -q | wc -l)"
 docker compose --profile '*' kill
 ${down} -v
@@ -278,6 +286,9 @@ describe.runIf(canRun)('Docker', () => {
       written without the leader: true
       left by down: 0 containers, 0 endpoints
       kept: ["kept"]
+      targets after the mistake: 0
+      Restored 11000 objects.
+      keys: 10000, checks: 1000, later write: yes
       volumes: 15
       open, without a token: true
       "

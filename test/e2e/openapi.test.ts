@@ -46,7 +46,7 @@ const put = (path: string, body: unknown, method = 'PUT', base = agent.url) =>
 
 beforeAll(async () => {
   const flags = ['-hcl=acl { enabled = true }', `-encrypt=${randomBytes(32).toString('base64')}`];
-  agent = await startDevAgent({}, flags);
+  agent = await startDevAgent({}, [...flags, '-hcl=undo_window = "1h"']);
   gateway = await startTestGateway(agent.url);
   const bootstrap = { method: 'PUT', body: JSON.stringify({ BootstrapSecret: SECRET }) };
   first = await (await fetch(`${agent.url}/v1/acl/bootstrap`, bootstrap)).json();
@@ -83,6 +83,7 @@ beforeAll(async () => {
   });
   const { ID: session } = (await put('/v1/session/create', { Name: 's' })) as { ID: string };
   await put('/v1/kv-versioning/locked', '');
+  await put('/v1/kv/locked', 'first');
   await put('/v1/kv/locked', 'previous');
   await put(`/v1/kv/locked?flags=18446744073709551615&acquire=${session}`, 'value');
   const definitionOfQuery = { Name: 'find-web', Service: { Service: 'web' } };

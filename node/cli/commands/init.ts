@@ -239,6 +239,7 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
       bootstrap_expect: names.length,
       // A crashed server keeps its vote until it is replaced. Smaller clusters grow to three, as the Helm chart's does.
       autopilot: { min_quorum: Math.max(3, names.length) },
+      undo_window: '24h',
       snapshot_agent: { default_storage: { enabled: true } },
       ...(allowsAutoEncrypt && { auto_encrypt: { allow_tls: true } }),
       ...serverSettings,

@@ -1,4 +1,4 @@
-/** The age of the newest backup, and the warnings about a missing or old one. */
+/** The age of the newest backup, and the warnings about a missing or old one and about undo. */
 
 import { formatDurationMs } from '../../../../shared/durations.ts';
 import { type ClusterFacts, gauge } from './facts.ts';
@@ -64,5 +64,18 @@ export const OLD_BACKUP = {
   find(facts: ClusterFacts): string[] {
     const status = backupStatus(facts);
     return status?.kind === 'found' && status.isOld ? [describeBackup(status)] : [];
+  },
+};
+
+export const NO_UNDO = {
+  name: 'no-undo',
+  when: 'A server keeps no previous values, so `proconsul undo` cannot revert the changes made while it leads.',
+  remedy:
+    'Set `undo_window = "24h"` on every server, unless deleted secrets must not stay that long. See docs/guides/undo.md.',
+  find({ agents }: ClusterFacts): string[] {
+    const names = agents.flatMap(({ self: { Config, DebugConfig } }) =>
+      Config.Server && !DebugConfig.DevMode && DebugConfig.UndoWindow === '0s' ? Config.NodeName : [],
+    );
+    return names.length === 0 ? [] : [`\`undo_window\` is not set on ${names.join(', ')}`];
   },
 };

@@ -48,6 +48,7 @@ interface Settings extends DnsDebugConfig {
   readonly RPCBindAddr: string;
   readonly TLS: Readonly<Record<'HTTPS' | 'InternalRPC', { readonly VerifyIncoming: boolean }>>;
   readonly Telemetry: { readonly DisableHostname: boolean; readonly PrometheusRetentionTime?: string };
+  readonly UndoWindow?: string;
 }
 
 export interface ClusterFacts {

@@ -6,7 +6,7 @@ import {
   type LinkFinding,
 } from '../../../../shared/model/floating.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
-import { NO_BACKUP, OLD_BACKUP } from './backups.ts';
+import { NO_BACKUP, NO_UNDO, OLD_BACKUP } from './backups.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import { type AgentFacts, type ClusterFacts, gauge } from './facts.ts';
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
@@ -440,6 +440,7 @@ export const WARNINGS: readonly FindingKind[] = [
   { ...LARGE_SERVICES, find: ({ largeServices = [] }) => largeServices },
   NO_BACKUP,
   OLD_BACKUP,
+  NO_UNDO,
   {
     name: 'min-quorum',
     when: 'Autopilot may reduce the cluster to two voters. After a second crash, the removed server then cannot restore the quorum.',

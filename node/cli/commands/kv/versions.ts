@@ -129,7 +129,7 @@ export const rollback = clientCommand({
 export const purge = clientCommand({
   synopsis: 'Removes the previous values of a key',
   usage:
-    'Usage: proconsul kv purge [options] KEY_OR_PREFIX\n\n  Removes the previous values of a key. The current value is unaffected.',
+    'Usage: proconsul kv purge [options] KEY_OR_PREFIX\n\n  Removes the previous values of a key, also those kept for undo.\n  The current value is unaffected.',
   flags: { recurse: bool('Purge all keys under the prefix. The prefix / selects all keys.') },
   maxArgs: 1,
   failure: 'Error purging versions',
