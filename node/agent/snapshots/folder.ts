@@ -12,10 +12,7 @@ const PARTIAL = '.partial';
 /** @param reservedBytes a snapshot fails instead of leaving less free space than this */
 export function folderStore(path: string, reservedBytes?: number): SnapshotStore {
   return {
-    async names() {
-      makeFolder(path, 0o700);
-      return readdir(path);
-    },
+    names: async () => (await unlessMissing(readdir(path))) ?? [],
     save(name, archive) {
       const limited = async () =>
         reservedBytes === undefined ? archive() : withinFreeSpace(path, reservedBytes, archive);
@@ -27,17 +24,21 @@ export function folderStore(path: string, reservedBytes?: number): SnapshotStore
     remove: (name) => rm(join(path, name), { force: true }),
     files: {
       async stat(name) {
-        try {
-          const { ctimeMs, size } = await stat(join(path, name));
-          return { bytes: size, version: `${size} ${ctimeMs}` };
-        } catch (error) {
-          if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-          throw error;
-        }
+        const found = await unlessMissing(stat(join(path, name)));
+        return found && { bytes: found.size, version: `${found.size} ${found.ctimeMs}` };
       },
       load: (name) => trialLoad(join(path, name)),
     },
   };
+}
+
+async function unlessMissing<T>(read: Promise<T>): Promise<T | undefined> {
+  try {
+    return await read;
+  } catch (error) {
+    if (['ENOENT', 'ENOTDIR'].includes(Object(error).code)) return undefined;
+    throw error;
+  }
 }
 
 async function* withinFreeSpace(

@@ -142,7 +142,9 @@ test('the age ignores damaged and deleted backups, also after a restart', async 
 
 test('fails instead of hanging when the directory cannot be created', async () => {
   symlinkSync(join(root, 'nowhere', 'x'), folder);
-  await expect(folderStore(join(folder, 'inner')).names()).rejects.toThrow('EEXIST');
+  const store = folderStore(join(folder, 'inner'));
+  expect(await store.names()).toEqual([]);
+  await expect(store.save('consul-1.snap', archive)).rejects.toThrow('EEXIST');
 });
 
 test('reports an S3 error and removes the staging file', async () => {
