@@ -68,7 +68,15 @@ const SPANNING = ['test', 'bench', 'launch', 'packaging', '.ci'];
 
 /** The only production code that may import the input formats and the planner. */
 const APPLY = 'shared/apply/';
-const APPLY_USERS = [APPLY, 'node/cli/commands/apply/', 'gateway/ui/'];
+const APPLY_USERS = [
+  'node/cli/commands/undo/',
+  'shared/undo/describe.ts',
+  'shared/undo/plan.ts',
+  'shared/undo/restore.ts',
+  APPLY,
+  'node/cli/commands/apply/',
+  'gateway/ui/',
+];
 
 /** Transitive imports of these files may use only Web APIs, as may `shared` outside `shared/node`. */
 const RUNTIME_NEUTRAL_ROOTS = ['gateway/index.ts', 'gateway/adapters/workers/worker.ts'];
@@ -156,7 +164,8 @@ function checkImports(file: string, text: string, isTest: boolean): void {
 function checkApplyUse(file: string): void {
   if (APPLY_USERS.some((dir) => file.startsWith(dir))) return;
   for (const target of importGraph.get(file) ?? [])
-    if (target.startsWith(APPLY)) problems.push(`${file}: only apply and the web UI may import ${target}`);
+    if (target.startsWith(APPLY))
+      problems.push(`${file}: only apply, undo and the web UI may import ${target}`);
 }
 
 function checkGatewayLayer(file: string): void {

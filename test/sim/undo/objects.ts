@@ -1,6 +1,8 @@
 /** The objects of the undo model. Each holds one marker such as `secret-a-7`, and is read and written with Consul's API only. */
 
 import assert from 'node:assert/strict';
+import type { HealthCheck, HealthEntry, Node, NodeWithServices } from '../../../shared/model/catalog.ts';
+import type { PreparedQuery } from '../../../shared/model/prepared-query.ts';
 import type { SecuredCluster } from '../secured/cluster.ts';
 
 export type Team = 'a' | 'b';
@@ -80,7 +82,7 @@ function external(cluster: SecuredCluster, team: Team, name: string): ModelObjec
     name,
     selectors: { node: Node },
     async hasOtherHost(marker) {
-      const found = await cluster.ok('GET', `catalog/node/${Node}`);
+      const found = await cluster.ok<NodeWithServices | null>('GET', `catalog/node/${Node}`);
       return found !== null && !found.Services[name] && found.Node.Address !== `${marker}.invalid`;
     },
     write: (marker, token) =>
@@ -106,8 +108,12 @@ function external(cluster: SecuredCluster, team: Team, name: string): ModelObjec
   };
 }
 
-async function readInstance(cluster: SecuredCluster, name: string, markerOf): Promise<string | undefined> {
-  const [entry, ...others] = await cluster.ok('GET', `health/service/${name}`);
+async function readInstance(
+  cluster: SecuredCluster,
+  name: string,
+  markerOf: (check: HealthCheck, node: Node) => string | undefined,
+): Promise<string | undefined> {
+  const [entry, ...others] = await cluster.ok<HealthEntry[]>('GET', `health/service/${name}`);
   assert.deepEqual(others, []);
   if (entry === undefined) return undefined;
   const checks = entry.Checks.filter(({ ServiceID }) => ServiceID === name);
@@ -115,12 +121,13 @@ async function readInstance(cluster: SecuredCluster, name: string, markerOf): Pr
     checks.map((check) => markerOf(check, entry.Node)),
     entry.Service.Tags,
   );
-  return entry.Service.Tags[0];
+  return entry.Service.Tags?.[0];
 }
 
 function query(cluster: SecuredCluster, team: Team, name: string): ModelObject {
   const ID = `${team.repeat(8)}-0000-4000-8000-000000000000`;
-  const read = async () => (await cluster.ok('GET', 'query')).find((each) => each.ID === ID)?.Service.Service;
+  const read = async () =>
+    (await cluster.ok<PreparedQuery[]>('GET', 'query')).find((each) => each.ID === ID)?.Service.Service;
   return {
     team,
     kind: 'query',
