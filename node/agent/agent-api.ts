@@ -77,6 +77,7 @@ export function createAgentApi(parts: AgentApiParts): AgentApi {
       },
       DebugConfig: {
         ...debugConfig(parts.effectiveConfig(), nodeId),
+        Backups: core.backups?.(),
         ClusterRefusal: pools.cluster?.recentRefusal,
       },
       Coord: config.disableCoordinates ? null : pools.lan.coordinate(),

@@ -3,6 +3,7 @@
 import { CallerTable } from '../../shared/callers/caller-table.ts';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
+import type { BackupReport } from '../../shared/model/backup-report.ts';
 import type { CaSpec, CertificateAuthority } from '../../shared/model/connect.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import { AuthorizerCache } from '../acl/authorizer-cache.ts';
@@ -43,6 +44,8 @@ export interface Core {
   /** The role-specific sections of `info`. */
   readonly callerTable: CallerTable;
   stats(): Stats;
+  /** Only on a server. */
+  backups?(): BackupReport | undefined;
   /** Applies a server's reloaded storage quota and request limits, or a client's RPC rate limit. */
   reloadLimits(config: Config): void;
 }
@@ -104,6 +107,7 @@ export async function createServerCore(
     start: () => server.start(),
     leave: () => server.leave(),
     stop: () => server.stop(),
+    backups: () => server.backups(),
     stats: () => ({ ...server.stats(), serf_wan: pools.wan?.stats() ?? {} }),
     reloadLimits(next) {
       server.setStorageQuota(next.stateMaxBytes);

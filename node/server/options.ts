@@ -3,6 +3,7 @@
 import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
+import type { BackupReport } from '../../shared/model/backup-report.ts';
 import type { CaSpec, CertificateAuthority } from '../../shared/model/connect.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { CallerResolver } from '../acl/caller-resolver.ts';
@@ -89,6 +90,8 @@ export interface Server extends Backend, SnapshotAccess {
   setRequestLimits(limits: Config['requestLimits']): void;
   /** Sections `consul` and `raft` of `info`. */
   stats(): ServerStats;
+  /** Undefined if scheduled snapshots are off. */
+  backups(): BackupReport | undefined;
   /** For operator endpoints and snapshots; valid after `start`. */
   readonly raft: RaftNode;
 }

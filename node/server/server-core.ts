@@ -63,12 +63,12 @@ export class ServerCore {
   readonly quota: StorageQuota;
   readonly datacenters: Datacenters;
   readonly snapshots: SnapshotPath;
+  readonly backups: BackupMonitor;
   readonly metrics: ServerMetrics;
   readonly #store = new Store();
   readonly #readCache: ReadCache;
   readonly #replicas: Replicas;
   readonly #restoreRun: RestoreRun;
-  readonly #backups: BackupMonitor;
   readonly #options: ServerOptions;
   readonly #tokens: AgentTokens;
   readonly #readHandlers: ReadonlyMap<string, AnyReadHandler>;
@@ -189,7 +189,7 @@ export class ServerCore {
       restored: () => this.#duties?.stateReplaced(),
     });
     this.snapshots = new SnapshotPath({ ...shared, pool, store, restoreRun: this.#restoreRun });
-    this.#backups = monitorBackups(options, () => leadership.isLeader);
+    this.backups = monitorBackups(options, () => leadership.isLeader);
     collectServerGauges(options.metrics, {
       datacenter,
       clock: env.clock,
@@ -203,7 +203,7 @@ export class ServerCore {
     const standby = repeat(env.clock, STANDBY_CONNECT_MS, () => this.#connectToVoters());
     this.#unsubscribe = [
       () => standby.cancel(),
-      this.#backups.stop,
+      this.backups.stop,
       store.watches.watch([topic.identity], () => {
         const identity = clusterIdentity(store.tables);
         if (identity !== undefined) options.cluster?.applied(identity);
@@ -337,7 +337,7 @@ export class ServerCore {
       read: this.#read,
       agentTokens: this.#tokens,
       saveSnapshot: () => this.snapshots.saveOwn(),
-      backups: this.#backups.inventories,
+      backups: this.backups.inventories,
       propose: (command) => this.writes.propose(command),
       settings: () => this.#autopilot(),
       servers: () => this.datacenters.localServers(),

@@ -7,6 +7,7 @@ import { ConsulError, toConsulError } from '../../shared/errors.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { chain } from '../../shared/maybe-promise.ts';
+import type { BackupReport } from '../../shared/model/backup-report.ts';
 import type { Service } from '../../shared/wire/connection.ts';
 import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { CallerResolver } from '../acl/caller-resolver.ts';
@@ -238,6 +239,10 @@ class RunningServer implements Server {
 
   isLeader(): boolean {
     return this.#running?.core.leadership.isLeader ?? false;
+  }
+
+  backups(): BackupReport | undefined {
+    return this.#core().backups.report();
   }
 
   stats(): ServerStats {

@@ -77,4 +77,6 @@ test('after these restarts and elections, doctor reports the age of the newest b
   await expect
     .poll(doctor, { interval: 3000 })
     .toMatch(/^Backups: the newest backup that loaded is \w+ old/m);
+  const metrics = () => Promise.all(cluster.servers.map((server) => cluster.call(server, 'agent/metrics')));
+  await expect.poll(async () => JSON.stringify(await metrics())).toMatch(/snapshot_agent\.age","Value":\d/);
 });

@@ -2,6 +2,7 @@
 
 import { repeat } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import type { BackupReport } from '../../../shared/model/backup-report.ts';
 import { defineMetric } from '../../lib/metrics.ts';
 import type { ServerOptions } from '../options.ts';
 import { BackupInventory, DIRECTORY_CHECK_MS } from './backup-inventory.ts';
@@ -18,18 +19,14 @@ const INTERVAL = defineMetric(
   's',
   'Interval between scheduled snapshots. 0 if this server has no destination for them.',
 );
-const UNCHECKED = defineMetric(
-  'gauge',
-  'snapshot_agent.unchecked',
-  'destinations',
-  'Destinations that could not be listed yet, or whose snapshots are all dated in the future.',
-);
 
 /** Lets the server start before it loads a backup. */
 const FIRST_CHECK_MS = 2000;
 
 export interface BackupMonitor {
   readonly inventories: readonly BackupInventory[];
+  /** Undefined without a destination. */
+  report(): BackupReport | undefined;
   stop(): void;
 }
 
@@ -51,15 +48,24 @@ export function monitorBackups(
   const timers = directories.map((each) =>
     repeat(env.clock, DIRECTORY_CHECK_MS, () => check(each), FIRST_CHECK_MS),
   );
-  metrics.onCollect(() => {
+  const report = (): BackupReport | undefined => {
+    if (inventories.length === 0) return undefined;
     const watched = isLeader() ? inventories : directories;
     const ages = watched.flatMap(({ ageMs }) => ageMs ?? []);
-    metrics.gauge(AGE).set(ages.length === 0 ? -1 : Math.floor(Math.min(...ages) / 1000));
-    metrics.gauge(INTERVAL).set(inventories.length === 0 ? 0 : snapshotAgent.snapshot.intervalMs / 1000);
-    metrics.gauge(UNCHECKED).set(watched.filter(({ isUncertain }) => isUncertain).length);
+    return {
+      AgeSeconds: ages.length === 0 ? -1 : Math.floor(Math.min(...ages) / 1000),
+      IntervalSeconds: snapshotAgent.snapshot.intervalMs / 1000,
+      Unchecked: watched.filter(({ isUncertain }) => isUncertain).length,
+    };
+  };
+  metrics.onCollect(() => {
+    const { AgeSeconds = -1, IntervalSeconds = 0 } = report() ?? {};
+    metrics.gauge(AGE).set(AgeSeconds);
+    metrics.gauge(INTERVAL).set(IntervalSeconds);
   });
   return {
     inventories,
+    report,
     stop() {
       for (const timer of timers) timer.cancel();
     },

@@ -13,14 +13,15 @@ export type BackupStatus =
 /** @returns undefined if no server reports on backups: all are unreachable, in development mode or of an older release */
 export function backupStatus({ agents }: ClusterFacts): BackupStatus | undefined {
   const servers = agents.flatMap((agent) => {
-    const ageS = gauge(agent, 'snapshot_agent.age');
-    if (ageS === undefined || agent.self.DebugConfig.DevMode) return [];
+    const { Config, DebugConfig, Stats } = agent.self;
+    const { Backups, DevMode } = DebugConfig;
+    if (Backups === undefined && (DevMode || gauge(agent, 'snapshot_agent.interval') !== 0)) return [];
     return {
-      node: agent.self.Config.NodeName,
-      ageS,
-      intervalS: gauge(agent, 'snapshot_agent.interval') ?? 0,
-      isUncertain: gauge(agent, 'snapshot_agent.unchecked') !== 0,
-      isLeader: gauge(agent, 'server.isLeader') === 1,
+      node: Config.NodeName,
+      ageS: Backups?.AgeSeconds ?? -1,
+      intervalS: Backups?.IntervalSeconds ?? 0,
+      isUncertain: (Backups?.Unchecked ?? 0) > 0,
+      isLeader: Stats.consul?.leader === 'true',
     };
   });
   if (servers.length === 0) return undefined;

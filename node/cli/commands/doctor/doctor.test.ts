@@ -432,13 +432,11 @@ describe('doctor', () => {
   ])(
     'reports backups with %j, and exits with 0',
     async ({ age = -1, interval = 3600, isLeader = 1, unchecked = 0 }, line) => {
-      const gauges = {
-        'snapshot_agent.age': age,
-        'snapshot_agent.interval': interval,
-        'snapshot_agent.unchecked': unchecked,
-        'server.isLeader': isLeader,
-      };
-      const { code, out } = await runCli(['doctor'], await start(server('n1', { gauges })));
+      const Backups =
+        interval === 0 ? undefined : { AgeSeconds: age, IntervalSeconds: interval, Unchecked: unchecked };
+      const facts = server('n1', { gauges: { 'snapshot_agent.interval': interval }, settings: { Backups } });
+      facts.self.Stats.consul = { leader: String(isLeader === 1) };
+      const { code, out } = await runCli(['doctor'], await start(facts));
       expect([code, ...out.match(/^\w.*/gm)]).toEqual([0, 'All is well with n1.', line]);
     },
   );

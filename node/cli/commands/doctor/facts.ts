@@ -1,6 +1,7 @@
 /** The facts that `doctor` collects from agents to derive its findings. */
 
 import type { Member } from '../../../../shared/model/agent.ts';
+import type { BackupReport } from '../../../../shared/model/backup-report.ts';
 import type { HostBoundService, LinkFinding } from '../../../../shared/model/floating.ts';
 import type { GatewayWarning } from '../../../../shared/model/gateway-warnings.ts';
 import type { ClusterLoad } from '../../../../shared/model/load.ts';
@@ -37,6 +38,7 @@ interface Settings extends DnsDebugConfig {
   readonly ACLDefaultPolicy: string;
   readonly ACLsEnabled: boolean;
   readonly AllowWriteHTTPFrom: readonly string[];
+  readonly Backups?: BackupReport;
   readonly Bootstrap: boolean;
   /** Why the agent has recently refused a member of another cluster. */
   readonly ClusterRefusal?: string;
