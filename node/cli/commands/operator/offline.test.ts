@@ -227,7 +227,12 @@ test('both commands have shell completion and help', async () => {
   const complete = async (line: string) => (await runCli([], { env: { COMP_LINE: line } })).out.split('\n');
   expect(await complete('proconsul operator raft rec')).toContain('recover');
   expect(await complete('proconsul operator storage ')).toContain('check');
-  expect(await complete('proconsul operator raft recover -d')).toEqual(['-data-dir', '-dry-run', '']);
+  expect(await complete('proconsul operator raft recover -d')).toEqual([
+    '-data-dir',
+    '-drop-from',
+    '-dry-run',
+    '',
+  ]);
   expect((await runCli(['operator', 'storage', 'check', '--help'])).out).toContain(
     'Exits 0 when storage is intact',
   );
