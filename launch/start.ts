@@ -24,7 +24,7 @@ const gateway = startProcess({
 });
 for (const child of [agent, gateway]) void child.exited.then(() => onExit(child));
 await waitUntilServing();
-print(banner());
+if (!isStopping) print(banner());
 
 function agentArgs(): string[] {
   const common = [

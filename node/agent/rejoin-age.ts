@@ -4,26 +4,37 @@ import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { formatDurationMs } from '../../shared/durations.ts';
-import type { Clock, Timer } from '../../shared/env.ts';
+import { type Clock, repeat } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 
 /** The same file name and format as Consul's. */
 const FILE = 'server_metadata.json';
 const WRITE_INTERVAL_MS = 3_600_000;
+const CHECK_MS = 1000;
 
-/** @throws Error if the server last ran more than `maxAgeMs` ago */
+/**
+ * @param maxAgeMs 0 for no limit
+ * @throws Error if the server last ran more than `maxAgeMs` ago
+ */
 export function refuseOldServer(dataDir: string, maxAgeMs: number, clock: Clock): void {
   const lastSeenMs = lastSeen(dataDir);
-  if (lastSeenMs === undefined || clock.nowMs() - lastSeenMs <= maxAgeMs) return;
+  if (maxAgeMs === 0 || lastSeenMs === undefined || clock.nowMs() - lastSeenMs <= maxAgeMs) return;
   throw new Error(
-    `refusing to rejoin cluster because server has been offline for more than the configured server_rejoin_age_max (${formatDurationMs(maxAgeMs)}) - consider wiping your data dir`,
+    `refusing to rejoin cluster because server has been offline for more than the configured server_rejoin_age_max (${formatDurationMs(maxAgeMs)}): ` +
+      `it last ran at ${new Date(lastSeenMs).toJSON()}, and the clock shows ${new Date(clock.nowMs()).toJSON()}. ` +
+      'If the clock is right, raise or remove the setting to start with the existing data. ' +
+      'An empty data directory is safe only while the other servers have a leader.',
   );
 }
 
-/** Records a timestamp every hour. @returns a stop function that writes the final timestamp */
+/**
+ * Keeps a stored timestamp within an hour of the wall clock, also when that jumps.
+ *
+ * @returns a stop function that writes the final timestamp
+ */
 export function recordLastSeen(dataDir: string, clock: Clock, log: Logger): () => Promise<void> {
-  let timer: Timer | undefined;
+  let recordedMs = Number.NEGATIVE_INFINITY;
   let written = Promise.resolve();
   const write = async () => {
     try {
@@ -34,12 +45,14 @@ export function recordLastSeen(dataDir: string, clock: Clock, log: Logger): () =
     }
   };
   const tick = () => {
-    timer = clock.setTimer(WRITE_INTERVAL_MS, tick);
+    if (Math.abs(clock.nowMs() - recordedMs) < WRITE_INTERVAL_MS) return;
+    recordedMs = clock.nowMs();
     written = written.then(write);
   };
   tick();
+  const timer = repeat(clock, CHECK_MS, tick);
   return () => {
-    timer?.cancel();
+    timer.cancel();
     // An earlier write that finished later would replace the final timestamp.
     return written.then(write);
   };

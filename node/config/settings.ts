@@ -288,8 +288,8 @@ export const SETTINGS = struct('', {
 
   // Servers.
   serverRejoinAgeMaxMs: durationMs(
-    'Maximum downtime after which a server refuses to start, because its state may be obsolete.',
-    { self: 'ServerRejoinAgeMax', default: 168 * HOUR_MS },
+    'Maximum downtime after which a server refuses to start. 0 means no limit.',
+    { self: 'ServerRejoinAgeMax' },
   ),
   raftSnapshotThreshold: orDefault(
     int('Log entries between two snapshots.', { self: 'RaftSnapshotThreshold', default: 16_384 }),

@@ -15,7 +15,7 @@ interface PendingTimer {
 export class SimulatedClock implements Clock {
   #elapsedMs = 0;
   #order = 0;
-  readonly #startWallMs: number;
+  #startWallMs: number;
   readonly #pending: PendingTimer[] = [];
   readonly #cancelled = new Set<PendingTimer>();
 
@@ -25,6 +25,11 @@ export class SimulatedClock implements Clock {
 
   nowMs(): number {
     return this.#startWallMs + Math.floor(this.#elapsedMs);
+  }
+
+  /** Steps the wall clock only. */
+  jump(ms: number): void {
+    this.#startWallMs += ms;
   }
 
   monotonicMs(): number {

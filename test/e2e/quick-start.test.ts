@@ -26,8 +26,8 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network na
   });
 
   const inside = () => ['ip', 'netns', 'exec', network.hub];
-  const launch = (name: string) =>
-    startProcess({ name, args: [join(ROOT, 'launch', `${name}.ts`)], wrapper: inside() });
+  const launch = (name: string, ...flags: string[]) =>
+    startProcess({ name, args: [join(ROOT, 'launch', `${name}.ts`), ...flags], wrapper: inside() });
   const shell = (script: string) => {
     const [program = '', ...args] = [...inside(), 'sh', '-c', script];
     return execFileSync(program, args, { cwd: folder.path, encoding: 'utf8', stdio: 'pipe' });
@@ -64,6 +64,13 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network na
     }
     await first.stop('SIGINT');
     expect(await first.exited).toMatchObject({ code: 0 });
+  });
+
+  test('a start whose agent fails reports no success', async () => {
+    const failed = launch('start', '-no-such-flag');
+    expect(await failed.exited).toMatchObject({ code: 1 });
+    expect(failed.output()).toContain('agent exited unexpectedly');
+    expect(failed.output()).not.toContain('Proconsul is running');
   });
 
   test('SIGTERM to npm alone stops every process', async () => {
