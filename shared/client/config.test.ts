@@ -155,3 +155,18 @@ test.each([
   };
   expect(await load().catch(String)).toMatch(outcome);
 });
+
+test('a key beside a folder is reported, and the folder is loaded', async () => {
+  const folder = entriesOf({ 'app/a': '1' });
+  const bodies = { '/v1/txn': { Results: [{ KV: folder[0] }] }, '/v1/kv/flags': entriesOf({ flags: 'x' }) };
+  const fetch = (url, init) => {
+    const { pathname, searchParams } = new URL(url);
+    const response = { body: bodies[pathname] ?? [], index: '1', hangs: searchParams.has('index') };
+    return fakeServer(response).fetch(url, init);
+  };
+  const errors = [];
+  const client = createClient({ fetch, onError: (error) => errors.push(String(error)) });
+  await using config = await client.config(['app/', 'flags']);
+  expect([config.value, config.error]).toEqual([{ a: '1' }, undefined]);
+  expect(errors).toEqual([expect.stringMatching(/^InvalidConfigError: .* flags: .*not a folder/)]);
+});

@@ -90,7 +90,11 @@ export async function liveConfig<T>(
     const reload = serialized(async (watched: readonly ConfigEntry[]) => {
       const read = { ...watching, signal: closing.signal };
       const entries = prefixes.length === 1 ? watched : await readAtomically(calls, prefixes, read);
-      if (!state.isLoaded) await requireFolders(calls, [given].flat(), entries, read);
+      if (!state.isLoaded) {
+        const misnamed = await keysNamedAsFolders(calls, [given].flat(), entries, read);
+        if (misnamed.length === prefixes.length) throw misnamed[0];
+        for (const error of misnamed) onError(error);
+      }
       await requireReadable(calls, prefixes, entries, read);
       const problem = await state.apply(entries);
       if (problem === undefined) resolve();
@@ -174,13 +178,14 @@ async function readAtomically(
   return (decodeJsonResponse<TxnAnswer>(response).value.Results ?? []).flatMap(({ KV }) => KV ?? []);
 }
 
-/** @throws InvalidConfigError if a name has no keys below it, but a value that the token can read */
-async function requireFolders(
+/** @returns an error for each name that has no keys below it, but a value that the token can read */
+async function keysNamedAsFolders(
   calls: Calls,
   names: readonly string[],
   entries: readonly ConfigEntry[],
   options: ReadOptions,
-): Promise<void> {
+): Promise<InvalidConfigError[]> {
+  const errors: InvalidConfigError[] = [];
   for (const name of names) {
     const isEmpty = !entries.some(({ Key }) => Key.startsWith(`${name}/`) && !Key.endsWith('/'));
     if (name.endsWith('/') || !isEmpty) continue;
@@ -191,8 +196,9 @@ async function requireFolders(
     });
     if (!found?.value[0]?.Value) continue;
     const message = `is a key with a value, not a folder: store each setting under ${name}/, or read the key with client.kv`;
-    throw new InvalidConfigError([name], [{ path: '', message }]);
+    errors.push(new InvalidConfigError([name], [{ path: '', message }]));
   }
+  return errors;
 }
 
 /** Lists omit what the token cannot read. Reading an empty prefix as a key tells a denial from an absence. */
