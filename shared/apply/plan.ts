@@ -278,9 +278,9 @@ function planService(
 export function obstacleOf(instance: RegisteredInstance): string | undefined {
   if (instance.IsRedacted) return readOnlyReason(instance);
   const isAmbiguous = instance.isIdShared && instance.Source !== 'floating';
-  return (
-    unmanagedReason(instance) ?? (isAmbiguous ? 'Several nodes have an instance with this ID.' : undefined)
-  );
+  const shared =
+    'Several nodes have an instance with this ID. Give each its own ID, or remove all but one with "proconsul services deregister -node NODE -id ID".';
+  return unmanagedReason(instance) ?? (isAmbiguous ? shared : undefined);
 }
 
 export function outline(definition: ServiceDefinition, secretKeys: readonly string[]): string[] {

@@ -194,3 +194,12 @@ test("warns if an agent's service file becomes a floating service", async () => 
   expect((await run(args)).err).toMatch(/"pg": no address.*\n.*"pg": a check of localhost/);
   expect((await run([...args, '-allow-agent-address'])).err).not.toContain('no address');
 });
+
+test('an ID that two agents share is refused with a remedy', async () => {
+  const body = ['a', 'b'].map((Node) => ({ Source: 'api', Node, Version: 1, Definition: { Name: 'web' } }));
+  const args = ['apply', file('shared.yaml', 'service: {name: web}'), '-owner=a', '-yes'];
+  expect(await run(args, { [CATALOG]: { body } })).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(/Several nodes .*own ID.*services deregister -node/),
+  });
+});
