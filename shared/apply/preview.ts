@@ -3,14 +3,18 @@
 import { FLAGS_HINT, mergeInputs } from './input.ts';
 import { type Plan, planServices, type ServiceStep } from './plan.ts';
 import { type ParsedFile, parseFiles } from './readers.ts';
+import { registeredOf } from './registered.ts';
 import type { RegisteredInstance } from './registry.ts';
-import { layoutOf } from './tables/layout.ts';
+import type { Layout } from './tables/layout.ts';
 import type { TableOptions } from './tables/options.ts';
+import { registeredReading } from './tables/registered-layout.ts';
 
-export { layoutOf, parseFiles };
+export { parseFiles };
 
 export interface Preview {
   readonly plan: Plan<ServiceStep>;
+  /** For each file that is a table, the layout that the plan uses. */
+  readonly layouts: readonly (Layout | undefined)[];
   readonly warnings: readonly string[];
   readonly skipped: readonly string[];
 }
@@ -21,7 +25,11 @@ export function previewOf(
   options: readonly TableOptions[],
   instances: readonly RegisteredInstance[],
 ): Preview {
-  const input = mergeInputs(files.map((file, at) => file.read(options[at] ?? {})));
+  // The page edits the instances of every owner.
+  const registered = registeredOf(instances.map(({ Definition }) => Definition));
+  const optionsAt = (at: number): TableOptions => ({ ...options[at], registered });
+  const layouts = files.map(({ table }, at) => table && registeredReading(table, optionsAt(at)).layout);
+  const input = mergeInputs(files.map((file, at) => file.read(optionsAt(at))));
   const planned = planServices(input.services, instances, { owner: '' });
   const problems = [
     ...withoutFlags(input.problems),
@@ -29,7 +37,7 @@ export function previewOf(
     ...planned.problems,
   ];
   const warnings = withoutFlags([...input.warnings, ...planned.warnings]);
-  return { plan: { ...planned, problems }, warnings, skipped: input.skipped };
+  return { plan: { ...planned, problems }, layouts, warnings, skipped: input.skipped };
 }
 
 /** The page has selectors instead of flags. Drops hints, and advice of the form `; to …, add -flag`. */

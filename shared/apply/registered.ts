@@ -12,11 +12,13 @@ export interface Registered {
   readonly allOwned: readonly ServiceDefinition[];
 }
 
-export function registeredOf(definitions: readonly ServiceDefinition[], owner: string): Registered {
+/** @param owner without one, every instance counts as owned */
+export function registeredOf(definitions: readonly ServiceDefinition[], owner?: string): Registered {
   const byId = Map.groupBy(definitions, (definition) => idOf(definition).toLowerCase());
   const matches = (row: Row): ServiceDefinition[] =>
     byId.get(rowId(row).toLowerCase())?.filter(({ Address = '' }) => Address === row.address) ?? [];
-  const isOwned = (definition: ServiceDefinition): boolean => ownerOf(definition) === owner;
+  const isOwned = (definition: ServiceDefinition): boolean =>
+    owner === undefined || ownerOf(definition) === owner;
   return {
     find: (row) => matches(row)[0],
     owned: (row) => matches(row).find(isOwned),

@@ -55,25 +55,19 @@ export function ImportPreview({
 }) {
   const { files, instances, previews } = parsed;
   const [options, setOptions] = useState(() => files.map(() => DEFAULT_OPTIONS));
-  const { plan, warnings, skipped } = useMemo(
+  const { plan, layouts, warnings, skipped } = useMemo(
     () => previews.previewOf(files, options, instances),
     [previews, files, instances, options],
   );
   return (
     <>
       {files.map(({ table }, at) => {
+        const layout = layouts[at];
         const own = options[at] ?? DEFAULT_OPTIONS;
         const change = (changed: TableOptions): void => setOptions(options.with(at, changed));
         return (
-          table && (
-            <TablePreview
-              key={at}
-              table={table}
-              layout={previews.layoutOf(table, own)}
-              options={own}
-              change={change}
-            />
-          )
+          table &&
+          layout && <TablePreview key={at} table={table} layout={layout} options={own} change={change} />
         );
       })}
       <Messages title="Warnings" status="warning" lines={warnings} />
