@@ -12,6 +12,9 @@ export const RELEASES = {
   '0.5.0': 'aaf3bd01',
 } as const;
 
+/** The releases whose behaviour is compared with the current build's. */
+export const LAST_RELEASES = Object.keys(RELEASES).slice(-2);
+
 export interface ReleaseBuild {
   readonly root: string;
   /** Entry points to run with Node. */
@@ -27,6 +30,10 @@ export function releaseBuild(version: keyof typeof RELEASES): ReleaseBuild {
   const root = join(CACHE, version);
   if (!existsSync(root)) build(RELEASES[version], root);
   return { root, agent: join(root, 'dist/node/main.js'), gateway: join(root, 'dist/gateway/server.js') };
+}
+
+export function isBefore(version: string, other: string): boolean {
+  return version.localeCompare(other, 'en', { numeric: true }) < 0;
 }
 
 /** The build that a benchmark's `--baseline` flag names. */

@@ -64,7 +64,7 @@ export function loadTables({ Tokens, Addresses, Prefixes }: ClusterLoad): LoadTa
 export const LOAD_NEEDS_UPGRADE = 'this needs Proconsul 0.6.0 or later on the agent and on every server';
 
 /** An older agent lacks the route, and an older server the RPC. */
-export function isLoadUnsupported(error: unknown): boolean {
+export function isEndpointUnsupported(error: unknown): boolean {
   const message = messageOf(error);
   return (
     Object(error).status === 404 ||

@@ -9,9 +9,8 @@ import { startProcess } from '../../launch/process.ts';
 import { freePorts, portFlags } from '../../launch/programs.ts';
 import { runCli } from '../../node/cli/testing/run-cli.ts';
 import { type TestAgent, temporaryFolder, waitForLeader } from '../e2e/agent-process.ts';
-import { RELEASES, releaseBuild } from '../releases.ts';
+import { LAST_RELEASES, releaseBuild } from '../releases.ts';
 
-const VERSIONS = Object.keys(RELEASES).slice(-2);
 const FLAGS = [[], ['-service=x', '-other-columns=meta'], ['-service=x', '-other-columns=ignore', '-port=9']];
 
 const TABLES = [
@@ -66,7 +65,7 @@ function samplesOf(root: string): (string | Buffer)[] {
   return [...texts, ...read('shared/apply/testing/workbooks/*.{csv,xlsx}')];
 }
 
-describe.each(VERSIONS)('%s', (version) => {
+describe.each(LAST_RELEASES)('%s', (version) => {
   const folder = temporaryFolder();
   const { root, agent: program } = releaseBuild(version);
   // Its CLI runs in this process, because there are hundreds of commands.
@@ -111,7 +110,10 @@ describe.each(VERSIONS)('%s', (version) => {
   }
 
   test('every sample that it applies, and its export, plans no change', async () => {
-    const samples = new Set([...TABLES, ...VERSIONS.flatMap((each) => samplesOf(releaseBuild(each).root))]);
+    const samples = new Set([
+      ...TABLES,
+      ...LAST_RELEASES.flatMap((each) => samplesOf(releaseBuild(each).root)),
+    ]);
     const changed = new Set();
     const plans = new Set();
     let applied = 0;
@@ -132,6 +134,11 @@ describe.each(VERSIONS)('%s', (version) => {
       }
     expect([...changed].sort()).toEqual((CORRECTED[version] ?? []).toSorted());
     expect(applied).toBeGreaterThan(150);
+  });
+
+  test('doctor does not report its lack of a newer endpoint as a failed request', async () => {
+    const { Unseen } = JSON.parse((await runCurrent('doctor', '-format=json')).out);
+    expect(Unseen.join()).not.toContain('response code: 4');
   });
 
   test('its export of API registrations plans no change', async () => {

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact';
 import {
-  isLoadUnsupported,
+  isEndpointUnsupported,
   LOAD_DELAY,
   LOAD_NEEDS_UPGRADE,
   type LoadTable,
@@ -25,7 +25,8 @@ export function ClusterLoadLists({ ifDenied }: { ifDenied: VNode }) {
   );
   if (error !== undefined && explain(error).isAboutToken) return ifDenied;
   if (value === null || error !== undefined) {
-    const reason = error === undefined || isLoadUnsupported(error) ? LOAD_NEEDS_UPGRADE : messageOf(error);
+    const reason =
+      error === undefined || isEndpointUnsupported(error) ? LOAD_NEEDS_UPGRADE : messageOf(error);
     return <p class="quiet">The load could not be determined: {reason}.</p>;
   }
   if (value === undefined) return <p class="quiet loading">Loading…</p>;

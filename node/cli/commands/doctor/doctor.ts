@@ -4,7 +4,6 @@ import { RequestError } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { renderJson } from '../../../../shared/json.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
-import { GATEWAY_WARNINGS_PATH } from '../../../../shared/model/gateway-warnings.ts';
 import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
 import { bool, type CliIo, command as defineCommand, text } from '../../command.ts';
 import { describeFirstRelease } from '../../first-release.ts';
@@ -16,7 +15,7 @@ import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { FINDINGS, type FindingKind, WARNINGS } from './findings.ts';
 import { readLargeServices } from './large-services.ts';
 import { CALLER_OVERLOAD, loadReport, readLoad } from './load.ts';
-import { readMistakes } from './registrations.ts';
+import { readGatewayWarnings, readMistakes } from './registrations.ts';
 import type { RaftServer } from './voters.ts';
 
 /** Keeps an unreachable server from blocking the report. */
@@ -192,10 +191,7 @@ async function collectFacts(
     leader === ''
       ? []
       : await Promise.all([
-          orSkipped(
-            "the gateways' warnings",
-            client.get<ClusterFacts['gatewayWarnings']>(GATEWAY_WARNINGS_PATH),
-          ),
+          orSkipped("the gateways' warnings", readGatewayWarnings(client)),
           orSkipped('registrations', readMistakes(client, io.clock.nowMs())),
         ]);
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);

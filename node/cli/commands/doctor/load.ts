@@ -1,7 +1,7 @@
 /** Reads and prints the busiest callers and the largest key prefixes. */
 
 import {
-  isLoadUnsupported,
+  isEndpointUnsupported,
   LOAD_DELAY,
   LOAD_NEEDS_UPGRADE,
   loadTables,
@@ -30,7 +30,7 @@ export const CALLER_OVERLOAD = {
 /** @returns undefined for an older cluster, unless the list is required */
 export function readLoad(client: ApiClient, isRequired: boolean): Promise<ClusterLoad | undefined> {
   return client.get<ClusterLoad>(LOAD_PATH).catch((error: unknown) => {
-    if (!isLoadUnsupported(error)) throw error;
+    if (!isEndpointUnsupported(error)) throw error;
     if (isRequired) throw new Error(LOAD_NEEDS_UPGRADE);
     return undefined;
   });

@@ -1,7 +1,12 @@
 /** Finds the registrations and other agent writes that were accepted, but are probably mistakes. */
 
+import { isEndpointUnsupported } from '../../../../shared/callers/busiest.ts';
 import { currentMistakes } from '../../../../shared/model/current-mistakes.ts';
-import type { AmbiguityKind, GatewayWarning } from '../../../../shared/model/gateway-warnings.ts';
+import {
+  type AmbiguityKind,
+  GATEWAY_WARNINGS_PATH,
+  type GatewayWarning,
+} from '../../../../shared/model/gateway-warnings.ts';
 import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { printable } from '../../table.ts';
@@ -43,6 +48,13 @@ export const REGISTRATION_MISTAKE = {
   when: 'An instance has a malformed address or port or a duration without a unit, or replaced another host in the last hour.',
   remedy: 'Correct the definition and register it again.',
 };
+
+/** @returns undefined for an older cluster, which collects none */
+export function readGatewayWarnings(client: ApiClient): Promise<GatewayWarning[] | undefined> {
+  return client
+    .get<GatewayWarning[]>(GATEWAY_WARNINGS_PATH)
+    .catch((error: unknown) => (isEndpointUnsupported(error) ? undefined : Promise.reject(error)));
+}
 
 export async function readMistakes(client: ApiClient, nowMs: number): Promise<string[]> {
   const instances = await client.get<InstanceDefinition[]>('/v1/internal/proconsul/definitions', {
