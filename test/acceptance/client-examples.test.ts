@@ -2,7 +2,7 @@
 
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, globSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { join } from 'node:path';
@@ -17,6 +17,7 @@ import { freePorts } from '../../launch/programs.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { findConsul } from '../e2e/tools.ts';
+import { LAST_RELEASES, releaseBuild } from '../releases.ts';
 import { bundleWorker, installPackage, WORKERD } from './gateway-runtimes.ts';
 import { createPki } from './private-pki.ts';
 
@@ -117,6 +118,21 @@ describe.each(Object.keys(REGISTRIES))('against %s', (name) => {
       "changed { host: 'db2', port: 6432 }",
       'valibot 6433',
     ]);
+  });
+
+  test.each(LAST_RELEASES)('the examples of %s are unchanged, or print the same', async (version) => {
+    const cwd = join(releaseBuild(version).root, 'docs/examples');
+    const files = globSync('*.mts', { cwd });
+    expect(files).toContain('live-config.mts');
+    for (const file of files) {
+      const source = readFileSync(join(cwd, file));
+      if (source.equals(readFileSync(join(project, file)))) continue;
+      writeFileSync(join(project, 'released.mts'), source);
+      // In its own checkout, the example imports that release.
+      const released = await promisify(execFile)(process.execPath, [file], { cwd, env });
+      const current = await promisify(execFile)(process.execPath, ['released.mts'], { cwd: project, env });
+      expect(current.stdout, file).toBe(released.stdout);
+    }
   });
 
   test("HTTPS with a certificate for the service's name, and no other", async () => {

@@ -99,3 +99,10 @@ test('the inferring program finds the break of 0.4.0 that docs/operate/upgrading
     /TS2739: Type 'Client' is missing/,
   );
 });
+
+test('a mapped type over agent.services compiles with the edit that docs/operate/upgrading.md names', () => {
+  const source = `import type { AgentServices } from 'proconsul/client';
+    type Services = Required<AgentServices>;
+    export type Results = { [K in keyof Services]: ReturnType<Services[K]> };`;
+  expect(compile({ proconsul: ROOT }, { 'a.mts': source })).toBe('');
+});
