@@ -138,6 +138,13 @@ describe('last known good', () => {
     return { clock, keys, known: createLastKnownGood({ state, ttlMs: 60_000, clock }) };
   }
 
+  test('does not pass off a response from a clock that was ahead as new', async () => {
+    const { clock, known } = setUp();
+    await known.store('web', response('[1]'));
+    clock.jump(-3_600_000);
+    expect(await known.lookup('web', 9000)).toBeUndefined();
+  });
+
   test('survives lookups of random missing names', async () => {
     const { clock } = simulatedEnv(1);
     const known = createLastKnownGood({ state: createMemoryState(200_000, () => 0), ttlMs: 60_000, clock });

@@ -256,6 +256,9 @@ export interface LastKnownGood {
   evict(key: string): Promise<void>;
 }
 
+/** A response that is dated further in the future has an unknown age. */
+const MAX_SKEW_MS = 60_000;
+
 /** Headers that are regenerated each time the response is served. */
 const NOT_STORED: ReadonlySet<string> = new Set([
   'age',
@@ -312,6 +315,7 @@ export function createLastKnownGood({
       const lineEnd = stored?.indexOf(LINE_FEED) ?? -1;
       const head = stored === undefined || lineEnd === -1 ? undefined : headOf(stored.subarray(0, lineEnd));
       if (stored === undefined || head === undefined || (head.isGuarded && !aclsEnabled)) return undefined;
+      if (head.storedMs > nowMs + MAX_SKEW_MS) return undefined;
       const ageMs = Math.floor(Math.max(0, nowMs - head.storedMs));
       const { contactMs = 0, fingerprint } = head;
       if (ageMs > Math.min(maxStaleMs - contactMs, ttlMs, maxAgeMs(fingerprint))) return undefined;

@@ -289,7 +289,7 @@ export class Metrics {
       const leftMs = INTERVAL_MS - (clock.nowMs() % INTERVAL_MS);
       // A timer that fired a little early must not end the next interval at once.
       timer = clock.setTimer(leftMs < MIN_INTERVAL_MS ? leftMs + INTERVAL_MS : leftMs, () => {
-        this.#finishInterval(clock.nowMs());
+        this.#finishInterval(clock.nowMs(), clock.monotonicMs());
         next();
       });
     };
@@ -319,17 +319,17 @@ export class Metrics {
   /** The series that are set and not expired, sorted by kind, name and labels. */
   totals(): SeriesTotals[] {
     this.#collect();
-    const oldestMs = (this.#clock?.nowMs() ?? 0) - (this.#options.prometheusRetentionMs ?? 0);
+    const oldestMs = (this.#clock?.monotonicMs() ?? 0) - (this.#options.prometheusRetentionMs ?? 0);
     return (['gauge', 'counter', 'sample'] as const)
       .flatMap((kind) => this.#shown(kind))
       .filter((series) => !series.isHidden(oldestMs))
       .map((series) => series.totals());
   }
 
-  #finishInterval(nowMs: number): void {
+  #finishInterval(wallMs: number, nowMs: number): void {
     this.#collect();
     // The timer fires at the end of the interval or shortly after.
-    this.#finished = [...this.#finished, this.#current(nowMs - INTERVAL_MS / 2)].slice(-RETAINED_REPORTS);
+    this.#finished = [...this.#finished, this.#current(wallMs - INTERVAL_MS / 2)].slice(-RETAINED_REPORTS);
     for (const series of this.#series.values()) series.finish(nowMs);
     const oldestMs = nowMs - (this.#options.prometheusRetentionMs ?? 0);
     for (const family of this.#families.values())

@@ -112,7 +112,9 @@ export function createPersistence(dataDir: string, clock: Clock, log: Logger): P
       const nowMs = clock.nowMs();
       const before = written.get(checkId);
       const isSame = before?.status === status && before.output === output;
-      if (isSame && before.expiresAtS * 1000 - nowMs > ttlMs / 2) return;
+      const leftMs = (before?.expiresAtS ?? 0) * 1000 - nowMs;
+      // More than the TTL is left after the clock has been set back.
+      if (isSame && leftMs > ttlMs / 2 && leftMs <= ttlMs) return;
       const state = { checkId, status, output, expiresAtS: Math.floor((nowMs + ttlMs) / 1000) };
       written.set(checkId, state);
       // No fsync: heartbeats are frequent, and the next one restores any state lost in a crash.

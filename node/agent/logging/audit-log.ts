@@ -55,7 +55,7 @@ async function openFile(
 
   async function begin(): Promise<{ handle: FileHandle; createdMs: number; bytes: number }> {
     const handle = await open(rotation.path, 'a', options.mode);
-    return { handle, createdMs: clock.nowMs(), bytes: (await handle.stat()).size };
+    return { handle, createdMs: clock.monotonicMs(), bytes: (await handle.stat()).size };
   }
 
   let file = await begin().catch((error: unknown) => {
@@ -75,7 +75,7 @@ async function openFile(
     if (rotation.isDue(file))
       await rotate().catch((error: unknown) => {
         log.error('audit log rotation failed, continuing with the current file', { error: messageOf(error) });
-        file = { ...file, createdMs: clock.nowMs(), bytes: 0 };
+        file = { ...file, createdMs: clock.monotonicMs(), bytes: 0 };
       });
     // A failed write may have left a partial line.
     await file.handle.writeFile(isFailing ? `\n${text}` : text);

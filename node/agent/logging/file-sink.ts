@@ -26,7 +26,7 @@ export function createFileSink(options: FileSinkOptions, clock: Clock): FileSink
   function open() {
     try {
       const fd = openSync(path, 'a', 0o640);
-      return { fd, createdMs: clock.nowMs(), bytes: fstatSync(fd).size };
+      return { fd, createdMs: clock.monotonicMs(), bytes: fstatSync(fd).size };
     } catch (error) {
       const reason =
         error instanceof Error && 'code' in error && error.code === 'ENOENT'

@@ -16,6 +16,7 @@ export interface RotationOptions {
 export interface Rotation {
   readonly directory: string;
   readonly path: string;
+  /** `createdMs` is on the monotonic clock. */
   isDue(file: { readonly createdMs: number; readonly bytes: number }): boolean;
   /** The path for an archive created now. */
   archivePath(): string;
@@ -33,7 +34,7 @@ export function createRotation(options: RotationOptions, clock: Clock): Rotation
     directory,
     path: join(directory, `${stem}${extension}`),
     isDue: ({ bytes, createdMs }) =>
-      clock.nowMs() - createdMs >= options.rotateDurationMs ||
+      clock.monotonicMs() - createdMs >= options.rotateDurationMs ||
       (options.rotateBytes > 0 && bytes >= options.rotateBytes),
     archivePath: () => join(directory, `${stem}-${clock.nowMs()}${subMillisecond(clock)}${extension}`),
     surplus(names) {

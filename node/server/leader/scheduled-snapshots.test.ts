@@ -124,3 +124,16 @@ test('backups that are dated in the future have no age, delay no other and are d
     expect([saved.length, own()]).toEqual([count, saved.slice(0, 2)]);
   }
 });
+
+test.each([8760, -2, -8760])(
+  'a server that started %d hours off has true ages after the correction',
+  async (hours) => {
+    const former = duty();
+    await env.clock.advanceAsync(1);
+    former.stop();
+    await env.clock.advanceAsync(3 * HOUR_MS - 1);
+    const restarted = new BackupInventory(inventory.destination, env.clock, silentLogger);
+    for (clockErrorMs of [hours * HOUR_MS, 0]) await restarted.refresh(await inventory.destination.open());
+    expect([restarted.ageMs, restarted.isUncertain]).toEqual([3 * HOUR_MS, false]);
+  },
+);

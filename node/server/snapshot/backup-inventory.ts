@@ -12,15 +12,19 @@ const MAX_SKEW_MS = 60_000;
 
 interface Backup {
   readonly name: string;
-  /** On the monotonic clock. Without a plausible date, the time at which the backup was first listed. */
-  readonly takenMs: number;
-  readonly hasPlausibleDate: boolean;
+  /** The first estimate of `takenMs`, or else `listedMs`. All three are on the monotonic clock. */
+  readonly orderMs: number;
+  /** When the backup was first listed. Absent if this process saved it. */
+  readonly listedMs?: number;
+  /** Undefined while the name is dated in the future. */
+  readonly takenMs: number | undefined;
   /** The result of loading one version of the file. */
   verdict?: { readonly version: string | undefined; readonly loads: boolean };
 }
 
 /**
- * The wall clock dates a backup only once, when it is first listed, so a later jump changes no age and no order.
+ * A clock jump changes no order, and no age of a backup that this process saved. The others are dated again at each
+ * listing, because the clock may have been wrong at the first.
  * Invariant: `#backups` is sorted newest first, and changes only inside `#inTurn`.
  */
 export class BackupInventory {
@@ -40,12 +44,13 @@ export class BackupInventory {
 
   /** The age of the newest backup that loaded, as of the last successful listing. */
   get ageMs(): number | undefined {
-    return this.#newest && this.#clock.monotonicMs() - this.#newest.takenMs;
+    const takenMs = this.#newest?.takenMs;
+    return takenMs === undefined ? undefined : this.#clock.monotonicMs() - takenMs;
   }
 
   /** Whether a backup may exist that `ageMs` does not reflect. */
   get isUncertain(): boolean {
-    const hasUndated = this.#backups.some(({ hasPlausibleDate }) => !hasPlausibleDate);
+    const hasUndated = this.#backups.some(({ takenMs }) => takenMs === undefined);
     return !this.#isListed || (this.#newest === undefined && hasUndated);
   }
 
@@ -68,7 +73,7 @@ export class BackupInventory {
     await store.save(name, archive);
     await this.#inTurn(async () => {
       const version = (await store.files?.stat(name))?.version;
-      this.#newest = { name, takenMs, hasPlausibleDate: true, verdict: { version, loads: true } };
+      this.#newest = { name, takenMs, orderMs: takenMs, verdict: { version, loads: true } };
       this.#backups = [this.#newest, ...this.#backups.filter((backup) => backup.name !== name)];
     });
     return name;
@@ -106,15 +111,19 @@ export class BackupInventory {
       .flatMap((name) => {
         const savedMs = savedAt(name);
         if (savedMs === undefined) return [];
-        const takenMs = nowMs - Math.max(0, wallMs - savedMs);
-        return known.get(name) ?? { name, takenMs, hasPlausibleDate: savedMs <= wallMs + MAX_SKEW_MS };
+        const before = known.get(name);
+        if (before !== undefined && before.listedMs === undefined) return before;
+        const listedMs = before?.listedMs ?? nowMs;
+        const takenMs = Math.min(listedMs, nowMs - (wallMs - savedMs));
+        const isPlausible = savedMs <= wallMs + MAX_SKEW_MS;
+        return { name, orderMs: takenMs, listedMs, ...before, takenMs: isPlausible ? takenMs : undefined };
       })
-      .sort((a, b) => b.takenMs - a.takenMs || (a.name < b.name ? 1 : -1));
+      .sort((a, b) => b.orderMs - a.orderMs || (a.name < b.name ? 1 : -1));
   }
 
   async #newestThatLoads(store: SnapshotStore): Promise<Backup | undefined> {
     for (const backup of this.#backups)
-      if (backup.hasPlausibleDate && (await this.#loads(store, backup))) return backup;
+      if (backup.takenMs !== undefined && (await this.#loads(store, backup))) return backup;
     return undefined;
   }
 
