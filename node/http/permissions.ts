@@ -203,6 +203,7 @@ export const HTTP_PERMISSIONS = {
   internalDefinitions: 'servers',
   internalServiceHolders: 'servers',
   internalCheckHolders: 'servers',
+  internalClocks: 'servers',
   internalGatewayWarnings: 'servers',
   internalGatewayWarningReport: 'servers',
   internalHostBound: 'servers',

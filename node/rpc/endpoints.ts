@@ -17,6 +17,7 @@ import {
   SINCE_1_16,
 } from '../../shared/model/catalog.ts';
 import { CheckReport, CheckReportOutcome } from '../../shared/model/check-report.ts';
+import { ClockList } from '../../shared/model/clocks.ts';
 import { type ConfigEntry, ConfigEntryDefinition, GatewayService } from '../../shared/model/config-entry.ts';
 import { CaConfiguration, CaConfigurationUpdate, CaRoots, SignedLeaf } from '../../shared/model/connect.ts';
 import { ConsumerList, ConsumerReport } from '../../shared/model/consumers.ts';
@@ -427,6 +428,7 @@ export const floatingAliased = readEndpoint(
 /** Nothing is logged. */
 export const gatewayWarningsReport = writeEndpoint('GatewayWarnings.Report', GatewayWarning, done, 6);
 export const gatewayWarningsList = readEndpoint('GatewayWarnings.List', {}, listOf(GatewayWarning), 6);
+export const operatorClocks = readEndpoint('Operator.Clocks', {}, ClockList, 6);
 export const floatingHostBound = readEndpoint('Floating.HostBound', {}, listOf(HostBoundService), 3);
 /** Instances with their definitions. An empty `id` or `name` matches all. */
 export const catalogDefinitions = readEndpoint(

@@ -477,6 +477,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   floatingAliased: { needs: ({ node }) => [writing('node', node)] },
   gatewayWarningsReport: { needs: () => [AS_GATEWAY] },
   gatewayWarningsList: OPERATOR_READ,
+  operatorClocks: OPERATOR_READ,
   floatingHostBound: OPERATOR_READ,
   floatingList: OPERATOR_READ,
   floatingRegister: { needs: floatingRegistrationPermissions },

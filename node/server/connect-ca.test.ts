@@ -16,6 +16,7 @@ let nowMs: number;
 const env = { clock: { nowMs: () => nowMs }, random: { next: () => 0.5 } };
 const ca = {
   env,
+  clockGuard: { trustedNowMs: () => nowMs },
   caConfig: { ClusterID: 'one', LeafCertTTL: '2h' },
   datacenter: 'dc1',
   log: silentLogger,
@@ -122,6 +123,8 @@ test('a new key algorithm adds a cross-signed root, and the old one is removed a
     true,
   ]);
   nowMs += HOUR_MS;
+  await maintainCa({ ...ca, clockGuard: { trustedNowMs: () => undefined } });
+  expect(roots().Roots).toHaveLength(2);
   await maintainCa(ca);
   expect(roots().Roots).toMatchObject([{ Active: true }]);
 });

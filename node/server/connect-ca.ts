@@ -9,6 +9,7 @@ import { caSettings, leafTtlOf, requireValidTtls } from '../config/ca-settings.t
 import { connectCaConfigure, connectCaSign } from '../rpc/endpoints.ts';
 import { builtInCa } from '../state/authority.ts';
 import type { Tables } from '../state/tables.ts';
+import type { ClockGuard } from './clock-guard.ts';
 import { caConfigured, caCreated, rootRotated, rootsPruned } from './endpoints/connect.ts';
 import { operation, type ServerOperation } from './local-endpoints.ts';
 import type { ServerOptions } from './options.ts';
@@ -17,6 +18,7 @@ import { type Command, resultOf } from './writes/commands.ts';
 export interface ConnectCa
   extends Pick<ServerOptions, 'caConfig' | 'datacenter' | 'env' | 'log' | 'newAuthority'> {
   readonly tables: () => Tables;
+  readonly clockGuard: ClockGuard;
   readonly propose: (command: Command, by?: string) => Promise<unknown>;
 }
 
@@ -34,6 +36,7 @@ export function caOperations(ca: ConnectCa): readonly ServerOperation[] {
 /** Creates the CA if it is missing, and removes retired roots that are due. Never rejects. */
 export async function maintainCa({
   caConfig,
+  clockGuard,
   env,
   log,
   newAuthority,
@@ -43,7 +46,9 @@ export async function maintainCa({
   const authority = builtInCa(tables());
   const nowMs = env.clock.nowMs();
   try {
-    if (authority?.retired?.some(({ untilMs }) => untilMs <= nowMs)) await propose(rootsPruned({ nowMs }));
+    const trustedMs = clockGuard.trustedNowMs() ?? 0;
+    if (authority?.retired?.some(({ untilMs }) => untilMs <= trustedMs))
+      await propose(rootsPruned({ nowMs: trustedMs }));
     if (authority !== undefined || newAuthority === undefined) return;
     const { ClusterID, ...config } = caConfig;
     const clusterId = typeof ClusterID === 'string' && ClusterID !== '' ? ClusterID : randomUuid(env.random);

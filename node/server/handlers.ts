@@ -6,11 +6,13 @@ import type { Steps } from '../lib/steps.ts';
 import type { ReadEndpoint, WriteEndpoint } from '../rpc/endpoint.ts';
 import type { QueryResult } from '../state/query-result.ts';
 import type { Tables } from '../state/tables.ts';
+import type { ClockGuard } from './clock-guard.ts';
 import type { AnyLogCommand, Command } from './writes/commands.ts';
 
 /** Facts about this server that a handler may need and the state does not hold. */
 export interface HandlerContext {
   readonly env: Env;
+  readonly clockGuard: ClockGuard;
   readonly datacenter: string;
   readonly nodeName: string;
   /** Milliseconds, default 10 s. */

@@ -23,6 +23,7 @@ import {
   internalEventFire,
   internalKeyringOperation,
   internalKeyringRelay,
+  operatorClocks,
   operatorLoad,
   operatorRaftConfiguration,
   operatorRaftRemovePeer,
@@ -115,6 +116,7 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
     live(aclReplicationStatus, LEADER_ONLY, () => duties()?.replication ?? NO_REPLICATION),
     live(operatorServerHealth, LEADER_ONLY, () => duties()?.health() ?? NO_HEALTH),
     live(gatewayWarningsList, LEADER_ONLY, () => leading(duties).gatewayWarnings.list()),
+    live(operatorClocks, LEADER_ONLY, (_, caller) => leading(duties).consumers.clocks(caller)),
     live(floatingFindings, LEADER_ONLY, () => duties()?.floating.findings() ?? []),
     live(operatorLoad, LEADER_ONLY, (_, caller) => {
       levels.requireCall(operatorLoad.name, {});

@@ -95,7 +95,7 @@ export class ServerCore {
     const readCache = new ReadCache(store, env, undefined, options.cacheValidity);
     this.#readCache = readCache;
     this.#replicas = createReplicas(options, store, pool, () => this.raft);
-    const { checkpoints, ownReport } = this.#replicas;
+    const { checkpoints, clockGuard, ownReport } = this.#replicas;
     const raft = createRaft(
       createStateMachine(store, { clock: env.clock, log: options.log, metrics, checkpoints }),
     );
@@ -155,6 +155,7 @@ export class ServerCore {
     this.quota = quota;
     this.#ca = {
       ...options,
+      clockGuard,
       tables: () => store.tables,
       propose: (command, by) => this.writes.propose(command, by),
     };
@@ -164,7 +165,7 @@ export class ServerCore {
       holdMs,
       store,
       levels,
-      context: { env, datacenter, nodeName, sessionTtlMinMs },
+      context: { env, datacenter, nodeName, sessionTtlMinMs, clockGuard },
       handlers: byName(WRITE_HANDLERS, ({ endpoint }) => endpoint.name),
       operations: byName(
         [
@@ -337,6 +338,7 @@ export class ServerCore {
       read: this.#read,
       agentTokens: this.#tokens,
       saveSnapshot: () => this.snapshots.saveOwn(),
+      clockGuard: this.#replicas.clockGuard,
       backups: this.backups.inventories,
       propose: (command) => this.writes.propose(command),
       settings: () => this.#autopilot(),

@@ -79,7 +79,11 @@ async function sendDue(
     counter.gateways.clear();
     const report = { name, intervalMs, periodMs, hasDropped, gateways, lookups: sent.map(({ as }) => as) };
     await options
-      .send(unsent === undefined ? report : { ...report, callers: unsent })
+      .send(
+        unsent === undefined
+          ? report
+          : { ...report, callers: unsent, wallMs: Math.floor(options.env.clock.nowMs()) },
+      )
       .catch((error: unknown) => {
         if (unsent === undefined || !isFromOlderRelease(error)) throw error;
         return options.send(report);
@@ -90,7 +94,7 @@ async function sendDue(
   } while (due.length > 0);
 }
 
-/** A server before 0.6.0 refuses the RPC with `callers`, and such an agent a gateway's request body. */
+/** A server before 0.6.0 refuses the RPC with `callers` and `wallMs`, and such an agent a gateway's request body. */
 function isFromOlderRelease(error: unknown): boolean {
   return [UPGRADE_REQUIRED, 'unknown field "callers"'].some((text) => messageOf(error).includes(text));
 }

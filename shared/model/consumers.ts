@@ -62,6 +62,7 @@ export const ConsumerReport = struct('The lookups that an agent or gateway has c
       { level: 6 },
     ),
   ),
+  wallMs: optional(int("The sender's clock, in Unix milliseconds.", { level: 6 })),
 });
 export type ConsumerReport = Static<typeof ConsumerReport>;
 

@@ -23,6 +23,7 @@ import {
   migrationGet,
   migrationLedger,
   migrationUpdate,
+  operatorClocks,
   writeSessionOpen,
 } from '../../rpc/endpoints.ts';
 import { filterByAcl } from '../authorize.ts';
@@ -85,6 +86,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
   internalFloatingCheck: (request) => floatingPlacement(request, 'check'),
   internalHostBound: (request) => serveRead(request, floatingHostBound, {}, PLAIN_READ),
   internalBrokenLinks: (request) => serveRead(request, floatingFindings, {}, PLAIN_READ),
+  internalClocks: (request) => leaderList(request, operatorClocks, {}),
   internalGatewayWarnings: (request) => leaderList(request, gatewayWarningsList, {}),
   internalGatewayWarningReport: async (request) => {
     const args = await decodeBody(request, GatewayWarning);

@@ -1,7 +1,7 @@
 /** `WriteSession.Open`: creates the session that scopes a client's idempotency keys. */
 
 import { writeSessionOpen } from '../../rpc/endpoints.ts';
-import { openWriteSession } from '../../state/write-sessions.ts';
+import { IDLE_MS, openWriteSession } from '../../state/write-sessions.ts';
 import { type Stamp, storeCommand } from '../writes/commands.ts';
 import { writeByCommand } from './define.ts';
 
@@ -19,10 +19,14 @@ export const opened = storeCommand(
 );
 
 export const writeSessionHandlers = [
-  writeByCommand(writeSessionOpen, [opened], (_, { env }, tables) => {
+  writeByCommand(writeSessionOpen, [opened], (_, { clockGuard, env }, tables) => {
     const draw = () => Buffer.from(env.random.bytes(ID_BYTES)).toString('hex');
     let id = draw();
     while (tables.writeSessions.get(id) !== undefined) id = draw();
-    return opened({ id, nowMs: env.clock.nowMs() });
+    // The command evicts the sessions that are idle at its time, so a doubtful time is capped.
+    const nowMs =
+      clockGuard.trustedNowMs() ??
+      Math.min(env.clock.nowMs(), ...tables.writeSessions.values().map(({ usedMs }) => usedMs + IDLE_MS));
+    return opened({ id, nowMs });
   }),
 ];

@@ -8,6 +8,7 @@ import type { ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import type { ServerMember } from '../../rpc/server-members.ts';
 import type { SavedSnapshot } from '../../rpc/snapshots.ts';
 import type { Tables } from '../../state/tables.ts';
+import type { ClockGuard } from '../clock-guard.ts';
 import type { ServerOptions } from '../options.ts';
 import type { BackupInventory } from '../snapshot/backup-inventory.ts';
 import type { Command } from '../writes/commands.ts';
@@ -28,6 +29,8 @@ export interface LeaderContext extends Omit<ServerOptions, 'raftTiming' | 'onFat
   readonly agentTokens: AgentTokens;
   /** Takes a snapshot without an ACL check. */
   readonly saveSnapshot: () => Promise<SavedSnapshot>;
+  /** The only source of time for deletions by date. */
+  readonly clockGuard: ClockGuard;
   readonly backups: readonly BackupInventory[];
   /** Proposes a command and resolves with the result of `apply`. */
   readonly propose: (command: Command) => Promise<unknown>;

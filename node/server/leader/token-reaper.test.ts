@@ -11,7 +11,7 @@ const token = (secret: string, Local: boolean, endMs?: number) => ({
   Description: '',
   Local,
   ...(endMs !== undefined && { ExpirationTime: new Date(endMs).toISOString() }),
-  CreateTime: '',
+  CreateTime: new Date(new Harness().env.clock.nowMs()).toISOString(),
   Hash: '',
 });
 

@@ -2,17 +2,31 @@
 
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
-import { expiredTokens } from '../../state/acl.ts';
+import type { AclToken } from '../../../shared/model/acl.ts';
+import { expiredTokens, hasExpired } from '../../state/acl.ts';
+import { ALL } from '../../state/ordered-map.ts';
 import { deleteObjects } from '../writes/acl-commands.ts';
 import type { LeaderContext } from './leader-context.ts';
 
 const STEP_MS = 1000;
 const BATCH_SIZE = 256;
+/** The interval between searches for tokens that are dated more than `MAX_SKEW_MS` in the future. */
+const SCAN_MS = 20_000;
+const MAX_SKEW_MS = 30_000;
+
+interface Deadline {
+  /** Distinguishes a later token with the same accessor ID. */
+  readonly CreateTime: string;
+  readonly deadlineMs: number;
+}
 
 export class TokenReaper {
   readonly #parts: LeaderContext;
   #timer: Timer | undefined;
   #isRemoving = false;
+  /** Of the tokens that were dated in the future, by accessor ID and on the monotonic clock. */
+  #deadlines = new Map<string, Deadline>();
+  #scannedMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: LeaderContext) {
     this.#parts = parts;
@@ -28,12 +42,11 @@ export class TokenReaper {
   }
 
   async #step(): Promise<void> {
-    const { datacenter, env, log, primaryDatacenter, propose, tables } = this.#parts;
+    const { clockGuard, log, propose, tables } = this.#parts;
+    // No leader polls a sole server, and the hold after a jump begins when it is noticed.
+    clockGuard.report();
     if (this.#isRemoving || tables().aclTokensByExpiration.size === 0) return;
-    const isPrimary = datacenter === primaryDatacenter;
-    // Global tokens are replicated, so only the primary datacenter deletes them.
-    const isOurs = ({ Local }: { readonly Local: boolean }) => isPrimary || Local;
-    const expired = expiredTokens(tables(), env.clock.nowMs(), BATCH_SIZE, isOurs);
+    const expired = [...new Set([...this.#expired(), ...this.#outlived()])];
     if (expired.length === 0) return;
     this.#isRemoving = true;
     try {
@@ -42,5 +55,45 @@ export class TokenReaper {
       log.error('error reaping expired ACL tokens', { error: toConsulError(error).message });
     }
     this.#isRemoving = false;
+  }
+
+  #expired(): AclToken[] {
+    const { clockGuard, env, tables } = this.#parts;
+    return expiredTokens(tables(), env.clock.nowMs(), BATCH_SIZE, (token) => this.#isOurs(token)).filter(
+      (token) => {
+        const nowMs = clockGuard.trustedNowMs(Date.parse(token.CreateTime));
+        return nowMs !== undefined && hasExpired(token, nowMs);
+      },
+    );
+  }
+
+  /**
+   * A token from a clock that was a year ahead would last a year too long. It ends once its lifetime has passed on the
+   * monotonic clock, which is right whichever wall clock is wrong.
+   */
+  #outlived(): AclToken[] {
+    const { env, tables } = this.#parts;
+    const [wallMs, nowMs] = [env.clock.nowMs(), env.clock.monotonicMs()];
+    if (nowMs - this.#scannedMs < SCAN_MS) return [];
+    const future = new Date(wallMs + MAX_SKEW_MS).toISOString();
+    const deadlines = new Map<string, Deadline>();
+    const outlived: AclToken[] = [];
+    tables().aclTokensByExpiration.scan(ALL, (token) => {
+      const { AccessorID, CreateTime, ExpirationTime = '' } = token;
+      const before = this.#deadlines.get(AccessorID);
+      const known = before?.CreateTime === CreateTime ? before.deadlineMs : undefined;
+      if ((known === undefined && CreateTime <= future) || !this.#isOurs(token)) return;
+      const deadlineMs = known ?? nowMs + Date.parse(ExpirationTime) - Date.parse(CreateTime);
+      deadlines.set(AccessorID, { CreateTime, deadlineMs });
+      if (deadlineMs <= nowMs && outlived.length < BATCH_SIZE) outlived.push(token);
+    });
+    this.#deadlines = deadlines;
+    if (outlived.length < BATCH_SIZE) this.#scannedMs = nowMs;
+    return outlived;
+  }
+
+  /** Global tokens are replicated, so only the primary datacenter deletes them. */
+  #isOurs({ Local }: AclToken): boolean {
+    return Local || this.#parts.datacenter === this.#parts.primaryDatacenter;
   }
 }

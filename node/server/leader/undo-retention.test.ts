@@ -58,6 +58,7 @@ async function setUp(settings = {}, harness = new Harness().raiseLevel()) {
       env: { ...harness.env, clock: leaderClock },
       tables: () => harness.store.tables,
       propose: async (command) => harness.apply(command),
+      newestIndex: () => harness.index,
       undoWindowMs: WINDOW_MS,
       undoBytes: MAX_BYTES,
       ...settings,
@@ -122,6 +123,29 @@ test('values leave the state after the window, but not because the clock is brie
   await clock.advanceAsync(WINDOW_MS / 2);
   expect([plan(), status().IncompleteUntil]).toEqual([[], expect.any(String)]);
   expect((await harness.snapshot()).includes('hunter2')).toBe(false);
+});
+
+test.each([3e10, -3e10])('a value that was dated %d ms off is kept for one window', async (ms) => {
+  const { clock, kv, plan } = await setUp();
+  kv('set', 'a', '1');
+  clock.jump(ms);
+  kv('delete', 'a');
+  clock.jump(-ms);
+  await clock.advanceAsync(WINDOW_MS);
+  expect(plan()).toEqual(['a restorable 1']);
+  await clock.advanceAsync(WINDOW_MS / 2);
+  expect(plan()).toEqual([]);
+});
+
+test.each([3e10, -3e10])('a server that starts %d ms off keeps the values that it finds', async (ms) => {
+  const { clock, harness, kv, plan, retention } = await setUp();
+  kv('set', 'a', '1');
+  kv('delete', 'a');
+  retention.stop();
+  clock.jump(ms);
+  await setUp({}, harness);
+  await clock.advanceAsync(WINDOW_MS - 1000);
+  expect(plan()).toEqual(['a restorable 1']);
 });
 
 test('a leader without undo_window keeps nothing new, and lets older values expire', async () => {

@@ -28,15 +28,15 @@ type Revisions = MapSnapshot<readonly Revision[]>;
 export class UndoRetention {
   readonly #context: LeaderContext;
   readonly #slicer: TimeSlicer;
-  #lastExpiry: { readonly monotonicMs: number; readonly nowMs: number };
+  /** The state's index at each expiry within the last window, and at one before it. Oldest first. */
+  readonly #marks: { readonly monotonicMs: number; readonly index: number }[] = [];
+  #expiredMs = 0;
   #timer: Timer | undefined;
   #isStopped = false;
 
   constructor(context: LeaderContext) {
-    const { clock } = context.env;
     this.#context = context;
-    this.#slicer = new TimeSlicer(clock);
-    this.#lastExpiry = { monotonicMs: clock.monotonicMs(), nowMs: clock.nowMs() };
+    this.#slicer = new TimeSlicer(context.env.clock);
   }
 
   /** Resolves once the settings are committed, or that has failed. */
@@ -46,6 +46,7 @@ export class UndoRetention {
     const report = (error: unknown): void => {
       if (!this.#isStopped) log.error('failed to maintain previous values', { error: messageOf(error) });
     };
+    this.#mark();
     await this.#configure().catch(report);
     if (!this.#isStopped) this.#timer = repeat(env.clock, CHECK_MS, () => this.#step().catch(report));
   }
@@ -76,18 +77,31 @@ export class UndoRetention {
     const state = undoState(tables());
     if (state === undefined) return;
     const { maxBytes, windowMs } = state;
-    const [last, now] = [
-      this.#lastExpiry,
-      { monotonicMs: env.clock.monotonicMs(), nowMs: env.clock.nowMs() },
-    ];
-    if (now.monotonicMs - last.monotonicMs >= Math.min(EXPIRY_INTERVAL_MS, windowMs / 4)) {
-      this.#lastExpiry = now;
-      // Two readings must agree, so that a clock that is briefly wrong deletes nothing.
-      const [fromMs, toMs] = [Math.min(last.nowMs, now.nowMs), Math.max(last.nowMs, now.nowMs)];
-      await this.#drop(valuesOutside(tables().undo.snapshot(), fromMs - windowMs, toMs + windowMs));
-    }
+    if (env.clock.monotonicMs() - this.#expiredMs >= Math.min(EXPIRY_INTERVAL_MS, windowMs / 4))
+      await this.#expire(windowMs);
     const { undo } = tables();
     if (undo.bytes > maxBytes) await this.#drop(valuesToEvict(undo.snapshot(), undo.bytes, maxBytes));
+  }
+
+  #mark(): void {
+    const index = this.#context.newestIndex();
+    this.#expiredMs = this.#context.env.clock.monotonicMs();
+    if (this.#marks.at(-1)?.index !== index) this.#marks.push({ monotonicMs: this.#expiredMs, index });
+  }
+
+  /** A wrong clock may have dated a value, so its index must also show that the window has passed, where it can. */
+  async #expire(windowMs: number): Promise<void> {
+    const { clockGuard, env, tables } = this.#context;
+    this.#mark();
+    const passed = this.#marks.findLastIndex(({ monotonicMs }) => this.#expiredMs - monotonicMs >= windowMs);
+    this.#marks.splice(0, Math.max(0, passed));
+    const hasLedForWindow = passed >= 0;
+    const nowMs = clockGuard.trustedNowMs(env.clock.nowMs() - windowMs);
+    if (nowMs === undefined) return;
+    const lastIndex = this.#marks[0]?.index ?? 0;
+    const isExpired = ({ index, timeMs }: Revision): boolean =>
+      index <= lastIndex && (timeMs < nowMs - windowMs || (hasLedForWindow && timeMs > nowMs));
+    await this.#drop(valuesWhere(tables().undo.snapshot(), isExpired));
   }
 
   async #drop(search: Steps<RevisionId[]>): Promise<void> {
@@ -104,11 +118,11 @@ export class UndoRetention {
   }
 }
 
-function* valuesOutside(table: Revisions, fromMs: number, toMs: number): Steps<RevisionId[]> {
+function* valuesWhere(table: Revisions, matches: (revision: Revision) => boolean): Steps<RevisionId[]> {
   const ids: RevisionId[] = [];
   yield* table.scanInSteps(ALL, (revisions, objectKey) => {
-    for (const { index, timeMs, value } of revisions)
-      if (value !== null && (timeMs < fromMs || timeMs > toMs)) ids.push([objectKey, index]);
+    for (const revision of revisions)
+      if (revision.value !== null && matches(revision)) ids.push([objectKey, revision.index]);
   });
   return ids;
 }

@@ -1,4 +1,4 @@
-/** Connects a server's checkpoints to Raft, the RPC port and the metrics. */
+/** Connects a server's checkpoints and clock guard to Raft, the RPC port and the metrics. */
 
 import { ConsulError } from '../../../shared/errors.ts';
 import { defineMetric } from '../../lib/metrics.ts';
@@ -8,7 +8,9 @@ import { statusReplica } from '../../rpc/endpoints.ts';
 import { requestOf } from '../../rpc/messages.ts';
 import type { ReplicaReport } from '../../rpc/replica-report.ts';
 import { VERSION_TAG } from '../../rpc/server-members.ts';
+import { clusterLevel } from '../../state/cluster-level.ts';
 import type { Store } from '../../state/store.ts';
+import { ClockGuard } from '../clock-guard.ts';
 import type { ServerOptions } from '../options.ts';
 import { Checkpoints } from './checkpoints.ts';
 import type { ReplicaAccess } from './replica-monitor.ts';
@@ -40,6 +42,7 @@ const HASH_TIME = defineMetric(
 );
 
 export interface Replicas extends ReplicaAccess {
+  readonly clockGuard: ClockGuard;
   readonly ownReport: () => ReplicaReport;
 }
 
@@ -69,17 +72,30 @@ export function createReplicas(
     metrics.gauge(DIVERGED).set(Number(replica === 'diverged'));
     metrics.gauge(UNDECIDED).set(Number(checkpoints.isUndecided && peers.length > 1));
   });
-  const ownReport = (): ReplicaReport => ({ condition: raft().status().replica, ...checkpoints.report() });
+  const clockGuard = new ClockGuard(env.clock, log, () => {
+    if (clusterLevel(store.tables) < statusReplica.level) return [];
+    const { peers } = raft().status();
+    return peers.filter(({ id, isVoter }) => isVoter && id !== nodeId).map(({ id }) => id);
+  });
+  const ownReport = (): ReplicaReport => ({
+    condition: raft().status().replica,
+    ...checkpoints.report(),
+    clock: clockGuard.report(),
+  });
   return {
     checkpoints,
+    clockGuard,
     ownReport,
     async reportOf({ address, id }) {
       if (id === nodeId) return ownReport();
       const request = requestOf('read', statusReplica.name, {}, { datacenter: '', token: '' });
+      const askedMs = env.clock.monotonicMs();
       const response = await pool.call(address, { ...request, isForwarded: true });
       if (response.kind !== 'read') throw new ConsulError('internal', 500, 'unexpected response from peer');
       // The endpoint's name fixes the type of its result.
-      return response.reply.value as ReplicaReport;
+      const report = response.reply.value as ReplicaReport;
+      clockGuard.heard(id, report.clock, askedMs);
+      return report;
     },
   };
 }

@@ -1,6 +1,7 @@
 /** A test harness that runs endpoints directly against a private state machine. */
 
 import { ConsulError } from '../../../shared/errors.ts';
+import { silentLogger } from '../../../shared/log.ts';
 import { validationError } from '../../../shared/model/schema.ts';
 import { expectSync } from '../../../shared/testing/expect-sync.ts';
 import type { SimulatedEnv } from '../../../shared/testing/simulated-env.ts';
@@ -12,6 +13,7 @@ import type { LogIndex, StateMachine, Term } from '../../raft/types.ts';
 import type { AnyEndpoint, ReadEndpoint, WriteEndpoint } from '../../rpc/endpoint.ts';
 import { Store } from '../../state/store.ts';
 import type { Topic } from '../../state/topics.ts';
+import { ClockGuard } from '../clock-guard.ts';
 import { READ_HANDLERS, WRITE_HANDLERS } from '../endpoints/all.ts';
 import type { AnyReadHandler, HandlerContext, WriteHandler } from '../handlers.ts';
 import { levelRaised } from '../level-gate.ts';
@@ -44,7 +46,8 @@ export class Harness {
   constructor(seed = 1) {
     this.env = simulatedEnv(seed);
     this.readCache = new ReadCache(this.store, this.env);
-    this.context = { env: this.env, datacenter: 'dc1', nodeName: 'n1', sessionTtlMinMs: 10_000 };
+    const clockGuard = new ClockGuard(this.env.clock, silentLogger, () => []);
+    this.context = { env: this.env, clockGuard, datacenter: 'dc1', nodeName: 'n1', sessionTtlMinMs: 10_000 };
   }
 
   /** A harness starts at the base level, like a cluster that still has a 0.2.0 server. */

@@ -8,6 +8,7 @@ import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import { Metrics } from '../../lib/metrics.ts';
 import { serverMember } from '../../rpc/server-members.ts';
 import { Tables } from '../../state/tables.ts';
+import { ClockGuard } from '../clock-guard.ts';
 import type { LeaderContext } from '../leader/leader-context.ts';
 import { FakeLan } from './fake-gossip.ts';
 import { FakeRaft } from './fake-raft.ts';
@@ -17,11 +18,13 @@ const EMPTY = new Tables();
 /** Defaults to server n1 in dc1, with an empty state that accepts every write. */
 export function fakeLeaderContext(parts: Partial<LeaderContext> = {}): LeaderContext {
   const lan = parts.lan ?? new FakeLan().pool('n1');
+  const env = parts.env ?? simulatedEnv(1);
   return {
     ...DEFAULT_CONFIG,
     nodeName: 'n1',
     nodeId: 'id-n1',
-    env: simulatedEnv(1),
+    env,
+    clockGuard: new ClockGuard(env.clock, silentLogger, () => []),
     log: silentLogger,
     raft: new FakeRaft(),
     lan,

@@ -207,6 +207,14 @@ describe('the result store', () => {
     expect(rememberedWrites.size).toBe(0);
   });
 
+  test('a clock jump evicts no session', () => {
+    const harness = new Harness();
+    const id = open(harness);
+    harness.env.clock.jump(2 * IDLE_MS);
+    open(harness);
+    expect(harness.store.tables.writeSessions.get(id)).toBeDefined();
+  });
+
   test("opening many sessions does not evict another owner's", () => {
     const harness = new Harness(1).raiseLevel();
     harness.by = 'victim';

@@ -1,6 +1,7 @@
 /** The table of all HTTP API operations. It drives both the agent's routing and the OpenAPI document. */
 
 import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
+import { CLOCKS_PATH, ClockList } from '../clocks.ts';
 import { CONSUMER_REPORT_PATH, ConsumerReport } from '../consumers.ts';
 import { Holders, HostBoundService, LinkFinding } from '../floating.ts';
 import { GATEWAY_WARNINGS_PATH, GatewayWarning } from '../gateway-warnings.ts';
@@ -113,6 +114,13 @@ export const INTERNAL_OPERATIONS = {
     "Lists agents whose check results disagree with the others', or that a gateway cannot reach.",
     listOf(LinkFinding),
     READ,
+  ),
+  internalClocks: get(
+    CLOCKS_PATH,
+    'no-store',
+    'Lists the clocks of the agents and gateways that have reported recently.',
+    ClockList,
+    ['dc'],
   ),
   internalGatewayWarnings: get(
     GATEWAY_WARNINGS_PATH,

@@ -82,7 +82,9 @@ export class Gateway implements RawAccess {
       logger: logOf(this.host, 'gateway', this.#context),
     });
     this.#app = createApp(services);
-    services.poller.start();
+    // Consumer reports run only in the scenarios that ask for them.
+    if (variables.GATEWAY_CONSUMER_REPORT_INTERVAL === undefined) services.poller.start();
+    else services.start();
   }
 
   end(): void {

@@ -2,8 +2,9 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { NO_MIGRATION } from '../../../../shared/model/migration.ts';
 import { consumerList } from '../../../../shared/testing/consumer-list.ts';
+import { stallTolerantEnv } from '../../../../shared/testing/stall-tolerant-env.ts';
 import { type FakeAgent, startFakeAgent } from '../../testing/fake-agent.ts';
-import { runCli } from '../../testing/run-cli.ts';
+import { runCli as runWithOptions } from '../../testing/run-cli.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { FINDINGS, WARNINGS } from './findings.ts';
 
@@ -244,6 +245,16 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
       'floating-localhost-check': 'check "ping" of service "web" probes localhost',
     },
   ],
+  [
+    {
+      clocks: [
+        { name: 'gateway g1', aheadMs: -3_600_000, errorMs: 60_000 },
+        { name: 'delayed', aheadMs: -40_000, errorMs: 40_000 },
+        { name: 'n2', aheadMs: 3_600_000, errorMs: 0 },
+      ],
+    },
+    { 'wrong-clock': 'the clock of gateway g1 is 1h0m0s behind that of the host that runs doctor' },
+  ],
   [second({ storeMs: 80.2 }), { 'slow-disk': 'n2: Raft log writes take 80 ms' }],
   [
     { agents: [server('n1', { aheadMs: 400 }), server('n2', { aheadMs: -2100 }), server('n3')] },
@@ -302,6 +313,8 @@ describe('findings', () => {
 });
 
 describe('doctor', () => {
+  const { clock } = stallTolerantEnv();
+  const runCli = (args, options) => runWithOptions(args, { clock, ...options });
   const agents: FakeAgent[] = [];
   afterEach(async () => {
     await Promise.all(agents.splice(0).map((agent) => agent.close()));
@@ -311,7 +324,7 @@ describe('doctor', () => {
     const agent = await startFakeAgent({
       'GET /v1/agent/self': { body: facts.self },
       'GET /v1/agent/metrics': { body: facts.metrics },
-      'GET /v1/agent/host': { body: { ...facts.host, CollectionTime: 0 } },
+      'GET /v1/agent/host': () => ({ body: { ...facts.host, CollectionTime: clock.nowMs() * 1e6 } }),
       'GET /v1/agent/members': { body: HEALTHY.members },
       'GET /v1/catalog/nodes': {
         body: HEALTHY.members.map(({ Addr, Name }) => ({ Node: Name, Address: Addr })),
@@ -319,6 +332,7 @@ describe('doctor', () => {
       'GET /v1/health/state/passing': { body: HEALTHY.members.map(({ Name }) => ({ Node: Name })) },
       'GET /v1/internal/proconsul/host-bound': { body: HEALTHY.hostBound },
       'GET /v1/internal/proconsul/gateway-warnings': { body: [] },
+      'GET /v1/internal/proconsul/clocks': { body: [] },
       'GET /v1/internal/proconsul/definitions': { body: [] },
       'GET /v1/internal/proconsul/broken-links': { body: [] },
       'GET /v1/internal/proconsul/migration': { body: NO_MIGRATION },
@@ -369,6 +383,22 @@ describe('doctor', () => {
       ],
       Unseen: [{}, {}].map(() => expect.stringMatching(/^n[34] itself/)),
     });
+  });
+
+  test('reads the clock of a client that the leader has not heard from, without sending it the token', async () => {
+    const date = new Date(clock.nowMs() + 48.5 * 3_600_000).toUTCString();
+    const silent = await startFakeAgent({ 'GET /v1/': { status: 404, headers: { date } } });
+    agents.push(silent);
+    const clients = ['c1', 'remote'].map((name) => ({ ...pooled(name, silent.address), role: 'client' }));
+    const members = [{ ...member('c1'), Addr: '127.0.0.1' }, member('remote')];
+    const target = await start(server('n1'), clients, {
+      'GET /v1/agent/members': { body: members },
+      'GET /v1/catalog/nodes': { body: members.map(({ Addr, Name }) => ({ Node: Name, Address: Addr })) },
+      'GET /v1/health/state/passing': { body: members.map(({ Name }) => ({ Node: Name })) },
+    });
+    const { out } = await runCli(['doctor', '-token=secret'], target);
+    expect(out).toMatch(/^wrong-clock: the clock of c1 is 48h\w+ ahead of/);
+    expect(silent.requests.map(({ headers }) => headers['x-consul-token'])).toEqual([undefined]);
   });
 
   test('reports a stalled disk although the host cannot be described', async () => {

@@ -10,6 +10,7 @@ import { describeFirstRelease } from '../../first-release.ts';
 import { importerState } from '../migration/importer-state.ts';
 import { backupStatus, describeBackup } from './backups.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
+import { readClocks } from './clocks.ts';
 import { readFailingLookups } from './consumers.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { FINDINGS, type FindingKind, WARNINGS } from './findings.ts';
@@ -194,6 +195,10 @@ async function collectFacts(
           orSkipped("the gateways' warnings", readGatewayWarnings(client)),
           orSkipped('registrations', readMistakes(client, io.clock.nowMs())),
         ]);
+  const clocks =
+    leader === ''
+      ? undefined
+      : await orSkipped('the clocks', readClocks(client, clientUrls(alive, members ?? []), io.clock));
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
   const agents = [target, ...servers.filter((server) => server !== undefined)];
   return {
@@ -205,6 +210,7 @@ async function collectFacts(
       ...quorum,
       autopilot,
       catalogDrift,
+      clocks,
       gatewayWarnings,
       mistakes,
       hostBound,
@@ -218,6 +224,19 @@ async function collectFacts(
     },
     unseen: unseen.sort(),
   };
+}
+
+/** Only a URL with the agent's gossip address is certain to reach that agent. */
+function clientUrls(agents: readonly PoolAgent[], members: readonly Member[]): Map<string, string> {
+  const hosts = new Map(members.map(({ Addr, Name }) => [Name, Addr.includes(':') ? `[${Addr}]` : Addr]));
+  return new Map(
+    agents.flatMap(({ httpAddress, httpsAddress, node, role }) => {
+      const url = [httpAddress, httpsAddress].find(
+        (each) => URL.parse(each)?.hostname === (hosts.get(node) ?? ''),
+      );
+      return role === 'server' || url === undefined ? [] : [[node, url]];
+    }),
+  );
 }
 
 async function quorumFacts(

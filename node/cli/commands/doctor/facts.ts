@@ -34,6 +34,13 @@ export interface AgentFacts {
   readonly clock: { readonly aheadMs: number; readonly errorMs: number } | undefined;
 }
 
+/** The offset of an agent's or gateway's clock from the local clock, and its error bound. */
+export interface ClockFacts {
+  readonly name: string;
+  readonly aheadMs: number;
+  readonly errorMs: number;
+}
+
 interface Settings extends DnsDebugConfig {
   readonly ACLDefaultPolicy: string;
   readonly ACLsEnabled: boolean;
@@ -79,6 +86,7 @@ export interface ClusterFacts {
   readonly largeServices?: readonly string[] | undefined;
   readonly failingLookups?: FailingLookups | undefined;
   readonly gatewayWarnings?: readonly GatewayWarning[] | undefined;
+  readonly clocks?: readonly ClockFacts[] | undefined;
   readonly load?: ClusterLoad | undefined;
   readonly mistakes?: readonly string[] | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;

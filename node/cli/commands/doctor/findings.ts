@@ -7,6 +7,7 @@ import {
 } from '../../../../shared/model/floating.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 import { NO_BACKUP, NO_UNDO, OLD_BACKUP } from './backups.ts';
+import { WRONG_CLOCK } from './clocks.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import { type AgentFacts, type ClusterFacts, gauge } from './facts.ts';
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
@@ -310,6 +311,7 @@ export const FINDINGS: readonly FindingKind[] = [
       return took !== undefined && took.Mean >= 50 && `Raft log writes take ${Math.round(took.Mean)} ms`;
     }),
   },
+  WRONG_CLOCK,
   {
     name: 'clocks-differ',
     when: 'Server clocks differ by more than one second.',

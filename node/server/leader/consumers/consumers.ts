@@ -5,6 +5,7 @@ import { STEADY_MS } from '../../../../shared/consumers/lookup-counter.ts';
 import { makeRoom } from '../../../../shared/consumers/steady-table.ts';
 import { badRequest, permissionDenied } from '../../../../shared/errors.ts';
 import { plainAddress } from '../../../../shared/ip.ts';
+import type { ClockList } from '../../../../shared/model/clocks.ts';
 import { type ConsumerList, type ConsumerReport, MAX_REPORTED } from '../../../../shared/model/consumers.ts';
 import type { ClusterLoad } from '../../../../shared/model/load.ts';
 import { AclFilter, type Caller } from '../../../acl/caller.ts';
@@ -15,6 +16,7 @@ import { executedQuery } from '../../access/facts.ts';
 import { TimeSlicer } from '../../reads/time-slicer.ts';
 import type { LeaderContext } from '../leader-context.ts';
 import { addressIndexer, addressOnNode, callersOf } from './callers.ts';
+import { ReportedClocks } from './clocks.ts';
 import { type ConsumerRecord, decay, listConsumers } from './listing.ts';
 import { Load } from './load.ts';
 import { Reporters, type Source } from './reporters.ts';
@@ -29,6 +31,7 @@ export class Consumers {
   /** Lookups of names that had no instance, apart from the others so that random names evict none of those. */
   readonly #missing = new Map<string, ConsumerRecord>();
   readonly #reporters = new Reporters();
+  readonly #clocks = new ReportedClocks();
   readonly #load: Load;
   readonly #slices: TimeSlicer;
   readonly #indexAddresses: ReturnType<typeof addressIndexer>;
@@ -49,6 +52,8 @@ export class Consumers {
 
   /** @throws ConsulError */
   async report(source: Source, report: ConsumerReport): Promise<true> {
+    const nowMs = this.#context.env.clock.monotonicMs();
+    this.#clocks.record(source, report, nowMs);
     // An error would only fill the logs of every sender.
     if (this.#context.consumerReportIntervalMs === 0) return true;
     if (
@@ -56,7 +61,6 @@ export class Consumers {
       MAX_REPORTED
     )
       throw badRequest(`a report holds at most ${MAX_REPORTED} lookups, and as many gateways and callers`);
-    const nowMs = this.#context.env.clock.monotonicMs();
     this.#load.record(source, report, nowMs);
     if (report.lookups.length > 0) await this.#slices.run(this.#record(source, report, nowMs));
     if (report.hasDropped) this.#droppedMs = nowMs;
@@ -92,6 +96,10 @@ export class Consumers {
     const access = this.#context.acl.enableKeyListPolicy ? 'list' : 'read';
     const mayList = (key: string) => authorizer.allows('key', access, key);
     return this.#slices.run(this.#load.list(new AclFilter(authorizer), mayList));
+  }
+
+  clocks({ authorizer }: Caller): ClockList {
+    return this.#clocks.list(new AclFilter(authorizer), this.#context.env.clock.monotonicMs());
   }
 
   *#record(source: Source, report: ConsumerReport, nowMs: number): Steps<void> {

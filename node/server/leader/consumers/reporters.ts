@@ -8,7 +8,7 @@ import type { LeaderContext } from '../leader-context.ts';
 
 /** For how many intervals a report describes the present. One report may be lost. */
 export const CURRENT_INTERVALS = 2.5;
-const MAX_REPORTERS = 50_000;
+export const MAX_REPORTERS = 50_000;
 const MAX_GATEWAYS = 1000;
 
 export type Source = 'agent' | 'gateway';

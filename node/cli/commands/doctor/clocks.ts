@@ -1,0 +1,85 @@
+/** Collects the clocks of agents and gateways, and names those that differ from the majority. */
+
+import { isLoadUnsupported } from '../../../../shared/callers/busiest.ts';
+import { formatDurationMs } from '../../../../shared/durations.ts';
+import type { Clock } from '../../../../shared/env.ts';
+import { CLOCKS_PATH, type ClockList } from '../../../../shared/model/clocks.ts';
+import type { ApiClient } from '../../api-client.ts';
+import { printable } from '../../table.ts';
+import type { ClockFacts, ClusterFacts } from './facts.ts';
+
+const TOLERANCE_MS = 10_000;
+const MAX_PROBES = 32;
+const PROBE_TIMEOUT_MS = 5000;
+const OWN_CLOCK: ClockFacts = { name: 'the host that runs doctor', aheadMs: 0, errorMs: 0 };
+
+export const WRONG_CLOCK = {
+  name: 'wrong-clock',
+  when: 'The clock of an agent or gateway is more than ten seconds from the median of all clocks.',
+  remedy: 'Correct the clock, and keep it synchronized with NTP. See docs/operate/clocks.md.',
+  find({ agents, clocks = [] }: ClusterFacts): string[] {
+    const measured = agents.flatMap(({ clock, self }) =>
+      clock ? { name: self.Config.NodeName, ...clock } : [],
+    );
+    // A direct measurement replaces the agent's last report.
+    const all = [...new Map([...clocks, ...measured].map((clock) => [clock.name, clock])).values()];
+    const median = medianOf([OWN_CLOCK, ...all]);
+    return all.flatMap(({ aheadMs, errorMs, name }) => {
+      const skewMs = aheadMs - median.aheadMs;
+      if (Math.abs(skewMs) - errorMs - median.errorMs <= TOLERANCE_MS) return [];
+      const amount = formatDurationMs(Math.round(Math.abs(skewMs) / 1000) * 1000);
+      return printable(
+        `the clock of ${name} is ${amount} ${skewMs > 0 ? 'ahead of' : 'behind'} that of ${median.name}`,
+      );
+    });
+  },
+};
+
+/**
+ * Asks the leader, and then the client agents that it has not heard from: a wrong clock can make them reject the
+ * servers' certificates.
+ *
+ * @param clients the URL of each live client agent, by name
+ */
+export async function readClocks(
+  client: ApiClient,
+  clients: ReadonlyMap<string, string>,
+  clock: Clock,
+): Promise<ClockFacts[]> {
+  const sentMs = clock.nowMs();
+  const list = await client.get<ClockList>(CLOCKS_PATH).catch((error: unknown) => {
+    if (isLoadUnsupported(error)) return [];
+    throw error;
+  });
+  const halfTripMs = (clock.nowMs() - sentMs) / 2;
+  const reported = list.map(({ ErrorMs, Kind, Name, TimeMs }) => ({
+    name: Kind === 'gateway' ? `gateway ${Name}` : Name,
+    aheadMs: TimeMs - sentMs - halfTripMs,
+    errorMs: ErrorMs + halfTripMs,
+  }));
+  const names = new Set(reported.map(({ name }) => name));
+  const silent = [...clients].filter(([name]) => !names.has(name)).slice(0, MAX_PROBES);
+  // Client agents often accept only local requests, so a failed probe is normal.
+  const probed = await Promise.all(
+    silent.map(([name, url]) => probe(client, name, url, clock).catch(() => [])),
+  );
+  return [...reported, ...probed.flat()];
+}
+
+/** Reads the `Date` of a response that needs neither a server nor the operator's token. */
+async function probe(client: ApiClient, name: string, url: string, clock: Clock): Promise<ClockFacts[]> {
+  const agent = await client.with({ 'http-addr': url, token: '', 'token-file': '' });
+  const sentMs = clock.nowMs();
+  const options = { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) };
+  const { headers } = await agent.send({ method: 'GET', path: '/v1/', accept: [404], options });
+  const aheadMs = Date.parse(headers.get('date') ?? '') - sentMs;
+  // The header has whole seconds.
+  return Number.isNaN(aheadMs) ? [] : [{ name, aheadMs, errorMs: clock.nowMs() - sentMs + 1000 }];
+}
+
+/** Of two middle clocks, takes the one closer to the local clock. */
+function medianOf(clocks: readonly ClockFacts[]): ClockFacts {
+  const sorted = clocks.toSorted((a, b) => a.aheadMs - b.aheadMs);
+  const middle = sorted.slice(Math.floor((sorted.length - 1) / 2), Math.floor(sorted.length / 2) + 1);
+  return middle.reduce((a, b) => (Math.abs(a.aheadMs) <= Math.abs(b.aheadMs) ? a : b));
+}

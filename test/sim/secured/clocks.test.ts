@@ -1,0 +1,75 @@
+/** Wall clocks that jump or disagree. */
+
+import { expect, test } from 'vitest';
+import { SERVERS, SecuredCluster } from './cluster.ts';
+
+const LONG = { tags: ['long'] };
+const YEAR_MS = 365 * 86_400_000;
+const leaderOf = (cluster) => SERVERS.find((node) => cluster.agent(node).server.isLeader());
+const createToken = (cluster, ExpirationTTL) => cluster.ok('PUT', 'acl/token', { body: { ExpirationTTL } });
+const statusOf = async (cluster, { SecretID }) =>
+  (await cluster.call('GET', 'acl/token/self', { token: SecretID })).status;
+
+test.each(['the leader', 'every server'])(
+  'tokens keep their lifetimes when %s is briefly a year ahead',
+  LONG,
+  (who) =>
+    SecuredCluster.run(async (cluster) => {
+      const nodes = who === 'the leader' ? [leaderOf(cluster)] : SERVERS;
+      const before = await createToken(cluster, '1h');
+      for (const node of nodes) cluster.agent(node).host.jump(YEAR_MS);
+      const during = await createToken(cluster, '1m');
+      await cluster.sleep(7000);
+      for (const node of nodes) cluster.agent(node).host.jump(-YEAR_MS);
+      await cluster.sleep(50_000);
+      expect([await statusOf(cluster, before), await statusOf(cluster, during)]).toEqual([200, 200]);
+      await cluster.sleep(35_000);
+      expect([await statusOf(cluster, before), await statusOf(cluster, during)]).toEqual([200, 403]);
+    }),
+);
+
+test(
+  'a server that starts a year ahead neither stops the deletion of expired tokens nor deletes valid ones',
+  LONG,
+  () =>
+    SecuredCluster.run(async (cluster) => {
+      const [{ AccessorID }, valid] = [await createToken(cluster, '1m'), await createToken(cluster, '1h')];
+      const wrong = SERVERS.find((node) => node !== leaderOf(cluster));
+      const { host, nodeId } = cluster.agent(wrong);
+      cluster.kill(wrong);
+      host.jump(YEAR_MS);
+      await cluster.restart(wrong);
+      await cluster.sleep(65_000);
+      // The ID is free only once the expired token has been deleted.
+      await cluster.ok('PUT', 'acl/token', { body: { AccessorID } });
+      await cluster.agent(leaderOf(cluster)).server.raft.transferLeadership(nodeId);
+      await cluster.sleep(10_000);
+      expect(leaderOf(cluster)).toBe(wrong);
+      host.jump(-YEAR_MS);
+      expect(await statusOf(cluster, valid)).toBe(200);
+    }),
+);
+
+test("the leader lists a gateway's clock, whatever its own shows", LONG, () =>
+  SecuredCluster.run(
+    async (cluster) => {
+      cluster.agent(leaderOf(cluster)).host.jump(-YEAR_MS);
+      for (const [stepMs, aheadMs] of [
+        [YEAR_MS, YEAR_MS],
+        [-YEAR_MS, 0],
+      ]) {
+        cluster.gateway('gateway').host.jump(stepMs);
+        await cluster.sleep(3000);
+        expect(await cluster.ok('GET', 'internal/proconsul/clocks')).toMatchObject([
+          {
+            Kind: 'gateway',
+            TimeMs: expect.closeTo(cluster.clock.nowMs() + aheadMs, -3),
+            ErrorMs: expect.closeTo(0, -3),
+          },
+        ]);
+      }
+    },
+    undefined,
+    { gatewaySettings: { GATEWAY_CONSUMER_REPORT_INTERVAL: '1s' } },
+  ),
+);
