@@ -173,6 +173,15 @@ groups:
           summary: '{{ $labels.instance }} is unreachable.'
           description: Check that the process is running, and inspect its log.
 
+      # A target that service discovery does not list, such as a pending pod, has no `up` series.
+      - alert: ProconsulNoGateway
+        expr: absent(up{job="proconsul-gateways"}) unless on () proconsul_gateway_pool_nodes
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus has no gateway to scrape.
+          description: Check that the gateways are scheduled and discovered. Remove this rule if the cluster has none.
+
       - alert: ProconsulGatewayWithoutAgents
         expr: proconsul_gateway_pool_nodes{state="usable"} == 0
         for: 1m

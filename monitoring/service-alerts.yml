@@ -101,6 +101,7 @@ groups:
         expr: |
           max without (instance) (up{job="proconsul-health"})
           unless max without (instance) (instance:proconsul_health:current)
+          or (absent(up{job="proconsul-health"}) unless on () instance:proconsul_health:current)
         for: 2m
         labels: { severity: critical }
         annotations:

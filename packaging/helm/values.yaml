@@ -34,9 +34,16 @@ openshift:
 # If empty, gateways prefer separate nodes.
 topologySpreadConstraints: []
 
-# The gateways' Service. Other types than ClusterIP also expose DNS, which needs no token.
+# The gateways' Service. Other types than ClusterIP also expose DNS, which needs no token, so prefer externalService.
 service:
   type: ClusterIP
+  annotations: {}
+
+# A second Service, NAME-external, with only the port of the web UI and the HTTP API.
+externalService:
+  enabled: false
+  # Or NodePort.
+  type: LoadBalancer
   annotations: {}
 
 # For the web UI and the HTTP API.
@@ -70,7 +77,7 @@ servers:
   storage:
     size: 10Gi
     className: ""
-  # The storage quota is a quarter of the memory limit.
+  # The storage quota follows the memory limit: 1Gi allows about 180 MiB.
   resources:
     requests: { cpu: 250m, memory: 768Mi }
     limits: { memory: 1Gi }

@@ -118,6 +118,28 @@ test('the values of 0.4.0 render the same pods, also without the newer defaults'
   expect(specs(folder.path)).toEqual(released);
 });
 
+test('the values of 0.5.0 render the same Services and Ingress', () => {
+  const values = `--set=image.repository=image,service.type=LoadBalancer,${SYNC},${INGRESS}`;
+  const exposed = (chart: string) =>
+    template(chart, values).filter(({ kind }) => ['Service', 'Ingress'].includes(kind));
+  const current = exposed('packaging/helm');
+  for (const { metadata } of current) delete metadata.labels['proconsul/release'];
+  expect(current).toEqual(exposed(join(releaseBuild('0.5.0').root, 'packaging/helm')));
+});
+
+test('the external Service has only the API port', () => {
+  const services = ofKind(
+    objectsOf('externalService.enabled=true,externalService.annotations.a=b'),
+    'Service',
+  );
+  expect(services.filter(({ spec }) => spec.type === 'LoadBalancer')).toMatchObject([
+    {
+      metadata: { name: 'a-proconsul-external', annotations: { a: 'b' } },
+      spec: { selector: services[0].spec.selector, ports: [{ name: 'https', port: 8501 }] },
+    },
+  ]);
+});
+
 test("a parent chart's values reach every pod, and its condition removes the chart", () => {
   const sync =
     '--set=proconsul.sync.enabled=true,proconsul.sync.cluster=a,proconsul.sync.envFrom[0].prefix=A';

@@ -113,6 +113,7 @@ const SCENARIOS: readonly (readonly [string, Series, alert?: string, minute?: nu
     'ServiceHealthUnknown',
     12,
   ],
+  ['no gateway is discovered any more', scraped('1x9 stale'), 'ServiceHealthUnknown', 12],
   ['the gateway serves the last known state', scraped('1x120', '0x120'), 'ServiceHealthUnknown', 2],
   ['the cluster has no leader', scraped('1x120', '1x120', 'g1', '0x120'), 'ServiceHealthUnknown', 2],
   [

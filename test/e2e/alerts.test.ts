@@ -90,6 +90,13 @@ const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>,
     { 'up{job="proconsul-gateways",instance="g1"}': '0x60' },
     'job="proconsul-gateways",instance="g1"',
   ],
+  ProconsulNoGateway: [
+    {
+      'up{job="proconsul-gateways",instance="g1"}': '1x5',
+      [`proconsul_gateway_pool_nodes{state="usable",${gateway}}`]: '3x5',
+    },
+    'job="proconsul-gateways"',
+  ],
   ProconsulGatewayWithoutAgents: [
     { [`proconsul_gateway_pool_nodes{state="usable",${gateway}}`]: '0x60' },
     `state="usable",${gateway}`,

@@ -44,6 +44,13 @@ app.kubernetes.io/component: {{ last . }}
 {{- toJson $metadata }}
 {{- end }}
 
+{{/* The same for a Service that a ServiceMonitor selects. Argo CD may overwrite app.kubernetes.io/instance. */}}
+{{- define "proconsul.monitoredMetadata" -}}
+{{- $metadata := include "proconsul.metadata" . | fromJson }}
+{{- $_ := set $metadata.labels "proconsul/release" (first .).Release.Name }}
+{{- toJson $metadata }}
+{{- end }}
+
 {{/* Takes (list $ COMPONENT) and optional annotations. */}}
 {{- define "proconsul.podMetadata" -}}
 {{- $values := (first .).Values }}

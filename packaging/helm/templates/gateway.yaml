@@ -5,7 +5,7 @@
 {{- $port := include "proconsul.gatewayPort" . }}
 apiVersion: v1
 kind: Service
-metadata: {{ include "proconsul.metadata" (list . $name "gateway" (.Values.service).annotations) }}
+metadata: {{ include "proconsul.monitoredMetadata" (list . $name "gateway" (.Values.service).annotations) }}
 spec:
   type: {{ (.Values.service).type | default "ClusterIP" }}
   selector: {{ $labels }}
@@ -13,6 +13,16 @@ spec:
     - { name: {{ $scheme }}, port: {{ $port }} }
     - { name: dns-tcp, port: 53, targetPort: 8600 }
     - { name: dns-udp, port: 53, targetPort: 8600, protocol: UDP }
+{{- if (.Values.externalService).enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{ include "proconsul.metadata" (list . (printf "%s-external" $name) "external" .Values.externalService.annotations) }}
+spec:
+  type: {{ .Values.externalService.type | default "LoadBalancer" }}
+  selector: {{ $labels }}
+  ports: [{ name: {{ $scheme }}, port: {{ $port }} }]
+{{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -16,7 +16,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata: {{ mergeOverwrite $metadata (dict "labels" ($.Values.serviceMonitor.labels | default dict)) | toJson }}
 spec:
-  selector: { matchLabels: {{ include "proconsul.labels" (list $ $component) | fromYaml | toJson }} }
+  selector: { matchLabels: {{ dict "proconsul/release" $.Release.Name "app.kubernetes.io/component" $component | toJson }} }
   endpoints:
     {{- range $endpoints }}
     - port: {{ .port }}
@@ -40,6 +40,9 @@ spec:
         # The service alerts merge the series of all gateways, which may differ only in `instance`.
         - { action: labeldrop, regex: pod }
         {{- end }}
+      # The operator labels each target with its Service, which displaces a metric's own `service`.
+      metricRelabelings:
+        - { action: replace, sourceLabels: [exported_service], regex: (.+), targetLabel: service }
     {{- end }}
 {{- end }}
 {{- end }}

@@ -3,7 +3,7 @@
 {{- $metadata := include "proconsul.metadata" (list . $name "server") }}
 apiVersion: v1
 kind: Service
-metadata: {{ $metadata }}
+metadata: {{ include "proconsul.monitoredMetadata" (list . $name "server") }}
 spec:
   clusterIP: None
   # Servers must find each other before they can be ready.

@@ -7,7 +7,7 @@
 {{- $role := printf "%s:%s" .Release.Namespace $name }}
 apiVersion: v1
 kind: Service
-metadata: {{ $metadata }}
+metadata: {{ include "proconsul.monitoredMetadata" (list . $name "sync") }}
 spec:
   # Only lets Prometheus find the pods.
   clusterIP: None

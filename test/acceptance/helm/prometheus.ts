@@ -15,7 +15,13 @@ interface Endpoint {
   readonly params?: object;
   readonly authorization?: { readonly credentials: SecretKey };
   readonly tlsConfig?: { readonly serverName: string; readonly ca: { readonly secret: SecretKey } };
-  readonly relabelings: readonly { readonly targetLabel?: string }[];
+  readonly relabelings: readonly Relabeling[];
+  readonly metricRelabelings?: readonly Relabeling[];
+}
+
+interface Relabeling {
+  readonly sourceLabels?: readonly string[];
+  readonly targetLabel?: string;
 }
 
 interface Monitor {
@@ -100,7 +106,12 @@ async function jobOf(namespace: string, selector: Monitor['selector'], endpoint:
       })),
       { action: 'keep', ...meta('endpoint_port_name'), regex: port },
       ...Object.entries(TARGET_LABELS).map(([label, source]) => ({ ...meta(source), target_label: label })),
-      ...relabelings.map(({ targetLabel, ...rest }) => ({ ...rest, target_label: targetLabel })),
+      ...relabelings.map(relabelConfig),
     ],
+    metric_relabel_configs: endpoint.metricRelabelings?.map(relabelConfig),
   };
+}
+
+function relabelConfig({ sourceLabels, targetLabel, ...rest }: Relabeling): object {
+  return { ...rest, source_labels: sourceLabels, target_label: targetLabel };
 }

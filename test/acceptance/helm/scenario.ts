@@ -16,6 +16,7 @@ import { pace } from '../../timing.ts';
 import { becomeHealthy, sync } from './argo-cd.ts';
 import { components, render, restartDns, sh, startKubernetes, until } from './node.ts';
 import { query, startPrometheus } from './prometheus.ts';
+import { startTraefik } from './traefik.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const PAGE = readFileSync(join(ROOT, 'docs/operate/kubernetes.md'), 'utf8');
@@ -44,7 +45,7 @@ try {
   await switchesToReleasedChart();
   await upgradesOneServerAtATime();
   await isConfined();
-  await Promise.all([syncsAndResolves(), isScraped()]);
+  await Promise.all([syncsAndResolves(), isScraped(), isReachableFromOutside()]);
   await survivesNewAddresses();
   await Promise.all([restoresBackup(), syncsAsArgoCd(), appliesSubchart()]);
   console.log('passed');
@@ -102,6 +103,7 @@ async function upgradesOneServerAtATime(): Promise<void> {
   appendFileSync('values.yaml', '  config: { node_meta: { step: upgraded } }\n');
   const gateway = '{ env: { GATEWAY_VIEW_BYTES: 33554432 }, extraDnsNames: [registry.example.com] }';
   appendFileSync('values.yaml', `gateway: ${gateway}\n${syncValues}${ingressValues}`);
+  appendFileSync('values.yaml', 'externalService: { enabled: true, type: NodePort }\n');
   const watched = `${KUBECTL} get statefulset proconsul-server -o 'jsonpath={.status.readyReplicas}{"\\n"}' --watch`;
   await sh(`${watched} >ready.txt 2>&1 &`);
   const statuses = await whileWriting(async () => {
@@ -118,7 +120,19 @@ async function upgradesOneServerAtATime(): Promise<void> {
   assert.equal(await sh(`curl --fail --cacert ca.pem ${extraName}`), 'ready');
 }
 
+async function isReachableFromOutside(): Promise<void> {
+  const external = '--connect-to ::proconsul-external.proconsul.svc:8501 https://registry.example.com/ready';
+  await until(`curl --fail --cacert ca.pem ${external}`);
+  const traefik = await startTraefik('127.0.0.1:8000');
+  await sh(documentedCommands('operate/kubernetes.md', 'Ingress controllers').join(''));
+  await until(`[ "$(curl -H 'Host: registry.example.com' http://127.0.0.1:8000/ready)" = ready ]`);
+  await traefik.stop('SIGKILL');
+}
+
 async function isScraped(): Promise<void> {
+  // Argo CD's label tracking does this if the Application's name is not the release's.
+  await sh(`${KUBECTL} label services --all --overwrite app.kubernetes.io/instance=application`);
+  await eventually(async () => (await api('GET', 'health/service/consul')).status === 200, 'a lookup');
   writeFileSync('monitoring.yaml', monitoringValues);
   const stop = await startPrometheus(
     await render('proconsul packaging/helm -n proconsul -f values.yaml -f monitoring.yaml'),
@@ -131,12 +145,15 @@ async function isScraped(): Promise<void> {
       ['proconsul-sync', 2],
     ]);
     assert.deepEqual(await query('sum by (job) (proconsul_sync_leader)', 'job'), [['proconsul-sync', 1]]);
+    const lookups = 'group by (service) (consul_health_service_query{service="consul"})';
+    assert.deepEqual(await query(lookups, 'service'), [['consul', 1]]);
     // A shipped rule, which must merge the two gateways' series.
     const healthy = 'service:proconsul_instances:healthy{service_name!="consul"}';
     assert.deepEqual(await query(healthy, 'service_name'), [['proconsul-server-proconsul', 3]]);
     assert.deepEqual(await query('ALERTS{severity="critical"}', 'alertname'), []);
   });
   await stop();
+  await sh(`${KUBECTL} label services --all --overwrite app.kubernetes.io/instance=proconsul`);
 }
 
 async function syncsAndResolves(): Promise<void> {
