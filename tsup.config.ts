@@ -1,7 +1,16 @@
-import { globSync, readFileSync } from 'node:fs';
-import { copyFile, mkdir, rm, writeFile } from 'node:fs/promises';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { build, defineConfig, type Options } from 'tsup';
+import { NOTICES_FILE } from './node/cli/license-notices.ts';
+import { collectNotices, formatNotices, type Notices } from './packaging/notices.ts';
 import { UI_FILE_TYPES } from './shared/ui-bundle.ts';
+
+mkdirSync('dist', { recursive: true });
+const notices: Notices = new Map();
+/** The builds run concurrently, so each one rewrites the file. */
+const noticesPlugin = collectNotices(notices, () =>
+  writeFileSync(`dist/${NOTICES_FILE}`, formatNotices(notices)),
+);
 
 const shared = {
   format: 'esm',
@@ -12,7 +21,8 @@ const shared = {
   clean: false,
   // Some built-in modules can be imported only with the `node:` prefix.
   removeNodeProtocol: false,
-} as const;
+  esbuildPlugins: [noticesPlugin],
+} satisfies Options;
 
 const ui = {
   ...shared,
@@ -46,6 +56,7 @@ await build({
   // The import page loads the file readers and the planner on demand.
   noExternal: [/^[^.]/],
   esbuildPlugins: [
+    noticesPlugin,
     {
       name: 'share-application',
       setup: ({ onLoad }) =>
@@ -105,10 +116,6 @@ const agentAndCli = {
   noExternal: AGENT_LIBRARIES,
   env: { PROCONSUL_BUILD_DATE: `${new Date().toISOString().slice(0, 19)}Z` },
 };
-const bundledLibraries = new Set([...AGENT_LIBRARIES, ...GATEWAY_LIBRARIES, ...TEST_AGENT_LIBRARIES]);
-const licenses = globSync([...bundledLibraries].map((name) => `node_modules/${name}/LICENSE*`))
-  .toSorted()
-  .map((path) => `${path}\n\n${readFileSync(path, 'utf8')}`);
 for (const dir of [agentAndCli.outDir, 'dist/gateway-library'])
   await rm(dir, { recursive: true, force: true });
 
@@ -123,6 +130,7 @@ export default defineConfig([
       'dns-thread': 'node/agent/dns/dns-thread.ts',
     },
     esbuildPlugins: [
+      noticesPlugin,
       {
         name: 'separate-agent',
         setup: ({ onResolve }) =>
@@ -169,13 +177,7 @@ export default defineConfig([
     // Published only as ES modules.
     noExternal: ['@noble/hashes'],
     define: embeddedUi,
-    async onSuccess() {
-      await writeFile('dist/gateway-library/cjs/package.json', '{ "type": "commonjs" }\n');
-      await copyFile(
-        'node_modules/@noble/hashes/LICENSE',
-        'dist/gateway-library/cjs/noble-hashes.license.txt',
-      );
-    },
+    onSuccess: () => writeFile('dist/gateway-library/cjs/package.json', '{ "type": "commonjs" }\n'),
   },
   {
     ...shared,
@@ -227,6 +229,5 @@ export default defineConfig([
       program.esbuildOptions(options);
       options.supported = { 'dynamic-import': false };
     },
-    onSuccess: () => writeFile('dist/node/bundle.licenses.txt', licenses.join('\n')),
   },
 ]);

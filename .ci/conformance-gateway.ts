@@ -1,8 +1,7 @@
-// Takes the arguments of `proconsul agent` and starts that agent behind a gateway, which gets the configured HTTP port.
+// Takes the command line `EXECUTABLE agent …` and starts that agent behind a gateway, which gets the configured HTTP port.
 
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../launch/programs.ts';
 import { freePorts } from '../shared/testing/ports.ts';
 
 interface AgentConfig {
@@ -10,21 +9,21 @@ interface AgentConfig {
   readonly acl?: { readonly tokens?: { readonly initial_management?: string } };
 }
 
-const args = process.argv.slice(2);
+const [executable = '', ...args] = process.argv.slice(2);
 const file = args.find((arg) => arg.startsWith('-config-file='))?.slice('-config-file='.length) ?? '';
 const config: AgentConfig = JSON.parse(readFileSync(file, 'utf8'));
 const [agentPort] = await freePorts(1);
 const children = [
-  [AGENT_PROGRAM, ...args, `-http-port=${agentPort}`],
+  [...args, `-http-port=${agentPort}`],
   [
-    GATEWAY_PROGRAM,
+    'gateway',
     `-nodes=http://127.0.0.1:${agentPort}`,
     `-listen=127.0.0.1:${config.ports.http}`,
     `-token=${config.acl?.tokens?.initial_management ?? ''}`,
     '-processes=1',
     '-drain=0s',
   ],
-].map((command) => spawn(process.execPath, command, { stdio: 'inherit' }));
+].map((command) => spawn(executable, command, { stdio: 'inherit' }));
 
 const [agent, gateway] = children;
 process.on('SIGINT', () => agent?.kill('SIGINT'));

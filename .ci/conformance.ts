@@ -1,4 +1,5 @@
-// Replays the recorded cases against an agent and through a gateway: `conformance.ts RUNNER [agent|gateway] [GROUP...]`.
+// Replays the recorded cases against the packaged executable, as an agent and as a gateway:
+// `conformance.ts RUNNER [agent|gateway] [GROUP...]`.
 // A failed step fails CI unless conformance-differences.json lists it under a case of docs/reference/compatibility.md, as
 // `group/case #1 #2` or `gateway:group/case #1 #2`.
 
@@ -8,6 +9,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { packagedExecutable } from '../test/packaged.ts';
 import differences from './conformance-differences.json' with { type: 'json' };
 
 interface Report {
@@ -18,8 +20,8 @@ interface Report {
 }
 
 const ROOT = join(import.meta.dirname, '..');
-const AGENT = `${process.execPath} ${join(ROOT, 'dist/node/main.js')}`;
-const GATEWAY = `${process.execPath} ${join(ROOT, '.ci/conformance-gateway.ts')}`;
+const AGENT = await packagedExecutable();
+const GATEWAY = `${process.execPath} ${join(ROOT, '.ci/conformance-gateway.ts')} ${AGENT}`;
 
 const [runner = '', only, ...onlyGroups] = process.argv.slice(2);
 const allGroups = readFileSync(join(ROOT, '.ci/conformance-groups.txt'), 'utf8').trim().split(/\s+/);

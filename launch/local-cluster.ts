@@ -13,6 +13,7 @@ import {
   AgentMember,
   type Build,
   CURRENT,
+  commandOf,
   GatewayMember,
   type Host,
   type Launcher,
@@ -310,8 +311,9 @@ export class LocalCluster implements AsyncDisposable {
     build = CURRENT,
   ): Promise<{ code: number; output: string }> {
     const env = { ...process.env, CONSUL_HTTP_ADDR: url, CONSUL_HTTP_TOKEN: this.token };
+    const command = commandOf(build, 'agent', args);
     return new Promise((done) => {
-      execFile(process.execPath, [build.agent, ...args], { env }, (error, stdout, stderr) =>
+      execFile(command.program, command.args, { env }, (error, stdout, stderr) =>
         done({ code: error === null ? 0 : Number(error.code), output: stdout + stderr }),
       );
     });

@@ -13,6 +13,17 @@ export interface Build {
 export const CURRENT: Build = { agent: AGENT_PROGRAM, gateway: GATEWAY_PROGRAM };
 export const LOOPBACK = '127.0.0.1';
 
+/** The command line of one of a build's programs. PROCONSUL_EXECUTABLE names a single executable that replaces `dist/`. */
+export function commandOf(
+  build: Build,
+  part: keyof Build,
+  args: readonly string[],
+): { program: string; args: readonly string[] } {
+  const executable = build === CURRENT ? process.env.PROCONSUL_EXECUTABLE : undefined;
+  if (executable === undefined) return { program: process.execPath, args: [build[part], ...args] };
+  return { program: executable, args: part === 'gateway' ? ['gateway', ...args] : args };
+}
+
 export interface Host {
   readonly address: string;
   /** Defaults to Consul's standard ports. */
@@ -139,7 +150,7 @@ export class AgentMember extends Member {
       ...moreFlags,
     ];
     return {
-      ...(consul === undefined ? { args: [build.agent, ...args] } : { program: consul, args }),
+      ...(consul === undefined ? commandOf(build, 'agent', args) : { program: consul, args }),
       wrapper: host.namespace === undefined ? [] : ['ip', 'netns', 'exec', host.namespace],
     };
   }
@@ -160,7 +171,7 @@ export class GatewayMember extends Member {
   }
 
   protected command(build: Build, flags: readonly string[]) {
-    return { args: [build.gateway, ...flags], env: this.#env };
+    return { ...commandOf(build, 'gateway', flags), env: this.#env };
   }
 
   /** Lets the gateway's first poll find the agents. */

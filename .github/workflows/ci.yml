@@ -16,7 +16,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - suites: source test conformance go-client
+          - suites: source test go-client
           - suites: compute
           - suites: faults
           - { suites: processes, shard: 1/3 }
@@ -55,6 +55,29 @@ jobs:
             sh -c 'git config --global safe.directory "*" && .ci/run $SUITES'
       # The container's root owns the files, and the cache action runs as the runner's user.
       - run: sudo chown -R "$USER" .cache
+
+  # The README's commands, on the oldest Node.js that it allows.
+  checkout:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: npm install
+      - run: npm test
+      - name: npm start
+        shell: bash
+        run: |
+          npm start &
+          curl --fail --retry 120 --retry-delay 2 --retry-all-errors -X PUT -d hello http://127.0.0.1:8500/v1/kv/greeting
 
   smoke:
     strategy:

@@ -21,6 +21,8 @@ const NODES = {
   26: process.execPath,
 };
 type Version = keyof typeof NODES;
+/** The installation in the fresh clone covers these, which are half of the download and take no part in the build. */
+const TEST_TOOLS = ['@biomejs/biome', 'axe-core', 'happy-dom', 'oidc-provider', 'vitest', 'workerd', 'zod'];
 
 const folder = temporaryFolder();
 afterAll(() => folder.remove());
@@ -54,21 +56,26 @@ const smoke = (version: Version, cwd: string) =>
 describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('installation', () => {
   const parent = join(folder.path, 'my files 项目');
   const clone = join(parent, 'proconsul');
+  const repository = join(folder.path, 'repository');
   const prefix = join(folder.path, 'global');
   const project = createProject('my files 项目/project');
   const [fromCheckout = '', fromTarball = '', fromGit = ''] = documentedCommands('start/install.md', 'npm');
   /** Runs commands with the defaults of npm 12, which blocks install scripts and git dependencies. */
   const shell = async (cwd: string, commands: string) => {
-    const variables = `PATH="${await npmTool('npm@12.2.3')}:$PATH" npm_config_prefix="${prefix}" REPOSITORY="${pathToFileURL(ROOT)}"`;
+    const variables = `PATH="${await npmTool('npm@12.2.3')}:$PATH" npm_config_prefix="${prefix}" REPOSITORY="${pathToFileURL(repository)}"`;
     return run(26, cwd, 'sh', '-ec', `export ${variables}\n${commands}`);
   };
   const compile = async (cwd: string, commandLine: string) =>
     expect(await compileWithTypeScript5(cwd, `--strict ${commandLine}`)).toBe('');
+  /** Spares npm from resolving and extracting the global installation's dependencies again. */
+  const reuseDependencies = (cwd: string) =>
+    run(26, cwd, 'cp', '-al', join(prefix, 'lib/node_modules/proconsul/node_modules'), '.');
 
   beforeAll(async () => {
     expect(await shell(parent, 'npm --version')).toMatch(/^12\./);
     await run(26, parent, 'git', 'clone', '--quiet', ROOT, clone);
     await shell(clone, fromCheckout);
+    await reuseDependencies(project);
     await shell(project, fromTarball);
     cpSync(join(clone, 'docs/examples'), project, { recursive: true });
   });
@@ -83,7 +90,15 @@ describe.runIf([NODES[22], NODES[24]].every((path) => hasTool(`"${path}"`)))('in
   });
 
   test('a git install works on Node 26', async () => {
+    await run(26, parent, 'git', 'clone', '--quiet', '--depth=1', `${pathToFileURL(ROOT)}`, repository);
+    await shell(
+      repository,
+      `npm pkg delete ${TEST_TOOLS.map((name) => `devDependencies.${name}`).join(' ')}
+      git checkout -B trimmed
+      git -c user.name=test -c user.email=test@example.com commit --all --message 'Omit the test tools'`,
+    );
     const cwd = createProject('git');
+    await reuseDependencies(cwd);
     await shell(cwd, fromGit);
     expect(await smoke(26, cwd)).toContain('with Node v26.');
   });

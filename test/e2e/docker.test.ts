@@ -256,6 +256,9 @@ describe.runIf(canRun)('Docker', () => {
     expect(stdout.match(/Successfully tagged.*/g)).toEqual(['Successfully tagged proconsul:local']);
     expect(stdout.match(/RUN npm (ci|prune) .*\s+---> Using cache/g)).toHaveLength(2);
     expect((await docker('run', '--rm', 'proconsul:local', 'version')).stdout).toContain(manifest.version);
+    expect((await docker('run', '--rm', 'proconsul:local', 'version', '-licenses')).stdout).toMatch(
+      /^preact /m,
+    );
   });
 
   test('down removes the containers of all profiles, and their network', async () => {

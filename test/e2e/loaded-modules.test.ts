@@ -5,7 +5,7 @@ import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { startProcess } from '../../launch/process.ts';
-import { AGENT_PROGRAM, freePorts, GATEWAY_PROGRAM, portFlags } from '../../launch/programs.ts';
+import { AGENT_PROGRAM, freePorts, portFlags } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { fillCompileCache } from './global-setup.ts';
@@ -45,15 +45,17 @@ it('starts a client agent without the server code and the libraries of optional 
   expect(sources.filter((path) => /^node\/(server\/server|state\/store)\.ts$/.test(path))).toEqual([]);
 });
 
-it('ships the license of every library that is bundled into the agent or the gateway', () => {
-  const maps = globSync([AGENT_PROGRAM, GATEWAY_PROGRAM].map((path) => join(dirname(path), '*.js.map')));
-  const bundled = maps
-    .filter((path) => !path.endsWith('worker.js.map'))
-    .flatMap(sourcesOf)
-    .flatMap((path) => /.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []);
-  expect(bundled).toContain('node_modules/undici');
-  const licenses = readFileSync(join(dirname(AGENT_PROGRAM), 'bundle.licenses.txt'), 'utf8');
-  expect([...new Set(bundled)].filter((folder) => !licenses.includes(`${folder}/LICENSE`))).toEqual([]);
+it('ships the license of every bundled library, and the client package bundles none', () => {
+  const dist = join(dirname(AGENT_PROGRAM), '..');
+  const librariesIn = (folders: string) =>
+    globSync(join(dist, folders, '*js.map'))
+      .flatMap(sourcesOf)
+      .flatMap((path) => /.*node_modules\/((@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []);
+  const bundled = new Set([...librariesIn('{node,gateway}'), 'preact']);
+  expect(bundled).toContain('undici');
+  const notices = readFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), 'utf8');
+  expect([...bundled].filter((name) => !notices.includes(`=\n${name} `))).toEqual([]);
+  expect(librariesIn('client')).toEqual([]);
 });
 
 it("Node accepts the bytecode in the tests' compile cache", () => {

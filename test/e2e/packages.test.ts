@@ -3,16 +3,18 @@
  * and docs/guides/moving-from-consul.md describe.
  */
 
-import { execFile, spawn } from 'node:child_process';
-import { cpSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { execFile } from 'node:child_process';
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, expect, test } from 'vitest';
-import { freePorts } from '../../launch/programs.ts';
+import { afterAll, expect, test, vi } from 'vitest';
+import { NOTICES_FILE } from '../../node/cli/license-notices.ts';
 import manifest from '../../package.json' with { type: 'json' };
-import { eventually } from '../../shared/testing/eventually.ts';
+import { makeDebianPackage } from '../../packaging/debian-package.ts';
+import { makeExecutable } from '../../packaging/executable.ts';
 import { debianRoot } from '../cache.ts';
 import { Network, serverAddress } from '../chaos/network.ts';
+import { PACKAGED_SCRIPTS, packagedRelease } from '../packaged.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { documentedCommands } from './documented-commands.ts';
 import { SystemdMachine } from './systemd-machine.ts';
@@ -142,22 +144,20 @@ for n in 1 2 3 ${CLIENT} ${GATEWAY}; do
 done >>/share/log 2>&1
 `;
 
-/**
- * Packages the build in `dist` under this version, in a copy of the checkout.
- * @param compression a variable of dpkg-deb; the default takes half a minute per package
- * @returns the directory with the packages
- */
-async function makeRelease(version: string, compression: string, ...arches: string[]): Promise<string> {
-  const copy = join(folder.path, version);
-  const isNeeded = (path: string) => !/\/(\.git|\.cache|node_modules|dist\/packages)$|\.map$/.test(path);
-  cpSync(ROOT, copy, { recursive: true, filter: isNeeded });
-  symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
-  writeFileSync(join(copy, 'package.json'), JSON.stringify({ ...manifest, version }));
-  // The build has a copy of the manifest.
-  for (const path of globSync(join(copy, 'dist/node/*.js')))
-    writeFileSync(path, readFileSync(path, 'utf8').replace(`"${manifest.version}",`, `"${version}",`));
-  await run('env', compression, process.execPath, join(copy, 'packaging/main.ts'), ...new Set(arches));
-  return join(copy, 'dist/packages');
+/** Writes a Debian package of the same code with a higher version number. */
+async function packageNextVersion(destination: string): Promise<void> {
+  const notices = join(await current(), NOTICES_FILE);
+  const work = join(folder.path, 'next');
+  cpSync(PACKAGED_SCRIPTS, work, { recursive: true });
+  // The script has copies of the manifest.
+  const [script, executable] = [join(work, 'single.cjs'), join(work, 'proconsul')];
+  // The bundler may continue a string on the next line.
+  const source = readFileSync(script, 'utf8').replaceAll(/(?<="[\d.]*)\\\n/g, '');
+  writeFileSync(script, source.replaceAll(`"${manifest.version}",`, `"${NEXT_VERSION}",`));
+  makeExecutable(work, process.arch, executable);
+  vi.stubEnv('DPKG_DEB_COMPRESSOR_TYPE', 'none');
+  makeDebianPackage({ version: NEXT_VERSION, arch: process.arch, executable, notices }, destination);
+  vi.unstubAllEnvs();
 }
 
 async function extract(archive: string, name: string): Promise<string> {
@@ -195,8 +195,6 @@ const canInstall =
   hasTool('ssh-keygen') &&
   canUseNamespaces();
 
-const canEmulate = process.platform === 'linux' && hasTool('mmdebstrap') && hasTool('qemu-aarch64');
-
 const consul = canInstall ? findConsul('1.') : undefined;
 const debianName = (version: string) => `proconsul_${version}_${ARCH}.deb`;
 
@@ -208,11 +206,7 @@ function memoized<T>(make: () => Promise<T>): () => Promise<T> {
   };
 }
 
-const current = memoized(() => makeRelease(manifest.version, 'DPKG_DEB_COMPRESSOR_LEVEL=0', process.arch));
-/** The same code with a higher version number. */
-const next = memoized(() =>
-  makeRelease(NEXT_VERSION, 'DPKG_DEB_COMPRESSOR_TYPE=none', process.arch, 'arm64'),
-);
+const current = memoized(packagedRelease);
 /** Tests must not change it. */
 const installedRoot = memoized(async () => makeRoot(join(await current(), debianName(manifest.version))));
 
@@ -226,6 +220,22 @@ test.skipIf(!canInstall)("the release's npm tarball contains both commands", asy
     (await run(join(installed, manifest.bin[command]), argument)).stdout;
   expect(await output('proconsul', 'version')).toMatch(/^Consul v1\.16\..*\nBuild Date 20/);
   expect(await output('proconsul-gateway', '-h')).toMatch(/^Usage: proconsul-gateway -nodes=/);
+  expect(readFileSync(join(installed, 'dist', NOTICES_FILE), 'utf8')).toMatch(/^preact /m);
+  const { stdout } = await run(join(installed, manifest.bin.proconsul), 'version', '-licenses');
+  expect(stdout).toMatch(/^preact /m);
+});
+
+test.skipIf(!canInstall)("Debian packages use xz, which Debian 11's dpkg reads", () => {
+  // Compressing the real executable would take half a minute.
+  const [small, debian] = [join(ROOT, 'LICENSE'), join(folder.path, 'small.deb')];
+  makeDebianPackage({ version: manifest.version, arch: 'arm64', executable: small, notices: small }, debian);
+  const members = readFileSync(debian, 'latin1').match(/(control|data)\.tar\.\w+/g);
+  expect(members).toEqual(['control.tar.xz', 'data.tar.xz']);
+});
+
+test.skipIf(!canInstall)('the Debian package installs the license notices', async () => {
+  const notices = readFileSync(join(await installedRoot(), 'usr/share/doc/proconsul', NOTICES_FILE), 'utf8');
+  expect(notices.match(/^(Node\.js|ioredis|preact)(?= \d)/gm)).toEqual(['Node.js', 'ioredis', 'preact']);
 });
 
 test.skipIf(!canInstall)(
@@ -233,11 +243,8 @@ test.skipIf(!canInstall)(
   { timeout: 1_200_000 },
   async () => {
     const share = join(folder.path, 'share');
-    cpSync(join(await next(), debianName(NEXT_VERSION)), join(share, debianName(NEXT_VERSION)));
-    const debian = join(await current(), debianName(manifest.version));
-    // Debian 11's dpkg reads only gzip and xz.
-    const members = readFileSync(debian, 'latin1').match(/(control|data)\.tar\.\w+/g);
-    expect(members).toEqual(['control.tar.xz', 'data.tar.xz']);
+    mkdirSync(share);
+    await packageNextVersion(share);
     const root = await installedRoot();
     writeFileSync(join(share, 'steps'), STEPS);
     writeFileSync(join(share, 'collect-errors'), COLLECT_ERRORS);
@@ -293,39 +300,3 @@ test.skipIf(consul === undefined)(
     await moveThereAndBack(machine, consul);
   },
 );
-
-/** Writes and reads a key on a development agent whose executable, as after a download, has no `node_modules` near it. */
-async function expectToStoreKeys(executable: string, ...emulator: string[]) {
-  const program = join(folder.path, `alone-${basename(executable)}`);
-  cpSync(executable, program);
-  const { http, server, serfLan } = (await freePorts(1))(0);
-  const ports = [`-http-port=${http}`, `-server-port=${server}`, `-serf-lan-port=${serfLan}`];
-  const flags = ['-dev', '-bind=127.0.0.1', '-dns-port=-1', '-grpc-port=-1', '-serf-wan-port=-1', ...ports];
-  const [command = program, ...args] = [...emulator, program, 'agent', ...flags];
-  const agent = spawn(command, args, { stdio: 'ignore' });
-  try {
-    const api = `http://127.0.0.1:${http}/v1`;
-    await eventually(async () => (await fetch(`${api}/kv/first`, { method: 'PUT' })).ok, 'a write');
-    // MessagePack without its native addon decodes a byte order mark in a long string separately.
-    const text = `\uFEFF${'k'.repeat(80)}`;
-    const entry = { Key: text, Value: Buffer.from(text).toString('base64') };
-    const body = JSON.stringify([{ KV: { Verb: 'set', ...entry } }]);
-    expect(await (await fetch(`${api}/txn`, { method: 'PUT', body })).text()).toContain('"Errors": null');
-    expect(await (await fetch(`${api}/kv/?recurse`)).json()).toMatchObject([{ Key: 'first' }, entry]);
-  } finally {
-    agent.kill('SIGKILL');
-  }
-}
-
-test.skipIf(!canInstall)('the executable needs no other file', async () => {
-  await expectToStoreKeys(join(await current(), `proconsul-linux-${process.arch}`));
-});
-
-test.skipIf(!canEmulate)('the arm64 executable serves requests', async () => {
-  const include = '--include=libstdc++6,libatomic1';
-  const libraries = await extract(
-    await debianRoot('--architectures=arm64', '--variant=extract', include),
-    'arm64',
-  );
-  await expectToStoreKeys(join(await next(), 'proconsul-linux-arm64'), 'qemu-aarch64', '-L', libraries);
-});

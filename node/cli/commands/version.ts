@@ -2,13 +2,18 @@
 
 import { BUILD_DATE, CONSUL_API_VERSION } from '../../../shared/model/agent.ts';
 import { PRODUCT_VERSION } from '../../agent/product-version.ts';
-import { command as defineCommand, text } from '../command.ts';
+import { bool, command as defineCommand, text } from '../command.ts';
+import { readNotices } from '../license-notices.ts';
 
 export const command = defineCommand({
   synopsis: 'Shows version information',
   usage: 'Usage: proconsul version [options]\n\n  Prints the API level and the product version.',
-  flags: { format: text('Output format: "pretty" or "json".', 'pretty') },
-  run({ flags: { format } }) {
+  flags: {
+    format: text('Output format: "pretty" or "json".', 'pretty'),
+    licenses: bool('Prints the license notices of the bundled software instead.'),
+  },
+  run({ flags: { format, licenses } }) {
+    if (licenses) return readNotices();
     if (format !== 'pretty' && format !== 'json') throw new Error(`Unknown format: ${format}`);
     // Replaced with the build time by the bundler.
     const built = process.env.PROCONSUL_BUILD_DATE ?? BUILD_DATE;

@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { containerRoot } from '../../cache.ts';
+import { packagedRelease } from '../../packaged.ts';
 
 const SCRIPT = `
 opt=root/opt/proconsul bin=root/usr/local/bin
@@ -11,7 +12,7 @@ mkdir -p $opt/node_modules $bin root/consul/data root/consul/config root/consul/
 cp "$NODE" $bin/node
 ln -s /opt/proconsul/packaging/proconsul.cjs $bin/proconsul
 ln -s proconsul $bin/proconsul-gateway
-tar -xf "$(npm pack --silent --ignore-scripts "$ROOT")" -C $opt --strip-components 1
+tar -xf "$TARBALL" -C $opt --strip-components 1
 cp "$ROOT"/docker/{entrypoint,healthy} $bin
 cp "$ROOT"/docker/kubernetes-secret.ts $opt
 chmod 0755 $opt/packaging/proconsul.cjs
@@ -45,6 +46,7 @@ export async function writeImages(folder: string, version: string): Promise<void
     DEBIAN: await containerRoot(),
     NODE: process.execPath,
     ROOT: join(import.meta.dirname, '../../..'),
+    TARBALL: join(await packagedRelease(), `proconsul-${version}.tgz`),
     VERSION: version,
   };
   await promisify(execFile)('bash', ['-eo', 'pipefail', '-c', SCRIPT], { cwd: folder, env });
