@@ -1,6 +1,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { withSlashes } from '../shared/testing/platform.ts';
 import { type Deployment, settingWarnings } from './setting-warnings.ts';
 import { parseSettings, type Variables } from './settings.ts';
 
@@ -16,6 +17,7 @@ function warnedAbout(deployment: Deployment, given: Variables, args: readonly st
 
 test('every setting is read', () => {
   const code = globSync('**/*.ts', { cwd: import.meta.dirname })
+    .map(withSlashes)
     .filter((file) => !/^(?:setting|ui\/|testing\/)|\.test\.ts$/.test(file))
     .map((file) =>
       readFileSync(join(import.meta.dirname, file), 'utf8').replace(/^\s*(?:\/?\*|\/\/).*$/gm, ''),

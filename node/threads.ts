@@ -5,6 +5,9 @@ import { getAsset, isSea } from 'node:sea';
 import { Worker } from 'node:worker_threads';
 import type { Clock, Timer } from '../shared/env.ts';
 
+/** Workers share a port through `reusePort`, which Node supports only on these systems. */
+export const canSharePorts: boolean = ['linux', 'freebsd', 'sunos', 'aix'].includes(process.platform);
+
 /**
  * @param source the worker's entry file, relative to the calling module. In a build the two are siblings, and
  * the single executable embeds the worker as an asset.

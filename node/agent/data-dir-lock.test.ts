@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
+import { isPosix } from '../../shared/testing/platform.ts';
 import { DataDirInUseError, isInUse, lockDataDir } from './data-dir-lock.ts';
 
 let dataDir = '';
@@ -37,7 +38,7 @@ test('rejects a second holder until the first releases', async () => {
   expect(await isInUse(dataDir)).toBe(true);
   await expect(lockDataDir(dataDir, realEnv)).rejects.toThrow(DataDirInUseError);
   await expect(lockDataDir(dataDir, realEnv)).rejects.toThrow(
-    `data_dir "${dataDir}" is in use by another agent`,
+    `data_dir ${JSON.stringify(dataDir)} is in use by another agent`,
   );
   await first.release();
   expect(await isInUse(dataDir)).toBe(false);
@@ -52,7 +53,7 @@ test('is free at once when its holder was killed', async () => {
   child.kill('SIGKILL');
   await once(child, 'exit');
   expect(await isInUse(dataDir)).toBe(false);
-  expect(readdirSync(dataDir)).toHaveLength(1);
+  expect(readdirSync(dataDir)).toHaveLength(isPosix ? 1 : 0);
   const next = await lockDataDir(dataDir, realEnv);
   expect(await isInUse(dataDir)).toBe(true);
   await next.release();

@@ -12,6 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { isPosix } from '../../shared/testing/platform.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { ensureDataDir, startFailure } from './data-dir.ts';
 import { resolveNodeId } from './node-id.ts';
@@ -30,11 +31,13 @@ test("creates a missing directory and rejects a file with Consul's message", () 
   expect(readdirSync(root)).toEqual(['a']);
   const file = join(root, 'file');
   writeFileSync(file, '');
-  expect(() => ensureDataDir(file)).toThrow(`data_dir "${file}" is not a directory`);
-  expect(() => ensureDataDir(join(file, 'below'))).toThrow(`data_dir "${file}/below" is not a directory`);
+  expect(() => ensureDataDir(file)).toThrow(`data_dir ${JSON.stringify(file)} is not a directory`);
+  // Windows reports a path below a file as missing.
+  if (isPosix)
+    expect(() => ensureDataDir(join(file, 'below'))).toThrow(`data_dir "${file}/below" is not a directory`);
 });
 
-test('fails instead of hanging when a directory cannot be created', () => {
+test.runIf(isPosix)('fails instead of hanging when a directory cannot be created', () => {
   const link = join(root, 'link');
   symlinkSync(join(root, 'unplugged'), link);
   expect(() => ensureDataDir(join(link, 'below'))).toThrow('is not a directory');

@@ -2,10 +2,11 @@ import { mkdtempSync, renameSync, symlinkSync, unlinkSync, writeFileSync } from 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { isPosix } from '../../shared/testing/platform.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { watchFiles } from './file-watch.ts';
 
-test('reports changes to files, directories and symlink targets once they settle', () => {
+test.runIf(isPosix)('reports changes to files, directories and symlink targets once they settle', () => {
   const folder = mkdtempSync(join(tmpdir(), 'file-watch-test-'));
   const at = (name: string) => join(folder, name);
   const configuration = mkdtempSync(at('conf-'));

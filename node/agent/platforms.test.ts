@@ -1,4 +1,4 @@
-/** The macOS and Windows branches, run with `process.platform` replaced. The smoke job in CI runs on the real systems. */
+/** The macOS and Windows branches, run with `process.platform` replaced. */
 
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
+import { isPosix } from '../../shared/testing/platform.ts';
 import { createNodeDisk } from '../raft/wal/node-disk.ts';
 import { DataDirInUseError, isInUse, lockDataDir } from './data-dir-lock.ts';
 import { killGroup, spawnGroup } from './process-group.ts';
@@ -25,20 +26,23 @@ afterEach(() => {
 
 const usePlatform = (name: NodeJS.Platform) => vi.spyOn(process, 'platform', 'get').mockReturnValue(name);
 
-test.each(['darwin', 'win32'] as const)('%s: locks a data directory with a long path', async (platform) => {
-  const dataDir = join(directory, 'd'.repeat(120));
-  mkdirSync(dataDir);
-  // Outside Windows, a pipe name is a relative socket path.
-  process.chdir(directory);
-  usePlatform(platform);
-  const lock = await lockDataDir(dataDir, realEnv);
-  expect(await isInUse(dataDir)).toBe(true);
-  await expect(lockDataDir(`${dataDir}/.`, realEnv)).rejects.toThrow(DataDirInUseError);
-  await lock.release();
-  expect(await isInUse(dataDir)).toBe(false);
-});
+test.runIf(isPosix).each(['darwin', 'win32'] as const)(
+  '%s: locks a data directory with a long path',
+  async (platform) => {
+    const dataDir = join(directory, 'd'.repeat(120));
+    mkdirSync(dataDir);
+    // Outside Windows, a pipe name is a relative socket path.
+    process.chdir(directory);
+    usePlatform(platform);
+    const lock = await lockDataDir(dataDir, realEnv);
+    expect(await isInUse(dataDir)).toBe(true);
+    await expect(lockDataDir(`${dataDir}/.`, realEnv)).rejects.toThrow(DataDirInUseError);
+    await lock.release();
+    expect(await isInUse(dataDir)).toBe(false);
+  },
+);
 
-test('only Windows skips the fsync of a directory', async () => {
+test.runIf(isPosix)('only Windows skips the fsync of a directory', async () => {
   await using handle = await open(directory);
   vi.spyOn(Object.getPrototypeOf(handle), 'sync').mockRejectedValue(new Error('EPERM'));
   await expect(createNodeDisk().syncDirectory(directory)).rejects.toThrow('EPERM');
@@ -46,7 +50,7 @@ test('only Windows skips the fsync of a directory', async () => {
   await expect(createNodeDisk().syncDirectory(directory)).resolves.toBeUndefined();
 });
 
-test('win32: kills a process tree with taskkill', async () => {
+test.runIf(isPosix)('win32: kills a process tree with taskkill', async () => {
   writeFileSync(join(directory, 'taskkill'), '#!/bin/sh\necho "$@" >"$0.args"\n', { mode: 0o755 });
   vi.stubEnv('PATH', `${directory}:${process.env.PATH}`);
   usePlatform('win32');

@@ -11,6 +11,7 @@ import type { Config } from '../config/config.ts';
 import { type HttpServer, startHttpServer } from '../http/http-server.ts';
 import type { BoundAddress, ListenAddress } from '../http/options.ts';
 import type { Metrics } from '../lib/metrics.ts';
+import { canSharePorts } from '../threads.ts';
 import type { AgentTls } from '../tls/agent-tls.ts';
 import type { createAgentApi } from './agent-api.ts';
 import type { Core } from './core.ts';
@@ -28,6 +29,8 @@ export async function startHttp(
   cacheValidity: CacheValidity | undefined,
   lookups: LookupCounter | undefined,
 ): Promise<HttpServer | undefined> {
+  if (config.httpThreads > 0 && !canSharePorts)
+    log.warn('Ignoring performance.http_threads, because threads cannot share a port on this system');
   const listen = listenAddresses(config);
   if (listen.length === 0) return undefined;
   const builtIn = () => loadUiAssets(config.uiContentPath, log);
@@ -75,8 +78,8 @@ function isTracing(): boolean {
 const MAX_AUTO_HTTP_THREADS = 8;
 
 export function threadsFor({ httpThreads, isServer }: Config): number {
+  if (!canSharePorts) return 0;
   if (httpThreads >= 0) return httpThreads;
-  // SO_REUSEPORT load balancing is not available on every platform.
   if (!isServer || process.platform !== 'linux') return 0;
   // Reserve two cores for the main thread, disk syncs and garbage collection.
   return Math.min(MAX_AUTO_HTTP_THREADS, Math.max(0, availableParallelism() - 2));

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { createLogger, formatLogLine, silentLogger } from '../../shared/log.ts';
+import { reportedMode } from '../../shared/testing/platform.ts';
 import type { ConfiguredTokens } from '../acl/agent-tokens.ts';
 import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
 import { createAgentTokens, persistedTokens } from './token-file.ts';
@@ -38,7 +39,7 @@ test('API-set tokens persist in an owner-only file and override configured ones'
     ['default', 'agentRecovery', 'agent'],
   ]);
   expect(JSON.parse(readFileSync(file, 'utf8'))).toEqual({ default: 'set', agent_recovery: 'r' });
-  expect(statSync(file).mode & 0o777).toBe(0o600);
+  expect(statSync(file).mode & 0o777).toBe(reportedMode(0o600));
 
   const lines: string[] = [];
   const sink = { wants: () => true, write: (record: never) => void lines.push(formatLogLine(record)) };

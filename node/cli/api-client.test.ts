@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { isPosix } from '../../shared/testing/platform.ts';
 import { testCa } from '../tls/testing/certificates.ts';
 import { encodePath } from './api-client.ts';
 import { type FakeAgent, startFakeAgent } from './testing/fake-agent.ts';
@@ -49,7 +50,7 @@ test('sends datacenter, stale and namespace as query parameters', async () => {
   expect(agent.requests[0]?.query.toString()).toBe('dc=dc2&ns=a+b&stale=');
 });
 
-test('connects to a Unix socket', async () => {
+test.runIf(isPosix)('connects to a Unix socket', async () => {
   const path = join(folder, 'agent.sock');
   const server = http.createServer((_request, response) => response.end('["by-socket"]'));
   await new Promise<void>((resolve) => server.listen(path, resolve));

@@ -24,7 +24,7 @@ function places(...args: string[]): string {
   try {
     buildConfig(loadConfig(parseFlags(args, AGENT_FLAGS)), HOST);
   } catch (error) {
-    return locationLines(error).replaceAll(`${folder}/`, '');
+    return locationLines(error).replaceAll(join(folder, '/'), '');
   }
   return 'no error';
 }

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { readTree, type Tree } from '../../shared/model/read-tree.ts';
+import { isPosix } from '../../shared/testing/platform.ts';
 import { buildConfig, realHostFacts } from './config.ts';
 import { keysNeedingRestart } from './reloadable.ts';
 import type { HostFacts } from './setting-kinds.ts';
@@ -146,8 +147,10 @@ test('rejects a data_dir that is not a directory, except in dev mode', () => {
   expect(() => build(valid, false, host)).toThrow('data_dir "/data" is not a directory');
   expect(build(valid, true, host).dataDir).toBeUndefined();
   const { dataDirProblem } = realHostFacts();
-  expect(dataDirProblem?.('/dev/null')).toBe('data_dir "/dev/null" is not a directory');
-  expect(dataDirProblem?.('/dev/null/x')).toContain('Error getting info on data_dir: ENOTDIR');
+  const file = import.meta.filename;
+  expect(dataDirProblem?.(file)).toBe(`data_dir ${JSON.stringify(file)} is not a directory`);
+  // Windows reports a path below a file as missing.
+  if (isPosix) expect(dataDirProblem?.(`${file}/x`)).toContain('Error getting info on data_dir: ENOTDIR');
   expect(dataDirProblem?.('/')).toBeUndefined();
   expect(dataDirProblem?.('/does/not/exist/yet')).toBeUndefined();
 });

@@ -51,7 +51,7 @@ test('reads a directory in name order, skipping empty and unrelated files', () =
   const { tree, warnings } = load(`-config-dir=${dir}`);
   expect(tree).toEqual({ node_name: 'second', datacenter: 'one' });
   expect(warnings).toEqual([
-    `skipping file ${dir}/notes.txt, extension must be .hcl or .json, or config format must be set`,
+    `skipping file ${join(dir, 'notes.txt')}, extension must be .hcl or .json, or config format must be set`,
   ]);
 });
 

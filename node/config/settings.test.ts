@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { formatDurationMs, formatDurationNs } from '../../shared/durations.ts';
 import { type Leaf, leavesOf } from '../../shared/model/read-tree.ts';
 import { isList, isMap, type Schema } from '../../shared/model/schema.ts';
+import { withSlashes } from '../../shared/testing/platform.ts';
 import { withReloaded } from './reloadable.ts';
 import type { SettingNotes } from './setting-kinds.ts';
 import { SETTINGS } from './settings.ts';
@@ -14,6 +15,7 @@ const notesOf = ({ shape }: Leaf): SettingNotes => shape.notes;
 
 test('every setting is used or documents why it is ignored', () => {
   const code = globSync('{node,shared}/**/*.ts', { cwd: ROOT })
+    .map(withSlashes)
     .filter((file) => !/^node\/config\/|\.test\.ts$|\/testing/.test(file))
     .map((file) => readFileSync(join(ROOT, file), 'utf8').replace(/^\s*(?:\/?\*|\/\/).*$/gm, ''))
     .join('\n');

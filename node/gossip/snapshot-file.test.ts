@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
 import { eventuallyHolds } from '../../shared/testing/eventually.ts';
+import { reportedMode } from '../../shared/testing/platform.ts';
 import { SimulatedClock } from '../../shared/testing/simulated-env.ts';
 import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
 import { OWN_VERSIONS } from './codec/messages.ts';
@@ -27,8 +28,8 @@ afterEach(async () => {
   await rm(folder, { recursive: true });
 });
 
-async function started(name: string, host: string, overrides: Partial<GossipConfig> = {}): Promise<TestPool> {
-  const member = testPool(testConfig(name, { bindAddress: host, ...overrides }), env);
+async function started(name: string, overrides: Partial<GossipConfig> = {}): Promise<TestPool> {
+  const member = testPool(testConfig(name, { bindAddress: '127.0.0.1', ...overrides }), env);
   running.push(member);
   await member.pool.start();
   return member;
@@ -133,11 +134,11 @@ describe('the snapshot file', () => {
 describe('pools with files', () => {
   it('a restarted member rejoins from its snapshot', async () => {
     const snapshotPath = join(folder, 'local.snapshot');
-    const a = await started('a', '127.0.0.21');
-    const b = await started('b', '127.0.0.22', { snapshotPath });
+    const a = await started('a');
+    const b = await started('b', { snapshotPath });
     await b.pool.join([addressOf(a)], true);
     await b.pool.shutdown();
-    const again = await started('b', '127.0.0.22', { snapshotPath });
+    const again = await started('b', { snapshotPath });
     expect(again.statuses()).toEqual({ b: 'alive' });
     expect(await again.pool.rejoinFromSnapshot()).toBe(1);
     expect(again.statuses()).toEqual({ a: 'alive', b: 'alive' });
@@ -147,15 +148,15 @@ describe('pools with files', () => {
 
   it('a member that left rejoins only if configured to', async () => {
     const snapshotPath = join(folder, 'local.snapshot');
-    const a = await started('a', '127.0.0.21');
-    const b = await started('b', '127.0.0.22', { snapshotPath });
+    const a = await started('a');
+    const b = await started('b', { snapshotPath });
     await b.pool.join([addressOf(a)], true);
     await b.pool.leave();
     await b.pool.shutdown();
-    const again = await started('b', '127.0.0.22', { snapshotPath });
+    const again = await started('b', { snapshotPath });
     expect(await again.pool.rejoinFromSnapshot()).toBe(0);
     await again.pool.shutdown();
-    const eager = await started('b', '127.0.0.22', { snapshotPath, rejoinAfterLeave: true });
+    const eager = await started('b', { snapshotPath, rejoinAfterLeave: true });
     expect(await eager.pool.rejoinFromSnapshot()).toBe(1);
   });
 
@@ -163,10 +164,10 @@ describe('pools with files', () => {
     const keyringPath = join(folder, 'serf', 'local.keyring');
     const first = new Uint8Array(16).fill(1);
     const second = new Uint8Array(16).fill(2);
-    const a = await started('a', '127.0.0.21', { keys: [first], keyringPath });
+    const a = await started('a', { keys: [first], keyringPath });
     expect(await readFile(keyringPath, 'utf8')).toBe('["AQEBAQEBAQEBAQEBAQEBAQ=="]');
-    expect((await stat(keyringPath)).mode & 0o777).toBe(0o600);
-    const b = await started('b', '127.0.0.22', { keys: [first] });
+    expect((await stat(keyringPath)).mode & 0o777).toBe(reportedMode(0o600));
+    const b = await started('b', { keys: [first] });
     await b.pool.join([addressOf(a)], true);
     expect(await b.pool.keyOperation('install', second, 0)).toMatchObject({ numNodes: 2, error: undefined });
     expect(await b.pool.keyOperation('use', second, 0)).toMatchObject({ numErrors: 0, error: undefined });
@@ -187,7 +188,7 @@ describe('pools with files', () => {
     expect(await readFile(keyringPath, 'utf8')).toBe(
       '[\n  "AgICAgICAgICAgICAgICAg==",\n  "AQEBAQEBAQEBAQEBAQEBAQ=="\n]',
     );
-    const again = await started('a', '127.0.0.21', { keys: [new Uint8Array(16).fill(9)], keyringPath });
+    const again = await started('a', { keys: [new Uint8Array(16).fill(9)], keyringPath });
     expect(again.records.map((record) => record.message)).toContain(
       " keyring doesn't include key provided with -encrypt, using keyring",
     );

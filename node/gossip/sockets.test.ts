@@ -16,8 +16,8 @@ afterEach(async () => {
   await Promise.all(running.splice(0).map(({ pool }) => pool.shutdown()));
 });
 
-async function started(name: string, host: string, overrides: Partial<GossipConfig> = {}): Promise<TestPool> {
-  const member = testPool(testConfig(name, { bindAddress: host, ...overrides }), env);
+async function started(name: string, overrides: Partial<GossipConfig> = {}): Promise<TestPool> {
+  const member = testPool(testConfig(name, { bindAddress: '127.0.0.1', ...overrides }), env);
   running.push(member);
   await member.pool.start();
   return member;
@@ -26,9 +26,9 @@ async function started(name: string, host: string, overrides: Partial<GossipConf
 const addressOf = ({ pool }: TestPool): string => `${pool.localMember().address}:${pool.localMember().port}`;
 
 async function trio(overrides: Partial<GossipConfig> = {}): Promise<[TestPool, TestPool, TestPool]> {
-  const a = await started('a', '127.0.0.1', overrides);
-  const b = await started('b', '127.0.0.2', overrides);
-  const c = await started('c', '127.0.0.3', overrides);
+  const a = await started('a', overrides);
+  const b = await started('b', overrides);
+  const c = await started('c', overrides);
   expect(await b.pool.join([addressOf(a)], true)).toBe(1);
   expect(await c.pool.join([addressOf(a)], true)).toBe(1);
   const all = { a: 'alive', b: 'alive', c: 'alive' };
@@ -73,17 +73,17 @@ describe('three pools on loopback', () => {
     await a.pool.forceLeave('c', false);
     expect(a.statuses()).toEqual({ a: 'alive', b: 'left', c: 'left' });
     const texts = a.records.map((record) => `${record.name}: ${record.message}`);
-    expect(texts).toContain('agent.server.serf.lan: serf: EventMemberJoin: c 127.0.0.3');
-    expect(texts).toContain('agent.server.serf.lan: serf: EventMemberFailed: c 127.0.0.3');
-    expect(texts).toContain('agent.server.serf.lan: serf: EventMemberLeave: b 127.0.0.2');
-    expect(texts).toContain('agent.server.serf.lan: serf: EventMemberLeave (forced): c 127.0.0.3');
+    expect(texts).toContain('agent.server.serf.lan: serf: EventMemberJoin: c 127.0.0.1');
+    expect(texts).toContain('agent.server.serf.lan: serf: EventMemberFailed: c 127.0.0.1');
+    expect(texts).toContain('agent.server.serf.lan: serf: EventMemberLeave: b 127.0.0.1');
+    expect(texts).toContain('agent.server.serf.lan: serf: EventMemberLeave (forced): c 127.0.0.1');
   });
 
   it('encrypt traffic and reject a member without the key', async () => {
     const key = Uint8Array.from({ length: 32 }, (_, i) => i);
     const [a] = await trio({ keys: [key] });
     expect(a.pool.stats().encrypted).toBe('true');
-    const stranger = await started('x', '127.0.0.4');
+    const stranger = await started('x');
     await expect(stranger.pool.join([addressOf(a)], true)).rejects.toThrow(
       `1 error occurred:\n\t* Failed to join ${addressOf(a)}: Remote state is encrypted and encryption is not configured\n\n`,
     );
@@ -106,7 +106,7 @@ describe('three pools on loopback', () => {
 
 describe('errors', () => {
   it('a failed join names the address and cause', async () => {
-    const a = await started('a', '127.0.0.1');
+    const a = await started('a');
     await expect(a.pool.join(['127.0.0.1:1'], true)).rejects.toThrow(
       '1 error occurred:\n\t* Failed to join 127.0.0.1:1: dial tcp 127.0.0.1:1: connect: connection refused\n\n',
     );
@@ -116,8 +116,8 @@ describe('errors', () => {
   });
 
   it('a join succeeds if one of two addresses responds', async () => {
-    const a = await started('a', '127.0.0.1');
-    const b = await started('b', '127.0.0.2');
+    const a = await started('a');
+    const b = await started('b');
     expect(await b.pool.join(['127.0.0.1:1', addressOf(a)], true)).toBe(1);
   });
 

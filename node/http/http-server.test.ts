@@ -8,6 +8,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { badRequest, ConsulError } from '../../shared/errors.ts';
 import { createLogger, type LogRecord } from '../../shared/log.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { isPosix } from '../../shared/testing/platform.ts';
 import { assembleUi } from '../../shared/ui-bundle.ts';
 import { AgentTokens } from '../acl/agent-tokens.ts';
 import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
@@ -359,7 +360,7 @@ describe('connections', () => {
   });
 });
 
-test('listens on a Unix socket and replaces a stale socket file', async () => {
+test.runIf(isPosix)('listens on a Unix socket and replaces a stale socket file', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'proconsul-http-'));
   const path = join(directory, 'http.sock');
   const first = await start();

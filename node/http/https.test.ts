@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import type { TlsOptions } from 'node:tls';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterEach, expect, test } from 'vitest';
+import { isPosix } from '../../shared/testing/platform.ts';
 import { testCa } from '../tls/testing/certificates.ts';
 import { startTestServer, type TestServer } from './testing/test-server.ts';
 
@@ -45,7 +46,10 @@ async function start(tls: () => TlsOptions = () => TLS_OPTIONS): Promise<TestSer
   return server;
 }
 
-/** @returns curl's output: the body, HTTP version and status, or an error message */
+/**
+ * Windows' curl has neither HTTP/2 nor PEM client certificates.
+ * @returns curl's output: the body, HTTP version and status, or an error message
+ */
 function curl(url: string, ...args: readonly string[]): Promise<string> {
   const options = ['-sS', '--cacert', caFile, '-w', ' HTTP/%{http_version} %{http_code}', ...args, url];
   return new Promise((resolve) => {
@@ -53,7 +57,7 @@ function curl(url: string, ...args: readonly string[]): Promise<string> {
   });
 }
 
-test('HTTP/2 and HTTP/1.1 get the same responses on the HTTPS port', async () => {
+test.runIf(isPosix)('HTTP/2 and HTTP/1.1 get the same responses on the HTTPS port', async () => {
   const { url } = await start();
   expect(url).toMatch(/^https:/);
   const leader = `${url}/v1/status/leader`;
@@ -63,7 +67,7 @@ test('HTTP/2 and HTTP/1.1 get the same responses on the HTTPS port', async () =>
   expect(await curl(leader, '--head', '-o', '/dev/null')).toBe(' HTTP/2 405');
 });
 
-test.each(['--http2', '--http1.1'])(
+test.runIf(isPosix).each(['--http2', '--http1.1'])(
   'receives a complete body over %s, with and without Content-Length',
   async (version) => {
     const { backend, url } = await start();
@@ -77,21 +81,21 @@ test.each(['--http2', '--http1.1'])(
   },
 );
 
-test('plain HTTP gets an explanatory error', async () => {
+test.runIf(isPosix)('plain HTTP gets an explanatory error', async () => {
   const { url } = await start();
   expect(await curl(url.replace('https:', 'http:'))).toBe(
     'Client sent an HTTP request to an HTTPS server.\n HTTP/1 400',
   );
 });
 
-test('rejects a client without a required certificate', async () => {
+test.runIf(isPosix)('rejects a client without a required certificate', async () => {
   const { url } = await start(() => ({ ...TLS_OPTIONS, requestCert: true, rejectUnauthorized: true }));
   // curl may see either the TLS alert or the closed connection first.
   expect(await curl(`${url}/v1/status/leader`)).toMatch(/^curl: \(\d+\)/);
   expect(await curl(`${url}/v1/status/leader`, ...CLIENT)).toBe('"127.0.0.1:8300" HTTP/2 200');
 });
 
-test('a new certificate applies to new connections and keeps existing ones open', async () => {
+test.runIf(isPosix)('a new certificate applies to new connections and keeps existing ones open', async () => {
   let tlsOptions = TLS_OPTIONS;
   const { server, url } = await start(() => tlsOptions);
   const { host, port } = server.addresses[0] ?? expect.fail();

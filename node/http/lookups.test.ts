@@ -2,6 +2,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { CacheValidity } from '../cache/cache-validity.ts';
+import { canSharePorts } from '../threads.ts';
 import { send, startTestServer } from './testing/test-server.ts';
 
 async function start(listener = {}) {
@@ -56,7 +57,7 @@ test('a blocking query is a watcher until its client leaves', async () => {
   await expect.poll(counted).toEqual(['service web 127.0.0.1 1 0']);
 });
 
-test("hits in a worker thread's cache are counted", async () => {
+test.runIf(canSharePorts)("hits in a worker thread's cache are counted", async () => {
   const cacheValidity = new CacheValidity();
   const { counted, get, server } = await start({ threads: 1, cacheValidity });
   server.backend.stamp = cacheValidity.stamp(cacheValidity.allocate() ?? 0);

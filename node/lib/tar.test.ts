@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, test } from 'vitest';
+import { isPosix } from '../../shared/testing/platform.ts';
 import { tarFiles, tarStream } from './tar.ts';
 
 const FILES: readonly (readonly [name: string, content: string])[] = [
@@ -38,7 +39,7 @@ describe('tar', () => {
     expect(await read(cut(tar, pieceBytes))).toEqual(FILES);
   });
 
-  test("is readable by the system's tar", () => {
+  test.runIf(isPosix)("is readable by the system's tar", () => {
     const listing = execFileSync('tar', ['-tvf', '-'], { input: tar, encoding: 'utf8' });
     expect(listing.split('\n').map((line) => line.split(/\s+/).at(-1))).toEqual([
       ...FILES.map(([name]) => name),

@@ -17,6 +17,9 @@ export function selfSigned(): { readonly key: string; readonly cert: string } | 
     'ec',
     '-pkeyopt',
     'ec_paramgen_curve:prime256v1',
+    // LibreSSL, which macOS includes, may otherwise write explicit parameters, which TLS rejects.
+    '-pkeyopt',
+    'ec_param_enc:named_curve',
     '-nodes',
     '-days',
     '2',

@@ -1,18 +1,21 @@
 /** Links within the documentation and references to it from shipped files resolve, and release numbers stay in their pages. */
 
 import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { dirname, join, posix } from 'node:path';
 import { expect, test } from 'vitest';
+import { withSlashes } from '../../shared/testing/platform.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
-const PAGES = globSync(['*.md', 'docs/**/*.md'], { cwd: ROOT });
+const PAGES = globSync(['*.md', 'docs/**/*.md'], { cwd: ROOT }).map(withSlashes);
 const SHIPPED = globSync(
   [
     '{node,gateway,shared,launch,monitoring,packaging,docker,docs/examples}/**',
     '{Dockerfile,docker-compose.yml,wrangler.toml,package.json}',
   ],
   { cwd: ROOT, exclude: ['**/*.test.{ts,tsx}'] },
-).filter((file) => statSync(join(ROOT, file)).isFile());
+)
+  .map(withSlashes)
+  .filter((file) => statSync(join(ROOT, file)).isFile());
 
 const read = (file) => readFileSync(join(ROOT, file), 'utf8');
 const proseOf = (page) => read(page).replace(/^ *```.*?^ *```/gms, '');
@@ -73,7 +76,8 @@ test("the manual's index links to every page", () => {
   const text = proseOf(index);
   expect(
     PAGES.filter(
-      (page) => page.startsWith('docs/') && page !== index && !text.includes(`(${relative('docs', page)}`),
+      (page) =>
+        page.startsWith('docs/') && page !== index && !text.includes(`(${posix.relative('docs', page)}`),
     ),
   ).toEqual([]);
 });

@@ -9,7 +9,7 @@ import { eventually } from '../../shared/testing/eventually.ts';
 import { request } from '../../shared/testing/request.ts';
 import { type Prometheus, startPrometheus } from './prometheus.ts';
 import { allowAnonymousDiscovery, startSecuredCluster, useSecuredCluster } from './security.ts';
-import { dig, findPrometheus, hasTool } from './tools.ts';
+import { dig, findPrometheus, hasDigWithDoh, hasTool } from './tools.ts';
 
 useSecuredCluster({ httpThreads: true });
 
@@ -99,12 +99,16 @@ describe('a registration through the gateway', () => {
     );
   });
 
-  test.runIf(hasTool('dig'))('resolves with dig on every agent and with DoH on the gateway', async () => {
-    const name = `${SERVICE}.service.consul`;
+  const name = `${SERVICE}.service.consul`;
+
+  test.runIf(hasTool('dig'))('resolves with dig on every agent', () => {
     for (const agent of pool.agents) {
       const response = dig('@127.0.0.1', '-p', String(agent.ports.dns), '+short', name, 'SRV');
       expect(response).toBe(`1 10 ${exporterPort} 7f000001.addr.dc1.consul.`);
     }
+  });
+
+  test.runIf(hasDigWithDoh())('resolves with DoH on the gateway', async () => {
     const port = String(pool.firstGateway.port);
     const overHttp = () => dig('@127.0.0.1', '-p', port, '+http-plain=/dns-query', '+short', name, 'SRV');
     expect(overHttp()).toBe('');

@@ -76,6 +76,13 @@ export function canUseNamespaces(): boolean {
   return isPermitted;
 }
 
+/** macOS includes a `dig` that predates DNS over HTTPS. */
+export function hasDigWithDoh(): boolean {
+  const hasDoh = String(spawnSync('dig', ['-h']).stdout).includes('http-plain');
+  if (!hasDoh) missing('dig 9.18 or later');
+  return hasDoh;
+}
+
 function missing(dependency: string): undefined {
   if (process.env.PROCONSUL_REQUIRE_TOOLS === '1') throw new Error(`${dependency} is required`);
   process.stderr.write(`skipping tests that need ${dependency}: not available\n`);

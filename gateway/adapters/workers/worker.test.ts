@@ -3,6 +3,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
@@ -33,7 +34,7 @@ beforeAll(async () => {
   await copyFile(join(folder, 'worker.js'), join(folder, 'main.js'));
   await writeFile(join(folder, 'config.capnp'), configuration(pool.node('s1').url));
   const args = ['serve', join(folder, 'config.capnp'), '--control-fd=3'];
-  workerd = spawn(join(root, 'node_modules/.bin/workerd'), args, {
+  workerd = spawn(createRequire(import.meta.url)('workerd').default, args, {
     stdio: ['ignore', 'inherit', 'inherit', 'pipe'],
   });
   url = `http://127.0.0.1:${await listeningPort(workerd.stdio[3] as Readable)}`;

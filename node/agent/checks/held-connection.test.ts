@@ -7,14 +7,14 @@ import { pause } from '../../../shared/env.ts';
 import { dialError } from '../../../shared/go-errors.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { selfSigned } from '../../../shared/testing/self-signed.ts';
 import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
+import { testCa } from '../../tls/testing/certificates.ts';
 import { listenOnLoopback } from '../testing/loopback.ts';
 import { HeldConnection } from './held-connection.ts';
 import { createConnection } from './kinds.ts';
 
 const TIMEOUT_MS = 60_000;
-const pair = selfSigned() ?? {};
+const pair = await testCa().issue('localhost');
 const respond = (_: unknown, response: { end(body: string): unknown }) => void response.end('ok');
 const http = (address: string) => ({ HTTP: `http://${address}/health` });
 const https = (address: string) => ({ HTTP: `https://${address}/health`, TLSSkipVerify: true });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
+import { isPosix } from '../../../shared/testing/platform.ts';
 import { checkDefinitionProblem, checkKind, createProbe } from './kinds.ts';
 
 const define = (fields: CheckDefinition): CheckDefinition => fields;
@@ -39,7 +40,7 @@ describe('the kind of a check', () => {
   });
 });
 
-describe('checks that run a host program', () => {
+describe.runIf(isPosix)('checks that run a host program', () => {
   let folder: string;
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'programs-'));

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
 import { eventually, turns } from '../../../shared/testing/eventually.ts';
+import { isPosix } from '../../../shared/testing/platform.ts';
 import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { scriptCheck } from './script-check.ts';
 
@@ -17,7 +18,7 @@ const run = (
 
 const sh = (script: string) => ['sh', '-c', script];
 
-describe('a script', () => {
+describe.runIf(isPosix)('a script', () => {
   it.each([
     ['echo fine; echo more >&2', { status: 'passing', output: 'fine\nmore\n' }],
     ['echo hm; exit 1', { status: 'warning', output: 'hm\n' }],

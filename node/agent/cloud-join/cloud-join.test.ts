@@ -17,6 +17,7 @@ import { FakeCatalog } from '../../../shared/dns/testing/fake-catalog.ts';
 import { realEnv } from '../../../shared/env.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import { startDnsServer } from '../../../shared/node/dns/dns-server.ts';
+import { isPosix } from '../../../shared/testing/platform.ts';
 import { stallTolerantEnv } from '../../../shared/testing/stall-tolerant-env.ts';
 import { readDiscovery } from '../../config/discovery.ts';
 import { sendRequest } from '../../lib/http-client.ts';
@@ -167,7 +168,7 @@ test.each([
     {
       AWS_CONFIG_FILE: fileOf(
         'process',
-        `[default]\ncredential_process = cat "${fileOf('output', { Version: 1, AccessKeyId: 'PROCESS', SecretAccessKey: 'S' })}"\n`,
+        `[default]\ncredential_process = ${isPosix ? 'cat' : 'type'} "${fileOf('output', { Version: 1, AccessKeyId: 'PROCESS', SecretAccessKey: 'S' })}"\n`,
       ),
     },
   ],
@@ -382,7 +383,7 @@ test.each(['consul.hashicorp.com/auto-join-port', 'hashicorp/consul-auto-join-po
       /^Bearer secret \/api\/v1\/namespaces\/infra\/pods\?labelSelector=app%3Dconsul&/,
     );
     await expect(find('provider=k8s', kubernetes)).rejects.toThrow(
-      '/.kube/config not found, and the program is not running in a pod',
+      /[\\/]\.kube[\\/]config not found, and the program is not running in a pod/,
     );
   },
 );

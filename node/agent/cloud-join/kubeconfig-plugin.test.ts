@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
+import { isPosix } from '../../../shared/testing/platform.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { clusterFrom } from './kubeconfig.ts';
 import { PluginCredentials } from './kubeconfig-plugin.ts';
@@ -36,37 +37,40 @@ function setUp(script: string, exec: object = {}, user: object = {}) {
   };
 }
 
-test('a plugin gets its arguments, variables and cluster, and returns a token and a certificate', async () => {
-  const status = { token: 't', clientCertificateData: 'CERT', clientKeyData: 'KEY' };
-  const { authenticate, notes } = setUp(
-    `printf '%s\\n' "$KUBERNETES_EXEC_INFO" "$@" $A $B >$0.out; ${printing(status)}`,
-    { args: ['a b', '$A;'], env: [{ name: 'B', value: 'own' }], provideClusterInfo: true },
-    { as: 'sync' },
-  );
-  expect((await authenticate()).request).toMatchObject({
-    headers: { authorization: 'Bearer t', 'impersonate-user': 'sync' },
-    tls: { ca: 'CA', cert: 'CERT', key: 'KEY', rejectUnauthorized: true },
-  });
-  const [given = '', ...others] = notes();
-  expect(others).toEqual(['a b', '$A;', 'inherited', 'own']);
-  const cluster = {
-    server: 'https://api.example',
-    'certificate-authority-data': btoa('CA'),
-    config: { audience: 'a' },
-  };
-  expect(JSON.parse(given)).toEqual({
-    kind: 'ExecCredential',
-    apiVersion,
-    spec: { cluster, interactive: false },
-  });
-});
+test.runIf(isPosix)(
+  'a plugin gets its arguments, variables and cluster, and returns a token and a certificate',
+  async () => {
+    const status = { token: 't', clientCertificateData: 'CERT', clientKeyData: 'KEY' };
+    const { authenticate, notes } = setUp(
+      `printf '%s\\n' "$KUBERNETES_EXEC_INFO" "$@" $A $B >$0.out; ${printing(status)}`,
+      { args: ['a b', '$A;'], env: [{ name: 'B', value: 'own' }], provideClusterInfo: true },
+      { as: 'sync' },
+    );
+    expect((await authenticate()).request).toMatchObject({
+      headers: { authorization: 'Bearer t', 'impersonate-user': 'sync' },
+      tls: { ca: 'CA', cert: 'CERT', key: 'KEY', rejectUnauthorized: true },
+    });
+    const [given = '', ...others] = notes();
+    expect(others).toEqual(['a b', '$A;', 'inherited', 'own']);
+    const cluster = {
+      server: 'https://api.example',
+      'certificate-authority-data': btoa('CA'),
+      config: { audience: 'a' },
+    };
+    expect(JSON.parse(given)).toEqual({
+      kind: 'ExecCredential',
+      apiVersion,
+      spec: { cluster, interactive: false },
+    });
+  },
+);
 
 test('a token in the kubeconfig takes precedence', async () => {
   const { authenticate } = setUp('exit 1', {}, { token: 'static' });
   expect((await authenticate()).request.headers).toEqual({ authorization: 'Bearer static' });
 });
 
-test.for([
+test.runIf(isPosix).for([
   [600, 590],
   [86_400, 3600],
   [undefined, 3600],
@@ -84,7 +88,7 @@ test.for([
   expect(notes()).toHaveLength(2);
 });
 
-test('a plugin that hangs is killed, and runs again for the next request', async () => {
+test.runIf(isPosix)('a plugin that hangs is killed, and runs again for the next request', async () => {
   const { authenticate, clock, notes } = setUp(
     `[ -e $0.out ] || { echo $$ >$0.out; exec sleep 600; }; ${printing({ token: 't' })}`,
   );
@@ -96,7 +100,7 @@ test('a plugin that hangs is killed, and runs again for the next request', async
   expect((await authenticate()).request.headers).toEqual({ authorization: 'Bearer t' });
 });
 
-test.for([
+test.runIf(isPosix).for([
   ['echo Log in first >&2; exit 3', {}, /plugin failed: exit status 3: Log in first$/],
   [
     '',

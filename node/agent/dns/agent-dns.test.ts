@@ -14,6 +14,7 @@ import type { Backend } from '../../rpc/backend.ts';
 import { catalogRegister } from '../../rpc/endpoints.ts';
 import { registration, service } from '../../server/testing/samples.ts';
 import { TestCluster } from '../../server/testing/test-cluster.ts';
+import { canSharePorts } from '../../threads.ts';
 import { startAgentDns } from './agent-dns.ts';
 
 const opened: { close(): Promise<unknown> }[] = [];
@@ -96,7 +97,7 @@ function exchange(port: number, query: Uint8Array): Promise<Uint8Array> {
   return answered.promise.finally(() => socket.close());
 }
 
-describe('DNS worker threads', () => {
+describe.runIf(canSharePorts)('DNS worker threads', () => {
   test('see a change as soon as it is acknowledged', async () => {
     const { ask, counter, metrics, register } = await start();
     expect(await ask('web.service.consul')).toBe('NXDOMAIN');
@@ -202,12 +203,15 @@ describe('DNS worker threads', () => {
   });
 });
 
-test('a reload warns that a new locality needs a restart, not that it is missing', async () => {
-  const { config, dns, logged, shown } = await start();
-  shown.level = 'WARN';
-  const locality = { region: 'eu', zone: 'a' };
-  dns.reload({ ...config, locality, dns: { ...config.dns, localityAwareLookup: 'always' } });
-  expect(logged.map(({ message }) => message).filter((message) => message.includes('locality'))).toEqual([
-    'a changed locality takes effect only after a restart',
-  ]);
-});
+test.runIf(canSharePorts)(
+  'a reload warns that a new locality needs a restart, not that it is missing',
+  async () => {
+    const { config, dns, logged, shown } = await start();
+    shown.level = 'WARN';
+    const locality = { region: 'eu', zone: 'a' };
+    dns.reload({ ...config, locality, dns: { ...config.dns, localityAwareLookup: 'always' } });
+    expect(logged.map(({ message }) => message).filter((message) => message.includes('locality'))).toEqual([
+      'a changed locality takes effect only after a restart',
+    ]);
+  },
+);

@@ -15,6 +15,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createLogger, formatLogLine } from '../../../shared/log.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { reportedMode, withSlashes } from '../../../shared/testing/platform.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import { CALLER, FakeBackend } from '../testing/fake-backend.ts';
@@ -73,10 +74,12 @@ describe('the files', () => {
     const agent = await startAgent();
     await agent.registerService(CALLER, service({ Port: 80, Token: 'secret', Checks: [ttl()] }), API);
     const path = pathOf('services', 'web');
-    expect(path.endsWith('/services/4b5e57f6eb2f42b9039b3d1e13929295f231749c510cbe341cd68036d9af97e2')).toBe(
-      true,
-    );
-    expect(statSync(path).mode & 0o777).toBe(0o600);
+    expect(
+      withSlashes(path).endsWith(
+        '/services/4b5e57f6eb2f42b9039b3d1e13929295f231749c510cbe341cd68036d9af97e2',
+      ),
+    ).toBe(true);
+    expect(statSync(path).mode & 0o777).toBe(reportedMode(0o600));
     expect(json(path)).toEqual({ Token: 'secret', Service: agent.services().get('web'), Source: 'remote' });
     expect(json(pathOf('checks', 'service:web'))).toMatchObject({
       Check: { CheckID: 'service:web', Status: 'critical' },

@@ -14,6 +14,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { createLogger, silentLogger } from '../../../shared/log.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { reportedMode } from '../../../shared/testing/platform.ts';
 import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { Metrics } from '../../lib/metrics.ts';
 import { openAuditLog } from './audit-log.ts';
@@ -53,7 +54,7 @@ test('rotates owner-only files by size and deletes the oldest', async () => {
     await eventually(() => readFileSync(path, 'utf8') === line);
   }
   await audit.close();
-  expect(statSync(path).mode & 0o777).toBe(0o600);
+  expect(statSync(path).mode & 0o777).toBe(reportedMode(0o600));
   const old = readdirSync(folder).filter((name) => /^audit-\d+\.json$/.test(name));
   expect(old.sort().map((name) => readFileSync(join(folder, name), 'utf8'))).toEqual([
     '{"a request":3}\n',

@@ -127,7 +127,7 @@ test.skipIf(process.platform !== 'linux')('survives a full disk and a deleted di
 test('reports a missing directory', () => {
   expect(() =>
     createFileSink(fileOptions({ path: '/nonexistent/consul.log' }), new SimulatedClock()),
-  ).toThrow(/^Failed to setup logging: open \/nonexistent\/consul\.log: no such file or directory$/);
+  ).toThrow(/^Failed to setup logging: open [\\/]nonexistent[\\/]consul\.log: no such file or directory$/);
 });
 
 test("the monitor is idle without subscribers and filters by each subscriber's level", () => {

@@ -237,7 +237,9 @@ describe('nothing to check', () => {
     await expect(checkStorage({ dataDir: join(root, 'nowhere') })).rejects.toThrow(
       'Error getting info on data_dir',
     );
-    await expect(checkStorage({ dataDir: file })).rejects.toThrow(`data_dir "${file}" is not a directory`);
+    await expect(checkStorage({ dataDir: file })).rejects.toThrow(
+      `data_dir ${JSON.stringify(file)} is not a directory`,
+    );
     await expect(checkStorage({ dataDir: empty })).rejects.toThrow(NoDataDirectoryError);
   });
 });

@@ -1,7 +1,7 @@
 /** Verifies a whole data directory without changing it, while the agent is stopped. */
 
 import { stat } from 'node:fs/promises';
-import { relative } from 'node:path';
+import { relative, sep } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
 import { inspectRaft } from '../../raft/inspect.ts';
 import { type FileReport, type Integrity, integrityOf } from '../../raft/inspect-report.ts';
@@ -49,7 +49,10 @@ export async function checkStorage({ dataDir, onProgress }: StorageCheckOptions)
     checkState: describeState,
     onBytes,
   });
-  const raftFiles = raft.files.map((file) => ({ ...file, path: relative(dataDir, file.path) }));
+  const raftFiles = raft.files.map((file) => ({
+    ...file,
+    path: relative(dataDir, file.path).replaceAll(sep, '/'),
+  }));
   const files = [...(await checkAgentFiles(dataDir, present, onBytes)), ...raftFiles];
   const all = [...files, ...unknownFiles(present, files)].sort((a, b) => (a.path < b.path ? -1 : 1));
   return {

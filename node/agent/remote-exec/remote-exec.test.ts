@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { randomUuid, realEnv } from '../../../shared/env.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import type { UserEvent } from '../../../shared/model/user-event.ts';
+import { isPosix } from '../../../shared/testing/platform.ts';
 import type { ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import type { KvApplyArgs } from '../../rpc/endpoints.ts';
@@ -55,21 +56,24 @@ async function reportsOf(job: unknown, count: number): Promise<string[]> {
   return backend.reports();
 }
 
-test('a shell command is acknowledged, its output and its exit code are reported', async () => {
-  expect(await reportsOf({ Command: 'echo out; echo err >&2; exit 3', Wait: 2e9 }, 3)).toEqual([
-    '_rexec/s1/n1/ack ',
-    expect.stringMatching(/^_rexec\/s1\/n1\/out\/00000 (out\nerr|err\nout)\n$/),
-    '_rexec/s1/n1/exit 3',
-  ]);
-});
+test.runIf(isPosix)(
+  'a shell command is acknowledged, its output and its exit code are reported',
+  async () => {
+    expect(await reportsOf({ Command: 'echo out; echo err >&2; exit 3', Wait: 2e9 }, 3)).toEqual([
+      '_rexec/s1/n1/ack ',
+      expect.stringMatching(/^_rexec\/s1\/n1\/out\/00000 (out\nerr|err\nout)\n$/),
+      '_rexec/s1/n1/exit 3',
+    ]);
+  },
+);
 
-test('runs arguments without a shell, and scripts from a temporary file', async () => {
+test.runIf(isPosix)('runs arguments without a shell, and scripts from a temporary file', async () => {
   expect((await reportsOf({ Args: ['printf', '%s', '$HOME'] }, 3))[1]).toBe('_rexec/s1/n1/out/00000 $HOME');
   const script = Buffer.from('#!/bin/sh\necho "from $0"\n').toString('base64');
   expect((await reportsOf({ Script: script }, 3))[1]).toMatch(/out\/00000 from .*\/script\n$/);
 });
 
-test('reports output in chunks of at most 4 KiB', async () => {
+test.runIf(isPosix)('reports output in chunks of at most 4 KiB', async () => {
   const reports = await reportsOf({ Command: 'head -c 10000 /dev/zero | tr "\\\\0" x' }, 5);
   const pieces = reports.slice(1, -1).map((line) => line.replace(/^\S+ /, ''));
   expect(pieces.map((piece) => piece.length)).toEqual([4096, 4096, 1808]);
@@ -83,7 +87,7 @@ test('a command that can’t be started counts as 255', async () => {
   ]);
 });
 
-test('kills the command when the session is lost', async () => {
+test.runIf(isPosix)('kills the command when the session is lost', async () => {
   const backend = new KvBackend();
   backend.job = { Command: 'echo x; sleep 600' };
   backend.refuse = () => undefined;

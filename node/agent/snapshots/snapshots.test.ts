@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
 import { silentLogger } from '../../../shared/log.ts';
+import { isPosix, reportedMode } from '../../../shared/testing/platform.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import type { OutboundRequest } from '../../lib/http-client.ts';
@@ -85,7 +86,7 @@ test('writes owner-only files and deletes leftover partial ones', async () => {
   mkdirSync(folder);
   writeFileSync(join(folder, 'consul-0.snap.partial'), 'x');
   await folderStore(folder).save('consul-1.snap', archive);
-  expect(statSync(join(folder, 'consul-1.snap')).mode & 0o777).toBe(0o600);
+  expect(statSync(join(folder, 'consul-1.snap')).mode & 0o777).toBe(reportedMode(0o600));
   expect(readdirSync(folder)).toEqual(['consul-1.snap']);
 });
 
@@ -140,7 +141,7 @@ test('the age ignores damaged and deleted backups, also after a restart', async 
   expect([inventory.isUncertain, restart().isUncertain]).toEqual([false, true]);
 });
 
-test('fails instead of hanging when the directory cannot be created', async () => {
+test.runIf(isPosix)('fails instead of hanging when the directory cannot be created', async () => {
   symlinkSync(join(root, 'nowhere', 'x'), folder);
   const store = folderStore(join(folder, 'inner'));
   expect(await store.names()).toEqual([]);

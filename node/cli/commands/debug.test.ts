@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
+import { isPosix } from '../../../shared/testing/platform.ts';
 import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import { type FakeAgent, type Route, startFakeAgent } from '../testing/fake-agent.ts';
 import { runCli } from '../testing/run-cli.ts';
@@ -22,7 +23,7 @@ const ROUTES: Record<string, Route> = {
   'GET /v1/agent/metrics/stream': { body: '{"Timestamp":"t"}\n', staysOpen: true },
 };
 
-test('packs the captures into an archive', async () => {
+test.runIf(isPosix)('packs the captures into an archive', async () => {
   agent = await startFakeAgent(ROUTES);
   const clock = new SimulatedClock(Date.UTC(2026, 10, 21, 7, 3, 57, 402));
   const output = join(parent, 'dbg');

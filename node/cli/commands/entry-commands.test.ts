@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, statSync, writeFileSync } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
+import { reportedMode } from '../../../shared/testing/platform.ts';
 import { type FakeAgent, type Route, startFakeAgent } from '../testing/fake-agent.ts';
 import { runCli } from '../testing/run-cli.ts';
 
@@ -166,7 +167,7 @@ test('login exchanges a credential for a token in an owner-only file', async () 
   expect(await run([...args, '-meta=a=b'], routes)).toEqual(done(''));
   expect(sentBody()).toEqual({ AuthMethod: 'minikube', BearerToken: 'secret-jwt', Meta: { a: 'b' } });
   expect(readFileSync(sink, 'utf8')).toBe('new-secret');
-  expect(statSync(sink).mode & 0o777).toBe(0o600);
+  expect(statSync(sink).mode & 0o777).toBe(reportedMode(0o600));
   expect(existsSync(`${sink}.tmp`)).toBe(false);
   const denied = await run(args, { 'POST /v1/acl/login': { status: 403, body: 'Permission denied' } });
   expect(denied).toEqual(failed('Error logging in: Unexpected response code: 403 (Permission denied)\n'));

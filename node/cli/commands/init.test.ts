@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { isPosix, withSlashes } from '../../../shared/testing/platform.ts';
 import { runCli } from '../testing/run-cli.ts';
 
 let out: string;
@@ -18,7 +19,7 @@ test('writes owner-only files for each machine and never overwrites one', async 
   const { code, out: stdout } = await init('-datacenter=east');
   expect(code).toBe(0);
   expect(stdout).toContain(`proconsul agent -config-file ${out}/client/agent.json\n`);
-  const paths = readdirSync(out, { recursive: true, encoding: 'utf8' }).sort();
+  const paths = readdirSync(out, { recursive: true, encoding: 'utf8' }).map(withSlashes).sort();
   const agent = ['agent.json', 'ca.pem', 'cert.pem', 'key.pem'];
   const folders = {
     client: agent,
@@ -39,7 +40,7 @@ test('writes owner-only files for each machine and never overwrites one', async 
       ]),
     ].sort(),
   );
-  expect(paths.filter((path) => statSync(join(out, path)).mode & 0o077)).toEqual([]);
+  if (isPosix) expect(paths.filter((path) => statSync(join(out, path)).mode & 0o077)).toEqual([]);
   expect(stdout).not.toContain(read('management.token').trim());
   const before = read('server1/agent.json');
   expect(await init()).toEqual({
@@ -147,7 +148,7 @@ describe('-primary', () => {
     expect(await errorOf('-datacenter=dc2')).toContain('requires -address');
     expect(await errorOf('-datacenter=dc2', '-address=10.0.0.1')).toContain('is a server of dc1');
     expect(await errorOf(...valid, '-replication-token-file=')).toContain('must be given together');
-    expect(await errorOf(...valid, `-primary=${out}/none`)).toContain('none/server1/agent.json');
+    expect(await errorOf(...valid, `-primary=${out}/none`)).toContain(join('none/server1/agent.json'));
     await secondary(...valid);
     expect(await errorOf(...valid, `-primary=${out}/dc2`)).toContain('use the directory of dc1');
     writeFileSync(join(out, 'token'), '');

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterEach, expect, test } from 'vitest';
+import { reportedMode } from '../../../shared/testing/platform.ts';
 import { stateWithKeys } from '../../agent/testing/snapshot-state.ts';
 import { type FakeAgent, startFakeAgent } from '../testing/fake-agent.ts';
 import { runCli } from '../testing/run-cli.ts';
@@ -143,7 +144,7 @@ test('save writes a verified, owner-only file', async () => {
     err: '',
   });
   expect(readFileSync(path)).toEqual(snapshotArchive());
-  expect(statSync(path).mode & 0o777).toBe(0o600);
+  expect(statSync(path).mode & 0o777).toBe(reportedMode(0o600));
   expect(existsSync(`${path}.unverified`)).toBe(false);
   const query = agent.requests.at(-1)?.query;
   expect([query?.get('dc'), query?.has('stale')]).toEqual(['dc2', true]);

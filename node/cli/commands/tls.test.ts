@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { reportedMode } from '../../../shared/testing/platform.ts';
 import { runCli } from '../testing/run-cli.ts';
 
 const home = process.cwd();
@@ -24,7 +25,7 @@ test('the CA is self-signed and its key file is private', async () => {
   expect(ca.verify(ca.publicKey)).toBe(true);
   expect(ca.checkIssued(ca)).toBe(true);
   expect(ca.subject).toMatch(/^O=Proconsul\nCN=Consul Agent CA \d+$/);
-  expect(statSync('consul-agent-ca-key.pem').mode & 0o777).toBe(0o600);
+  expect(statSync('consul-agent-ca-key.pem').mode & 0o777).toBe(reportedMode(0o600));
   expect(readFileSync('consul-agent-ca-key.pem', 'utf8')).toMatch(/^-----BEGIN EC PRIVATE KEY-----\n/);
   const days = (Date.parse(ca.validTo) - Date.parse(ca.validFrom)) / 86_400_000;
   expect(days).toBe(1825);

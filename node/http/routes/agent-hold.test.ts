@@ -1,9 +1,12 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { KEEPALIVE_MS, MAX_AGE_MS } from '../../../shared/held-requests.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { canSharePorts } from '../../threads.ts';
 import { localService, send, startTestServer } from '../testing/test-server.ts';
 
 const HOLD = '/v1/agent/service/hold/web';
+
+const THREAD_COUNTS = canSharePorts ? [0, 1] : [0];
 
 async function start(ids: readonly string[], maxConnectionsPerClient = 0, threads = 0) {
   const server = await startTestServer({ maxConnectionsPerClient }, {}, { threads });
@@ -12,7 +15,7 @@ async function start(ids: readonly string[], maxConnectionsPerClient = 0, thread
   return server;
 }
 
-test.each([0, 1])(
+test.each(THREAD_COUNTS)(
   'with %i threads, a held request gets keepalives and its end causes a recheck',
   async (threads) => {
     const { agent, env, url } = await start(['web'], 2, threads);
@@ -27,7 +30,7 @@ test.each([0, 1])(
   },
 );
 
-test.each([0, 1])('with %i threads, an old request ends without a recheck', async (threads) => {
+test.each(THREAD_COUNTS)('with %i threads, an old request ends without a recheck', async (threads) => {
   const server = await start(['web'], 2, threads);
   const held = await fetch(server.url + HOLD);
   server.env.clock.advance(MAX_AGE_MS);

@@ -7,6 +7,7 @@ import { eventually } from '../../../shared/testing/eventually.ts';
 import { CacheValidity } from '../../cache/cache-validity.ts';
 import { Metrics } from '../../lib/metrics.ts';
 import type { ReadOptions } from '../../rpc/backend.ts';
+import { canSharePorts } from '../../threads.ts';
 import { testCa } from '../../tls/testing/certificates.ts';
 import { send, startTestServer, type TestServer } from '../testing/test-server.ts';
 import { COUNTS_BYTES, forgetCounts, sharedCounts } from './shared-counts.ts';
@@ -25,7 +26,7 @@ afterEach(async () => {
   await Promise.all(started.splice(0).map((each) => each.server.close()));
 });
 
-describe('HTTP worker threads', () => {
+describe.runIf(canSharePorts)('HTTP worker threads', () => {
   test('respond like the main thread', async () => {
     const server = await start();
     server.backend.stub('Status.Leader', () => '127.0.0.1:8300');

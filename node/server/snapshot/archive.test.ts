@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
+import { isPosix } from '../../../shared/testing/platform.ts';
 import { tarStream } from '../../lib/tar.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { readArchive } from './archive-reader.ts';
@@ -52,7 +53,7 @@ const META = JSON.stringify({ Version: 1, ID: '1-2-3', Index: 2, Term: 1, Size: 
 const SUMS = `${sha(META)}  meta.json\n${sha('state')}  state.bin\n`;
 
 describe('the archive', () => {
-  test("is a standard gzipped tar in Consul's layout", async () => {
+  test.runIf(isPosix)("is a standard gzipped tar in Consul's layout", async () => {
     const input = gunzipSync(await written());
     const run = (...options: string[]) => execFileSync('tar', options, { input, encoding: 'utf8' });
     expect(run('-tf', '-')).toBe('meta.json\nstate.bin\nSHA256SUMS\n');

@@ -101,8 +101,10 @@ const withId = (query: Uint8Array, id: number) => {
 
 describe('the DNS server', () => {
   it('answers over UDP and TCP on one port of every address', async () => {
-    const server = await start({ addresses: ['127.0.0.1', '127.0.0.2'] });
-    expect(server.addresses.map(({ address }) => address)).toEqual(['127.0.0.1', '127.0.0.2']);
+    // macOS has no other IPv4 loopback address, and containers often lack IPv6.
+    const addresses = ['127.0.0.1', process.platform === 'darwin' ? '::1' : '127.0.0.2'];
+    const server = await start({ addresses });
+    expect(server.addresses.map(({ address }) => address)).toEqual(addresses);
     const query = buildQuery('web.service.consul', 'A');
     const [udp] = await queryUdp(server.port, query);
     expect(plainAnswer(udp ?? new Uint8Array(0)).answers.length).toBe(3);

@@ -47,6 +47,8 @@ try {
   await isConfined();
   await Promise.all([syncsAndResolves(), isScraped(), isReachableFromOutside()]);
   await survivesNewAddresses();
+  // Before the parallel installations compete with the servers for CPU time.
+  await sh(backUp);
   await Promise.all([restoresBackup(), syncsAsArgoCd(), appliesSubchart()]);
   console.log('passed');
 } catch (error) {
@@ -197,7 +199,6 @@ async function survivesNewAddresses(): Promise<void> {
 }
 
 async function restoresBackup(): Promise<void> {
-  await sh(backUp);
   await sh('helm uninstall proconsul -n proconsul');
   await sh(`${KUBECTL} get secret/proconsul pvc/data-proconsul-server-0`);
   await sh('kubectl delete namespace proconsul');

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { definitionOfRow } from '../../../../shared/apply/row.ts';
 import { fileForm } from '../../../../shared/instances/canonical-definition.ts';
+import { isPosix } from '../../../../shared/testing/platform.ts';
 import { readInput } from './files.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-apply-'));
@@ -125,7 +126,7 @@ test('reads lists that are indented as only Prometheus allows', async () => {
   expect(services).toMatchObject([{ address: 'a' }, { address: 'b', meta: { x: 'y' } }]);
 });
 
-test('reads a directory as keys, byte for byte', async () => {
+test.runIf(isPosix)('reads a directory as keys, byte for byte', async () => {
   const root = mkdtempSync(join(folder, 'tree-'));
   mkdirSync(join(root, 'db'));
   writeFileSync(join(root, 'db/app.conf'), 'a\r\n');
@@ -160,7 +161,7 @@ test.each([
   expect(await read(name, content)).toEqual({ services: [], keys, problems: [] });
 });
 
-test('names a missing file and a broken link in a directory', async () => {
+test.runIf(isPosix)('names a missing file and a broken link in a directory', async () => {
   const directory = mkdtempSync(join(folder, 'links-'));
   const path = join(directory, 'a.csv');
   const expected = { message: `open ${path}: no such file or directory` };

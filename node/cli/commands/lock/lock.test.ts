@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../../shared/lock-flags.ts';
+import { isPosix } from '../../../../shared/testing/platform.ts';
 import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
 import { type FakeAgent, startFakeAgent } from '../../testing/fake-agent.ts';
 import { createFakeKv, type FakeKv } from '../../testing/fake-kv.ts';
@@ -21,7 +22,7 @@ afterEach(() => agent.close());
 const LOCK = String(LOCK_FLAGS);
 const SEMAPHORE = String(SEMAPHORE_FLAGS);
 
-test('runs the child while holding the lock, then cleans up', async () => {
+test.runIf(isPosix)('runs the child while holding the lock, then cleans up', async () => {
   const seen = join(folder, 'held');
   const run = await runCli(
     ['lock', '-verbose', '/app', `sleep 0.1; echo "$CONSUL_LOCK_HELD" > ${seen}`],
@@ -70,7 +71,7 @@ test('needs no agent:read permission, but a known token', async () => {
   const lockWith = async (body: string) => {
     await agent.close();
     agent = await startFakeAgent({ ...kv.routes, 'GET /v1/agent/self': { status: 403, body } });
-    return runCli(['lock', 'app', 'true'], agent);
+    return runCli(['lock', 'app', 'exit 0'], agent);
   };
   expect(await lockWith("Permission denied: lacks permission 'agent:read'")).toEqual({
     code: 0,
@@ -82,7 +83,7 @@ test('needs no agent:read permission, but a known token', async () => {
   );
 });
 
-test('it waits for the holder, and starts when the lock is free', async () => {
+test.runIf(isPosix)('it waits for the holder, and starts when the lock is free', async () => {
   kv.sessions.set('other', { name: '', ttl: '', behavior: '' });
   kv.put('app/.lock', '', LOCK, 'other');
   const started = join(folder, 'started');
@@ -98,7 +99,7 @@ test('gives up after -timeout and destroys its session', async () => {
   kv.sessions.set('other', { name: '', ttl: '', behavior: '' });
   kv.put('app/.lock', '', LOCK, 'other');
   const { clock } = simulatedEnv(1);
-  const running = runCli(['lock', '-timeout=30s', 'app', 'true'], { address: agent.address, clock });
+  const running = runCli(['lock', '-timeout=30s', 'app', 'exit 0'], { address: agent.address, clock });
   const waits = () => agent.requests.flatMap((request) => request.query.get('wait') ?? []);
   await expect.poll(waits).toEqual(['15000ms', '15000ms']);
   // A blocking query that times out returns a normal response.
@@ -115,7 +116,7 @@ test('gives up after -timeout and destroys its session', async () => {
   expect([...kv.sessions.keys()]).toEqual(['other']);
 });
 
-test('terminates the child when the lock is lost', async () => {
+test.runIf(isPosix)('terminates the child when the lock is lost', async () => {
   const running = runCli(['lock', '-verbose', 'app', 'exec sleep 60'], {
     address: agent.address,
     onOut(text) {
@@ -138,7 +139,7 @@ test('terminates the child when the lock is lost', async () => {
   expect(run.err).toBe('Error running handler: signal: terminated\n');
 });
 
-test.each([
+test.runIf(isPosix).each([
   [500, 2],
   [403, 1],
 ])('with -monitor-retry=1, status %i loses the lock after %i attempts', async (status, attempts) => {
@@ -157,7 +158,7 @@ test.each([
   expect(failures).toBe(attempts);
 });
 
-test('an interrupt terminates the child and releases the lock', async () => {
+test.runIf(isPosix)('an interrupt terminates the child and releases the lock', async () => {
   const interruption = new AbortController();
   const run = await runCli(['lock', '-verbose', 'app', 'exec sleep 60'], {
     address: agent.address,
@@ -174,7 +175,7 @@ test('an interrupt terminates the child and releases the lock', async () => {
 
 test('does not modify a key that is not a lock', async () => {
   kv.put('app/.lock', 'mine', '0');
-  expect(await runCli(['lock', 'app', 'true'], agent)).toEqual({
+  expect(await runCli(['lock', 'app', 'exit 0'], agent)).toEqual({
     code: 1,
     out: '',
     err: 'Lock acquisition failed: Existing key does not match lock use\n',
@@ -197,51 +198,54 @@ test('keeps the entry if another session acquires the lock next', async () => {
       return { body: 'true' };
     },
   });
-  const run = await runCli(['lock', '-verbose', 'app', 'true'], agent);
+  const run = await runCli(['lock', '-verbose', 'app', 'exit 0'], agent);
   expect(run.out.split('\n').at(-2)).toBe('Cleanup aborted, lock in use');
   expect(kv.keys.get('app/.lock')?.session).toBe('next');
 });
 
-test('a semaphore admits up to its limit, and the next contender after a release', async () => {
-  const log = join(folder, 'semaphore');
-  const script = (name: string) =>
-    `echo in >> ${log}; while [ ! -e ${folder}/go-${name} ]; do sleep 0.02; done; echo out >> ${log}`;
-  const lines = () => {
-    try {
-      return readFileSync(log, 'utf8').trim().split('\n');
-    } catch {
-      return [];
+test.runIf(isPosix)(
+  'a semaphore admits up to its limit, and the next contender after a release',
+  async () => {
+    const log = join(folder, 'semaphore');
+    const script = (name: string) =>
+      `echo in >> ${log}; while [ ! -e ${folder}/go-${name} ]; do sleep 0.02; done; echo out >> ${log}`;
+    const lines = () => {
+      try {
+        return readFileSync(log, 'utf8').trim().split('\n');
+      } catch {
+        return [];
+      }
+    };
+    const run = (name: string) => runCli(['lock', '-n=2', 'sem', script(name)], agent);
+    const first = run('first');
+    await expect.poll(lines).toEqual(['in']);
+    const second = run('second');
+    await expect.poll(lines).toEqual(['in', 'in']);
+    const third = run('third');
+    await expect.poll(() => kv.sessions.size).toBe(3);
+    await expect
+      .poll(() => agent.requests.filter((request) => request.query.has('index')).length >= 3)
+      .toBe(true);
+    expect(lines()).toEqual(['in', 'in']);
+    const { writeFileSync } = await import('node:fs');
+    writeFileSync(`${folder}/go-first`, '');
+    await expect.poll(lines).toEqual(['in', 'in', 'out', 'in']);
+    writeFileSync(`${folder}/go-second`, '');
+    writeFileSync(`${folder}/go-third`, '');
+    for (const ended of await Promise.all([first, second, third])) {
+      expect(ended).toEqual({ code: 0, out: '', err: '' });
     }
-  };
-  const run = (name: string) => runCli(['lock', '-n=2', 'sem', script(name)], agent);
-  const first = run('first');
-  await expect.poll(lines).toEqual(['in']);
-  const second = run('second');
-  await expect.poll(lines).toEqual(['in', 'in']);
-  const third = run('third');
-  await expect.poll(() => kv.sessions.size).toBe(3);
-  await expect
-    .poll(() => agent.requests.filter((request) => request.query.has('index')).length >= 3)
-    .toBe(true);
-  expect(lines()).toEqual(['in', 'in']);
-  const { writeFileSync } = await import('node:fs');
-  writeFileSync(`${folder}/go-first`, '');
-  await expect.poll(lines).toEqual(['in', 'in', 'out', 'in']);
-  writeFileSync(`${folder}/go-second`, '');
-  writeFileSync(`${folder}/go-third`, '');
-  for (const ended of await Promise.all([first, second, third])) {
-    expect(ended).toEqual({ code: 0, out: '', err: '' });
-  }
-  expect([...kv.keys.keys()]).toEqual([]);
-});
+    expect([...kv.keys.keys()]).toEqual([]);
+  },
+);
 
 test('rejects a semaphore with a different limit or a key used for another purpose', async () => {
   kv.put('sem/.lock', JSON.stringify({ Limit: 5, Holders: {} }), SEMAPHORE);
-  expect((await runCli(['lock', '-n=2', 'sem', 'true'], agent)).err).toBe(
+  expect((await runCli(['lock', '-n=2', 'sem', 'exit 0'], agent)).err).toBe(
     'Lock acquisition failed: semaphore limit conflict (lock: 5, local: 2)\n',
   );
   kv.put('sem/.lock', '', '1');
-  expect((await runCli(['lock', '-n=2', 'sem', 'true'], agent)).err).toBe(
+  expect((await runCli(['lock', '-n=2', 'sem', 'exit 0'], agent)).err).toBe(
     'Lock acquisition failed: Existing key does not match semaphore use\n',
   );
   expect([...kv.keys.keys()]).toEqual(['sem/.lock']);
@@ -249,7 +253,7 @@ test('rejects a semaphore with a different limit or a key used for another purpo
 
 test('ignores holders whose session is gone', async () => {
   kv.put('sem/.lock', JSON.stringify({ Limit: 2, Holders: { gone: true, away: true } }), SEMAPHORE);
-  expect((await runCli(['lock', '-n=2', 'sem', 'true'], agent)).code).toBe(0);
+  expect((await runCli(['lock', '-n=2', 'sem', 'exit 0'], agent)).code).toBe(0);
   expect(kv.keys.size).toBe(0);
 });
 

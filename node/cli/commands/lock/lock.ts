@@ -41,6 +41,9 @@ export const command = clientCommand({
   the lock afterwards. If the lock is lost or can no longer be confirmed, the
   child receives SIGTERM, followed by SIGKILL after 5 seconds.
 
+  If the child has an --env-file argument, put -- before the prefix. Node.js
+  otherwise reads that file itself.
+
   All callers that use the same prefix compete for one lock, the key
   PREFIX/.lock, on any host. An -n above 1 turns it into a semaphore with that
   many slots.

@@ -34,7 +34,7 @@ afterEach(() => rmSync(root, { recursive: true, force: true }));
 const recover = (...args: string[]) =>
   runCli(['operator', 'raft', 'recover', `-data-dir=${dataDir}`, ...args]);
 const check = (...args: string[]) => runCli(['operator', 'storage', 'check', ...args]);
-const peersFile = () => join(dataDir, 'raft', 'peers.json');
+const peersFile = () => `${join(dataDir, 'raft')}/peers.json`;
 
 async function segment(at: number): Promise<string> {
   const names = (await readdir(join(dataDir, 'raft'))).filter((name) => name.endsWith('.wal')).sort();
@@ -98,7 +98,10 @@ describe('storage check', () => {
   test.each([
     [[], 'Must give a data directory with -data-dir\n'],
     [['-data-dir=x', '-format=xml'], 'Invalid format "xml": must be "pretty" or "json"\n'],
-    [['-data-dir=/dev/null'], 'Error checking storage: data_dir "/dev/null" is not a directory\n'],
+    [
+      [`-data-dir=${import.meta.filename}`],
+      `Error checking storage: data_dir ${JSON.stringify(import.meta.filename)} is not a directory\n`,
+    ],
   ])('%j is refused with exit code 2', async (args, err) => {
     expect(await check(...args)).toEqual({ code: 2, out: '', err });
   });
@@ -174,7 +177,7 @@ Dry run: nothing was changed.
     expect(await recover()).toEqual({
       code: 1,
       out: '',
-      err: `Error recovering: data_dir "${dataDir}" is in use by another agent\n`,
+      err: `Error recovering: data_dir ${JSON.stringify(dataDir)} is in use by another agent\n`,
     });
     await lock.release();
   });

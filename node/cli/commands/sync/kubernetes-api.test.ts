@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { createLogger } from '../../../../shared/log.ts';
 import { eventually } from '../../../../shared/testing/eventually.ts';
+import { isPosix } from '../../../../shared/testing/platform.ts';
 import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
 import { PluginCredentials } from '../../../agent/cloud-join/kubeconfig-plugin.ts';
 import { Collection, probe } from './kubernetes-api.ts';
@@ -100,7 +101,7 @@ test('throttling is no outage that ends a term', async () => {
   await expect.poll(() => outagesMs).toEqual([0, 0]);
 });
 
-test("a 401 replaces a plugin's credential", async () => {
+test.runIf(isPosix)("a 401 replaces a plugin's credential", async () => {
   const tokens: unknown[] = [];
   const replies = [page(), refuse(403), refuse(401), page()].map(
     (reply): Reply =>

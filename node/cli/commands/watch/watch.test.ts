@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { UNSET_DEFINITION } from '../../../../shared/model/catalog.ts';
+import { isPosix } from '../../../../shared/testing/platform.ts';
 import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
 import { type FakeAgent, type FakeResponse, startFakeAgent } from '../../testing/fake-agent.ts';
 import { runCli } from '../../testing/run-cli.ts';
@@ -60,35 +61,38 @@ test.each([
   expect((await runCli(['watch', type, flag], agent)).out).toContain('"Key": "a"');
 });
 
-test('a child runs for every change, with the result as input and the index in its environment', async () => {
-  const responses = [
-    indexed(6, [ENTRY]),
-    // The index changed but the result did not, so the handler is not called.
-    indexed(7, [ENTRY]),
-    indexed(9, [{ ...ENTRY, Value: 'dzI=', ModifyIndex: 9 }]),
-    // The index went backwards after a state reset.
-    indexed(2, [{ ...ENTRY, Value: 'dzM=', ModifyIndex: 2 }]),
-    indexed(3, [{ ...ENTRY, Value: 'c3RvcA==', ModifyIndex: 3 }]),
-  ];
-  const asked: (string | null)[] = [];
-  agent = await startFakeAgent({
-    'GET /v1/kv/a': (request) => {
-      asked.push(request.query.get('index'));
-      return responses.shift() ?? indexed(3, []);
-    },
-  });
-  const seen = join(folder, 'changes');
-  const script = `tee -a ${seen} | grep -q c3RvcA== && exit 4; echo $CONSUL_INDEX >> ${seen}`;
-  const run = await runCli(['watch', '-type=key', '-key=a', script], agent);
-  expect(run).toEqual({ code: 1, out: '', err: 'Error executing handler: exit status 4\n' });
-  expect(asked).toEqual([null, '6', '7', '9', null]);
-  const line = (value: string, index: number) =>
-    `{"Key":"a","CreateIndex":5,"ModifyIndex":${index},"LockIndex":0,"Flags":3,"Value":"${value}","Session":""}\n`;
-  expect(readFileSync(seen, 'utf8')).toBe(
-    `${line('dg==', 6)}6\n${line('dzI=', 9)}9\n${line('dzM=', 2)}2\n${line('c3RvcA==', 3)}`,
-  );
-  rmSync(folder, { recursive: true });
-});
+test.runIf(isPosix)(
+  'a child runs for every change, with the result as input and the index in its environment',
+  async () => {
+    const responses = [
+      indexed(6, [ENTRY]),
+      // The index changed but the result did not, so the handler is not called.
+      indexed(7, [ENTRY]),
+      indexed(9, [{ ...ENTRY, Value: 'dzI=', ModifyIndex: 9 }]),
+      // The index went backwards after a state reset.
+      indexed(2, [{ ...ENTRY, Value: 'dzM=', ModifyIndex: 2 }]),
+      indexed(3, [{ ...ENTRY, Value: 'c3RvcA==', ModifyIndex: 3 }]),
+    ];
+    const asked: (string | null)[] = [];
+    agent = await startFakeAgent({
+      'GET /v1/kv/a': (request) => {
+        asked.push(request.query.get('index'));
+        return responses.shift() ?? indexed(3, []);
+      },
+    });
+    const seen = join(folder, 'changes');
+    const script = `tee -a ${seen} | grep -q c3RvcA== && exit 4; echo $CONSUL_INDEX >> ${seen}`;
+    const run = await runCli(['watch', '-type=key', '-key=a', script], agent);
+    expect(run).toEqual({ code: 1, out: '', err: 'Error executing handler: exit status 4\n' });
+    expect(asked).toEqual([null, '6', '7', '9', null]);
+    const line = (value: string, index: number) =>
+      `{"Key":"a","CreateIndex":5,"ModifyIndex":${index},"LockIndex":0,"Flags":3,"Value":"${value}","Session":""}\n`;
+    expect(readFileSync(seen, 'utf8')).toBe(
+      `${line('dg==', 6)}6\n${line('dzI=', 9)}9\n${line('dzM=', 2)}2\n${line('c3RvcA==', 3)}`,
+    );
+    rmSync(folder, { recursive: true });
+  },
+);
 
 test('each watch type sends the request that its flags specify', async () => {
   const check = {
@@ -130,7 +134,7 @@ test('each watch type sends the request that its flags specify', async () => {
   expect(last?.query.get('passing')).toBe('1');
 });
 
-test('reports only new events', async () => {
+test.runIf(isPosix)('reports only new events', async () => {
   const event = (id: string) => ({ ID: id, Name: 'deploy' });
   const responses = [
     indexed(900, [event('a'), event('b')]),
