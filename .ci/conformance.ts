@@ -5,7 +5,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempDisposableSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -20,7 +20,10 @@ interface Report {
 }
 
 const ROOT = join(import.meta.dirname, '..');
-const AGENT = await packagedExecutable();
+using commands = mkdtempDisposableSync(join(tmpdir(), 'conformance-'));
+// Usage texts contain the name by which the executable is called.
+const AGENT = join(commands.path, 'consul');
+symlinkSync(await packagedExecutable(), AGENT);
 const GATEWAY = `${process.execPath} ${join(ROOT, '.ci/conformance-gateway.ts')} ${AGENT}`;
 
 const [runner = '', only, ...onlyGroups] = process.argv.slice(2);
