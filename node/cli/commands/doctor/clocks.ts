@@ -1,6 +1,6 @@
 /** Collects the clocks of agents and gateways, and names those that differ from the majority. */
 
-import { isLoadUnsupported } from '../../../../shared/callers/busiest.ts';
+import { isEndpointUnsupported } from '../../../../shared/callers/busiest.ts';
 import { formatDurationMs } from '../../../../shared/durations.ts';
 import type { Clock } from '../../../../shared/env.ts';
 import { CLOCKS_PATH, type ClockList } from '../../../../shared/model/clocks.ts';
@@ -48,7 +48,7 @@ export async function readClocks(
 ): Promise<ClockFacts[]> {
   const sentMs = clock.nowMs();
   const list = await client.get<ClockList>(CLOCKS_PATH).catch((error: unknown) => {
-    if (isLoadUnsupported(error)) return [];
+    if (isEndpointUnsupported(error)) return [];
     throw error;
   });
   const halfTripMs = (clock.nowMs() - sentMs) / 2;
