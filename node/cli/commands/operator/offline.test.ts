@@ -18,6 +18,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { realEnv } from '../../../../shared/env.ts';
+import { withSlashes } from '../../../../shared/testing/platform.ts';
 import { lockDataDir } from '../../../agent/data-dir-lock.ts';
 import { SERVER_IDS, SERVERS, writeServerData } from '../../../agent/testing/data-dir.ts';
 import { runCli } from '../../testing/run-cli.ts';
@@ -34,7 +35,7 @@ afterEach(() => rmSync(root, { recursive: true, force: true }));
 const recover = (...args: string[]) =>
   runCli(['operator', 'raft', 'recover', `-data-dir=${dataDir}`, ...args]);
 const check = (...args: string[]) => runCli(['operator', 'storage', 'check', ...args]);
-const peersFile = () => `${join(dataDir, 'raft')}/peers.json`;
+const peersFile = () => join(dataDir, 'raft', 'peers.json');
 
 async function segment(at: number): Promise<string> {
   const names = (await readdir(join(dataDir, 'raft'))).filter((name) => name.endsWith('.wal')).sort();
@@ -140,8 +141,8 @@ Dry run: nothing was changed.
   test('writes a single-server peers.json and peers.info', async () => {
     const { code, out } = await recover('-address=10.9.9.9:8300');
     expect(code).toBe(0);
-    expect(out).toContain(
-      `Wrote ${peersFile()}: the server applies it at its next start and deletes it. Start it now.`,
+    expect(withSlashes(out)).toContain(
+      `Wrote ${withSlashes(peersFile())}: the server applies it at its next start and deletes it. Start it now.`,
     );
     expect(JSON.parse(readFileSync(peersFile(), 'utf8'))).toEqual([
       { id: SERVER_IDS[0], address: '10.9.9.9:8300', non_voter: false },
