@@ -39,9 +39,10 @@ export function LastChanges({ of }: { of: Readonly<Record<string, string>> }) {
 export interface ChangesProps {
   readonly caption: string;
   readonly items: readonly ChangeRow[];
+  readonly moreColumns?: readonly Column<ChangeRow>[];
 }
 
-export function Changes({ caption, items }: ChangesProps) {
+export function Changes({ caption, items, moreColumns = [] }: ChangesProps) {
   const columns: readonly Column<ChangeRow>[] = [
     { title: 'Time', width: '120px', cell: ({ Time }) => <Timestamp time={Time} /> },
     { title: 'Subject', width: '28%', class: 'what', cell: (entry) => <Subject {...entry} /> },
@@ -63,6 +64,7 @@ export function Changes({ caption, items }: ChangesProps) {
       width: '190px',
       cell: (entry) => <span title={entry.Accessor}>{authorOf(entry)}</span>,
     },
+    ...moreColumns,
   ];
   return <Table caption={caption} columns={columns} items={items} keyOf={keyOf} />;
 }

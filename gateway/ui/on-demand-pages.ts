@@ -12,6 +12,7 @@ import { KvImport } from './kv-transfer/import.tsx';
 import { Access } from './pages/access.tsx';
 import { ClusterLoadLists } from './pages/cluster-load.tsx';
 import { Sessions } from './pages/sessions.tsx';
+import { Timeline } from './pages/timeline.tsx';
 
 declare const PROCONSUL_UI_VERSION: string;
 
@@ -31,4 +32,5 @@ export const views = {
   KvImport,
   ScrapeConfigPage,
   Sessions,
+  Timeline,
 };

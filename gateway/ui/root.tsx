@@ -15,6 +15,7 @@ import { AccountDialog, SignInPage } from './sign-in/views.tsx';
 import { createWatches } from './watches.ts';
 
 const NOTICE_MS = 5000;
+const UNDO_NOTICE_MS = 30_000;
 
 /** The scroll position and focus saved in the browser history when the user follows a link. */
 interface SavedPosition {
@@ -32,7 +33,8 @@ interface RootProps {
 }
 
 export function Root({ root, apiPrefix, env }: RootProps) {
-  const [notice, setNotice] = useState('');
+  const [[notice, undoUrl], showNotice] = useState<[text: string, undoUrl?: string | undefined]>(['']);
+  const setNotice = useMemo<Scope['announce']>(() => (text, url) => showNotice([text, url]), []);
   const { session, actions, failure } = useSession(root, apiPrefix, env, setNotice);
   const { call, state } = session;
   const [place, setPlace] = useState(currentPlace);
@@ -99,9 +101,9 @@ export function Root({ root, apiPrefix, env }: RootProps) {
   }, [place]);
   useEffect(() => {
     if (notice === '') return;
-    const timer = env.clock.setTimer(NOTICE_MS, () => setNotice(''));
+    const timer = env.clock.setTimer(undoUrl ? UNDO_NOTICE_MS : NOTICE_MS, () => setNotice(''));
     return () => timer.cancel();
-  }, [notice, env]);
+  }, [notice, undoUrl, env]);
 
   const api = useMemo(() => ({ call, ...createWatches(call, env) }), [call, env]);
   useEffect(() => api.close, [api]);
@@ -174,6 +176,11 @@ export function Root({ root, apiPrefix, env }: RootProps) {
       </BackgroundWrites>
       <div class="notice" role="status" hidden={notice === ''}>
         {notice}
+        {undoUrl && (
+          <a href={undoUrl} onClick={() => setNotice('')}>
+            Undo
+          </a>
+        )}
       </div>
       {isPaletteOpen && showsPages && <Palette close={() => setPaletteOpen(false)} />}
       {isTokenDialogOpen && showsPages && (

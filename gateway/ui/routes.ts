@@ -10,7 +10,6 @@ import { Nodes } from './pages/nodes.tsx';
 import { Overview } from './pages/overview.tsx';
 import { Service } from './pages/service.tsx';
 import { Services } from './pages/services.tsx';
-import { Timeline } from './pages/timeline.tsx';
 import type { PageProps } from './scope.ts';
 
 export interface Route {
@@ -34,7 +33,7 @@ export const ROUTES: readonly Route[] = [
   { section: 'nodes', label: 'Nodes', page: Nodes, item: NodePage },
   { section: 'kv', label: 'Key/Value', page: KeyValue, hasPanes: true },
   { section: 'sessions', label: 'Sessions', page: onDemand('Sessions') },
-  { section: 'timeline', label: 'Timeline', page: Timeline },
+  { section: 'timeline', label: 'Timeline', page: onDemand('Timeline') },
   { section: 'cluster', label: 'Cluster', page: Cluster },
   { section: 'acls', label: 'Access', page: onDemand('Access'), needsAcls: true },
 ];

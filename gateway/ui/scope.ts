@@ -36,8 +36,8 @@ export interface Scope {
   openTokenDialog(): void;
   /** Opens a confirmation dialog for an irreversible action and runs the action if the user confirms. */
   confirm(confirmation: Confirmation): void;
-  /** Shows a notice and announces it to screen readers. */
-  announce(text: string): void;
+  /** Shows a notice and announces it to screen readers. One with an Undo link stays longer. */
+  announce(text: string, undoUrl?: string): void;
 }
 
 export interface PageProps {

@@ -82,7 +82,8 @@ export const UndoQuery = struct('', {
   kinds: listOf(choice('', ...UNDO_KINDS)),
   sinceMs,
   untilMs,
-  index: int('The Raft index of one write.'),
+  minIndex: int('The Raft index of the first write.'),
+  maxIndex: int('That of the last.'),
   author: text('An accessor ID, or the exact `By` of the history.'),
 });
 export type UndoQuery = Static<typeof UndoQuery>;

@@ -11,8 +11,8 @@ import { definitionOf } from './values.ts';
 export interface UndoSelectors {
   readonly since?: string;
   readonly until?: string;
-  /** The Raft index of one write. */
-  readonly at?: number;
+  readonly 'min-index'?: number;
+  readonly 'max-index'?: number;
   readonly service?: string;
   readonly node?: string;
   readonly key?: string;
@@ -53,8 +53,9 @@ export async function readUndoPlan(send: Send, selectors: UndoSelectors): Promis
   const candidates = await readJson<UndoItem[]>(send, '/v1/undo', selectors).catch((error: unknown) => {
     throw statusOf(error) === 404 ? new Error(UNSUPPORTED) : error;
   });
+  const since = selectors.since || (candidates[0]?.Time ?? '');
   // Read second, so that it covers whatever was evicted before the list.
-  const status = await readJson<UndoStatus>(send, '/v1/undo/status', { since: selectors.since ?? '' });
+  const status = await readJson<UndoStatus>(send, '/v1/undo/status', { since });
   if (status.WindowMs === 0) throw new Error(UNDO_IS_OFF);
   const plan = planOf(candidates, selectors);
   const history = await readOtherChanges(send, selectors);
@@ -159,21 +160,23 @@ function statusWarnings(
 
 /** The history names the objects of which no previous value is kept. */
 async function readOtherChanges(send: Send, selectors: UndoSelectors): Promise<HistoryEntry[]> {
-  const { at: _, author: __, kind: kinds = [], ...query } = selectors;
+  const { key, kind: kinds = [], node, service, since, until } = selectors;
   const kind = ['acl', 'config'].filter((each) => kinds.length === 0 || kinds.includes(each));
-  return kind.length === 0 ? [] : readJson(send, '/v1/history', { ...query, kind, limit: HISTORY_LIMIT });
+  return kind.length === 0
+    ? []
+    : readJson(send, '/v1/history', { key, kind, node, service, since, until, limit: HISTORY_LIMIT });
 }
 
 function irreversibleChanges(
   newestFirst: readonly HistoryEntry[],
-  { at, author }: UndoSelectors,
+  { author }: UndoSelectors,
 ): SkippedObject[] {
   const reasons = new Map<string, string>();
-  for (const { Accessor, Action, By, Index, Key = '' } of newestFirst.toReversed()) {
+  for (const { Accessor, Action, By, Key = '' } of newestFirst.toReversed()) {
     const [type = '', name] = Key.split(/\/(.*)/s);
     if (name === undefined || Action === 'created' || ['policy', 'role', 'prepared-query'].includes(type))
       continue;
-    if ((at && at !== Index) || (author && author !== Accessor && author !== By)) continue;
+    if (author && author !== Accessor && author !== By) continue;
     const isRevoked = type === 'token' && Action === 'deleted';
     reasons.set(
       `${type} ${name}`,

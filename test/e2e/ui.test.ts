@@ -18,7 +18,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
 
   beforeAll(async () => {
     [registry, browser] = await Promise.all([
-      startServer({ gateway: true, args: ['-node=dev1'] }),
+      startServer({ gateway: true, args: ['-node=dev1', '-hcl=undo_window = "1h"'] }),
       startBrowser(),
     ]);
     page = browser.page;
@@ -267,6 +267,37 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       `location.pathname === '/ui/dc1/${address}' && document.querySelector('h1') && !document.querySelector('.loading')`,
     );
     expect(await violations(page)).toEqual([]);
+  });
+
+  test('undoes a deletion from its notice, and an overwrite and a deregistration from the timeline', async () => {
+    for (const value of ['first', '<b>db1</b>']) await put('kv/prod/db', value);
+    await page.open(`${registry.address}/ui/dc1/kv/prod/`);
+    await press('Delete folder');
+    await page.click('dialog .danger');
+    await page.click('.notice a');
+    await shows('<b>db1</b>');
+    expect(await stored('prod/db')).toBe('');
+    expect(await violations(page)).toEqual([]);
+    await press('Undo');
+    await shows('It has its previous value again.');
+    expect(await stored('prod/db')).toBe('<b>db1</b>');
+
+    for (const value of ['limit = 100', 'limit = 0']) await put('kv/prod/limits', value);
+    await put('agent/service/register?cas=0', '{"Name":"mail","Port":25,"Check":{"TTL":"1h"}}');
+    await put('agent/service/deregister/mail', '');
+    for (const [name, ...texts] of [
+      ['prod/limits', 'limit = 100', 'limit = 0'],
+      ['mail', 'port: 25'],
+    ]) {
+      await page.click('a[href="/ui/dc1/timeline"]');
+      await page.click(`a[aria-label="Review or undo the change to ${name}"]`);
+      for (const text of [...texts, '1 to restore']) await shows(text);
+      await press('Undo');
+      await shows('0 to restore, 0 left alone, 1 unchanged');
+    }
+    expect(await stored('prod/limits')).toBe('limit = 100');
+    await put('agent/check/pass/service:mail', '');
+    await put('agent/service/deregister/mail', '');
   });
 
   test('the initial assets total less than 80 kB compressed', async () => {

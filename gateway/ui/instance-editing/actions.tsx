@@ -12,9 +12,12 @@ import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts
 import { Dialog } from '../dialogs.tsx';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
+import { useUndoOffer } from '../undo/offer.ts';
 import type { Writer } from './writer.tsx';
 
 const MAX_NAMED = 5;
+/** With more, the undo plan lists all instances that changed during the deregistration. */
+const MAX_IDS_IN_URL = 200;
 
 interface InstanceActionsProps {
   /** Writable instances, at least one. */
@@ -27,6 +30,7 @@ interface InstanceActionsProps {
 
 export function InstanceActions({ instances, writer, onDone, RemovalWarning }: InstanceActionsProps) {
   const { confirm } = useScope();
+  const withUndo = useUndoOffer();
   const [isAskingReason, setAskingReason] = useState(false);
   const active = instances.filter(({ Maintenance }) => Maintenance === '');
   const inMaintenance = instances.filter(({ Maintenance }) => Maintenance !== '');
@@ -41,12 +45,24 @@ export function InstanceActions({ instances, writer, onDone, RemovalWarning }: I
   };
   const remove = (): void => {
     const hasOwner = instances.some(({ Definition }) => ownerOf(Definition) !== '');
+    const ids = instances.flatMap(({ Definition, Source }) =>
+      Source === 'floating' ? idOf(Definition) : [],
+    );
+    const selectors = [
+      ['kind', 'service'],
+      ...(ids.length > MAX_IDS_IN_URL ? [] : ids.map((id) => ['id', id])),
+    ];
+    const removeAll = async (): Promise<string | undefined> => {
+      let count = 0;
+      onDone(await run(instances, (send, each) => deregister(send, each).then(() => count++)));
+      return count === 0 ? undefined : `Applied ${count} of ${pluralize(instances.length, 'change')}`;
+    };
     confirm({
       title: `Deregister ${pluralize(instances.length, 'instance')}?`,
       text: `This removes ${namesOf(instances)}.${hasOwner ? ' Instances with an owner return with its next apply.' : ''}`,
       detail: <RemovalWarning instances={instances} />,
       verb: 'Deregister',
-      act: async () => onDone(await run(instances, deregister)),
+      act: () => void (ids.length > 0 ? withUndo(selectors, removeAll) : removeAll()),
     });
   };
   return (

@@ -2,7 +2,7 @@
 
 import { type ComponentChildren, createContext } from 'preact';
 import { useCallback, useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { writeAll } from '../../../shared/apply/bulk.ts';
+import { type BulkOptions, writeAll } from '../../../shared/apply/bulk.ts';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
@@ -32,6 +32,8 @@ export interface Writer {
    * caller does not navigate.
    */
   run(steps: readonly Pick<ServiceStep, 'name' | 'write'>[]): Promise<boolean>;
+  /** Like `run`, with another executor. @param write resolves to one line per failed write */
+  execute(total: number, write: (options: BulkOptions) => Promise<string[]>): Promise<boolean>;
 }
 
 const ReportContext = createContext<(progress: Progress) => void>(() => undefined);
@@ -43,12 +45,17 @@ export function useWriter(): Writer {
   const [shown, setShown] = useState<Progress>();
   const onLeave = useRef<() => void>(undefined);
   useEffect(() => () => onLeave.current?.(), []);
-  return {
+  const writer: Writer = {
     isRunning: shown?.isRunning === true,
     status: shown && <RunStatus {...shown} />,
-    async run(steps) {
+    run: (steps) =>
+      writer.execute(steps.length, async (options) =>
+        (await writeAll(steps, (step) => step.write(send), options)).map(
+          ({ item, reason }) => `${item.name}: ${reason}`,
+        ),
+      ),
+    async execute(total, write) {
       const controller = new AbortController();
-      const total = steps.length;
       let written = 0;
       let progress: Progress = {
         controller,
@@ -68,20 +75,15 @@ export function useWriter(): Writer {
       };
       onLeave.current = () => progress.isRunning && update({ isBackground: true });
       update();
-      const failed = await writeAll(steps, (step) => step.write(send), {
-        concurrency: CONCURRENCY,
-        clock,
-        signal: controller.signal,
-        onWritten,
-      });
-      const failures = failed.map(({ item, reason }) => `${item.name}: ${reason}`);
-      const skipped = total - written - failed.length;
+      const failures = await write({ concurrency: CONCURRENCY, clock, signal: controller.signal, onWritten });
+      const skipped = total - written - failures.length;
       if (skipped > 0) failures.unshift(`Stopped with ${pluralize(skipped, 'change')} left`);
       update({ isRunning: false, failures });
       announce(summaryOf(progress));
       return written === total && !progress.isBackground;
     },
   };
+  return writer;
 }
 
 /** Shows the runs that have outlived their page. A change of token stops all runs. */

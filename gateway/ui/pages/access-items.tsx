@@ -14,6 +14,7 @@ import { Ago, EmptyState, Facts, Loaded, PageHead } from '../parts.tsx';
 import { IfAllowed, writing } from '../permissions.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { Scroll } from '../scroll.tsx';
+import { useUndoOffer } from '../undo/offer.ts';
 import { Expiry, Holders } from './access-lists.tsx';
 
 export function TokenPage({ accessor }: { accessor: string }) {
@@ -218,12 +219,14 @@ interface DeleteProps {
 function Delete({ path, what, list }: DeleteProps) {
   const { announce, call, confirm, dc, go, href } = useScope();
   const [failure, setFailure] = useState<unknown>();
-  const act = () => {
-    call({ method: 'DELETE', path, query: { dc } }).then(() => {
-      announce(`Deleted ${what}`);
-      go(href('acls', list), true);
-    }, setFailure);
+  const withUndo = useUndoOffer();
+  const remove = async () => {
+    await call({ method: 'DELETE', path, query: { dc } });
+    go(href('acls', list), true);
+    return `Deleted ${what}`;
   };
+  const kind = /^\/v1\/acl\/(policy|role)\//.exec(path)?.[1];
+  const act = () => void (kind ? withUndo({ kind }, remove) : remove().then(announce)).catch(setFailure);
   const confirmation = {
     title: `Delete the ${what}?`,
     text: 'Clients that depend on it lose its permissions immediately.',

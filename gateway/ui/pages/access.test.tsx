@@ -75,8 +75,8 @@ test('the policy page lists linked tokens and deletes after confirmation', async
   await page.press('Delete');
   expect(page.calls).toEqual([]);
   await page.confirm();
-  expect(page.calls[0]).toMatchObject({ method: 'DELETE', path: '/v1/acl/policy/p-1' });
-  expect(page.journal.slice(1)).toEqual(['Deleted policy deploy', 'go /ui/dc1/acls/policies']);
+  expect(page.calls.at(-1)).toMatchObject({ method: 'DELETE', path: '/v1/acl/policy/p-1' });
+  expect(page.journal.slice(1)).toEqual(['go /ui/dc1/acls/policies', 'Deleted policy deploy']);
 });
 
 const sent = (page: Awaited<ReturnType<typeof showPage>>) => {

@@ -30,6 +30,7 @@ import { Ago, EmptyState, type Fact, Facts, Loaded, PageHead } from '../parts.ts
 import { IfAllowed, useDenial, writing } from '../permissions.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { readSessions } from '../sessions.ts';
+import { useUndoOffer } from '../undo/offer.ts';
 
 /** Larger values are not loaded into the editor. */
 const MAX_BYTES = 2 * 1024 * 1024;
@@ -49,20 +50,24 @@ export function Key({ name, onUnsaved }: KeyProps) {
   useRefreshOnChange(live.value?.entry.modifyIndex, refreshVersions);
   const url = shellQuote(`${origin}${path}`);
   const id = `${dc} ${name}`;
+  const withUndo = useUndoOffer();
   const remove = async ({ entry }: Stored) => {
     setFailure(undefined);
     const response = await call({ method: 'DELETE', path, query: { dc, cas: entry.modifyIndex } });
-    if (response.text.trim() !== 'true') return announce(`Not deleted: ${name} was modified concurrently`);
+    if (response.text.trim() !== 'true') {
+      announce(`Not deleted: ${name} was modified concurrently`);
+      return undefined;
+    }
     unsaved.delete(id);
-    announce(`Deleted ${name}`);
     go(href('kv', ...kvParts({ kind: 'folder', folder: parentFolder(name) })));
+    return `Deleted ${name}`;
   };
   const confirmRemoval = (stored: Stored) =>
     confirm({
       title: 'Delete this key?',
-      text: `“${name}” and its value will be deleted. ${versions?.Enabled ? 'The value is kept as a version, within the budget of its prefix.' : 'This cannot be undone.'}`,
+      text: `“${name}” and its value will be deleted. ${versions?.Enabled ? 'The value is kept as a version, within the budget of its prefix.' : 'It can be restored only if undo is on, or from a backup.'}`,
       verb: 'Delete key',
-      act: () => void remove(stored).catch(setFailure),
+      act: () => void withUndo({ kind: 'key', key: name }, () => remove(stored)).catch(setFailure),
     });
   return (
     <>

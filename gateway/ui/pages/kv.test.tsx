@@ -39,7 +39,11 @@ describe('keys', () => {
     await page.press('Delete folder');
     expect(page.calls).toEqual([]);
     await page.confirm();
-    expect(page.calls[0]).toMatchObject({ method: 'DELETE', path: '/v1/kv/a/', query: { recurse: true } });
+    expect(page.calls.at(-1)).toMatchObject({
+      method: 'DELETE',
+      path: '/v1/kv/a/',
+      query: { recurse: true },
+    });
   });
 
   test('never names the author of the previous value', async () => {
@@ -135,7 +139,7 @@ describe('keys', () => {
     await page.press('Delete key');
     expect(page.calls).toEqual([]);
     await page.confirm();
-    expect(page.calls[0]).toMatchObject({ method: 'DELETE', query: { cas: 7 } });
+    expect(page.calls.at(-1)).toMatchObject({ method: 'DELETE', query: { cas: 7 } });
   });
 
   test('binary values are edited as base64 and shown as a hex dump', async () => {

@@ -22,6 +22,7 @@ import { EmptyState, Loaded, PageHead } from '../parts.tsx';
 import { IfAllowed, writingAny, writingTree } from '../permissions.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
 import { useWindow } from '../table.tsx';
+import { useUndoOffer } from '../undo/offer.ts';
 import { Key } from './key.tsx';
 import { NewKey } from './new-key.tsx';
 
@@ -77,20 +78,21 @@ function Folder({ folder }: { folder: string }) {
 }
 
 function FolderHead({ folder, url }: { folder: string; url: string }) {
-  const { dc, call, announce, confirm } = useScope();
+  const { dc, call, confirm } = useScope();
+  const withUndo = useUndoOffer();
   const [failure, setFailure] = useState<unknown>();
   const removeAll = () => {
     setFailure(undefined);
     const path = `/v1/kv/${keyPath(folder)}`;
-    call({ method: 'DELETE', path, query: { dc, recurse: true } }).then(
-      () => announce(`Deleted everything in ${folder}`),
-      setFailure,
-    );
+    withUndo({ kind: 'key', key: folder }, async () => {
+      await call({ method: 'DELETE', path, query: { dc, recurse: true } });
+      return `Deleted everything in ${folder}`;
+    }).catch(setFailure);
   };
   const confirmRemoval = () =>
     confirm({
       title: 'Delete this folder?',
-      text: `Every key that begins with “${folder}” will be deleted. Only versioned keys can be restored.`,
+      text: `Every key that begins with “${folder}” will be deleted. They can be restored only if undo or versioning is on, or from a backup.`,
       verb: 'Delete folder',
       act: removeAll,
     });

@@ -12,7 +12,7 @@ const changed = { Index: 8, Time, Kind: 'key', Action: 'changed', Key: 'config/w
 const other = { Index: 7, Time, Kind: 'key', Action: 'changed', Key: 'jobs/7', Count: 3 };
 
 test('the timeline lists changes and links to their subjects', async () => {
-  const page = await showPage(<Timeline />);
+  const page = await showPage(<Timeline parts={[]} />);
   await page.respond('/v1/history', [
     failed,
     changed,
@@ -20,13 +20,18 @@ test('the timeline lists changes and links to their subjects', async () => {
   ]);
   expect(page.text()).toContain('web-1 passing → critical connection refused');
   expect(page.text()).toContain('config/web/db changed Deployer');
-  expect(page.links()).toEqual(['/ui/dc1/services/web', '/ui/dc1/kv/config/web/db/edit', '/ui/dc1/nodes/n1']);
+  expect(page.links()).toEqual([
+    '/ui/dc1/services/web',
+    '/ui/dc1/kv/config/web/db/edit',
+    expect.stringMatching(/^\/ui\/dc1\/timeline\/undo\?.*key=config%2Fweb%2Fdb/),
+    '/ui/dc1/nodes/n1',
+  ]);
   await page.type('[type=search]', 'by:deploy');
   expect(page.text()).toContain('1 of 3 changes');
 });
 
 test('the timeline sends kind and name filters to the server until they are removed', async () => {
-  const page = await showPage(<Timeline />, 'service=web&limit=5');
+  const page = await showPage(<Timeline parts={[]} />, 'service=web&limit=5');
   expect(page.watched('/v1/history')).toEqual([{ dc: 'dc1', service: 'web', limit: 1000 }]);
   await page.respond('/v1/history', [failed]);
   await page.press('Health');
@@ -36,7 +41,7 @@ test('the timeline sends kind and name filters to the server until they are remo
 });
 
 test('the timeline can load older changes and search for names outside the loaded page', async () => {
-  const page = await showPage(<Timeline />);
+  const page = await showPage(<Timeline parts={[]} />);
   const newest = Array.from({ length: 999 }, (_, i) => ({ ...other, Key: `jobs/${i}` }));
   await page.respond('/v1/history', [...newest, { ...other, Time: '2020-01-02T12:00:00Z' }]);
   await page.press('Older changes');
@@ -64,7 +69,7 @@ test('a failing service shows related changes that preceded the failure', async 
 });
 
 test('the timeline shows reasons first, new checks as pending, and many moves as one row', async () => {
-  const page = await showPage(<Timeline />);
+  const page = await showPage(<Timeline parts={[]} />);
   const Detail = 'HTTP GET http://10.0.0.1/health: 503 Service Unavailable Output: disk full';
   const move = { Time, Kind: 'service', Action: 'changed', Service: 'web', Node: 'n2', From: 'n1', To: 'n2' };
   const moves = [1, 2, 3, 4, 5].map((n) => ({ ...move, Index: 1, ServiceID: `web-${n}` }));

@@ -5,16 +5,24 @@ import type { HistoryEntry, HistoryKind } from '../../../shared/model/history.ts
 import { Changes } from '../changes.tsx';
 import { FilteredList } from '../filtered-list.tsx';
 import { numbers } from '../format.ts';
-import { groupBulkWrites, readChanges } from '../history.ts';
+import { type ChangeRow, groupBulkWrites, readChanges } from '../history.ts';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
-import { useLive, useScope } from '../scope.ts';
+import { type PageProps, useLive, useScope } from '../scope.ts';
+import { UndoLink } from '../undo/link.tsx';
+import { UndoPage } from '../undo/page.tsx';
 
 /** The largest limit that `/v1/history` accepts. */
 const LIMIT = 1000;
 /** Filters that the servers apply to the whole history. */
 const SERVER_FILTERS = ['service', 'node', 'key', 'since', 'until'] as const;
 
-export function Timeline() {
+const UNDO_COLUMN = { title: 'Values', width: '130px', cell: (entry: ChangeRow) => <UndoLink {...entry} /> };
+
+export function Timeline({ parts }: PageProps) {
+  return parts[0] === 'undo' ? <UndoPage /> : <History />;
+}
+
+function History() {
   const { dc, narrow, query } = useScope();
   const named = SERVER_FILTERS.flatMap((name) => {
     const value = query.get(name);
@@ -48,6 +56,7 @@ export function Timeline() {
                 {(found) => (
                   <Changes
                     caption="Changes"
+                    moreColumns={[UNDO_COLUMN]}
                     // A combined row links to its kind, which lists each move.
                     items={
                       kind

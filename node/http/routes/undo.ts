@@ -12,7 +12,8 @@ export const undoHandlers = withoutNamespaces({
     const args = {
       ...historySelectors(request),
       kinds: parseKinds(request.query.all('kind')),
-      index: integerParameter(request, 'at') ?? 0,
+      minIndex: integerParameter(request, 'min-index') ?? 0,
+      maxIndex: integerParameter(request, 'max-index') ?? 0,
       author: request.query.text('author'),
     };
     if (args.untilMs !== 0 && args.untilMs < args.sinceMs) throw badRequest('until must not be before since');

@@ -41,7 +41,8 @@ const EVERYTHING = {
   kinds: [],
   sinceMs: 0,
   untilMs: 0,
-  index: 0,
+  minIndex: 0,
+  maxIndex: 0,
   author: '',
 };
 

@@ -123,12 +123,16 @@ function itemOf(
 }
 
 /** A gap counts if any of its writes may match. */
-function mayBeSelected(revision: Revision, { author, index, sinceMs, untilMs }: UndoQuery): boolean {
+function mayBeSelected(
+  revision: Revision,
+  { author, maxIndex, minIndex, sinceMs, untilMs }: UndoQuery,
+): boolean {
   const { accessor, by } = revision;
   return (
     revision.timeMs >= sinceMs &&
     (untilMs === 0 || revision.firstTimeMs <= untilMs) &&
-    (index === 0 || revision.index === index) &&
+    revision.index >= minIndex &&
+    (maxIndex === 0 || revision.index <= maxIndex) &&
     (author === '' || accessor === null || accessor.toLowerCase() === author.toLowerCase() || by === author)
   );
 }

@@ -43,7 +43,8 @@ export const QUERY_PARAMETERS = {
   'history-until': text('End of the time range, in the same format as `since`.', { json: 'until' }),
   'history-limit': int('Maximum number of entries, up to 1000. Default: 100.', { json: 'limit' }),
   'undo-kind': several('Filters by kind: `key`, `service`, `query`, `policy` or `role`.', { json: 'kind' }),
-  'undo-at': int('Selects the write with this Raft index.', { json: 'at' }),
+  'min-index': int('Selects writes from this Raft index on.'),
+  'max-index': int('Selects writes up to this Raft index.'),
   'undo-author': text("Filters by accessor ID, or by the history's `By`. Another token's needs `acl:read`.", {
     json: 'author',
   }),
