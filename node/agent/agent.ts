@@ -41,7 +41,7 @@ import { createLocalAgent } from './local/local-agent.ts';
 import type { LocalAgent, LocalAgentOptions } from './local/types.ts';
 import { type AuditLog, openAuditLog } from './logging/audit-log.ts';
 import type { MonitorSink } from './logging/monitor-sink.ts';
-import { resolveNodeId } from './node-id.ts';
+import { requireServerId, resolveNodeId } from './node-id.ts';
 import { createPools, type Pools } from './pools.ts';
 import { recordLastSeen, refuseOldServer } from './rejoin-age.ts';
 import { createRemoteExec } from './remote-exec/remote-exec.ts';
@@ -97,7 +97,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
   let effective = config;
   const tls = new AgentTls(config);
   if (dataDir !== undefined) ensureDataDir(dataDir);
-  const nodeId = ownNodeId(dataDir, config.nodeId, env);
+  const nodeId = await ownNodeId(config, env);
   const metrics = createMetrics(config.telemetry);
   const pools = createPools(config, nodeId, env, metrics, log.named(config.isServer ? 'server' : 'client'));
   const security = createRpcSecurity(config, pools, tls, env);
@@ -316,8 +316,9 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
   return agent;
 }
 
-function ownNodeId(dataDir: string | undefined, configured: string, env: Env): string {
+async function ownNodeId({ dataDir, isServer, nodeId: configured }: Config, env: Env): Promise<string> {
   try {
+    if (isServer && dataDir !== undefined && configured === '') await requireServerId(dataDir);
     return resolveNodeId(dataDir, configured, env.random);
   } catch (error) {
     throw startFailure(dataDir, error);

@@ -26,10 +26,21 @@ export function resolveNodeId(dataDir: string | undefined, configured: string, r
     if (isNodeId(stored)) return stored.trim().toLowerCase();
     throw new Error(
       `${path} does not hold a node ID. Restore it from a backup, or delete it to let the agent take a new identity ` +
-        '(a server must then join as a new peer).',
+        '(a server must then join as a new peer, which needs a quorum of the others).',
     );
   }
   const id = configured || randomUuid(random);
   writeFileAtomic(path, id);
   return id;
+}
+
+/** Rejects with the remedy if a new ID would leave the server outside its own cluster. */
+export async function requireServerId(dataDir: string): Promise<void> {
+  const path = join(dataDir, 'node-id');
+  const isMissing = !existsSync(path);
+  if (!existsSync(join(dataDir, 'raft')) || (!isMissing && isNodeId(readFileSync(path, 'utf8')))) return;
+  const { lostNodeIdRemedy, storedPeers } = await import('./offline/lost-node-id.ts');
+  const remedy = lostNodeIdRemedy(dataDir, await storedPeers(dataDir));
+  if (remedy !== undefined)
+    throw new Error(`${path} ${isMissing ? 'is missing' : 'does not hold a node ID'}. ${remedy}`);
 }

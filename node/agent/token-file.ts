@@ -78,7 +78,11 @@ function tokensIn(file: string, log: Logger): SetTokens {
       KINDS.flatMap((kind) => (named[NAMES[kind]] === '' ? [] : [[kind, named[NAMES[kind]]]])),
     );
   } catch (error) {
-    log.error('failed to decode the persisted tokens', { file, error: messageOf(error) });
+    log.error('failed to decode the persisted tokens', {
+      file,
+      error: messageOf(error),
+      remedy: 'set the tokens again with `proconsul acl set-agent-token`',
+    });
     return {};
   }
 }

@@ -84,10 +84,23 @@ export async function readKeyringFile(path: string): Promise<Uint8Array[] | unde
     if (thrown instanceof Error && 'code' in thrown && thrown.code === 'ENOENT') return undefined;
     throw thrown;
   }
-  const parsed: unknown = JSON.parse(text);
-  if (!Array.isArray(parsed) || !parsed.every((key) => typeof key === 'string'))
-    throw new Error(`keyring file ${path} is not a list of keys`);
-  return parsed.map((key) => new Uint8Array(Buffer.from(key, 'base64')));
+  const keys = parseKeys(text);
+  if (keys === undefined)
+    throw new Error(
+      `keyring file ${path} is not a list of keys. Copy it from another agent, or delete it if \`encrypt\` is set to the current primary key.`,
+    );
+  return keys;
+}
+
+function parseKeys(text: string): Uint8Array[] | undefined {
+  try {
+    const parsed: unknown = JSON.parse(text);
+    if (!Array.isArray(parsed) || !parsed.every((key) => typeof key === 'string')) return undefined;
+    return parsed.map((key) => new Uint8Array(Buffer.from(key, 'base64')));
+  } catch {
+    // The parser's message may quote a key.
+    return undefined;
+  }
 }
 
 /** Writes a temporary file and renames it, so that a crash leaves either the old or the new keys. */

@@ -8,9 +8,10 @@ import type { Configuration } from './core/configuration.ts';
 import { type Defect, type FileReport, integrityOf } from './inspect-report.ts';
 import { parsePeersFile } from './recovery.ts';
 import { inspectSnapshots, type StateCheck } from './snapshots/inspect.ts';
-import type { StoredSnapshot } from './snapshots/snapshot-store.ts';
+import { SNAPSHOT_NAME, type StoredSnapshot } from './snapshots/snapshot-store.ts';
 import type { LogIndex, Term } from './types.ts';
 import type { Disk } from './wal/disk.ts';
+import { findLostLogEnd, type LostLogEnd } from './wal/log-end.ts';
 import { EMPTY_LOG, type StoredLog } from './wal/log-storage.ts';
 import type { WalItem } from './wal/record.ts';
 import { Replay } from './wal/replay.ts';
@@ -45,9 +46,15 @@ export async function inspectRaft(options: RaftInspectionOptions): Promise<RaftI
   const { checkState, directory, disk, onBytes } = options;
   const log = await inspectLog(disk, directory, (report) => onBytes?.(report.bytes));
   const snapshots = await inspectSnapshots(disk, `${directory}/snapshots`, checkState, onBytes);
-  const files = [...log.segments, ...snapshots.reports];
   const isLogIntact = log.segments.every(({ defects }) => integrityOf(defects) !== 'damaged');
   const { gap, outline } = outlineOf(log.stored, snapshots.valid[0]);
+  const isReadable = isLogIntact && gap === undefined;
+  const lost =
+    isReadable && (await findLostLogEnd(disk, directory, log.stored, outline.snapshot?.meta.index ?? 0));
+  const files = [
+    ...(lost ? withLostEnd(log.segments, lost) : log.segments),
+    ...snapshots.reports.map((report) => (isReadable && !lost ? withRemedyIfSpare(report, outline) : report)),
+  ];
   if (gap !== undefined && isLogIntact) files.push(gapReport(directory, gap));
   const peersFile = await inspectPeersFile(disk, directory, outline);
   if (peersFile !== undefined) files.push(peersFile);
@@ -68,6 +75,28 @@ function outlineOf(
     if (!(error instanceof LogGapError)) throw error;
     return { ...outlineOf(EMPTY_LOG, snapshot), gap: error };
   }
+}
+
+/** Replaces the newest segment's own defect, which would call the loss a harmless torn write. */
+function withLostEnd(segments: readonly FileReport[], { path, what }: LostLogEnd): FileReport[] {
+  const newest = segments.at(-1) ?? { path, kind: 'raft log segment', bytes: 0, detail: '' };
+  return [
+    ...segments.slice(0, -1),
+    { ...newest, defects: [{ severity: 'damaged', offset: undefined, what }] },
+  ];
+}
+
+/** A damaged snapshot loses nothing if the server reaches its index without it. */
+function withRemedyIfSpare(report: FileReport, { lastIndex }: RaftOutline): FileReport {
+  const index = Number(SNAPSHOT_NAME.exec(report.path.split('/').at(-2) ?? '')?.[2]);
+  if (!(index <= lastIndex)) return report;
+  const defects = report.defects.map(
+    (defect): Defect => ({
+      ...defect,
+      what: `${defect.what}; nothing is lost: the server starts without this snapshot, so delete its directory`,
+    }),
+  );
+  return { ...report, defects };
 }
 
 function gapReport(directory: string, gap: LogGapError): FileReport {

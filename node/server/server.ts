@@ -390,6 +390,7 @@ class RunningServer implements Server {
       snapshotThreshold: config.raftSnapshotThreshold,
       trailingLogs: config.raftTrailingLogs,
       ...(dataDir === undefined && { snapshotThresholdBytes: MEMORY_LOG_BYTES }),
+      marksLogEnd: platform === undefined,
       replication: replicationMetrics(metrics, env.clock),
       onRecovery: async (survivors, dropped) => {
         if (config.cluster?.identity === undefined) return;

@@ -146,7 +146,11 @@ function decoded<T>(
     if (file.content instanceof Error) throw file.content;
     return decode(file.content);
   } catch (error) {
-    log.error(failure, { file: file.path, error: messageOf(error) });
+    log.error(failure, {
+      file: file.path,
+      error: messageOf(error),
+      remedy: 'delete the file, and repeat its registration or heartbeat',
+    });
     return undefined;
   }
 }

@@ -8,6 +8,7 @@ import { readTextFile } from '../../../shared/node/text-file.ts';
 import { readKeyringFile } from '../../gossip/keyring.ts';
 import { isSnapshotLine } from '../../gossip/serf/snapshot-lines.ts';
 import type { Defect, FileReport } from '../../raft/inspect-report.ts';
+import { parseLogEnd } from '../../raft/wal/log-end.ts';
 import { decodeRecord } from '../../rpc/identity/identity-store.ts';
 import { decodeOrphans } from '../floating/orphan-file.ts';
 import { decodeCheck, decodeService, decodeTtlState } from '../local/persisted-form.ts';
@@ -59,7 +60,7 @@ const KINDS: readonly Kind[] = [
   {
     kind: 'half-written file',
     matches:
-      /^(?:(?:services|checks|checks\/state)\/.*\.tmp|serf\/.*\.(?:compact|new)|raft\/peers\.json\.tmp|(?:(?:raft|serf)\/cluster\.json|orphaned-services)\.tmp)$/,
+      /^(?:(?:services|checks|checks\/state)\/.*\.tmp|serf\/.*\.(?:compact|new)|raft\/(?:peers\.json|log-end)\.tmp|(?:(?:raft|serf)\/cluster\.json|orphaned-services)\.tmp)$/,
     inspect: async () => {
       throw new Error('temporary file left by an interrupted write; the original file is intact');
     },
@@ -70,6 +71,16 @@ const KINDS: readonly Kind[] = [
     kind: 'cluster identity',
     matches: /^(?:raft|serf)\/cluster\.json$/,
     inspect: async (path) => describeCluster(decodeRecord(readTextFile(path)).identity),
+  },
+  {
+    kind: 'end of the raft log',
+    matches: /^raft\/log-end$/,
+    async inspect(path) {
+      const index = parseLogEnd(await text(path));
+      if (index === undefined) throw new Error('does not hold an index');
+      return `index ${index}`;
+    },
+    repair: 'the next start rewrites it',
   },
   {
     kind: 'orphaned services',

@@ -171,7 +171,9 @@ describe('damage', () => {
     truncateSync(path, statSync(path).size - 1);
     expect((await defects()).found[0]?.what).toContain('is damaged: ');
     rmSync(join(dataDir, snapshot(), 'meta.json'));
-    expect((await defects()).found).toMatchObject([{ path: `${snapshot()}/meta.json`, what: 'is missing' }]);
+    expect((await defects()).found).toMatchObject([
+      { path: `${snapshot()}/meta.json`, what: expect.stringMatching(/^is missing; nothing is lost/) },
+    ]);
   });
 
   it('to the log is reported with file and offset', async () => {

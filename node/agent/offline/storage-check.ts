@@ -4,11 +4,13 @@ import { stat } from 'node:fs/promises';
 import { relative, sep } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
 import { inspectRaft } from '../../raft/inspect.ts';
-import { type FileReport, type Integrity, integrityOf } from '../../raft/inspect-report.ts';
+import { type Defect, type FileReport, type Integrity, integrityOf } from '../../raft/inspect-report.ts';
+import type { RaftPeer } from '../../raft/types.ts';
 import { createNodeDisk } from '../../raft/wal/node-disk.ts';
 import { SnapshotStats } from '../../state/snapshot-stats.ts';
 import { isInUse } from '../data-dir-lock.ts';
 import { checkAgentFiles, type DirectoryEntry, listFiles } from './agent-files.ts';
+import { lostNodeIdRemedy } from './lost-node-id.ts';
 
 export interface StorageCheck {
   readonly path: string;
@@ -53,7 +55,8 @@ export async function checkStorage({ dataDir, onProgress }: StorageCheckOptions)
     ...file,
     path: relative(dataDir, file.path).replaceAll(sep, '/'),
   }));
-  const files = [...(await checkAgentFiles(dataDir, present, onBytes)), ...raftFiles];
+  const agentFiles = await checkAgentFiles(dataDir, present, onBytes);
+  const files = [...withNodeIdRemedy(agentFiles, dataDir, raft.outline.configuration.peers), ...raftFiles];
   const all = [...files, ...unknownFiles(present, files)].sort((a, b) => (a.path < b.path ? -1 : 1));
   return {
     path: dataDir,
@@ -61,6 +64,29 @@ export async function checkStorage({ dataDir, onProgress }: StorageCheckOptions)
     isInUse: await isInUse(dataDir),
     files: all,
   };
+}
+
+function withNodeIdRemedy(
+  files: readonly FileReport[],
+  dataDir: string,
+  peers: readonly RaftPeer[],
+): readonly FileReport[] {
+  const found = files.find(({ path }) => path === 'node-id');
+  const remedy = lostNodeIdRemedy(dataDir, peers);
+  if (peers.length === 0 || found?.defects.length === 0 || (found && remedy === undefined)) return files;
+  const defect: Defect = {
+    severity: remedy === undefined ? 'repairable' : 'damaged',
+    offset: undefined,
+    what: `${found?.defects[0]?.what ?? 'is missing'}. ${remedy ?? 'The server joins as a new peer, if the others have a quorum'}`,
+  };
+  const report = {
+    path: 'node-id',
+    kind: 'node id',
+    bytes: found?.bytes ?? 0,
+    detail: '',
+    defects: [defect],
+  };
+  return [...files.filter((file) => file !== found), report];
 }
 
 /** Rows by table, such as `kv 1200, nodes 3`. */

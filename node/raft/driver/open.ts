@@ -8,6 +8,7 @@ import { deletePeersFile, findPeersFile, PeersFileError, parsePeersFile } from '
 import { createSnapshotStore, type SnapshotStore, type StoredSnapshot } from '../snapshots/snapshot-store.ts';
 import type { StateMachine } from '../types.ts';
 import type { Disk } from '../wal/disk.ts';
+import { findLostLogEnd, type LogEndMarker, markLogEnd } from '../wal/log-end.ts';
 import { createVolatileLog, type LogStorage, type StoredLog } from '../wal/log-storage.ts';
 import { createMemoryDisk } from '../wal/memory-disk.ts';
 import { createNodeDisk } from '../wal/node-disk.ts';
@@ -22,6 +23,8 @@ export interface OpenedStorage {
   /** Holds the state that the last repair replaced. */
   readonly diverged?: SnapshotStore;
   readonly restored: Restored;
+  /** Starts maintaining the file `log-end`. */
+  readonly markEnd?: (safeIndex: () => number) => LogEndMarker;
 }
 
 /**
@@ -46,21 +49,29 @@ export async function openStorage(options: ResolvedOptions): Promise<OpenedStora
   await disk.makeDirectory(directory);
   const snapshots = createSnapshotStore({ disk, directory: `${directory}/snapshots`, nowMs });
   const storage = new Wal(disk, directory, options.segmentBytes);
-  let stored: StoredLog;
+  let restored: Restored;
+  let newest: StoredSnapshot | undefined;
   try {
-    stored = await storage.load();
+    const stored = await storage.load();
+    await snapshots.cleanUp();
+    newest = await restoreNewest(await snapshots.list(), snapshots, stored, options.stateMachine, log);
+    restored = restoreState(stored, newest?.meta);
+    const lost =
+      options.marksLogEnd && (await findLostLogEnd(disk, directory, stored, newest?.meta.index ?? 0));
+    if (lost) throw new LogDamagedError(lost.path, undefined, lost.what);
   } catch (error) {
     if (error instanceof LogDamagedError) error.message += await salvageAdvice(disk, directory, snapshots);
+    if (error instanceof LogGapError) error.message = `${directory}/snapshots: ${error.message}`;
+    await storage.close();
     throw error;
   }
-  await snapshots.cleanUp();
-  const newest = await restoreNewest(await snapshots.list(), snapshots, stored, options.stateMachine, log);
-  let restored = restoreState(stored, newest?.meta);
   if (restored.needsReset && newest !== undefined)
     await storage.append([{ kind: 'reset', index: newest.meta.index, term: newest.meta.term }]);
   restored = await recover(disk, directory, storage, restored, options);
+  const markEnd = (safeIndex: () => number): LogEndMarker =>
+    markLogEnd(disk, directory, env.clock, safeIndex);
   const diverged = createSnapshotStore({ disk, directory: `${directory}/diverged`, nowMs, retain: 1 });
-  return { storage, snapshots, diverged, restored };
+  return { storage, snapshots, diverged, restored, ...(options.marksLogEnd && { markEnd }) };
 }
 
 /** @returns '' if nothing precedes the damage */

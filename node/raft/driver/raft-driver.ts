@@ -18,6 +18,7 @@ import type {
   ReplicaCondition,
   Term,
 } from '../types.ts';
+import type { LogEndMarker } from '../wal/log-end.ts';
 import { Applier } from './applier.ts';
 import { leadershipLost, notLeader, shuttingDown, tooLarge } from './errors.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
@@ -65,6 +66,7 @@ export class RaftDriver implements RaftNode {
   readonly #freshness = new Freshness();
   #condition: ReplicaCondition = 'ok';
   #running: Running | undefined;
+  #logEnd: LogEndMarker | undefined;
   #isEnded = false;
   #failure: Error | undefined;
   #stopping: Promise<void> | undefined;
@@ -119,6 +121,8 @@ export class RaftDriver implements RaftNode {
       if (this.#isEnded) throw shuttingDown();
     }
     running.snapshots.start();
+    const { core } = running;
+    this.#logEnd = opened.markEnd?.(() => Math.min(core.state.commitIndex, core.state.outbox.durableIndex));
     this.#turns.flush();
   }
 
@@ -496,7 +500,7 @@ export class RaftDriver implements RaftNode {
     const running = this.#running;
     if (running === undefined || this.#isEnded) {
       this.#end(shuttingDown());
-      return;
+      return this.#logEnd?.close();
     }
     this.#turns.flush();
     this.#end(shuttingDown());
@@ -504,6 +508,7 @@ export class RaftDriver implements RaftNode {
     await running.snapshots.idle();
     await running.repair.end();
     await running.storage.close();
+    return this.#logEnd?.close();
   }
 
   #fail(error: unknown): void {

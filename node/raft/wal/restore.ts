@@ -19,8 +19,9 @@ export class LogGapError extends Error {
   constructor(logStart: number, snapshotEnd: number) {
     super(
       `raft log begins at entry ${logStart}, but the newest valid snapshot ends at ${snapshotEnd}: entries are missing. ` +
-        'Restore the snapshots directory from a copy, or move the raft directory and the node-id file of this server ' +
-        'away and let it join as a new one.',
+        'Restore the snapshots directory from a copy. If the other servers have a quorum, move the raft directory and ' +
+        'the node-id file of this server away and let it join as a new one; if not, restore the cluster from a snapshot ' +
+        'archive: move the raft directory away, start the server and run `proconsul snapshot restore`.',
     );
   }
 }

@@ -2,6 +2,7 @@
 
 import { messageOf } from '../../../shared/errors.ts';
 import type { Disk } from './disk.ts';
+import { findLostLogEnd } from './log-end.ts';
 import { EMPTY_LOG, type StoredLog } from './log-storage.ts';
 import type { WalItem } from './record.ts';
 import { Replay } from './replay.ts';
@@ -39,7 +40,9 @@ export async function salvageLog(disk: Disk, directory: string, snapshotIndex: n
   }
   const stored = { ...replay.finish(), hardState };
   const nextIndex = Math.max(snapshotIndex, stored.entries.at(-1)?.index ?? 0) + 1;
-  return { stored, nextIndex, lastIndex, damage };
+  const lost =
+    damage === undefined ? await findLostLogEnd(disk, directory, stored, snapshotIndex) : undefined;
+  return { stored, nextIndex, lastIndex, damage: lost ? `${lost.path}: ${lost.what}` : damage };
 }
 
 async function* readItems(

@@ -16,12 +16,12 @@ import { listSegments, parseSegment, type SegmentFile, segmentPath } from './seg
 export class LogDamagedError extends Error {
   override readonly name = 'LogDamagedError';
 
-  constructor(path: string, offset: number, what: string) {
+  constructor(path: string, offset: number | undefined, what: string) {
     super(
-      `raft log ${path} is damaged at offset ${offset}: ${what}. Nothing was changed. ` +
+      `raft log ${path} is damaged${offset === undefined ? `: ${what}.` : ` at offset ${offset}: ${what}. Nothing was changed.`} ` +
         'If the other servers have a quorum, move the raft directory and the node-id file of this server away and ' +
         'let it join as a new one; ' +
-        'if not, restore the file from a copy, or the cluster from a snapshot archive.',
+        'if not, restore the file from a copy, or the cluster from a snapshot archive: move the raft directory away, start the server and run `proconsul snapshot restore`.',
     );
   }
 }

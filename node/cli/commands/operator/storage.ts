@@ -23,7 +23,7 @@ new server and gets everything from the leader. With its old node-id it would
 vote for a log that it no longer has. If the others have no quorum, restore the
 damaged files from a copy, or the cluster from a snapshot archive (consul
 snapshot restore). Other damaged files concern this agent alone: restore or
-delete them.
+delete them. A remedy beside a file above takes precedence.
 `;
 const MIB = 1024 * 1024;
 /** Below this a progress display would only flicker. */
