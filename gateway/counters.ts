@@ -87,6 +87,13 @@ const COUNTERS = {
     'Reads served from materialized views.',
     ['hit'],
   ],
+  lostLines: [
+    'proconsul_gateway_log_lines_total',
+    'event',
+    'lines',
+    'Lines of the log and the access log lost because their output was full, closed or not read.',
+    ['dropped'],
+  ],
 } as const;
 type CounterName = keyof typeof COUNTERS;
 const NAMES = Object.keys(COUNTERS) as readonly CounterName[];

@@ -3,6 +3,7 @@
 import { hostname } from 'node:os';
 import { PerformanceObserver } from 'node:perf_hooks';
 import { CONSUL_API_VERSION } from '../../shared/model/agent.ts';
+import { onLostLines } from '../../shared/node/log-output.ts';
 import type { Config } from '../config/config.ts';
 import type { GossipPool } from '../gossip/types.ts';
 import { defineMetric, type FamilyDefinition, Metrics, type MetricsFilter } from '../lib/metrics.ts';
@@ -44,6 +45,12 @@ const GC_PAUSE = defineMetric(
   'ns',
   'Duration of a garbage collection pause.',
 );
+const LOST_LINES = defineMetric(
+  'counter',
+  'log.dropped',
+  'lines',
+  'Log lines lost because standard output or `log_file` was full, closed or not read.',
+);
 
 /** Collects process metrics. @returns a stop function */
 export function collectRuntime(metrics: Metrics): () => void {
@@ -51,6 +58,8 @@ export function collectRuntime(metrics: Metrics): () => void {
   const [handles, runs, pauses] = [metrics.gauge(HANDLES), metrics.gauge(GC_RUNS), metrics.gauge(GC_TIME)];
   const pause = metrics.sample(GC_PAUSE);
   const version = metrics.gauge(VERSION, { version: CONSUL_API_VERSION, pre_release: '' });
+  const lostLines = metrics.counter(LOST_LINES);
+  onLostLines((lines) => lostLines.add(lines));
   let gcRuns = 0;
   let gcPauseNs = 0;
   const observer = new PerformanceObserver((list) => {

@@ -18,7 +18,7 @@ const interrupted = once((): AbortSignal => {
 
 const io: CliIo = {
   out: (text) => void process.stdout.write(text),
-  flush: () => new Promise((resolve) => process.stdout.write('', () => resolve())),
+  flush: () => flushed(process.stdout),
   err: (text) => void process.stderr.write(text),
   async readStdin() {
     const chunks: Uint8Array[] = [];
@@ -41,11 +41,19 @@ const io: CliIo = {
 export function runProcess(root: CommandGroup): void {
   const args = process.argv.slice(2);
 
-  // A closed pipe, as with `head`, or a terminal that has hung up is not an error.
-  for (const stream of [process.stdout, process.stderr])
-    stream.on('error', (error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EPIPE' && !(error.code === 'EIO' && stream.isTTY)) throw error;
-    });
+  let hasLostOutput = false;
+  // There is nowhere left to report this.
+  process.stderr.on('error', () => undefined);
+  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+    // A closed pipe, as with `head`, or a terminal that has hung up is not an error.
+    if (hasLostOutput || error.code === 'EPIPE' || (error.code === 'EIO' && process.stdout.isTTY)) return;
+    hasLostOutput = true;
+    process.stderr.write(`Error writing to standard output: ${error.message}\n`);
+  });
+  // A command runs on, since it may hold a lock or be copying data, but fails in the end. An agent's output is only its log.
+  process.on('exit', () => {
+    if (hasLostOutput && args[0] !== 'agent') process.exitCode ||= 1;
+  });
 
   // By default Node would open an inspector to all local users. The agent adds its own handler for this signal.
   process.on('SIGUSR1', () => undefined);
@@ -54,7 +62,17 @@ export function runProcess(root: CommandGroup): void {
     process.exitCode = code;
     // Exit once the output is flushed, even if open handles would keep the event loop alive.
     if (args[0] === 'agent') realEnv.clock.setTimer(200, () => process.exit());
-    process.stdout.write('', () => process.stderr.write('', () => process.exit()));
+    void flushed(process.stdout)
+      .then(() => flushed(process.stderr))
+      .then(() => process.exit());
+  });
+}
+
+/** Also waits for the `error` event of a failed write, which follows its callback. */
+function flushed(stream: NodeJS.WriteStream): Promise<void> {
+  return new Promise((resolve) => {
+    if (stream.writableLength === 0) setImmediate(resolve);
+    else stream.write('', () => setImmediate(resolve));
   });
 }
 

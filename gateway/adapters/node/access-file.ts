@@ -1,10 +1,13 @@
-/** The access log sink on Node. Lines are batched, and dropped and counted under backpressure. */
+/** The access log sink on Node. Lines are batched, and dropped and counted if the file is slow or unwritable. */
 
-import { createWriteStream } from 'node:fs';
+import { createWriteStream, type WriteStream } from 'node:fs';
 import type { Clock } from '../../../shared/env.ts';
-import { collectLines } from '../../../shared/line-buffer.ts';
+import { collectLines, type LineStream } from '../../../shared/line-buffer.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { countLostLines, logOutput } from '../../../shared/node/log-output.ts';
 import type { LineSink } from '../../middleware/access-log.ts';
+
+const ERROR_INTERVAL_MS = 60_000;
 
 export interface AccessFile {
   readonly write: LineSink;
@@ -14,25 +17,44 @@ export interface AccessFile {
 
 /** @param path '' for standard output */
 export function openAccessFile(path: string, clock: Clock, logger: Logger): AccessFile {
-  const onDropped = (droppedLines: number) =>
+  const file = path === '' ? undefined : reopeningFile(path, clock, logger);
+  const { flush, write } = collectLines(file ?? logOutput(process.stdout), clock, (droppedLines) => {
+    countLostLines(droppedLines);
     logger.warn('the access log could not keep up', { droppedLines });
-  if (path === '') {
-    const { flush, write } = collectLines(process.stdout, clock, onDropped);
-    return { write, close: async () => flush() };
-  }
-  const stream = createWriteStream(path, { flags: 'a' });
-  stream.on('error', (error) => logger.error('failed to write the access log', { error: error.message }));
-  const { flush, write } = collectLines(stream, clock, onDropped);
+  });
   return {
-    write: (line) => {
-      if (!stream.destroyed) write(line);
+    write,
+    async close() {
+      flush();
+      await file?.close();
+    },
+  };
+}
+
+/** An error destroys a file stream, so the next batch opens another. */
+function reopeningFile(path: string, clock: Clock, logger: Logger): LineStream & Pick<AccessFile, 'close'> {
+  let nextErrorMs = Number.NEGATIVE_INFINITY;
+  const open = (): { stream: WriteStream; output: LineStream } => {
+    const stream = createWriteStream(path, { flags: 'a' }).on('error', (error) => {
+      if (clock.monotonicMs() < nextErrorMs) return;
+      nextErrorMs = clock.monotonicMs() + ERROR_INTERVAL_MS;
+      logger.error('failed to write the access log', { error: error.message });
+    });
+    return { stream, output: logOutput(stream) };
+  };
+  let file = open();
+  return {
+    get writableLength() {
+      return file.stream.destroyed ? 0 : file.stream.writableLength;
+    },
+    write(text) {
+      if (file.stream.destroyed) file = open();
+      file.output.write(text);
     },
     close: () =>
       new Promise((resolve) => {
-        if (stream.destroyed) return resolve();
-        flush();
-        stream.once('close', () => resolve());
-        stream.end();
+        if (file.stream.destroyed) resolve();
+        else file.stream.once('close', () => resolve()).end();
       }),
   };
 }

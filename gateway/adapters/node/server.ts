@@ -4,6 +4,7 @@ import cluster from 'node:cluster';
 import { availableParallelism } from 'node:os';
 import { realEnv } from '../../../shared/env.ts';
 import { createLogger, formatLogLine, isAtLeast, type LogLevel, type LogSink } from '../../../shared/log.ts';
+import { logOutput } from '../../../shared/node/log-output.ts';
 import { tuneV8 } from '../../../shared/node/v8-tuning.ts';
 import { settingWarnings } from '../../setting-warnings.ts';
 import { describeSettings, parseSettings, SettingsError } from '../../settings.ts';
@@ -12,10 +13,11 @@ import { runProcesses, STARTED, settingsPerProcess } from './processes.ts';
 
 /** Errors go to stderr, the rest to stdout. */
 function consoleSink(threshold: LogLevel): LogSink {
+  const [stdout, stderr] = [logOutput(process.stdout), logOutput(process.stderr)];
   return {
     wants: (level) => isAtLeast(level, threshold),
     write: (record) => {
-      const stream = isAtLeast(record.level, 'ERROR') ? process.stderr : process.stdout;
+      const stream = isAtLeast(record.level, 'ERROR') ? stderr : stdout;
       stream.write(`${formatLogLine(record)}\n`);
     },
   };

@@ -6,6 +6,7 @@ import { type Env, realEnv, sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/go-errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { onLostLines } from '../../../shared/node/log-output.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { trustSystem } from '../../../shared/node/system-trust.ts';
 import { createApp } from '../../app.ts';
@@ -70,6 +71,7 @@ export async function startGateway({
     env,
     logger,
   });
+  onLostLines((lines) => services.counters.lostLines.add('dropped', lines));
   const closers = [services.stop, accessFile?.close];
   const close = async () => void (await Promise.all(closers.map((each) => each?.())));
   let listener: Listener;

@@ -1,6 +1,6 @@
 /** Console logging, buffered until the banner has been printed. */
 
-import type { Writable } from 'node:stream';
+import type { LineStream } from '../../../shared/line-buffer.ts';
 import {
   formatLogJson,
   formatLogLine,
@@ -9,11 +9,10 @@ import {
   type LogRecord,
   type LogSink,
 } from '../../../shared/log.ts';
+import { countLostLines, MAX_BACKLOG_BYTES } from '../../../shared/node/log-output.ts';
 
 /** Limit on buffered records. Later ones are dropped. */
 const MAX_HELD = 2048;
-/** Limit on the output that a pipe's reader has not taken yet. */
-const MAX_BACKLOG_BYTES = 16 * 1024 * 1024;
 
 export interface ConsoleSink extends LogSink {
   /** Flushes the buffer and prints later records within their event loop turn. */
@@ -24,7 +23,7 @@ export interface ConsoleSink extends LogSink {
 
 /** @param offsetMinutes the local UTC offset, positive east of Greenwich */
 export function createConsoleSink(
-  out: Writable,
+  out: LineStream,
   options: { readonly level: LogLevel; readonly json: boolean; readonly offsetMinutes: number },
 ): ConsoleSink {
   let level = options.level;
@@ -45,6 +44,7 @@ export function createConsoleSink(
   const printUnlessStalled = (record: LogRecord) => {
     if (out.writableLength > MAX_BACKLOG_BYTES) {
       dropped++;
+      countLostLines(1);
       return;
     }
     if (dropped > 0)
@@ -63,6 +63,7 @@ export function createConsoleSink(
     write(record) {
       if (held === undefined) printUnlessStalled(record);
       else if (held.length < MAX_HELD) held.push(record);
+      else countLostLines(1);
     },
     open() {
       const waiting = held ?? [];

@@ -3,6 +3,7 @@
 import { closeSync, fstatSync, openSync, readdirSync, renameSync, unlinkSync, writeSync } from 'node:fs';
 import type { Clock } from '../../../shared/env.ts';
 import { formatLogJson, formatLogLine, isAtLeast, type LogLevel, type LogSink } from '../../../shared/log.ts';
+import { countLostLines } from '../../../shared/node/log-output.ts';
 import { createRotation, type RotationOptions } from './rotation.ts';
 
 export interface FileSinkOptions extends RotationOptions {
@@ -51,9 +52,9 @@ export function createFileSink(options: FileSinkOptions, clock: Clock): FileSink
     write(record) {
       const line = options.json ? formatLogJson(record) : formatLogLine(record, options.offsetMinutes);
       attempt(rotateIfDue);
-      attempt(() => {
-        file.bytes += writeSync(file.fd, `${line}\n`);
-      });
+      const written = attempt(() => writeSync(file.fd, `${line}\n`)) ?? 0;
+      file.bytes += written;
+      if (written < line.length) countLostLines(1);
     },
     setLevel(next) {
       level = next;
@@ -63,10 +64,11 @@ export function createFileSink(options: FileSinkOptions, clock: Clock): FileSink
 }
 
 /** Ignores errors such as a full disk. The console still receives the lines. */
-function attempt(work: () => void): void {
+function attempt<T>(work: () => T): T | undefined {
   try {
-    work();
+    return work();
   } catch {
     // A logging failure cannot itself be logged.
+    return undefined;
   }
 }

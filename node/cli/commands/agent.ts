@@ -4,6 +4,7 @@ import { readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import { realEnv } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { createLogger, type Logger } from '../../../shared/log.ts';
+import { logOutput } from '../../../shared/node/log-output.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { tuneV8 } from '../../../shared/node/v8-tuning.ts';
 import { type Agent, createAgent } from '../../agent/agent.ts';
@@ -136,7 +137,7 @@ function openLogging({ logging }: Config): Logging {
   const { clock } = realEnv;
   const offsetMinutes = -new Date(clock.nowMs()).getTimezoneOffset();
   const style = { level: logging.level, json: logging.json, offsetMinutes };
-  const consoleSink = createConsoleSink(process.stdout, style);
+  const consoleSink = createConsoleSink(logOutput(process.stdout), style);
   const monitor = createMonitorSink();
   const { file } = logging;
   const fileSink = file === '' ? undefined : createFileSink({ ...logging, ...style, path: file }, clock);
