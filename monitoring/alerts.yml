@@ -140,6 +140,22 @@ groups:
           summary: 'The newest backup that loaded is {{ $value | humanizeDuration }} old.'
           description: Check the leader's log, its `snapshot_agent` settings and the free space of the destination.
 
+      - alert: ProconsulDatacenterFailed
+        expr: max by (remote) (consul_wan_alive_servers) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'No server of the datacenter {{ $labels.remote }} is reachable.'
+          description: Check its servers and the WAN link. If it is gone for good, remove its servers with `proconsul force-leave -wan -prune`.
+
+      - alert: ProconsulAclReplicationStalled
+        expr: consul_leader_replication_acl_policies_status == 0 or consul_leader_replication_acl_roles_status == 0 or consul_leader_replication_acl_tokens_status == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} does not receive ACL changes from the primary datacenter.'
+          description: Revoked permissions stay in effect there. `proconsul doctor` gives the reason.
+
       - alert: ProconsulAuditLosesLines
         expr: increase(consul_audit_dropped[10m]) > 0
         labels: { severity: critical }

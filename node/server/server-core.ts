@@ -44,6 +44,7 @@ import { createServerMetrics, type ServerMetrics } from './server-metrics.ts';
 import { type BackupMonitor, monitorBackups } from './snapshot/backup-monitor.ts';
 import { RestoreRun } from './snapshot/restore-run.ts';
 import { SnapshotPath } from './snapshot/snapshot-path.ts';
+import { collectWanGauges } from './wan-gauges.ts';
 import { createStateMachine } from './writes/fsm.ts';
 import { StorageQuota } from './writes/storage-quota.ts';
 import { WritePath } from './writes/write-path.ts';
@@ -191,6 +192,7 @@ export class ServerCore {
     });
     this.snapshots = new SnapshotPath({ ...shared, pool, store, restoreRun: this.#restoreRun });
     this.backups = monitorBackups(options, () => leadership.isLeader);
+    if (options.wan !== undefined) collectWanGauges(options.metrics, options.wan, datacenter);
     collectServerGauges(options.metrics, {
       datacenter,
       clock: env.clock,

@@ -129,6 +129,36 @@ test('warns about a service that does not fit in a default DNS answer', async ()
   expect(await report(client, token)).toMatchObject({ Warnings: [NO_BACKUP, NO_UNDO], Unseen: [] });
 });
 
+test('reports stalled ACL replication and a failed datacenter, until its remedies are followed', async ({
+  onTestFinished,
+}) => {
+  const secondary = await startAgent(folder.path, 'far', [
+    '-server',
+    '-bootstrap',
+    '-datacenter=dc2',
+    `-retry-join-wan=127.0.0.1:${server.ports.serfWan}`,
+    '-hcl=primary_datacenter = "dc1" telemetry { prometheus_retention_time = "1h", disable_hostname = true }',
+  ]);
+  onTestFinished(() => secondary.process.stop('SIGKILL'));
+  const report = async () => (await cli(secondary, 'doctor')).stdout;
+  const metrics = async () => (await fetch(`${secondary.url}/v1/agent/metrics?format=prometheus`)).text();
+  await expect.poll(metrics).toContain('\nconsul_leader_replication_acl_policies_status 0');
+  await expect
+    .poll(report)
+    .toMatch(/acl-replication-stalled: .* from dc1: the leader has no replication token/);
+  await putJson(`${secondary.url}/v1/agent/token/replication`, { Token: token });
+  await expect.poll(report).toMatch(/acl-replication-stalled: .*Permission denied/);
+  await putJson(`${secondary.url}/v1/agent/token/replication`, { Token: TOKENS.management });
+  await expect.poll(metrics).toContain('\nconsul_leader_replication_acl_policies_status 1');
+  await expect.poll(metrics).toContain('\nconsul_wan_alive_servers{remote="dc1"} 1');
+  await expect.poll(report).not.toMatch(/^$|acl-replication|datacenter-failed/);
+
+  await secondary.process.stop('SIGKILL');
+  expect(await findings('datacenter-')).toEqual([expect.stringMatching(/^dc2 does not respond/)]);
+  await cli(server, 'force-leave', '-wan', '-prune', 'far.dc2');
+  await expect.poll(() => findings('datacenter-')).toEqual([]);
+});
+
 // Mounting takes the same privilege as creating namespaces.
 test.runIf(canUseNamespaces())(
   "names a follower's full disk, which also sets the alert's metric",

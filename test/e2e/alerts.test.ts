@@ -35,6 +35,8 @@ const HEALTHY_SERIES: Readonly<Record<string, string>> = {
   'consul_snapshot_agent_age{instance="n2"}': '90000+60x60',
   'consul_snapshot_agent_age{instance="n3"}': '-1x60',
   [`consul_agent_tls_cert_expiry${agent}`]: '8640000-60x60',
+  'consul_wan_alive_servers{instance="n1",remote="dc2"}': '1x60',
+  [`consul_leader_replication_acl_tokens_status${agent}`]: '1x60',
   [`consul_serf_member_failed${agent}`]: '1x60',
   [`consul_memberlist_health_score${agent}`]: '0x60',
   [`proconsul_gateway_pool_nodes{state="usable",${gateway}}`]: '3x60',
@@ -72,6 +74,14 @@ const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>,
     '',
   ],
   ProconsulBackupOld: [{ [`consul_snapshot_agent_age${agent}`]: '7000+60x60' }, ''],
+  ProconsulDatacenterFailed: [
+    { 'consul_wan_alive_servers{instance="n1",remote="dc2"}': '0x60' },
+    'remote="dc2"',
+  ],
+  ProconsulAclReplicationStalled: [
+    { [`consul_leader_replication_acl_tokens_status${agent}`]: '0x60' },
+    'instance="n1"',
+  ],
   ProconsulAuditLosesLines: [{ [`consul_audit_dropped${agent}`]: '0+5x60' }, 'instance="n1"'],
   ProconsulAgentDisagrees: [
     { 'consul_floating_broken_link{instance="n1",kind="checks-disagree",node="c1"}': '4x60' },

@@ -80,10 +80,14 @@ export class AclReplication {
 
   #restart(): void {
     this.#run?.abort();
-    this.#run = undefined;
-    if (this.#parts.agentTokens.replication === '') return;
     this.#run = new AbortController();
     const { signal } = this.#run;
+    if (this.#parts.agentTokens.replication === '') {
+      const status = this.#parts.metrics.gauge(REPLICATION['acl-policies'].status);
+      status.set(0);
+      signal.addEventListener('abort', () => status.clear());
+      return;
+    }
     this.#follow('acl-policies', signal, (options) => this.#policies(options));
     this.#follow('acl-roles', signal, async (options) => {
       const { meta, value } = await this.#parts.read(aclRoleList, { policy: '' }, options);

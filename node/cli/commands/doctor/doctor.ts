@@ -12,6 +12,7 @@ import { backupStatus, describeBackup } from './backups.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
 import { readClocks } from './clocks.ts';
 import { readFailingLookups } from './consumers.ts';
+import { readFailedDatacenters } from './datacenters.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { FINDINGS, type FindingKind, WARNINGS } from './findings.ts';
 import { readLargeServices } from './large-services.ts';
@@ -188,12 +189,22 @@ async function collectFacts(
   const load =
     leader === '' ? undefined : await orSkipped('the busiest callers', readLoad(client, wantsLoad));
   if (large?.isFiltered) unseen.push('DNS answer sizes of the services that the token cannot read');
-  const [gatewayWarnings, mistakes] =
+  const [gatewayWarnings, mistakes, failedDatacenters, replication] =
     leader === ''
       ? []
       : await Promise.all([
           orSkipped("the gateways' warnings", readGatewayWarnings(client)),
           orSkipped('registrations', readMistakes(client, io.clock.nowMs())),
+          orSkipped(
+            'other datacenters',
+            readFailedDatacenters((path, query) => getInTime(client, path, query)),
+          ),
+          target.self.DebugConfig.ACLsEnabled
+            ? orSkipped(
+                'ACL replication',
+                getInTime<ClusterFacts['replication']>(client, '/v1/acl/replication'),
+              )
+            : undefined,
         ]);
   const clocks =
     leader === ''
@@ -213,6 +224,8 @@ async function collectFacts(
       clocks,
       gatewayWarnings,
       mistakes,
+      failedDatacenters,
+      replication,
       hostBound,
       brokenLinks,
       largeServices: large?.messages,
@@ -318,7 +331,7 @@ async function factsOf(client: ApiClient, io: CliIo, orSkipped: OrSkipped): Prom
 async function getInTime<T>(
   client: ApiClient,
   path: string,
-  query: Record<string, boolean> = {},
+  query: Record<string, boolean | string> = {},
 ): Promise<T> {
   return (await client.read<T>(path, query, { signal: AbortSignal.timeout(TIMEOUT_MS) })).value;
 }

@@ -1,5 +1,6 @@
 /** The facts that `doctor` collects from agents to derive its findings. */
 
+import type { ReplicationStatus } from '../../../../shared/model/acl.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
 import type { BackupReport } from '../../../../shared/model/backup-report.ts';
 import type { HostBoundService, LinkFinding } from '../../../../shared/model/floating.ts';
@@ -91,6 +92,8 @@ export interface ClusterFacts {
   readonly mistakes?: readonly string[] | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;
   readonly brokenLinks?: readonly LinkFinding[] | undefined;
+  readonly failedDatacenters?: readonly string[] | undefined;
+  readonly replication?: ReplicationStatus | undefined;
   readonly importer?: ImporterState | undefined;
   /** Undefined if the autopilot state could not be read. */
   readonly autopilot:

@@ -9,6 +9,7 @@ import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 import { NO_BACKUP, NO_UNDO, OLD_BACKUP } from './backups.ts';
 import { WRONG_CLOCK } from './clocks.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
+import { ACL_REPLICATION_STALLED, DATACENTER_FAILED } from './datacenters.ts';
 import { type AgentFacts, type ClusterFacts, gauge } from './facts.ts';
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
 import { LARGE_SERVICES } from './large-services.ts';
@@ -148,6 +149,8 @@ export const FINDINGS: readonly FindingKind[] = [
     find: ({ syncRefused = [] }) =>
       capped(syncRefused.map((name) => `${name}: the servers refuse its catalog updates`)),
   },
+  DATACENTER_FAILED,
+  ACL_REPLICATION_STALLED,
   {
     name: 'importer-stopped',
     when: 'A migration from Consul is in progress, but its importer has stopped, cannot reach a cluster or is a minute behind.',
