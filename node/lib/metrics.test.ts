@@ -148,6 +148,7 @@ describe('Prometheus', () => {
     await env.clock.advanceAsync(20_000);
     expect(prometheusText(metrics)).toContain('consul_s{quantile="0.5"} NaN\n');
     expect(prometheusText(metrics)).toContain('consul_s_count 1\n');
+    env.clock.jump(-3_600_000);
     await env.clock.advanceAsync(60_000);
     expect(prometheusText(metrics)).toBe('');
     time.add(1);

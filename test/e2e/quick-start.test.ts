@@ -67,9 +67,10 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network na
   });
 
   test('a start whose agent fails reports no success', async () => {
-    const failed = launch('start', '-no-such-flag');
+    writeFileSync(join(folder.path, 'server_metadata.json'), '{"last_seen_unix":1}');
+    const failed = launch('start', `-data-dir=${folder.path}`, '-hcl=server_rejoin_age_max = "168h"');
     expect(await failed.exited).toMatchObject({ code: 1 });
-    expect(failed.output()).toContain('agent exited unexpectedly');
+    expect(failed.output()).toContain('raise or remove the setting');
     expect(failed.output()).not.toContain('Proconsul is running');
   });
 

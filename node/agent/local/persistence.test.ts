@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { createLogger, formatLogLine } from '../../../shared/log.ts';
+import { createLogger, formatLogLine, silentLogger } from '../../../shared/log.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { reportedMode, withSlashes } from '../../../shared/testing/platform.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
@@ -21,6 +21,7 @@ import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
 import { CALLER, FakeBackend } from '../testing/fake-backend.ts';
 import { DefinitionFiles, readFolder } from './definition-files.ts';
 import { createLocalAgent } from './local-agent.ts';
+import { createPersistence } from './persistence.ts';
 import { fileNameOf } from './registration.ts';
 import type { Definitions, LocalAgent, LocalAgentOptions } from './types.ts';
 
@@ -393,4 +394,15 @@ describe('writing', () => {
     const read = await readFolder(join(dataDir, 'd'));
     expect(read.map((file) => file.content).sort()).toEqual(names.sort());
   });
+});
+
+it('a heartbeat replaces a TTL state that was saved while the clock was ahead', async () => {
+  const persistence = createPersistence(dataDir, env.clock, silentLogger);
+  for (const stepMs of [3_600_000, -3_600_000]) {
+    env.clock.jump(stepMs);
+    persistence.saveTtlState('beat', 'passing', '', 10_000);
+  }
+  await persistence.close();
+  const { ttlStates } = await persistence.load();
+  expect(ttlStates.get('beat').expiresAtS).toBe(env.clock.nowMs() / 1000 + 10);
 });

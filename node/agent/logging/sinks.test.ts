@@ -98,11 +98,12 @@ test('a restarted agent appends to the file and counts its existing size', () =>
   expect(readFileSync(join(folder, old), 'utf8')).toMatch(/^of yesterday.*\n.*first\n$/);
 });
 
-test('rotates after one day', () => {
+test('rotates after one day, even if the clock is set back', () => {
   const clock = new SimulatedClock();
   const sink = createFileSink(fileOptions(), clock);
   const log = createLogger('agent', [sink], () => clock.nowMs());
   log.info('today');
+  clock.jump(-3_600_000);
   clock.advance(24 * 3_600_000);
   log.info('tomorrow');
   sink.close();
