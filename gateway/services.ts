@@ -23,7 +23,7 @@ import { ambiguityReporter } from './routes/virtual-agent/ambiguity-reports.ts';
 import { createOwnerLookup } from './routes/virtual-agent/owner-lookup.ts';
 import { detectSilentAgents } from './routes/virtual-agent/silent-agents.ts';
 import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
-import { warningReporter } from './routes/warning-reports.ts';
+import { type ReportWarning, warningReporter } from './routes/warning-reports.ts';
 import { type Changes, createChanges } from './routes/watch/changes.ts';
 import { reportConsumers } from './telemetry/consumers.ts';
 import { metricFamilies } from './telemetry/metrics.ts';
@@ -45,6 +45,8 @@ export interface Runtime extends UpstreamOptions {
   /** Receives the lines of the access log. */
   readonly accessLines?: ((line: string) => void) | undefined;
   readonly redis?: { isDegraded(): boolean } | undefined;
+  /** Time until the earliest expiry among the certificate files; Infinity without any. */
+  readonly certificateLeftMs?: (() => number) | undefined;
   /** The web UI's bundle. Without it, `/` and `/ui/` are proxied. */
   readonly ui?: UiFiles | undefined;
 }
@@ -59,6 +61,7 @@ export interface Services extends Omit<Runtime, 'name'>, Upstream, Layers {
   readonly sendTo: SendToAgent;
   readonly virtualAgent: Dispatch;
   readonly holds: Holds;
+  readonly reportWarning: ReportWarning;
   readonly watch: Changes['open'];
   readonly prometheusTargets: PrometheusRoute;
   readonly prometheusHealth: PrometheusRoute;
@@ -116,6 +119,7 @@ export function createServices(runtime: Runtime): Services {
     }),
     ...agents,
     holds,
+    reportWarning,
     watch: (request) =>
       (isLongRunning ? changes : changesOf(invocationReads(live, upstream), upstream, layers)).open(request),
     prometheusTargets: prometheusRouteOf(live, upstream, layers, (read, concurrency) =>
@@ -127,7 +131,7 @@ export function createServices(runtime: Runtime): Services {
     resolvers: createDnsResolvers(layers.discovery, upstream, runtime.logger.named('dns')),
     metrics: () =>
       metricFamilies(
-        { ...upstream, ...layers, changes, holds, inFlight },
+        { ...upstream, ...layers, changes, holds, inFlight, certificateLeftMs: runtime.certificateLeftMs },
         runtime.redis,
         clock.monotonicMs(),
       ),

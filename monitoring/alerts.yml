@@ -96,11 +96,19 @@ groups:
           description: If the disk is busy, put the data directory on a dedicated local SSD. If it is idle, the server lacks CPU time.
 
       - alert: ProconsulCertificateEnds
-        expr: consul_agent_tls_cert_expiry < 14 * 86400
+        expr: consul_agent_tls_cert_expiry < 14 * 86400 or proconsul_gateway_tls_cert_expiry < 14 * 86400
         labels: { severity: warning }
         annotations:
           summary: 'A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
-          description: Replace the certificate and run `proconsul reload`. See docs/operate/security.md.
+          description: Run `proconsul tls renew`. See docs/operate/rotation.md.
+
+      - alert: ProconsulConnectRootEnded
+        expr: consul_mesh_active_root_ca_expiry < 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The Connect root has expired, and {{ $labels.instance }} has not replaced it.
+          description: Services and auto_encrypt agents get no certificates. Check the servers' clocks and the leader's log.
 
       - alert: ProconsulManyAgentsFail
         expr: max(increase(consul_serf_member_failed[10m])) > 3

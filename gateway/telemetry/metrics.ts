@@ -15,13 +15,25 @@ export interface MetricSources {
   readonly cluster: { foreignAgents(): number };
   readonly views: Pick<Views, 'size'>;
   readonly retained: Pick<Views, 'size'>;
+  readonly certificateLeftMs?: (() => number) | undefined;
   readonly holds: { size(): number };
   readonly changes: { size(): { readonly feeds: number; readonly streams: number; readonly bytes: number } };
 }
 
 /** Collects the current value of every metric. */
 export function metricFamilies(
-  { cluster, counters, inFlight, pool, poller, views, retained, changes, holds }: MetricSources,
+  {
+    cluster,
+    counters,
+    inFlight,
+    pool,
+    poller,
+    views,
+    retained,
+    changes,
+    holds,
+    certificateLeftMs,
+  }: MetricSources,
   redis: { isDegraded(): boolean } | undefined,
   nowMs: number,
 ): MetricFamily[] {
@@ -37,7 +49,8 @@ export function metricFamilies(
   };
   const [all, usable] = [pool.nodes().length, pool.usable(nowMs).length];
   const [viewStats, retainedStats, watchStats] = [views.size(), retained.size(), changes.size()];
-  const families = [
+  const leftS = Math.floor((certificateLeftMs?.() ?? Number.POSITIVE_INFINITY) / 1000);
+  const families: MetricFamily[] = [
     ...counterFamilies(counters),
     gauge('in_flight', 'requests', 'Requests in progress.', { '': inFlight.total() }),
     {
@@ -91,6 +104,16 @@ export function metricFamilies(
     gauge('streams', 'streams', 'Open watch streams.', { open: watchStats.streams }),
     gauge('held_requests', 'requests', 'Open held requests of registered instances.', { '': holds.size() }),
   ];
+  if (Number.isFinite(leftS))
+    families.push({
+      ...gauge(
+        'tls_cert_expiry',
+        's',
+        'Time until the earliest expiry among the certificates that this gateway uses.',
+        { '': leftS },
+      ),
+      isCommon: true,
+    });
   if (redis === undefined) return families;
   const degraded = redis.isDegraded() ? 1 : 0;
   const states = { up: 1 - degraded, degraded };

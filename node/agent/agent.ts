@@ -168,6 +168,8 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         stops.push(gossipCluster(pools.cluster, pools.lan, env, () => joiners[0]?.rejoin()));
         await pools.wan?.start();
         warnIfUnauthenticated(config, security, log);
+        // An expired CA keeps auto-encrypt waiting.
+        stops.push(watchExpiry(tls.files, metrics, env.clock, log));
         if (autoEncrypt !== undefined) {
           // Join first: gossip discovers the servers and needs no certificate.
           for (const joiner of joiners) joiner.startRetrying(options.onFatal);
@@ -180,7 +182,6 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         throw startFailure(dataDir, error);
       }
       stops.push(collectRuntime(metrics), metrics.start(env.clock));
-      stops.push(watchExpiry(tls, metrics, env.clock, log));
       collectPoolStats(metrics, pools.lan);
       const dnsThreads = cacheValidity && {
         count: Math.min(MAX_DNS_THREADS, threads),

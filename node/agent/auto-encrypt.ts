@@ -6,7 +6,7 @@
 import { generateKeyPair, X509Certificate } from 'node:crypto';
 import { promisify } from 'node:util';
 import { type Backoff, backoffMs } from '../../shared/backoff.ts';
-import { type Env, sleep } from '../../shared/env.ts';
+import { type Env, pause, sleep } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { joinHostPort } from '../../shared/go-errors.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -21,6 +21,7 @@ import type { RpcRequest } from '../rpc/messages.ts';
 import { type RpcSecurity, secureNetwork } from '../rpc/secure-network.ts';
 import { serverMember } from '../rpc/server-members.ts';
 import type { AgentTls } from '../tls/agent-tls.ts';
+import { leafSchedule, validityOf } from '../tls/validity.ts';
 
 export interface AutoEncryptOptions {
   readonly config: Config;
@@ -44,6 +45,8 @@ export interface AutoEncrypt {
 
 /** A single failure is usually a server that restarts. */
 const FAILURES_PER_RENEWAL = 2;
+/** Timers do not notice a jump of the wall clock. */
+const CLOCK_CHECK_MS = 5000;
 const BACKOFF: Backoff = { initialMs: 1000, maxMs: 30_000, jitter: [0.5, 1.5] };
 
 export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
@@ -60,7 +63,7 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
     await untilServerKnown(options, controller.signal);
     while (!controller.signal.aborted) {
       const wait = new AbortController();
-      let pauseMs: number;
+      const signal = AbortSignal.any([controller.signal, wait.signal]);
       try {
         const { key, signed } = await requestCertificate(
           options,
@@ -72,18 +75,20 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
         onIssued();
         failures = 0;
         current = { certificate: new X509Certificate(signed.cert), wait };
-        const leftMs = current.certificate.validToDate.getTime() - env.clock.nowMs();
         // Renew at about half the lifetime, which leaves time for a long server outage.
-        pauseMs = leftMs * (0.4 + 0.2 * env.random.next());
+        const schedule = leafSchedule(
+          env.clock,
+          validityOf(current.certificate),
+          0.4 + 0.2 * env.random.next(),
+        );
+        while (!signal.aborted && schedule.dueInMs() > 0)
+          await pause(env.clock, Math.min(CLOCK_CHECK_MS, schedule.dueInMs()), signal, false);
       } catch (error) {
         log.error('No servers successfully responded to the auto-encrypt request', {
           error: messageOf(error),
         });
-        pauseMs = backoffMs(BACKOFF, failures++, env.random.next());
+        await pause(env.clock, backoffMs(BACKOFF, failures++, env.random.next()), signal, false);
       }
-      await sleep(env.clock, pauseMs, AbortSignal.any([controller.signal, wait.signal])).catch(
-        () => undefined,
-      );
     }
   }
 

@@ -34,7 +34,7 @@ export function caSettings(config: CaConfig): CaSettings {
   return {
     key: keyOf(config),
     leafTtlMs: leafTtlOf(config),
-    rootTtlMs: durationOf(config, 'RootCertTTL') ?? 10 * YEAR_MS,
+    rootTtlMs: rootTtlOf(config),
   };
 }
 
@@ -48,6 +48,11 @@ export function requireValidTtls({ leafTtlMs, rootTtlMs }: CaSettings): void {
 /** In milliseconds. Ignores the other keys, which 0.2.0 stored without validation. */
 export function leafTtlOf(config: CaConfig): number {
   return durationOf(config, 'LeafCertTTL') ?? 72 * HOUR_MS;
+}
+
+/** In milliseconds. */
+export function rootTtlOf(config: CaConfig): number {
+  return durationOf(config, 'RootCertTTL') ?? 10 * YEAR_MS;
 }
 
 function keyOf(config: CaConfig): KeyAlgorithm | undefined {

@@ -6,13 +6,12 @@ import { type Env, sleep } from '../../shared/env.ts';
 import { refused } from '../../shared/errors.ts';
 import type { CaRoots, LeafCertificate } from '../../shared/model/connect.ts';
 import { REVALIDATE_MS } from '../../shared/permission-epoch.ts';
+import { type LeafSchedule, leafSchedule } from '../tls/validity.ts';
 import type { Backend, ReadOptions, ReadReply } from './backend.ts';
 import { connectCaRoots, connectCaSign } from './endpoints.ts';
 
 /** A new cluster creates its CA shortly after the first election. */
 const INITIALIZATION_WAIT_MS = 10_000;
-/** Keeps an agent whose clock is far ahead from renewing in a loop. */
-const MIN_LIFETIME_MS = 10_000;
 
 /** @throws ConsulError 500 instead of returning no roots, which clients would install as their trust store */
 export async function readRoots(
@@ -30,7 +29,7 @@ export async function readRoots(
 interface Issued {
   readonly leaf: LeafCertificate;
   readonly rootId: string;
-  readonly renewAtMs: number;
+  readonly schedule: LeafSchedule;
 }
 
 /**
@@ -57,20 +56,21 @@ export function leafQuery(
       { service, publicKey },
       { datacenter, token },
     );
-    const nowMs = clock.nowMs();
-    const index = Math.max(Math.floor(nowMs), minIndex + 1);
-    const lifetimeMs = Math.max(MIN_LIFETIME_MS, Date.parse(signed.ValidBefore) - nowMs);
+    const validity = { fromMs: Date.parse(signed.ValidAfter), toMs: Date.parse(signed.ValidBefore) };
+    // An agent with a wrong clock must not make its services reload their certificates over and over.
+    if (current?.rootId === rootId && current.schedule.keepsOver(validity)) return current;
+    const index = Math.max(Math.floor(clock.nowMs()), minIndex + 1, (current?.leaf.ModifyIndex ?? 0) + 1);
     return {
       leaf: { ...signed, PrivateKeyPEM: privateKey, CreateIndex: index, ModifyIndex: index },
       rootId,
-      renewAtMs: nowMs + lifetimeMs * (0.6 + 0.2 * random.next()),
+      schedule: leafSchedule(clock, validity, 0.6 + 0.2 * random.next()),
     };
   }
 
   return async (options) => {
     // Watchers bypass the agent cache briefly after a permission change, and would otherwise loop over new certificates.
     if (current === undefined && options.minIndex) await sleep(clock, REVALIDATE_MS, options.signal);
-    const waitMs = Math.ceil(Math.min(options.waitMs ?? 0, (current?.renewAtMs ?? 0) - clock.nowMs()));
+    const waitMs = Math.ceil(Math.min(options.waitMs ?? 0, current?.schedule.dueInMs() ?? 0));
     const blocking =
       options.minIndex && waitMs > 0 ? { minIndex: rootsIndex, waitMs } : { minIndex: 0, waitMs: 0 };
     // The leader signs, and a stale root would not match its certificates.
@@ -79,7 +79,7 @@ export function leafQuery(
       ...blocking,
       consistency: 'default',
     });
-    if (current?.rootId !== roots.ActiveRootID || clock.nowMs() >= current.renewAtMs)
+    if (current?.rootId !== roots.ActiveRootID || current.schedule.dueInMs() <= 0)
       current = await issue(options);
     rootsIndex = meta.index;
     return { meta: { ...meta, index: current.leaf.ModifyIndex }, value: current.leaf };

@@ -28,11 +28,11 @@ const publicKey = generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.e
   format: 'der',
 });
 
-const sign = (request: Partial<SigningRequest>, allowTls = true) =>
+const sign = (request: Partial<SigningRequest>, allowTls = true, nowMs = clock.nowMs()) =>
   signAgent(
     {
       config: { ...DEFAULT_CONFIG, autoEncrypt: { ...DEFAULT_CONFIG.autoEncrypt, allowTls } },
-      clock,
+      clock: { ...clock, nowMs: () => nowMs },
       tables: () => tables,
       tlsProfile: () => tlsPolicy,
     },
@@ -73,4 +73,10 @@ test.each<[Partial<SigningRequest>, string]>([
 
 test('rejects requests unless allow_tls is enabled', async () => {
   await expect(sign({}, false)).rejects.toThrow('AutoEncrypt.AllowTLS must be enabled');
+});
+
+test('no certificate outlasts the root', async () => {
+  const endMs = Date.parse(authority.root.NotAfter);
+  expect(new X509Certificate((await sign({}, true, endMs - 1000)).cert).validToDate.getTime()).toBe(endMs);
+  await expect(sign({}, true, endMs)).rejects.toThrow('the Connect root expired');
 });

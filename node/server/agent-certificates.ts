@@ -8,6 +8,8 @@ import type { SignedAgent, SigningRequest } from '../rpc/endpoints.ts';
 import { builtInCa, trustDomain } from '../state/authority.ts';
 import type { Tables } from '../state/tables.ts';
 import type { RpcTlsProfile } from '../tls/agent-tls.ts';
+import { BACKDATE_MS } from '../tls/validity.ts';
+import { requireUnexpiredRoot } from './connect-ca.ts';
 
 export interface SigningOptions {
   readonly config: Pick<Config, 'autoEncrypt' | 'datacenter' | 'domain'>;
@@ -17,9 +19,7 @@ export interface SigningOptions {
   readonly tlsProfile: () => RpcTlsProfile;
 }
 
-const VALID_DAYS = 3;
-/** Certificates are backdated by this much to allow for clock skew. */
-const BACKDATE_MS = 60_000;
+const LIFETIME_MS = 72 * 3_600_000;
 const MAX_NAMES = 64;
 
 /** @throws ConsulError */
@@ -35,7 +35,9 @@ export async function signAgent(options: SigningOptions, request: SigningRequest
   validateNames(request, config.domain);
   const authority = builtInCa(tables());
   if (authority === undefined) throw refused('CA is uninitialized and unable to sign certificates yet');
-  const { signLeaf } = await import('../tls/certificate.ts');
+  requireUnexpiredRoot(authority, clock.nowMs());
+  const { periodOf, signLeaf } = await import('../tls/certificate.ts');
+  const fromMs = clock.nowMs() - BACKDATE_MS;
   const path = `agent/client/dc/${datacenter}/id/${encodeURIComponent(node)}`;
   const spec = {
     commonName: `client.${datacenter}.${config.domain.replace(/\.$/, '')}`,
@@ -43,8 +45,8 @@ export async function signAgent(options: SigningOptions, request: SigningRequest
     ipAddresses: ['127.0.0.1', '::1', ...request.ipAddresses],
     isForTls: true,
     uri: `spiffe://${trustDomain(authority.clusterId)}/${path}`,
-    days: VALID_DAYS,
-    nowMs: clock.nowMs() - BACKDATE_MS,
+    // The agent renews by these dates, and must do so before the root expires.
+    ...periodOf({ fromMs, toMs: Math.min(fromMs + LIFETIME_MS, Date.parse(authority.root.NotAfter)) }),
   };
   const signer = { cert: authority.root.RootCert, key: authority.privateKey };
   try {

@@ -1,5 +1,5 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { silentLogger } from '../../shared/log.ts';
 import { leafQuery, readRoots } from '../rpc/connect-certificates.ts';
 import { connectCaConfiguration, connectCaRoots } from '../rpc/endpoints.ts';
@@ -11,12 +11,18 @@ import { caCreated } from './endpoints/connect.ts';
 import { Harness, streamOf } from './testing/harness.ts';
 
 const HOUR_MS = 3_600_000;
+const YEAR_MS = 8760 * HOUR_MS;
 let harness: Harness;
 let nowMs: number;
-const env = { clock: { nowMs: () => nowMs }, random: { next: () => 0.5 } };
+let aheadMs: { agent: number; leader: number };
+const envOf = (host) => ({
+  clock: { nowMs: () => nowMs + aheadMs[host], monotonicMs: () => nowMs },
+  random: { next: () => 0.5 },
+});
+const env = envOf('agent');
 const ca = {
-  env,
   clockGuard: { trustedNowMs: () => nowMs },
+  env: envOf('leader'),
   caConfig: { ClusterID: 'one', LeafCertTTL: '2h' },
   datacenter: 'dc1',
   log: silentLogger,
@@ -41,6 +47,7 @@ const restore = async () => harness.machine.restore(streamOf(await harness.snaps
 beforeEach(async () => {
   harness = new Harness().raiseLevel();
   nowMs = Date.UTC(2026, 0, 1);
+  aheadMs = { agent: 0, leader: 0 };
   await maintainCa(ca);
 });
 
@@ -138,3 +145,69 @@ test('of two concurrent rotations, one fails', async () => {
   const PrivateKeyBits = results[0].status === 'fulfilled' ? 384 : 521;
   expect(roots().Roots).toMatchObject([{ PrivateKeyBits, IntermediateCerts: null }, {}]);
 });
+
+const isValid = (pem) =>
+  certificatesIn(pem).every(
+    ({ validFromDate, validToDate }) => validFromDate <= nowMs && nowMs < validToDate,
+  );
+
+test('the root is replaced whenever a third of its lifetime remains, with the same algorithm', async () => {
+  await configure({ PrivateKeyBits: 384 });
+  await configure({ LeafCertTTL: '2h' });
+  const years = [];
+  for (let year = 1; year <= 21; year++) {
+    const before = roots().ActiveRootID;
+    nowMs += YEAR_MS;
+    await maintainCa({ ...ca, clockGuard: { trustedNowMs: () => undefined } });
+    expect(roots().ActiveRootID).toBe(before);
+    await maintainCa(ca);
+    if (roots().ActiveRootID !== before) years.push(year);
+  }
+  expect(years).toEqual([7, 14, 21]);
+  expect(roots().Roots).toMatchObject([
+    { PrivateKeyBits: 384, IntermediateCerts: [expect.any(String)] },
+    { Active: false },
+  ]);
+  expect(harness.value(connectCaConfiguration, {}).Config).toEqual({ LeafCertTTL: '2h' });
+});
+
+test('an expired root signs neither a leaf nor its successor', async () => {
+  nowMs += 11 * YEAR_MS;
+  await expect(leafOf('web')).rejects.toThrow('the Connect root expired at 2035-12-30');
+  await maintainCa(ca);
+  expect(roots().Roots[0].IntermediateCerts).toBeNull();
+  expect(isValid(roots().Roots[0].RootCert + (await leafOf('web')).CertPEM)).toBe(true);
+});
+
+test.each([
+  [1, 0],
+  [1, 1],
+  [-1, 0],
+  [-50, -50],
+  [20, 20],
+])(
+  'a leaf and its root are valid a minute after the leader was %d years ahead and the agent %d',
+  async (leader, agent) => {
+    aheadMs = { leader: leader * YEAR_MS, agent: agent * YEAR_MS };
+    await maintainCa(ca);
+    const query = leafQuery(backend, env, 'web');
+    const first = await query({});
+    aheadMs = { leader: 0, agent: 0 };
+    const { meta, value } = await query({ minIndex: 1, waitMs: 50_000 });
+    expect(isValid(value.CertPEM + roots().Roots[0].RootCert)).toBe(true);
+    expect(meta.index).toBeGreaterThan(first.meta.index);
+  },
+);
+
+test.each([96, -96])(
+  'an agent that is %d hours ahead keeps its leaf, and asks four times a minute',
+  async (hours) => {
+    aheadMs.agent = hours * HOUR_MS;
+    const write = vi.fn(backend.write);
+    const query = leafQuery({ ...backend, write }, env, 'web');
+    const first = await query({});
+    for (const endMs = nowMs + 60_000; nowMs < endMs; )
+      expect(await query({ minIndex: 1, waitMs: 50_000 })).toEqual(first);
+    expect(write).toHaveBeenCalledTimes(5);
+  },
+);

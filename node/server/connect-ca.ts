@@ -5,10 +5,11 @@ import { randomUuid } from '../../shared/env.ts';
 import { badRequest, messageOf, refused } from '../../shared/errors.ts';
 import type { CaConfigurationUpdate, CertificateAuthority, SignedLeaf } from '../../shared/model/connect.ts';
 import { isTree } from '../../shared/model/read-tree.ts';
-import { caSettings, leafTtlOf, requireValidTtls } from '../config/ca-settings.ts';
+import { caSettings, leafTtlOf, requireValidTtls, rootTtlOf } from '../config/ca-settings.ts';
 import { connectCaConfigure, connectCaSign } from '../rpc/endpoints.ts';
 import { builtInCa } from '../state/authority.ts';
 import type { Tables } from '../state/tables.ts';
+import { extended, needsExtension } from '../tls/validity.ts';
 import type { ClockGuard } from './clock-guard.ts';
 import { caConfigured, caCreated, rootRotated, rootsPruned } from './endpoints/connect.ts';
 import { operation, type ServerOperation } from './local-endpoints.ts';
@@ -25,6 +26,8 @@ export interface ConnectCa
 /** A retired root outlasts the agent certificates that it signed, which are valid for three days. */
 const MIN_RETIREMENT_MS = 72 * 3_600_000;
 const MAX_RETIRED_ROOTS = 16;
+/** Bounds the rate of automatic rotations, because configuration files may set any `RootCertTTL`. */
+const MIN_ROOT_TTL_MS = 60_000;
 
 export function caOperations(ca: ConnectCa): readonly ServerOperation[] {
   return [
@@ -33,23 +36,17 @@ export function caOperations(ca: ConnectCa): readonly ServerOperation[] {
   ];
 }
 
-/** Creates the CA if it is missing, and removes retired roots that are due. Never rejects. */
-export async function maintainCa({
-  caConfig,
-  clockGuard,
-  env,
-  log,
-  newAuthority,
-  propose,
-  tables,
-}: ConnectCa): Promise<void> {
+/** Creates the CA if it is missing, replaces its root in time, and removes retired roots. Never rejects. */
+export async function maintainCa(ca: ConnectCa): Promise<void> {
+  const { caConfig, clockGuard, env, log, newAuthority, propose, tables } = ca;
   const authority = builtInCa(tables());
   const nowMs = env.clock.nowMs();
   try {
     const trustedMs = clockGuard.trustedNowMs() ?? 0;
     if (authority?.retired?.some(({ untilMs }) => untilMs <= trustedMs))
       await propose(rootsPruned({ nowMs: trustedMs }));
-    if (authority !== undefined || newAuthority === undefined) return;
+    if (authority !== undefined) return await rotateIfDue(ca, authority, nowMs);
+    if (newAuthority === undefined) return;
     const { ClusterID, ...config } = caConfig;
     const clusterId = typeof ClusterID === 'string' && ClusterID !== '' ? ClusterID : randomUuid(env.random);
     await propose(caCreated({ authority: await newAuthority({ clusterId, config, nowMs }) }));
@@ -91,6 +88,7 @@ export async function signServiceLeaf(
   if (['', '*', '.', '..'].includes(service)) throw badRequest(`Invalid service name "${service}"`);
   const { signService } = await import('../tls/authority.ts');
   const authority = requireAuthority(ca);
+  requireUnexpiredRoot(authority, ca.env.clock.nowMs());
   try {
     return signService(authority, {
       service,
@@ -101,6 +99,38 @@ export async function signServiceLeaf(
   } catch (error) {
     throw badRequest(`failed to sign the certificate: ${messageOf(error)}`);
   }
+}
+
+/** @throws ConsulError 500 */
+export function requireUnexpiredRoot({ root }: CertificateAuthority, nowMs: number): void {
+  if (nowMs >= Date.parse(root.NotAfter))
+    throw refused(
+      `the Connect root expired at ${root.NotAfter} by the leader's clock, and is not replaced yet`,
+    );
+}
+
+async function rotateIfDue(ca: ConnectCa, previous: CertificateAuthority, nowMs: number): Promise<void> {
+  const { ID: previousId, NotAfter, NotBefore, PrivateKeyBits, PrivateKeyType } = previous.root;
+  const validity = { fromMs: Date.parse(NotBefore), toMs: Date.parse(NotAfter) };
+  const ttlMs = Math.max(MIN_ROOT_TTL_MS, rootTtlOf(previous.configuration.Config));
+  if (ca.newAuthority === undefined || !needsExtension(validity, nowMs, ttlMs)) return;
+  if ((previous.retired?.length ?? 0) >= MAX_RETIRED_ROOTS) return;
+  // An unusable root cannot wait: the jump may be the correction of the clock that dated it.
+  const isUsable = validity.fromMs <= nowMs && nowMs < validity.toMs;
+  if (isUsable && ca.clockGuard.trustedNowMs() === undefined) return;
+  const { privateKey, root } = await ca.newAuthority({
+    clusterId: previous.clusterId,
+    config: { PrivateKeyBits, PrivateKeyType },
+    nowMs,
+    previous,
+    validity: extended(validity, nowMs, ttlMs),
+  });
+  const untilMs = Math.min(validity.toMs, Math.max(nowMs, validity.fromMs) + retirementMs(previous));
+  // The configuration may have changed while the key was generated.
+  const { configuration } = requireAuthority(ca);
+  const command = rootRotated({ configuration, rotation: { previousId, privateKey, root, untilMs } });
+  if (resultOf(await ca.propose(command)) === true)
+    ca.log.named('connect').info('rotated the CA root', { expires: root.NotAfter });
 }
 
 async function rotationCommand(
@@ -118,11 +148,15 @@ async function rotationCommand(
     nowMs,
     ...(!configuration.ForceWithoutCrossSigning && { previous }),
   });
-  const untilMs = nowMs + Math.max(MIN_RETIREMENT_MS, 2 * leafTtlOf(previous.configuration.Config));
+  const untilMs = nowMs + retirementMs(previous);
   return rootRotated({
     configuration,
     rotation: { previousId: previous.root.ID, privateKey, root, untilMs },
   });
+}
+
+function retirementMs({ configuration }: CertificateAuthority): number {
+  return Math.max(MIN_RETIREMENT_MS, 2 * leafTtlOf(configuration.Config));
 }
 
 function requireAuthority({ tables }: ConnectCa): CertificateAuthority {

@@ -2,9 +2,10 @@
  * The agent's TLS certificates, trusted CAs and verification settings. A reload affects only new connections.
  */
 
-import { constants, type X509Certificate } from 'node:crypto';
+import { constants } from 'node:crypto';
 import type { SecureContextOptions, TlsOptions } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
+import type { CertificateSource, UsedCertificate } from '../../shared/node/certificate-expiry.ts';
 import type { Config } from '../config/config.ts';
 import { CIPHER_SUITES, type ListenerTls, TLS_VERSIONS } from '../config/tls-settings.ts';
 import { type CertifiedKey, type Credentials, certificatesIn, loadCredentials } from './credentials.ts';
@@ -49,6 +50,7 @@ interface Loaded {
   readonly config: TlsConfig;
   readonly https: Credentials;
   readonly rpc: Credentials;
+  readonly certificates: readonly UsedCertificate[];
 }
 
 /** Invariant: `rpc`, `https` and `checks` are derived from `#loaded` and `#automatic`. */
@@ -90,10 +92,7 @@ export class AgentTls {
       internalRpc: { ...internalRpc, ...before.internalRpc },
     };
     const loaded = load(keepsVerifying ? { ...config, tls: retained } : config);
-    return () => {
-      this.#loaded = loaded;
-      this.#renew();
-    };
+    return () => this.#apply(loaded);
   }
 
   /** The `tls` block in force. */
@@ -106,20 +105,18 @@ export class AgentTls {
     this.#renew();
   }
 
-  /** The certificates that an operator must renew, each with the setting that names its file. */
-  certificates(): readonly { readonly setting: string; readonly certificate: X509Certificate }[] {
-    const { https, rpc } = this.#loaded;
-    const listed = (block: string, { authorities, own }: Credentials) => [
-      ...(own === undefined
-        ? []
-        : certificatesIn(own.cert).map((each) => [`tls.${block}.cert_file`, each] as const)),
-      ...authorities.flatMap(certificatesIn).map((each) => [`tls.${block}.ca_file`, each] as const),
-    ];
-    const all = [...listed('internal_rpc', rpc), ...listed('https', https)];
-    const once = new Map(
-      all.map(([setting, certificate]) => [certificate.fingerprint256, { setting, certificate }]),
-    );
-    return [...once.values()];
+  /** The certificates that an operator must renew. */
+  readonly files: CertificateSource = {
+    inUse: () => this.#loaded.certificates,
+    read: () => {
+      const loaded = load(this.#loaded.config);
+      return { certificates: loaded.certificates, apply: () => this.#apply(loaded) };
+    },
+  };
+
+  #apply(loaded: Loaded): void {
+    this.#loaded = loaded;
+    this.#renew();
   }
 
   #renew(): void {
@@ -180,8 +177,23 @@ function load(config: TlsConfig): Loaded {
   const usesAutoEncrypt = isAutomatic(config);
   const https = loadCredentials(tls.https, usesAutoEncrypt);
   const { internalRpc } = tls;
-  const rpc = { ...internalRpc, verifyOutgoing: internalRpc.verifyOutgoing || usesAutoEncrypt };
-  return { config, https, rpc: loadCredentials(rpc, usesAutoEncrypt) };
+  const settings = { ...internalRpc, verifyOutgoing: internalRpc.verifyOutgoing || usesAutoEncrypt };
+  const rpc = loadCredentials(settings, usesAutoEncrypt);
+  return { config, https, rpc, certificates: certificatesOf(rpc, https) };
+}
+
+function certificatesOf(rpc: Credentials, https: Credentials): UsedCertificate[] {
+  const listed = (block: string, { authorities, own }: Credentials) => [
+    ...(own === undefined
+      ? []
+      : certificatesIn(own.cert).map((each) => [`tls.${block}.cert_file`, each] as const)),
+    ...authorities.flatMap(certificatesIn).map((each) => [`tls.${block}.ca_file`, each] as const),
+  ];
+  const all = [...listed('internal_rpc', rpc), ...listed('https', https)];
+  const once = new Map(
+    all.map(([setting, certificate]) => [certificate.fingerprint256, { setting, certificate }]),
+  );
+  return [...once.values()];
 }
 
 /** Whether the agent obtains its certificate through auto-encrypt. */

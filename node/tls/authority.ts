@@ -3,13 +3,18 @@
 import { hash, X509Certificate } from 'node:crypto';
 import type { CaSpec, CertificateAuthority, SignedLeaf } from '../../shared/model/connect.ts';
 import { caSettings, DEFAULT_KEY, leafTtlOf } from '../config/ca-settings.ts';
-import { createCaCertificate, crossSign, generateKeys, type KeyPair, signLeaf } from './certificate.ts';
+import {
+  createCaCertificate,
+  generateKeys,
+  type KeyPair,
+  periodOf,
+  reissue,
+  signLeaf,
+} from './certificate.ts';
 import type { CertifiedKey } from './credentials.ts';
 import { serviceUri } from './spiffe.ts';
+import { BACKDATE_MS, type Validity } from './validity.ts';
 
-const DAY_MS = 86_400_000;
-/** Certificates are backdated by this much. */
-const CLOCK_SKEW_MS = 60_000;
 const CONFIGURATION = { IntermediateCertTTL: '8760h', LeafCertTTL: '72h', RootCertTTL: '87600h' };
 const NO_INDEXES = { CreateIndex: 0, ModifyIndex: 0 };
 
@@ -20,14 +25,19 @@ export async function generateBuiltInCa(spec: CaSpec): Promise<CertificateAuthor
 
 /** @param keys of the configured algorithm; by default they are generated synchronously */
 export function newBuiltInCa(
-  { clusterId, config, nowMs, previous }: CaSpec,
+  { clusterId, config, nowMs, previous, validity: given }: CaSpec,
   keys?: KeyPair,
 ): CertificateAuthority {
   const uri = `spiffe://${clusterId}.consul`;
   const { key: algorithm = DEFAULT_KEY, rootTtlMs } = caSettings(config);
-  const validity = validFor(rootTtlMs, nowMs);
-  const { cert, key } = createCaCertificate({ ...validity, permittedDomains: [], uri, key: algorithm }, keys);
-  const { fingerprint, publicKey, serialNumber, validFromDate, validToDate } = new X509Certificate(cert);
+  const validity = given ?? validFor(rootTtlMs, nowMs);
+  const { cert, key } = createCaCertificate(
+    { ...periodOf(validity), permittedDomains: [], uri, key: algorithm },
+    keys,
+  );
+  const certificate = new X509Certificate(cert);
+  const { fingerprint, publicKey, serialNumber, validFromDate, validToDate } = certificate;
+  const isCrossSigned = previous !== undefined && nowMs < Date.parse(previous.root.NotAfter);
   const keyId = hash('sha256', publicKey.export({ type: 'spki', format: 'der' }), 'hex');
   return {
     clusterId,
@@ -41,7 +51,7 @@ export function newBuiltInCa(
       NotBefore: goTime(validFromDate),
       NotAfter: goTime(validToDate),
       RootCert: cert,
-      IntermediateCerts: previous === undefined ? null : [crossSign(signerOf(previous), cert, validity)],
+      IntermediateCerts: isCrossSigned ? [reissue(signerOf(previous), certificate, validity)] : null,
       Active: true,
       PrivateKeyType: algorithm.type,
       PrivateKeyBits: algorithm.bits,
@@ -74,7 +84,7 @@ export function signService(
   const uri = serviceUri(clusterId, datacenter, service);
   // Some TLS clients match host names against the common name, so it must not derive from the service name.
   const names = { commonName: 'Connect service', dnsNames: [], ipAddresses: [], uri };
-  const spec = { ...names, ...validFor(leafTtlOf(configuration.Config), nowMs), isForTls: true };
+  const spec = { ...names, ...periodOf(validFor(leafTtlOf(configuration.Config), nowMs)), isForTls: true };
   const cert = signLeaf(signerOf(authority), spec, Buffer.from(publicKey));
   const { serialNumber, validFromDate, validToDate } = new X509Certificate(cert);
   return {
@@ -88,8 +98,8 @@ export function signService(
   };
 }
 
-function validFor(ttlMs: number, nowMs: number): { readonly days: number; readonly nowMs: number } {
-  return { days: (ttlMs + CLOCK_SKEW_MS) / DAY_MS, nowMs: nowMs - CLOCK_SKEW_MS };
+function validFor(ttlMs: number, nowMs: number): Validity {
+  return { fromMs: nowMs - BACKDATE_MS, toMs: nowMs + ttlMs };
 }
 
 function signerOf({ privateKey, root }: CertificateAuthority): CertifiedKey {

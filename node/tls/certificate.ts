@@ -16,6 +16,7 @@ import { AsnConvert, OctetString } from '@peculiar/asn1-schema';
 import * as x509 from '@peculiar/asn1-x509';
 import { DEFAULT_KEY, type KeyAlgorithm } from '../config/ca-settings.ts';
 import type { CertifiedKey } from './credentials.ts';
+import type { Validity } from './validity.ts';
 
 const ECDSA_WITH_SHA256 = new x509.AlgorithmIdentifier({ algorithm: '1.2.840.10045.4.3.2' });
 const RSA_WITH_SHA256 = new x509.AlgorithmIdentifier({
@@ -81,7 +82,7 @@ export function createCaCertificate(
   const { cRLSign, digitalSignature, keyCertSign } = x509.KeyUsageFlags;
   const cert = signed(
     spec,
-    { serial, subject: name, issuer: name, publicKey, signingKey: key, issuerKey: publicKey },
+    { serial, subject: name, issuer: name, publicKey, signingKey: key, issuerKeyId: keyId(publicKey) },
     [
       extension(x509.id_ce_keyUsage, new x509.KeyUsage(digitalSignature | keyCertSign | cRLSign), true),
       extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: true }), true),
@@ -133,26 +134,79 @@ export function signLeaf(authority: CertifiedKey, spec: LeafSpec, publicKey: Buf
   ]);
 }
 
-/** Reissues a root certificate as an intermediate of `authority`. @returns PEM */
-export function crossSign(authority: CertifiedKey, root: string, validity: ValiditySpec): string {
-  const certificate = new X509Certificate(root);
-  const { extensions = [], subject } = AsnConvert.parse(certificate.raw, x509.Certificate).tbsCertificate;
-  const publicKey = certificate.publicKey.export({ type: 'spki', format: 'der' });
+/**
+ * Signs a certificate's names and extensions again. Reissuing another root cross-signs it.
+ *
+ * @param newKey SubjectPublicKeyInfo; by default the key stays
+ * @returns PEM
+ */
+export function reissue(
+  authority: CertifiedKey,
+  certificate: X509Certificate,
+  validity: Validity,
+  newKey?: Buffer,
+): string {
+  const content = contentOf(certificate);
+  const { extensions = [], serialNumber, subject } = content;
+  const key =
+    newKey === undefined
+      ? { publicKey: publicKeyOf(certificate), subjectKeyId: keyIdOf(certificate) }
+      : { publicKey: newKey };
+  // Some tools, such as easy-rsa, make a root and its leaves refer to the root's serial number.
+  const issuerId = extensionOf(content, x509.id_ce_authorityKeyIdentifier, x509.AuthorityKeyIdentifier);
+  const keepsSerial = certificate.ca && issuerId?.authorityCertSerialNumber !== undefined;
   const keyIds: readonly string[] = [x509.id_ce_subjectKeyIdentifier, x509.id_ce_authorityKeyIdentifier];
   return signed(
-    validity,
-    { ...issuerOf(authority), serial: randomSerial(16), subject, publicKey },
+    periodOf(validity),
+    {
+      ...issuerOf(authority),
+      ...key,
+      serial: keepsSerial ? Buffer.from(serialNumber) : randomSerial(16),
+      subject,
+    },
     [...extensions].filter(({ extnID }) => !keyIds.includes(extnID)),
   );
 }
 
-function issuerOf({ cert, key }: CertifiedKey): Pick<Parties, 'issuer' | 'issuerKey' | 'signingKey'> {
-  const { publicKey, raw } = new X509Certificate(cert);
-  return {
-    issuer: AsnConvert.parse(raw, x509.Certificate).tbsCertificate.subject,
-    issuerKey: publicKey.export({ type: 'spki', format: 'der' }),
-    signingKey: key,
-  };
+export function reissueWithNewKey(
+  authority: CertifiedKey,
+  certificate: X509Certificate,
+  validity: Validity,
+): CertifiedKey {
+  const { key, publicKey } = exportKeys(generateKeysSync());
+  return { cert: reissue(authority, certificate, validity, publicKey), key };
+}
+
+export function periodOf({ fromMs, toMs }: Validity): ValiditySpec {
+  return { nowMs: fromMs, days: (toMs - fromMs) / DAY_MS };
+}
+
+function issuerOf({ cert, key }: CertifiedKey): Pick<Parties, 'issuer' | 'issuerKeyId' | 'signingKey'> {
+  const certificate = new X509Certificate(cert);
+  return { issuer: contentOf(certificate).subject, issuerKeyId: keyIdOf(certificate), signingKey: key };
+}
+
+/** Verifiers match a certificate to its issuer by this ID, which other tools derive differently. */
+function keyIdOf(certificate: X509Certificate): ArrayBuffer {
+  const stated = extensionOf(
+    contentOf(certificate),
+    x509.id_ce_subjectKeyIdentifier,
+    x509.SubjectKeyIdentifier,
+  );
+  return stated?.buffer ?? keyId(publicKeyOf(certificate));
+}
+
+function contentOf({ raw }: X509Certificate): x509.TBSCertificate {
+  return AsnConvert.parse(raw, x509.Certificate).tbsCertificate;
+}
+
+function extensionOf<T>({ extensions }: x509.TBSCertificate, id: string, type: new () => T): T | undefined {
+  const found = extensions?.find(({ extnID }) => extnID === id);
+  return found && AsnConvert.parse(found.extnValue.buffer, type);
+}
+
+function publicKeyOf({ publicKey }: X509Certificate): Buffer {
+  return publicKey.export({ type: 'spki', format: 'der' });
 }
 
 /** Public keys are SubjectPublicKeyInfo, the private one is PEM. */
@@ -162,12 +216,13 @@ interface Parties {
   readonly issuer: x509.Name;
   readonly publicKey: Buffer;
   readonly signingKey: string;
-  readonly issuerKey: Buffer;
+  readonly issuerKeyId: ArrayBuffer;
+  readonly subjectKeyId?: ArrayBuffer;
 }
 
 function signed(
   { days, nowMs }: ValiditySpec,
-  { issuer, issuerKey, publicKey, serial, signingKey, subject }: Parties,
+  { issuer, issuerKeyId, publicKey, serial, signingKey, subject, subjectKeyId = keyId(publicKey) }: Parties,
   extensions: readonly x509.Extension[],
 ): string {
   const privateKey = createPrivateKey(signingKey);
@@ -177,15 +232,18 @@ function signed(
     serialNumber: bytes(serial),
     signature: algorithm,
     issuer,
-    validity: new x509.Validity({ notBefore: new Date(nowMs), notAfter: new Date(nowMs + days * DAY_MS) }),
+    validity: new x509.Validity({
+      notBefore: new Date(nowMs),
+      notAfter: new Date(nowMs + Math.round(days * DAY_MS)),
+    }),
     subject,
     subjectPublicKeyInfo: AsnConvert.parse(publicKey, x509.SubjectPublicKeyInfo),
     extensions: new x509.Extensions([
       ...extensions,
-      extension(x509.id_ce_subjectKeyIdentifier, new x509.SubjectKeyIdentifier(keyId(publicKey))),
+      extension(x509.id_ce_subjectKeyIdentifier, new x509.SubjectKeyIdentifier(subjectKeyId)),
       extension(
         x509.id_ce_authorityKeyIdentifier,
-        new x509.AuthorityKeyIdentifier({ keyIdentifier: new x509.KeyIdentifier(keyId(issuerKey)) }),
+        new x509.AuthorityKeyIdentifier({ keyIdentifier: new x509.KeyIdentifier(issuerKeyId) }),
       ),
     ]),
   });

@@ -1,13 +1,16 @@
 /** Loads the certificate, key and CAs configured for one protocol. */
 
-import { X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../shared/errors.ts';
 import { systemText } from '../../shared/go-errors.ts';
 import { loadTls } from '../../shared/node/builtin-tls.ts';
+import { certificatesIn } from '../../shared/node/certificate-expiry.ts';
 import { readPemFile } from '../../shared/node/text-file.ts';
 import type { ListenerTls } from '../config/tls-settings.ts';
+
+export { certificatesIn };
 
 /** A PEM key pair. Intermediate certificates may follow the leaf. */
 export interface CertifiedKey {
@@ -38,16 +41,6 @@ export function loadCredentials(settings: ListenerTls, isAutomatic: boolean): Cr
   if (settings.verifyOutgoing && hasNone)
     throw new Error('VerifyOutgoing set but no CA certificates were provided');
   return { authorities, own };
-}
-
-/**
- * Parses the certificates of a PEM file in order.
- *
- * @throws Error if one is malformed
- */
-export function certificatesIn(pem: string): X509Certificate[] {
-  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
-  return blocks.map((block) => new X509Certificate(block));
 }
 
 /** Returns undefined unless both files are configured. */

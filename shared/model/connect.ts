@@ -85,8 +85,10 @@ export const AuthorizeResponse = struct('', { Authorized: bool(), Reason: text()
 export type AuthorizeResponse = Static<typeof AuthorizeResponse>;
 
 export interface CaSpec {
-  /** The CA that cross-signs the new root. */
+  /** The CA that cross-signs the new root, unless it has expired. */
   readonly previous?: CertificateAuthority;
+  /** In Unix milliseconds. Default: `RootCertTTL` from now. */
+  readonly validity?: { readonly fromMs: number; readonly toMs: number };
   readonly clusterId: string;
   readonly nowMs: number;
   /** Overrides of the default CA configuration. */

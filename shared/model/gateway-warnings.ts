@@ -6,14 +6,16 @@ export const GATEWAY_WARNINGS_PATH = '/v1/internal/proconsul/gateway-warnings';
 
 export const GatewayWarning = struct('A condition that a gateway has reported.', {
   Kind: choice(
-    'One of three kinds of ambiguous write, or many held requests from one address without a limit.',
+    'One of three kinds of ambiguous write, many held requests from one address without a limit, or an expiring or expired certificate.',
     'shared-id',
     'taken-check-id',
     'unnamed-node',
     'held-requests',
+    'certificate-ends',
+    'certificate-ended',
   ),
   Gateway: text("The gateway's name."),
 });
 export type GatewayWarning = Static<typeof GatewayWarning>;
 
-export type AmbiguityKind = Exclude<GatewayWarning['Kind'], 'held-requests'>;
+export type AmbiguityKind = Extract<GatewayWarning['Kind'], 'shared-id' | 'taken-check-id' | 'unnamed-node'>;

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { Network, serverAddress } from '../chaos/network.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
+import { fakeClockEnv, setFakeClock } from '../e2e/fake-clock.ts';
 
 const HOSTS_PER_SITE = 5;
 const HOSTS = 2 * HOSTS_PER_SITE;
@@ -18,14 +19,18 @@ export class Machines implements Disposable {
   readonly #network = Network.create(HOSTS);
   /** Stands for `/`. Each host mounts its own directory here. */
   readonly #root = join(this.#folder.path, 'root');
+  readonly #prelude: string;
 
-  constructor() {
+  /** With `hasFakeClocks`, each machine needs `setClock` before it runs Proconsul. */
+  constructor({ hasFakeClocks = false } = {}) {
+    // libfaketime leaves shared memory behind when a process is killed. Each run has its own mount namespace.
+    this.#prelude = hasFakeClocks ? 'mount -t tmpfs tmpfs /dev/shm\n' : '';
     const { path } = this.#folder;
     for (const name of ['root/etc', 'bin']) mkdirSync(join(path, name), { recursive: true });
     for (let i = 0; i < HOSTS; i++)
       for (const name of ['etc/proconsul.d', 'var/log'])
         mkdirSync(join(path, serverAddress(i), name), { recursive: true });
-    for (const [name, script] of Object.entries(this.#programs()))
+    for (const [name, script] of Object.entries(this.#programs(hasFakeClocks)))
       writeFileSync(join(path, 'bin', name), `#!/bin/sh\nset -e\n${script}\n`, { mode: 0o755 });
   }
 
@@ -45,7 +50,7 @@ export class Machines implements Disposable {
   /** Runs commands on the administration machine. @throws Error with their output if one fails */
   run(commands: string): Promise<string> {
     const { promise, resolve, reject } = Promise.withResolvers<string>();
-    const args = ['netns', 'exec', this.#network.hub, 'sh', '-ec', this.localize(commands)];
+    const args = ['netns', 'exec', this.#network.hub, 'sh', '-ec', this.#prelude + this.localize(commands)];
     const env = { PATH: `${this.#folder.path}/bin:${process.env.PATH}` };
     execFile('ip', args, { cwd: this.#root, env }, (error, stdout, stderr) =>
       error === null ? resolve(stdout) : reject(new Error(`${commands}\n${stdout}${stderr}`)),
@@ -53,15 +58,22 @@ export class Machines implements Disposable {
     return promise;
   }
 
+  /** @param host undefined for the administration machine */
+  setClock(host: string | undefined, daysAhead: number): void {
+    setFakeClock(join(this.#folder.path, this.localize(host ?? 'root'), 'clock'), daysAhead);
+  }
+
   [Symbol.dispose](): void {
     this.#network[Symbol.dispose]();
     this.#folder.remove();
   }
 
-  #programs(): Record<string, string> {
+  #programs(hasFakeClocks: boolean): Record<string, string> {
     const [root, hosts] = [this.#root, this.#folder.path];
+    const variables = Object.entries(hasFakeClocks ? fakeClockEnv(`${root}/clock`) : {});
+    const node = ['env', ...variables.map((each) => each.join('=')), process.execPath].join(' ');
     return {
-      proconsul: `exec ${process.execPath} ${AGENT_PROGRAM} "$@"`,
+      proconsul: `exec ${node} ${AGENT_PROGRAM} "$@"`,
       // The package's user does not exist here.
       chown: ':',
       // `ip netns exec` also creates a mount namespace.
@@ -73,14 +85,14 @@ export class Machines implements Disposable {
         cp "$@" "${hosts}/\${host#root@}\${target#*:${root}}"`,
       systemctl: `for unit; do :; done
         case $1 in
-          reload) kill -HUP $(cat ${root}/pid) ;;
+          reload | try-reload-or-restart) kill -HUP $(cat ${root}/pid) ;;
           stop) kill $(cat ${root}/pid); flock ${root}/running true ;;
           start | enable)
             if [ $unit = proconsul ]
             then set -- ${AGENT_PROGRAM} agent -config-dir=${root}/etc/proconsul.d -data-dir=${root}/var/lib/proconsul
             else set -- ${GATEWAY_PROGRAM} -config-file=${root}/etc/proconsul.d/gateway.env -processes=1 -state-dir=${root}/state
             fi
-            flock -F ${root}/running ${process.execPath} "$@" >>${root}/var/log/proconsul 2>&1 </dev/null &
+            flock -F ${root}/running ${node} "$@" >>${root}/var/log/proconsul 2>&1 </dev/null &
             echo $! >${root}/pid ;;
           *) exit 1 ;;
         esac`,

@@ -90,7 +90,7 @@ describe.runIf(canUseNamespaces())('the runbooks', () => {
       );
     const before = await served();
     await run(documentedCommands('operate/rotation.md', 'Renewing certificates').join(''));
-    expect(await served()).not.toBe(before);
+    await eventually(async () => (await served()) !== before);
   });
 
   test('a second datacenter joins, replicates ACLs and denies anonymous requests', async () => {

@@ -122,5 +122,5 @@ function gatewayFamilies() {
     holds: { size: () => 0 },
     changes: { size: () => nothing },
   };
-  return metricFamilies(measured, { isDegraded: () => false }, 0);
+  return metricFamilies({ ...measured, certificateLeftMs: () => 0 }, { isDegraded: () => false }, 0);
 }

@@ -66,6 +66,7 @@ const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>,
   ProconsulDiskStalled: [{ [`consul_raft_disk_stalled${agent}`]: '1x60' }, 'instance="n1"'],
   ProconsulSlowDisk: [{ [`consul_raft_boltdb_storeLogs_sum${agent}`]: '0+2000x60' }, 'instance="n1"'],
   ProconsulCertificateEnds: [{ [`consul_agent_tls_cert_expiry${agent}`]: '864000-60x60' }, 'instance="n1"'],
+  ProconsulConnectRootEnded: [{ [`consul_mesh_active_root_ca_expiry${agent}`]: '0-60x60' }, 'instance="n1"'],
   ProconsulManyAgentsFail: [{ [`consul_serf_member_failed${agent}`]: '0+1x60' }, ''],
   ProconsulLateGossip: [{ [`consul_memberlist_health_score${agent}`]: '3x60' }, 'instance="n1"'],
   ProconsulNoSnapshots: [{ [`consul_snapshot_agent_failure${agent}`]: '0+1x60' }, 'instance="n1"'],
@@ -150,6 +151,11 @@ describe.runIf(prometheus !== undefined)('alerts', () => {
   }
 
   test('no alert fires on a healthy cluster', () => check({}, []));
+
+  test("a gateway's certificate raises the same alert as an agent's", () =>
+    check({ [`proconsul_gateway_tls_cert_expiry{${gateway}}`]: '864000-60x60' }, [
+      `ALERTS{alertname="ProconsulCertificateEnds",alertstate="firing",severity="warning",${gateway}}`,
+    ]));
 
   test('every alert has a test case', () => {
     expect(Object.keys(CASES).sort()).toEqual(rules.map(({ alert }) => alert).sort());

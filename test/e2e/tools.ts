@@ -83,7 +83,8 @@ export function hasDigWithDoh(): boolean {
   return hasDoh;
 }
 
-function missing(dependency: string): undefined {
+/** Reports a skip. @throws Error in CI */
+export function missing(dependency: string): undefined {
   if (process.env.PROCONSUL_REQUIRE_TOOLS === '1') throw new Error(`${dependency} is required`);
   process.stderr.write(`skipping tests that need ${dependency}: not available\n`);
   return undefined;

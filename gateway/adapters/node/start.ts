@@ -6,6 +6,11 @@ import { type Env, realEnv, sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/go-errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import {
+  type CertificateSource,
+  untilExpiryMs,
+  watchCertificates,
+} from '../../../shared/node/certificate-expiry.ts';
 import { onLostLines } from '../../../shared/node/log-output.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { trustSystem } from '../../../shared/node/system-trust.ts';
@@ -14,12 +19,13 @@ import { untilIdle } from '../../gauge.ts';
 import { createServices, type Services } from '../../services.ts';
 import type { GatewaySettings } from '../../settings.ts';
 import { openAccessFile } from './access-file.ts';
-import { type NodeTransport, openEmbeddedRedis, openRedis, openTransport } from './backends.ts';
+import { openEmbeddedRedis, openRedis, openTransport } from './backends.ts';
+import { gatewayCertificates } from './certificates.ts';
 import { openDnsListener } from './dns-listener.ts';
 import { openFileState } from './file-state.ts';
 import { type Listener, openListener } from './listener.ts';
 import { connectToPrimary, PROCESS_SLOT } from './processes.ts';
-import { readAgentsTls, readTlsIdentity } from './tls-identity.ts';
+import { readTlsIdentity } from './tls-identity.ts';
 import { loadUiFiles } from './ui-assets.ts';
 
 export interface StartGatewayOptions {
@@ -52,6 +58,10 @@ export async function startGateway({
   if (urlsWithoutCa.some((url) => /^(https|rediss):/.test(url))) trustSystem();
   const tls = readTlsIdentity(settings);
   const transport = openTransport(settings, clock);
+  const certificates = gatewayCertificates(settings, (identity, agentsTls) => {
+    if (identity !== undefined) listener.setTls(identity);
+    transport.setTls(agentsTls);
+  });
   const store =
     redisUrl === '' ? { sharedState: await openEmbeddedRedis() } : openRedis(redisUrl, clock, logger);
   const accessFile =
@@ -67,6 +77,7 @@ export async function startGateway({
     durableState: stateDir === '' ? undefined : openFileState({ folder: stateDir, clock, logger }),
     accessLines: accessFile?.write,
     ui: settings.ui ? loadUiFiles(logger) : undefined,
+    certificateLeftMs: () => untilExpiryMs(certificates.inUse(), clock.nowMs()),
     isLongRunning: true,
     env,
     logger,
@@ -92,11 +103,15 @@ export async function startGateway({
     throw error;
   }
   services.start();
+  const expiryWatch = watchCertificates(certificates, clock, logger, (hasExpired) =>
+    services.reportWarning(hasExpired ? 'certificate-ended' : 'certificate-ends'),
+  );
+  closers.push(async () => expiryWatch.cancel());
   logger.info('gateway is listening', { url: listener.url, nodes: nodes.join(',') });
   let stopping: Promise<void> | undefined;
   return {
     url: listener.url,
-    reload: () => reloadCertificates(services, listener, transport),
+    reload: () => reloadCertificates(certificates, logger),
     stop: () => {
       stopping ??= drain(services, listener)
         .then(close)
@@ -119,16 +134,9 @@ function exportTelemetry({ settings, metrics, logger }: Services): Promise<() =>
   return startTelemetry('proconsul-gateway', instance, logger, metrics);
 }
 
-function reloadCertificates(
-  { settings, logger }: Services,
-  listener: Listener,
-  transport: NodeTransport,
-): void {
+function reloadCertificates(certificates: CertificateSource, logger: Logger): void {
   try {
-    const identity = readTlsIdentity(settings);
-    const agentsTls = readAgentsTls(settings);
-    if (identity !== undefined) listener.setTls(identity);
-    transport.setTls(agentsTls);
+    certificates.read().apply();
     logger.info('certificates reloaded');
   } catch (error) {
     logger.error('reload failed; the previous certificates stay in use', { error: messageOf(error) });

@@ -15,6 +15,7 @@ import {
   withErrorPrefix,
 } from '../command.ts';
 import { readNamedFile } from '../data-argument.ts';
+import { renew } from './renewal/renew.ts';
 
 const DOMAIN = { domain: text('Domain of the cluster. Default consul.', 'consul') };
 
@@ -132,6 +133,7 @@ export const command: CommandGroup = {
       usage: 'Usage: proconsul tls cert <subcommand> [options] [filename-prefix]\n\n  Creates certificates.',
       commands: { create: createCertificate },
     },
+    renew,
   },
 };
 

@@ -5,6 +5,8 @@ import type { GatewayWarning } from '../../../shared/model/gateway-warnings.ts';
 import { MAX_GATEWAY_NAME_LENGTH } from '../../rpc/floating-messages.ts';
 
 const MAX_AGE_MS = 24 * 3_600_000;
+/** A gateway repeats these every 10 to 20 s while they hold. */
+const CERTIFICATE_MAX_AGE_MS = 30_000;
 
 export interface GatewayWarnings {
   add(warning: GatewayWarning): void;
@@ -19,7 +21,9 @@ export function createGatewayWarnings(clock: Clock): GatewayWarnings {
     },
     list: () =>
       [...latest].flatMap(([Kind, { Gateway, atMs }]) =>
-        clock.monotonicMs() - atMs < MAX_AGE_MS ? { Kind, Gateway } : [],
+        clock.monotonicMs() - atMs < (Kind.startsWith('certificate-') ? CERTIFICATE_MAX_AGE_MS : MAX_AGE_MS)
+          ? { Kind, Gateway }
+          : [],
       ),
   };
 }

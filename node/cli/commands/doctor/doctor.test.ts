@@ -161,6 +161,14 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
   ],
   [second({ disk: { inodesUsedPercent: 90 } }), { 'disk-filling': 'n2: the disk of /data is 90 % full' }],
   [
+    second({ gauges: { 'mesh.active-root-ca.expiry': -5 } }),
+    { 'connect-root-ended': 'n2: the Connect root has expired' },
+  ],
+  [
+    { gatewayWarnings: [{ Kind: 'certificate-ended', Gateway: 'g' }] },
+    { 'certificate-ended': 'gateway "g": a certificate has expired' },
+  ],
+  [
     second({ gauges: { 'agent.tls.cert.expiry': -5 } }),
     { 'certificate-ended': 'n2: a certificate has expired' },
   ],

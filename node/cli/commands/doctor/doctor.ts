@@ -10,6 +10,7 @@ import { describeFirstRelease } from '../../first-release.ts';
 import { importerState } from '../migration/importer-state.ts';
 import { backupStatus, describeBackup } from './backups.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
+import { isExpiryError } from './certificates.ts';
 import { readClocks } from './clocks.ts';
 import { readFailingLookups } from './consumers.ts';
 import { readFailedDatacenters } from './datacenters.ts';
@@ -75,7 +76,8 @@ export const command = defineCommand({
     const given = new Map(Object.entries(clientFlags).filter(([name]) => isGiven(name)));
     const clientAt = (address: string) => createApiClient(new Map([...given, ['http-addr', address]]), io);
     const { facts, unseen } = await collectFacts(await createApiClient(given, io), clientAt, io, wantsLoad);
-    const findings = findingsOf(FINDINGS, facts);
+    const expiryErrors = [facts.serverError ?? '', ...unseen].filter(isExpiryError);
+    const findings = findingsOf(FINDINGS, { ...facts, expiryErrors });
     const warnings = findingsOf(WARNINGS, facts);
     const isHealthy = findings.length === 0;
     const isLoaded = [...findings, ...warnings].some(({ Name }) => LOAD_FINDINGS.includes(Name));
@@ -142,9 +144,21 @@ async function collectFacts(
   const orSkipped: OrSkipped = (what, work) =>
     work.catch((error: unknown) => void unseen.push(`${what} (${messageOf(error)})`));
   const leader = await client.get<string>('/v1/status/leader').catch((error: unknown) => {
-    if (error instanceof RequestError && error.status >= 500) return error;
+    if (error instanceof RequestError && (error.status >= 500 || isExpiryError(error.message))) return error;
     throw error;
   });
+  if (leader instanceof RequestError && leader.status === 0)
+    return {
+      facts: {
+        agents: [],
+        leader: '',
+        serverError: leader.message,
+        members: [],
+        versions: [],
+        autopilot: undefined,
+      },
+      unseen: ['the cluster (no TLS connection)'],
+    };
   if (leader instanceof RequestError) {
     const facts = await factsWithoutServers(client, leader.reason, io, orSkipped);
     return { facts, unseen: unseen.sort() };

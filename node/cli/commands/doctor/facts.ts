@@ -72,6 +72,8 @@ export interface ClusterFacts {
   readonly cleanup?: { readonly MinQuorum: number; readonly CleanupDeadServers: boolean } | undefined;
   /** Why no server could be asked for the leader. */
   readonly serverError?: string | undefined;
+  /** Requests that failed because of a certificate's dates. */
+  readonly expiryErrors?: readonly string[] | undefined;
   readonly members: readonly Member[];
   /** Versions of the alive agents; '' for an agent that reports none. */
   readonly versions: readonly string[];

@@ -7,6 +7,7 @@ import {
 } from '../../../../shared/model/floating.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 import { NO_BACKUP, NO_UNDO, OLD_BACKUP } from './backups.ts';
+import { CERTIFICATE_ENDED, CERTIFICATE_ENDS, CONNECT_ROOT_ENDED, isExpiryError } from './certificates.ts';
 import { WRONG_CLOCK } from './clocks.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import { ACL_REPLICATION_STALLED, DATACENTER_FAILED } from './datacenters.ts';
@@ -23,7 +24,6 @@ import {
 } from './registrations.ts';
 import { describeMissingVoters } from './voters.ts';
 
-const DAY_S = 86_400;
 const MAX_LISTED = 10;
 const ALIVE = 1;
 const FAILED = 4;
@@ -61,7 +61,7 @@ export const FINDINGS: readonly FindingKind[] = [
     remedy:
       "Run `proconsul doctor` on a server. Start the servers if they are down; otherwise check this agent's `retry_join` and its route to their ports 8300 and 8301. If they are lost, see docs/operate/recovery.md.",
     find({ members, serverError }) {
-      if (serverError === undefined) return [];
+      if (serverError === undefined || isExpiryError(serverError)) return [];
       const servers = members
         .filter(({ Tags }) => Tags.role === 'consul')
         .map(({ Addr, Name, Status }) => `${Name} (${Addr}) ${MEMBER_STATES[Status] ?? 'gone'}`);
@@ -117,12 +117,8 @@ export const FINDINGS: readonly FindingKind[] = [
       (agent) => gauge(agent, 'raft.disk.stalled') === 1 && 'a write to the Raft log does not complete',
     ),
   },
-  {
-    name: 'certificate-ended',
-    when: 'A certificate that the agent uses has expired.',
-    remedy: 'Replace the certificate and run `proconsul reload`. See docs/operate/rotation.md.',
-    find: perAgent((agent) => (certificateLeftS(agent) <= 0 ? 'a certificate has expired' : undefined)),
-  },
+  CERTIFICATE_ENDED,
+  CONNECT_ROOT_ENDED,
   {
     name: 'storage-quota',
     when: 'The state takes 80 % of `limits.state_max_bytes`. At 100 %, most writes that grow it are refused.',
@@ -289,15 +285,7 @@ export const FINDINGS: readonly FindingKind[] = [
       );
     }),
   },
-  {
-    name: 'certificate-ends',
-    when: 'A certificate that the agent uses expires within 30 days.',
-    remedy: 'Replace the certificate and run `proconsul reload`. See docs/operate/rotation.md.',
-    find: perAgent((agent) => {
-      const leftS = certificateLeftS(agent);
-      return leftS > 0 && leftS < 30 * DAY_S && `a certificate expires in ${Math.floor(leftS / DAY_S)} days`;
-    }),
-  },
+  CERTIFICATE_ENDS,
   {
     name: 'disk-filling',
     when: 'The disk of the data directory is 85 % full, by bytes or inodes.',
@@ -476,11 +464,6 @@ function diskUse({ host }: AgentFacts, from: number, below: number): string | un
   const percent = Math.max(usedPercent, inodesUsedPercent);
   if (percent < from || percent >= below) return undefined;
   return `the disk of ${path} is ${Math.floor(percent)} % full`;
-}
-
-/** Returns Infinity if the agent has no certificate. */
-function certificateLeftS(agent: AgentFacts): number {
-  return gauge(agent, 'agent.tls.cert.expiry') ?? Number.POSITIVE_INFINITY;
 }
 
 /** Returns the API ports that are exposed to the network without authentication. */

@@ -11,11 +11,11 @@ import type { InstanceDefinition } from '../../../../shared/model/instance-defin
 import type { ApiClient } from '../../api-client.ts';
 import { printable } from '../../table.ts';
 
-const WRITES: Readonly<Record<AmbiguityKind, string>> = {
+const WRITES: Readonly<Partial<Record<GatewayWarning['Kind'], string>>> = {
   'shared-id': 'a write to an ID that several agents have',
   'taken-check-id': 'a check ID that another service has',
   'unnamed-node': 'node maintenance or a node check that names no agent',
-};
+} satisfies Record<AmbiguityKind, string>;
 
 export const AMBIGUOUS_WRITES = {
   name: 'ambiguous-writes',
@@ -25,7 +25,7 @@ export const AMBIGUOUS_WRITES = {
 };
 
 export function ambiguousWriteTexts({ Gateway, Kind }: GatewayWarning): string[] {
-  return Kind === 'held-requests'
+  return WRITES[Kind] === undefined
     ? []
     : [printable(`gateway ${JSON.stringify(Gateway)} accepted ${WRITES[Kind]}`)];
 }
