@@ -1,6 +1,6 @@
 /**
  * Generates the Secret of the Helm chart inside the image. Prints its manifest, or with `--create` stores it through the
- * pod's service account. In an existing Secret it only adds missing names to the gateways' certificate.
+ * pod's service account. In an existing Secret it only renews certificates, and adds missing names to the gateways'.
  */
 
 import { execFileSync } from 'node:child_process';
@@ -84,16 +84,41 @@ function run(cwd: string, ...args: string[]): void {
 /** @returns what happened */
 async function store(secret: object): Promise<string> {
   if ((await request('POST', 'secrets', secret)).ok) return `Created the Secret ${name}.`;
-  // Without extra names, the pod has no permission to read the Secret.
   const isExtended = extraNames.length + extraAddresses.length > 0 && (await extendCertificate());
-  return isExtended
+  const outcome = isExtended
     ? `Added names to gateway.pem in the Secret ${name}.`
     : `Kept the existing Secret ${name}.`;
+  return `${outcome} ${await renewCertificates()}`;
+}
+
+/** @returns what happened */
+async function renewCertificates(): Promise<string> {
+  const data = await storedData();
+  const folder = mkdtempSync(join(OUT, 'renewal-'));
+  const files = Object.entries(data).filter(([key]) => key.endsWith('.pem'));
+  for (const [key, content] of files) writeFileSync(join(folder, key), content, 'base64');
+  try {
+    run(folder, 'tls', 'renew', '-if-due', '-ca-key=ca-key.pem');
+  } catch {
+    // The command has printed the reason. An upgrade must also work if the CA's key is kept elsewhere.
+    return 'Warning: the certificates were not renewed.';
+  }
+  const renewed = files
+    .map(([key]) => [key, readFileSync(join(folder, key), 'base64')] as const)
+    .filter(([key, content]) => content !== data[key]);
+  if (renewed.length === 0) return 'No certificate is due for renewal.';
+  await request('PATCH', `secrets/${name}`, { data: Object.fromEntries(renewed) });
+  return 'Renewed the certificates.';
+}
+
+/** @returns the Secret's values, in Base64 */
+async function storedData(): Promise<Record<string, string>> {
+  return (await (await request('GET', `secrets/${name}`)).json()).data ?? {};
 }
 
 /** @returns whether a name was missing @throws Error if the Secret's CA cannot replace the certificate */
 async function extendCertificate(): Promise<boolean> {
-  const { data }: { data: Record<string, string> } = await (await request('GET', `secrets/${name}`)).json();
+  const data = await storedData();
   const read = (key: string): Buffer => {
     if (data[key] === undefined)
       throw new Error(`Cannot add names to gateway.pem: the Secret ${name} lacks ${key}.`);

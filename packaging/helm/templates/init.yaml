@@ -1,12 +1,11 @@
 {{- /*
-Creates the Secret unless it exists, and adds missing names to the gateways' certificate. The Secret is not part of the
-release, so it outlives it, as the volumes do.
+Creates the Secret unless it exists, renews its certificates, and adds missing names to the gateways'. The Secret is not
+part of the release, so it outlives it, as the volumes do.
 */}}
 {{- $hasExtraNames := include "proconsul.certificateFlags" . }}
 {{- if not .Values.existingSecret }}
 {{- $name := printf "%s-init" (include "proconsul.name" .) }}
-{{- $events := ternary "pre-install" "pre-install,pre-upgrade" (not $hasExtraNames) }}
-{{- $hook := dict "helm.sh/hook" $events "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $metadata := include "proconsul.metadata" (list . $name "init" (merge (dict "helm.sh/hook-weight" "-1") $hook)) }}
 apiVersion: v1
 kind: ServiceAccount
@@ -17,9 +16,7 @@ kind: Role
 metadata: {{ $metadata }}
 rules:
   - { apiGroups: [""], resources: [secrets], verbs: [create] }
-  {{- if $hasExtraNames }}
   - { apiGroups: [""], resources: [secrets], resourceNames: [{{ include "proconsul.name" . }}], verbs: [get, patch] }
-  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
