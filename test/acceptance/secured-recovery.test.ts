@@ -31,8 +31,8 @@ async function createSite(overrides: object = {}) {
     const headers = { 'X-Proconsul-Floating': '1' };
     return requestJson(`${urlOf(machine)}/v1/${path}`, { method, token: management(), headers, body });
   }
-  function shell(commands: string) {
-    const script = `proconsul() { "${process.execPath}" "${AGENT_PROGRAM}" "$@"; }\n${commands.replaceAll('/etc/proconsul', etc)}`;
+  function shell(commands: string, program = AGENT_PROGRAM) {
+    const script = `proconsul() { "${process.execPath}" "${program}" "$@"; }\n${commands.replaceAll('/etc/proconsul', etc)}`;
     return promisify(execFile)('sh', ['-ec', script], { cwd: folder.path });
   }
   const kill = (machine: number) => processes.get(machine)?.stop('SIGKILL');
@@ -42,9 +42,9 @@ async function createSite(overrides: object = {}) {
     shell,
     kill,
     output: (machine: number) => processes.get(machine)?.output() ?? '',
-    async init() {
+    async init(program?: string) {
       rmSync(etc, { recursive: true, force: true });
-      await shell('proconsul init -out /etc/proconsul -address 127.0.0.1');
+      await shell('proconsul init -out /etc/proconsul -address 127.0.0.1', program);
       writeFileSync(
         join(etc, 'env'),
         `export CONSUL_HTTP_ADDR=${urlOf(SERVER)} CONSUL_HTTP_TOKEN=${management()}\n`,
@@ -122,7 +122,8 @@ async function deploy(
   server?: string,
   client?: string,
 ): Promise<void> {
-  await site.init();
+  // An older server rejects the settings that a newer `init` writes.
+  await site.init(server);
   site.start(SERVER, server);
   site.start(CLIENT, client);
   await site.expectWorking(CLIENT);
