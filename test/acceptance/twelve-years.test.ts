@@ -137,8 +137,10 @@ ${documentedCommands('operate/rotation.md', 'Preparation')[0]}`);
 
   test("the leader's clock is a year ahead", async () => {
     const { AccessorID } = await until(() => api('gateway', 'acl/token', { ExpirationTTL: '12h' }));
-    const { Servers } = await until(() => api('gateway', 'operator/raft/configuration'));
-    const leader = Servers.find(({ Leader }) => Leader).Node;
+    const leader = await until(
+      async () =>
+        (await api('gateway', 'operator/raft/configuration')).Servers.find(({ Leader }) => Leader).Node,
+    );
     machines.setClock(HOSTS[leader], YEAR);
     await until(() => on(leader, 'grep "clock has jumped" /var/log/proconsul'));
     // Both of these certificates become valid next year.
@@ -167,6 +169,10 @@ ${documentedCommands('operate/rotation.md', 'Preparation')[0]}`);
     // SIGHUP would end a process that is still loading.
     for (const name of NAMES)
       await until(() => on(name, 'grep "a certificate has expired" /var/log/proconsul'));
+    // Unlike the operator's, this connection needs no certificate.
+    const local =
+      'proconsul doctor -http-addr=127.0.0.1:8500 -token=$token -ca-file=/etc/proconsul/server1/ca.pem 2>&1 || true';
+    await untilDoctor(async () => expect(await on('server1', local)).toContain('certificate-ended: server1'));
     await followDoctor('renew');
     await until(async () => (await rootId()) !== before);
     await untilLeafIsValid();
