@@ -62,6 +62,7 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
     const { output } = await shell(
       `. /etc/proconsul/env; proconsul doctor -format=json -token-file=/etc/proconsul/${token}.token`,
     );
+    expect(output, output).toMatch(/^\{/);
     const { Findings, Unseen } = JSON.parse(output) as { Findings: { Name: string }[]; Unseen: string[] };
     // The monitoring token cannot read services.
     expect(
@@ -175,6 +176,9 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
     const named = new Set((rules + dashboard).match(/\b(?:consul|proconsul_gateway)_\w+/g));
     expect(named.size).toBeGreaterThan(25);
     named.add('proconsul_service_instances');
+    // These exist only with a second datacenter.
+    for (const name of named)
+      if (/^consul_(wan_alive_servers|leader_replication_acl_)/.test(name)) named.delete(name);
 
     // Some metrics appear only after an agent failure or a rejected RPC.
     await processes[2]?.stop('SIGKILL');
