@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import type { TlsOptions } from 'node:tls';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterEach, expect, test } from 'vitest';
+import { eventually } from '../../shared/testing/eventually.ts';
 import { isPosix } from '../../shared/testing/platform.ts';
 import { testCa } from '../tls/testing/certificates.ts';
 import { startTestServer, type TestServer } from './testing/test-server.ts';
@@ -118,4 +119,11 @@ test.runIf(isPosix)('a new certificate applies to new connections and keeps exis
   expect([await ask(before), await ask(after)]).toEqual(['HTTP/1.1 200 OK', 'HTTP/1.1 200 OK']);
   for (const socket of [before, after]) socket.destroy();
   expect(await curl(`${url}/v1/status/leader`)).toContain('200');
+});
+
+test('closes an HTTP/2 connection whose client leaves without GOAWAY, as curl does', async () => {
+  const { host, port } = (await start()).server.addresses[0] ?? expect.fail();
+  const socket = connect({ host, port, ca: ca.cert, servername: 'localhost', ALPNProtocols: ['h2'] });
+  socket.once('data', () => socket.end());
+  await eventually(() => socket.closed);
 });

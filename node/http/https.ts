@@ -59,8 +59,10 @@ export function enableHttps(server: Server, options: HttpsOptions): Http2Session
       socket.resume().end(PLAIN_HTTP_RESPONSE);
     },
     onSecure(socket) {
-      if (socket.alpnProtocol === 'h2') http2.emit('connection', socket);
-      else serve?.call(server, socket);
+      if (socket.alpnProtocol !== 'h2') return serve?.call(server, socket);
+      // The HTTP/1.1 server allows half-open sockets, which a session keeps forever unless the client sent GOAWAY.
+      socket.once('end', () => socket.destroy());
+      http2.emit('connection', socket);
     },
   });
   server.on('connection', accept);
