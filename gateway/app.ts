@@ -1,6 +1,7 @@
 /** The Hono app that handles every HTTP request on every runtime: middleware in order, then routes. Web APIs only. */
 
 import { Hono } from 'hono';
+import { GATEWAY_WARNINGS_PATH } from '../shared/model/gateway-warnings.ts';
 import { routingPath } from './http/context.ts';
 import { PrefixRouter } from './http/prefix-router.ts';
 import { inOrder } from './http/route.ts';
@@ -17,6 +18,7 @@ import { prometheusRoute, watchRoute } from './routes/counted.ts';
 import { dnsOverHttps } from './routes/dns/route.ts';
 import { metrics, ready } from './routes/health.ts';
 import { openApiText } from './routes/openapi.ts';
+import { withOwnTokenWarning } from './routes/own-faults.ts';
 import { proxy } from './routes/proxy.ts';
 import { uiRoutes } from './routes/ui.ts';
 import type { Services } from './services.ts';
@@ -49,6 +51,7 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
   app.all('/v1/prometheus/sd', ownApi(prometheusRoute(services.prometheusTargets, services)));
   app.all('/v1/prometheus/health', ownApi(prometheusRoute(services.prometheusHealth, services)));
   app.get('/v1/agent/service/hold/*', agentApi(services.holds.route(proxy(services))));
+  app.get(GATEWAY_WARNINGS_PATH, agentApi(withOwnTokenWarning(services, proxy(services))));
   app.all('*', agentApi(proxy(services)));
   return app;
 }

@@ -15,6 +15,7 @@ import { createLayers, type Layers } from './layers.ts';
 import type { SharedBuckets } from './rate-limiter.ts';
 import { type CheckLimits, createRateLimits } from './rate-limits.ts';
 import { createHolds, type Holds } from './routes/hold.ts';
+import { watchOwnFaults } from './routes/own-faults.ts';
 import { createHealthMetrics } from './routes/prometheus/health-metrics.ts';
 import { CONCURRENCY, type PrometheusRoute, type ReadFromView } from './routes/prometheus/selection.ts';
 import { createServiceDiscovery } from './routes/prometheus/service-discovery.ts';
@@ -96,6 +97,7 @@ export function createServices(runtime: Runtime): Services {
   const reportWarning = warningReporter(live, upstream);
   const holds = createHolds({ ...upstream, ...agents, reportWarning, logger: runtime.logger });
   let reports: Timer | undefined;
+  let faultWatch: Timer | undefined;
   let isDraining = false;
   const drain = () => {
     isDraining = true;
@@ -137,6 +139,7 @@ export function createServices(runtime: Runtime): Services {
       ),
     start: () => {
       upstream.poller.start();
+      faultWatch ??= watchOwnFaults(live, upstream, reportWarning);
       reports ??=
         upstream.lookups && reportConsumers(upstream.lookups, live, upstream, runtime.logger, callers);
     },
@@ -146,6 +149,7 @@ export function createServices(runtime: Runtime): Services {
       drain();
       upstream.poller.stop();
       reports?.cancel();
+      faultWatch?.cancel();
       await Promise.all([
         runtime.transport.close(),
         runtime.sharedState.close(),

@@ -8,7 +8,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The cluster has no leader and cannot accept writes.
-          description: Restart servers until quorum is restored. See docs/operate/recovery.md if servers are permanently lost.
+          description: Run `proconsul doctor`, which names the servers to start. See docs/operate/recovery.md if servers are permanently lost.
 
       - alert: ProconsulAgentGone
         expr: up{job="proconsul-agents"} == 0

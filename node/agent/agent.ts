@@ -50,6 +50,7 @@ import { connectServiceManager, type ServiceManager } from './service-manager.ts
 import { listenerFields, startHttp, threadsFor } from './start-http.ts';
 import { startTelemetrySinks } from './telemetry/sinks.ts';
 import { createAgentTokens, persistedTokens } from './token-file.ts';
+import { watchTokens } from './token-watch.ts';
 
 /** How long shutdown waits for in-flight HTTP requests. */
 const HTTP_DRAIN_MS = 1000;
@@ -183,6 +184,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       }
       stops.push(collectRuntime(metrics), metrics.start(env.clock));
       collectPoolStats(metrics, pools.lan);
+      if (config.acl.enabled) stops.push(watchTokens(tokens, core.callers, pools.lan, env.clock).cancel);
       const dnsThreads = cacheValidity && {
         count: Math.min(MAX_DNS_THREADS, threads),
         cacheValidity,

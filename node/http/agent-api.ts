@@ -24,6 +24,7 @@ export interface PoolAgent {
   readonly isSuspect: boolean;
   /** Present while the servers refuse the agent's catalog updates. */
   readonly isSyncRefused?: boolean;
+  readonly rejectedToken?: string | undefined;
   readonly isSyncStalled?: boolean;
   /** Present while the agent takes no floating services. */
   readonly isDraining?: boolean;

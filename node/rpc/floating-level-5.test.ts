@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
+import { awaitedGatewayOf, notCurrentOutput } from '../../shared/awaited-gateway.ts';
 import { levelOfValue } from './call-level.ts';
-import { awaitedGatewayOf, notCurrentOutput, resultForLevel, upgradedResult } from './floating-level-5.ts';
+import { resultForLevel, upgradedResult } from './floating-level-5.ts';
 import { TaskResult } from './floating-messages.ts';
 
 const REFUSED = 'dial tcp 10.0.0.1:80: connect: connection refused';

@@ -22,9 +22,11 @@ export const ORPHANS_TAG = 'pc_orphans';
 export const SYNC_REFUSED_TAG = 'pc_refused';
 /** Present while the agent has a catalog update that reaches no server. */
 export const SYNC_STALLED_TAG = 'pc_stalled';
+/** `agent`, `default` or `dns`, while that token of the agent does not work. */
+export const REJECTED_TOKEN_TAG = 'pc_token';
 /** Present while the agent takes no floating services. */
 export const DRAIN_TAG = 'pc_drain';
-/** Present while the agent has floating services and no contact with a leader. */
+/** Present while the agent has no contact with a leader. */
 export const ISOLATED_TAG = 'pc_isolated';
 /** Present if the agent runs script checks that were registered through the API. */
 export const SCRIPTS_TAG = 'pc_scripts';

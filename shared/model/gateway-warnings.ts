@@ -6,13 +6,16 @@ export const GATEWAY_WARNINGS_PATH = '/v1/internal/proconsul/gateway-warnings';
 
 export const GatewayWarning = struct('A condition that a gateway has reported.', {
   Kind: choice(
-    'One of three kinds of ambiguous write, many held requests from one address without a limit, or an expiring or expired certificate.',
+    'One of three kinds of ambiguous write, many held requests from one address without a limit, an expiring or expired certificate, a rejected token, or an unreachable agent.',
     'shared-id',
     'taken-check-id',
     'unnamed-node',
     'held-requests',
     'certificate-ends',
     'certificate-ended',
+    'token-rejected',
+    'dns-token-rejected',
+    'agent-unreachable',
   ),
   Gateway: text("The gateway's name."),
 });

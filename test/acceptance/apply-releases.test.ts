@@ -138,7 +138,7 @@ describe.each(LAST_RELEASES)('%s', (version) => {
 
   test('doctor does not report its lack of a newer endpoint as a failed request', async () => {
     const { Unseen } = JSON.parse((await runCurrent('doctor', '-format=json')).out);
-    expect(Unseen.join()).not.toContain('response code: 4');
+    expect(Unseen.join()).not.toContain('response code');
   });
 
   test('its export of API registrations plans no change', async () => {

@@ -1,13 +1,13 @@
 /** Applies a placement to the agent's local state and running checks. */
 
 import { isDeepStrictEqual } from 'node:util';
+import { awaitedGatewayOf } from '../../../shared/awaited-gateway.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { upgradedCheck } from '../../../shared/instances/stored-definition.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { FloatingCheck, FloatingPart, PlacedService } from '../../../shared/model/floating.ts';
-import { awaitedGatewayOf } from '../../rpc/floating-level-5.ts';
 import type { CheckRecord, LocalPlacement } from '../local/local-state.ts';
 import { requirePermitted } from '../local/prepare.ts';
 import type { Registry } from '../local/registry.ts';

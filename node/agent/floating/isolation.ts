@@ -6,6 +6,9 @@ import { ISOLATED_AFTER_MS } from '../../../shared/floating-timing.ts';
 import type { HealthOptions } from './health-options.ts';
 import type { Contact } from './opinion-requests.ts';
 
+/** Without floating services only diagnostics need the announcement, so a short outage is not worth the gossip. */
+const EXTRA_WAIT_MS = 30_000;
+
 export class Isolation {
   readonly #options: HealthOptions;
   #timer: Timer | undefined;
@@ -25,7 +28,11 @@ export class Isolation {
     this.#timer?.cancel();
     if (contact !== 'lost') onIsolated?.(false);
     else
-      this.#timer = env.clock.setTimer(ISOLATED_AFTER_MS, () => onIsolated?.(registry().state.hasPlacements));
+      this.#timer = env.clock.setTimer(ISOLATED_AFTER_MS, () => {
+        const { hasPlacements } = registry().state;
+        onIsolated?.(hasPlacements);
+        if (!hasPlacements) this.#timer = env.clock.setTimer(EXTRA_WAIT_MS, () => onIsolated?.(true));
+      });
   }
 
   stop(): void {

@@ -33,7 +33,7 @@ export interface LocalAgentOptions extends Config {
   readonly onSyncStalled?: ((isStalled: boolean) => void) | undefined;
   /** Called when the agent starts or stops refusing floating services. */
   readonly onDraining?: ((isDraining: boolean) => void) | undefined;
-  /** Called when the agent has had floating services and no leader for some seconds, and when that ends. */
+  /** Called when the agent has had no leader for some time, and when that ends. */
   readonly onIsolated?: ((isIsolated: boolean) => void) | undefined;
   /** See `OrphansOptions`. */
   readonly onOrphans?: ((names: string | undefined) => void) | undefined;

@@ -6,7 +6,8 @@ import { MAX_GATEWAY_NAME_LENGTH } from '../../rpc/floating-messages.ts';
 
 const MAX_AGE_MS = 24 * 3_600_000;
 /** A gateway repeats these every 10 to 20 s while they hold. */
-const CERTIFICATE_MAX_AGE_MS = 30_000;
+const REPEATED = /^certificate-|-rejected$|-unreachable$/;
+const REPEATED_MAX_AGE_MS = 30_000;
 
 export interface GatewayWarnings {
   add(warning: GatewayWarning): void;
@@ -21,7 +22,7 @@ export function createGatewayWarnings(clock: Clock): GatewayWarnings {
     },
     list: () =>
       [...latest].flatMap(([Kind, { Gateway, atMs }]) =>
-        clock.monotonicMs() - atMs < (Kind.startsWith('certificate-') ? CERTIFICATE_MAX_AGE_MS : MAX_AGE_MS)
+        clock.monotonicMs() - atMs < (REPEATED.test(Kind) ? REPEATED_MAX_AGE_MS : MAX_AGE_MS)
           ? { Kind, Gateway }
           : [],
       ),

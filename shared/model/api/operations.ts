@@ -72,6 +72,9 @@ export const INTERNAL_OPERATIONS = {
         isSuspect: bool('The agent is not responding but has not been declared failed.'),
         isSyncRefused: optional(bool("The servers refuse the agent's catalog updates.")),
         isSyncStalled: optional(bool("The agent's catalog updates reach no server.")),
+        rejectedToken: optional(
+          text('`agent`, `default` or `dns`, if that token of the agent does not work.'),
+        ),
         isDraining: optional(bool('The agent takes no floating services.')),
         cluster: optional(text("The ID of the agent's cluster.")),
         orphans: optional(

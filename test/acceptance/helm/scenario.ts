@@ -91,10 +91,19 @@ async function isConfined(): Promise<void> {
   assert.equal(await sh(`${KUBECTL} get roles,rolebindings -o name`), '');
 }
 
-/** Starting all pods at once can exhaust the host's CPUs, which `doctor` reports until the load ends. */
+/** Starting all pods at once can exhaust the host's CPUs and delay the first election, which `doctor` reports for a while. */
 function abortUnlessOverloaded(error: Error): never {
   const findings = error.message.match(/^[a-z-]+(?=: )/gm) ?? ['unknown'];
-  throw findings.every((name) => ['slow-disk', 'late-gossip'].includes(name))
+  throw findings.every((name) =>
+    [
+      'slow-disk',
+      'late-gossip',
+      'check-failed',
+      'gateway-unreachable',
+      'leader-unreachable',
+      'token-rejected',
+    ].includes(name),
+  )
     ? error
     : new AbortPolling(error.message);
 }

@@ -235,6 +235,12 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
   ],
   [{ syncRefused: ['c1'] }, { 'sync-refused': 'c1: the servers refuse its catalog updates' }],
   [{ orphanHolders: ['c1'] }, { 'orphaned-services': 'c1 keeps floating services of a lost cluster' }],
+  [
+    { rejectedTokens: [{ node: 'c1', kind: 'dns' }] },
+    { 'token-rejected': 'c1: the servers reject its dns token' },
+  ],
+  [{ awaitedGateways: ['g1'] }, { 'gateway-silent': 'checks wait for heartbeats through gateway g1' }],
+  [{ failedChecks: ['the quorum'] }, { 'check-failed': 'could not check the quorum' }],
   [second({ settings: { ClusterRefusal: 'the reason' } }), { 'foreign-cluster': 'n2: the reason' }],
   [
     { brokenLinks: [{ Node: 'c1', Kind: 'checks-disagree', Checks: 3, Example: 'service:a' }] },
@@ -396,7 +402,7 @@ describe('doctor', () => {
       out:
         'disk-full: n1: the disk of /data is 95 % full\n' +
         'disk-full: n2: the disk of /data is 99 % full\n' +
-        '    Free disk space now: a server with a full disk cannot acknowledge writes.\n' +
+        `    ${FINDINGS.find(({ name }) => name === 'disk-full').remedy}\n` +
         `Not checked: n3 itself (http://${n2.address} reaches a different agent from this host)\n` +
         'Not checked: n4 itself (no HTTP address advertised)\n',
       err: '',
@@ -434,6 +440,26 @@ describe('doctor', () => {
     expect((await runCli(['doctor'], target)).out).toMatch(
       /^disk-stalled: n1: .*\nNot checked: the disk space and clock of n1 \(.*EIO/s,
     );
+  });
+
+  test.each([
+    ['catalog/nodes', 500, 'No cluster leader', 1, 'check-failed: could not check the catalog'],
+    ['catalog/nodes', 429, 'rate limit exceeded', 1, 'check-failed: could not check the catalog'],
+    [
+      'operator/autopilot/state',
+      403,
+      'Permission denied',
+      0,
+      'No findings for n1, but the health of the servers is unknown.',
+    ],
+    ['internal/proconsul/broken-links', 500, "rpc: can't find method", 0, 'All is well with n1.'],
+  ])('judges a check of %s that ends with %i %s', async (path, status, body, ...expected) => {
+    const { code, out } = await runCli(
+      ['doctor'],
+      await start(server('n1'), [], { [`GET /v1/${path}`]: { status, body } }),
+    );
+    expect([code, out.split('\n')[0]]).toEqual(expected);
+    expect(out).toMatch(new RegExp(`^Not checked: .*${body}`, 'm'));
   });
 
   test('warns about current lookups that find no healthy instance', async () => {
@@ -529,6 +555,9 @@ severity. It exits with 0 if there are no findings and with 1 otherwise. Use \`-
 
 With ACLs enabled, the token needs \`agent:read\`, \`node:read\` and \`operator:read\`. If a server's API is unreachable, the
 report lists the server as not checked. Run the command on that server as well.
+
+If a gateway's clients have errors, run the command through that gateway. The servers cannot tell a gateway that is cut off, or whose
+token was deleted, from one that was shut down.
 
 | Finding | Condition | Remedy |
 | --- | --- | --- |

@@ -11,10 +11,12 @@ import { importerState } from '../migration/importer-state.ts';
 import { backupStatus, describeBackup } from './backups.ts';
 import { readCatalogDrift } from './catalog-drift.ts';
 import { isExpiryError } from './certificates.ts';
+import { readAwaitedGateways } from './client-faults.ts';
 import { readClocks } from './clocks.ts';
 import { readFailingLookups } from './consumers.ts';
 import { readFailedDatacenters } from './datacenters.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
+import { isClusterFailure } from './failed-checks.ts';
 import { FINDINGS, type FindingKind, WARNINGS } from './findings.ts';
 import { readLargeServices } from './large-services.ts';
 import { CALLER_OVERLOAD, loadReport, readLoad } from './load.ts';
@@ -42,6 +44,7 @@ interface PoolAgent {
   readonly status: string;
   readonly version?: string;
   readonly isSyncRefused?: boolean;
+  readonly rejectedToken?: string;
   readonly orphans?: string;
   readonly httpAddress: string;
   readonly httpsAddress: string;
@@ -74,35 +77,45 @@ export const command = defineCommand({
     const { format, load: wantsLoad, ...clientFlags } = flags;
     if (format !== 'pretty' && format !== 'json') throw new Error(`Unknown format: ${format}`);
     const given = new Map(Object.entries(clientFlags).filter(([name]) => isGiven(name)));
-    const clientAt = (address: string) => createApiClient(new Map([...given, ['http-addr', address]]), io);
-    const { facts, unseen } = await collectFacts(await createApiClient(given, io), clientAt, io, wantsLoad);
-    const expiryErrors = [facts.serverError ?? '', ...unseen].filter(isExpiryError);
-    const findings = findingsOf(FINDINGS, { ...facts, expiryErrors });
-    const warnings = findingsOf(WARNINGS, facts);
-    const isHealthy = findings.length === 0;
-    const isLoaded = [...findings, ...warnings].some(({ Name }) => LOAD_FINDINGS.includes(Name));
-    const load = wantsLoad || isLoaded ? facts.load : undefined;
-    if (wantsLoad && facts.leader === '') unseen.push('the busiest callers (no leader)');
-    const backup = backupStatus(facts);
-    if (backup?.kind === 'unknown') unseen.push(`backups (${backup.reason})`);
-    if (format === 'json')
-      io.out(
-        renderJson(
-          {
-            Healthy: isHealthy,
-            Findings: findings,
-            Warnings: warnings,
-            Unseen: unseen,
-            ...(backup?.kind === 'found' && { Backup: { Node: backup.node, AgeSeconds: backup.ageS } }),
-            ...(load && { Load: load }),
-          },
-          true,
-        ),
-      );
-    else io.out(report(findings, warnings, unseen, facts) + (load === undefined ? '' : loadReport(load)));
-    return isHealthy ? 0 : 1;
+    return diagnose(await createApiClient(given, io), io, format, wantsLoad);
   },
 });
+
+/** Prints the report. @returns the exit status */
+export async function diagnose(
+  client: ApiClient,
+  io: CliIo,
+  format: 'pretty' | 'json',
+  wantsLoad: boolean,
+): Promise<number> {
+  const clientAt = (address: string) => client.with({ 'http-addr': address });
+  const { facts, unseen } = await collectFacts(client, clientAt, io, wantsLoad);
+  const expiryErrors = [facts.serverError ?? '', ...unseen].filter(isExpiryError);
+  const findings = findingsOf(FINDINGS, { ...facts, expiryErrors });
+  const warnings = findingsOf(WARNINGS, facts);
+  const isHealthy = findings.length === 0;
+  const isLoaded = [...findings, ...warnings].some(({ Name }) => LOAD_FINDINGS.includes(Name));
+  const load = wantsLoad || isLoaded ? facts.load : undefined;
+  if (wantsLoad && facts.leader === '') unseen.push('the busiest callers (no leader)');
+  const backup = backupStatus(facts);
+  if (backup?.kind === 'unknown') unseen.push(`backups (${backup.reason})`);
+  if (format === 'json')
+    io.out(
+      renderJson(
+        {
+          Healthy: isHealthy,
+          Findings: findings,
+          Warnings: warnings,
+          Unseen: unseen,
+          ...(backup?.kind === 'found' && { Backup: { Node: backup.node, AgeSeconds: backup.ageS } }),
+          ...(load && { Load: load }),
+        },
+        true,
+      ),
+    );
+  else io.out(report(findings, warnings, unseen, facts) + (load === undefined ? '' : loadReport(load)));
+  return isHealthy ? 0 : 1;
+}
 
 function findingsOf(kinds: readonly FindingKind[], facts: ClusterFacts): Finding[] {
   return kinds.flatMap(({ find, name, remedy }) =>
@@ -122,8 +135,13 @@ function report(
       return `${prefix}${Name}: ${Text}\n${isLast ? `    ${Remedy}\n` : ''}`;
     });
   const lines = describe(findings, '');
+  const names = facts.agents.map(({ self }) => self.Config.NodeName).join(', ');
   if (lines.length === 0)
-    lines.push(`All is well with ${facts.agents.map(({ self }) => self.Config.NodeName).join(', ')}.\n`);
+    lines.push(
+      facts.autopilot === undefined
+        ? `No findings for ${names}, but the health of the servers is unknown.\n`
+        : `All is well with ${names}.\n`,
+    );
   const backup = backupStatus(facts);
   if (backup?.kind === 'found' && !backup.isOld) lines.push(`Backups: ${describeBackup(backup)}.\n`);
   return [
@@ -141,8 +159,13 @@ async function collectFacts(
   wantsLoad: boolean,
 ): Promise<{ facts: ClusterFacts; unseen: string[] }> {
   const unseen: string[] = [];
+  const failedChecks: string[] = [];
   const orSkipped: OrSkipped = (what, work) =>
-    work.catch((error: unknown) => void unseen.push(`${what} (${messageOf(error)})`));
+    work.catch((error: unknown) => {
+      unseen.push(`${what} (${messageOf(error)})`);
+      if (isClusterFailure(error)) failedChecks.push(what);
+      return undefined;
+    });
   const leader = await client.get<string>('/v1/status/leader').catch((error: unknown) => {
     if (error instanceof RequestError && (error.status >= 500 || isExpiryError(error.message))) return error;
     throw error;
@@ -224,6 +247,8 @@ async function collectFacts(
     leader === ''
       ? undefined
       : await orSkipped('the clocks', readClocks(client, clientUrls(alive, members ?? []), io.clock));
+  const awaitedGateways =
+    leader === '' ? undefined : await orSkipped('heartbeats', readAwaitedGateways(client));
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
   const agents = [target, ...servers.filter((server) => server !== undefined)];
   return {
@@ -247,6 +272,9 @@ async function collectFacts(
       failingLookups,
       load,
       syncRefused,
+      awaitedGateways,
+      failedChecks,
+      rejectedTokens: alive.flatMap(({ node, rejectedToken: kind }) => (kind ? { node, kind } : [])),
       orphanHolders: alive.filter(({ orphans }) => orphans !== undefined).map(({ node }) => node),
     },
     unseen: unseen.sort(),

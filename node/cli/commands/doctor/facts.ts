@@ -83,6 +83,11 @@ export interface ClusterFacts {
   readonly catalogDrift?: readonly string[] | undefined;
   /** Names of the agents whose catalog updates are refused. */
   readonly syncRefused?: readonly string[] | undefined;
+  readonly rejectedTokens?: readonly { readonly node: string; readonly kind: string }[] | undefined;
+  /** The gateways that expired TTL checks wait for. */
+  readonly awaitedGateways?: readonly string[] | undefined;
+  /** The checks that the cluster failed to serve. */
+  readonly failedChecks?: readonly string[] | undefined;
   /** Names of the agents that keep floating services of a lost cluster. */
   readonly orphanHolders?: readonly string[] | undefined;
   /** Services that do not fit in a default DNS answer. */

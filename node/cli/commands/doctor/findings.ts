@@ -8,10 +8,12 @@ import {
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 import { NO_BACKUP, NO_UNDO, OLD_BACKUP } from './backups.ts';
 import { CERTIFICATE_ENDED, CERTIFICATE_ENDS, CONNECT_ROOT_ENDED, isExpiryError } from './certificates.ts';
+import { GATEWAY_SILENT, gatewaysWith, TOKEN_REJECTED } from './client-faults.ts';
 import { WRONG_CLOCK } from './clocks.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import { ACL_REPLICATION_STALLED, DATACENTER_FAILED } from './datacenters.ts';
 import { type AgentFacts, type ClusterFacts, gauge } from './facts.ts';
+import { CHECK_FAILED } from './failed-checks.ts';
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
 import { LARGE_SERVICES } from './large-services.ts';
 import { CALLER_OVERLOAD } from './load.ts';
@@ -72,7 +74,8 @@ export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'no-leader',
     when: 'The cluster has no leader and cannot accept writes.',
-    remedy: 'Restart servers until a quorum is available. If they are lost, see docs/operate/recovery.md.',
+    remedy:
+      'Start the voters that are down. If a majority is running, fix any disk or certificate finding, and check the routes between their RPC ports, 8300 by default. If a majority is lost for good, see `operator raft recover` in docs/operate/recovery.md.',
     find({ leader, members, raftServers = [], serverError }) {
       if (leader !== '' || serverError !== undefined) return [];
       const voters = describeMissingVoters(raftServers, members);
@@ -101,7 +104,8 @@ export const FINDINGS: readonly FindingKind[] = [
   {
     name: 'disk-full',
     when: 'The disk of the data directory is 95 % full, by bytes or inodes, or the Raft log has run out of space.',
-    remedy: 'Free disk space now: a server with a full disk cannot acknowledge writes.',
+    remedy:
+      'Enlarge the disk or free space, but delete nothing in the data directory. Do not restart a server: it cannot start on a full disk, and catches up by itself once there is space.',
     find: perAgent((agent) =>
       gauge(agent, 'raft.disk.full') === 1
         ? 'the Raft log cannot be written, because its disk is full or its quota is used up'
@@ -147,6 +151,8 @@ export const FINDINGS: readonly FindingKind[] = [
   },
   DATACENTER_FAILED,
   ACL_REPLICATION_STALLED,
+  { ...TOKEN_REJECTED, find: (facts) => capped(TOKEN_REJECTED.find(facts)) },
+  GATEWAY_SILENT,
   {
     name: 'importer-stopped',
     when: 'A migration from Consul is in progress, but its importer has stopped, cannot reach a cluster or is a minute behind.',
@@ -178,10 +184,13 @@ export const FINDINGS: readonly FindingKind[] = [
   },
   {
     name: 'gateway-unreachable',
-    when: 'A gateway cannot reach a live agent, and relays its heartbeats through the servers.',
+    when: 'A gateway cannot reach a live agent. It relays heartbeats through the servers, but its `/v1/agent` lists are incomplete.',
     remedy:
       "Check the route from the gateways to the agent's HTTP port. The affected gateway logs the agent's name.",
-    find: (facts) => brokenLinks(facts, 'gateway-unreachable'),
+    find: (facts) => [
+      ...brokenLinks(facts, 'gateway-unreachable'),
+      ...gatewaysWith(facts, 'agent-unreachable', 'it cannot reach a live agent'),
+    ],
   },
   {
     name: 'leader-unreachable',
@@ -198,6 +207,7 @@ export const FINDINGS: readonly FindingKind[] = [
       "If it persists, check the leader's log and make sure that no two agents share a name or node ID. See docs/operate/recovery.md.",
     find: ({ catalogDrift = [] }) => capped(catalogDrift),
   },
+  CHECK_FAILED,
   {
     name: 'scripts-for-everybody',
     when: 'The API accepts script checks without authentication, which allows remote code execution.',

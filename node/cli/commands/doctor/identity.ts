@@ -16,7 +16,8 @@ export const FOREIGN_CLUSTER = {
 export const ORPHANED_SERVICES = {
   name: 'orphaned-services',
   when: 'The servers have lost their data, and an agent keeps floating services that the new cluster has not accepted.',
-  remedy: 'Restore a snapshot, or run `proconsul services reclaim` with a management token.',
+  remedy:
+    'Restore a snapshot, which also brings back keys and tokens. Without one, run `proconsul services reclaim` and give the applications new tokens. Both need a management token of the new cluster: `acl.tokens.initial_management`, or one from `proconsul acl bootstrap`.',
   find: ({ orphanHolders = [] }: ClusterFacts): string[] =>
     orphanHolders.map((node) => `${node} keeps floating services of a lost cluster`),
 };

@@ -113,15 +113,15 @@ export class FloatingCoordinator {
     // Agents learn the level from their next response.
     if (clusterLevel(tables) !== this.#level) mailboxes.flushAll();
     this.#level = clusterLevel(tables);
-    const isIdle = tables.floating.size === 0 || this.#level < COORDINATION_LEVEL;
-    for (const member of isIdle ? [] : context.lan.members())
+    const isCoordinating = this.#level >= COORDINATION_LEVEL;
+    for (const member of isCoordinating ? context.lan.members() : [])
       if (member.status === 'alive' && ISOLATED_TAG in member.tags) findings.isolated(member.name, nowMs);
     for (const change of findings.tick(nowMs)) {
       void this.#report(change);
       if (change.finding.Kind === 'leader-unreachable' && !change.isResolved)
         void this.#balancer.moveAllFrom(change.finding.Node);
     }
-    if (!isIdle) this.#balancer.tick();
+    if (isCoordinating && tables.floating.size > 0) this.#balancer.tick();
   }
 
   async #report({ finding: { Example, Kind, Node: node }, isResolved }: FindingChange): Promise<void> {

@@ -1,0 +1,19 @@
+/** Tells a check that the cluster failed from one that the token or an older release rules out. */
+
+import { isEndpointUnsupported } from '../../../../shared/callers/busiest.ts';
+import { RequestError } from '../../../../shared/client/transport.ts';
+import type { ClusterFacts } from './facts.ts';
+
+export const CHECK_FAILED = {
+  name: 'check-failed',
+  when: "One of `doctor`'s own requests timed out, was rate-limited or got a server error.",
+  remedy:
+    'The "Not checked" lines show the errors, which clients may get too. If they persist, check the logs of the queried agent and the leader.',
+  find: ({ failedChecks = [] }: ClusterFacts): string[] =>
+    failedChecks.length === 0 ? [] : [`could not check ${failedChecks.toSorted().join(', ')}`],
+};
+
+export function isClusterFailure(error: unknown): boolean {
+  if (!(error instanceof RequestError)) return false;
+  return (error.status === 0 || error.status === 429 || error.status >= 500) && !isEndpointUnsupported(error);
+}
