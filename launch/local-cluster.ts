@@ -95,6 +95,14 @@ export function forgetStoppedClusters(kept = 0): void {
   clusters = clusters.filter((cluster, index) => !cluster.isStopped || index >= clusters.length - kept);
 }
 
+/** The running cluster that has a member at this URL. */
+export function clusterAt(url: string): LocalCluster | undefined {
+  return clusters.find(
+    ({ agents, gateways, isStopped }) =>
+      !isStopped && [...gateways, ...agents].some((member) => member.url === url),
+  );
+}
+
 export async function stopClusters(): Promise<void> {
   await Promise.all(clusters.map((cluster) => cluster.stop()));
 }

@@ -1,9 +1,16 @@
-/** Prints the logs of a test file's clusters when a test or hook fails, and stops those that the file leaves running. */
+/**
+ * Applies the doctor rule to a test file's clusters, prints their logs when a test or hook fails, and stops those that the
+ * file leaves running.
+ */
 
-import { aroundAll, beforeEach, type RunnerTask } from 'vitest';
+import { afterEach, aroundAll, beforeEach, type RunnerTask } from 'vitest';
 import { forgetStoppedClusters, printClusterLogs, stopClusters } from '../launch/local-cluster.ts';
+import { doctorRule, observeRequests } from './doctor-rule/processes.ts';
 
 let reportedErrors = 0;
+
+observeRequests();
+afterEach(() => doctorRule.verify());
 
 beforeEach(({ task, onTestFailed }) => {
   reportNewErrors(task.file);

@@ -8,6 +8,7 @@ import { AGENT_PROGRAM } from '../../launch/programs.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { beginRequest } from '../doctor-rule/processes.ts';
 import { type Prometheus, startPrometheusWith } from '../e2e/prometheus.ts';
 import { atRate } from '../timing.ts';
 import { HUB_ADDRESS, type Network } from './network.ts';
@@ -55,7 +56,7 @@ export async function runBrokenLinks({
   for (const { port } of PROBED) cleanup.adopt(await listen(port), close);
   const mortal = cleanup.adopt(await listen(MORTAL.port), close);
   await register(token);
-  const heartbeats = watch(cleanup, HEARTBEAT_MS, async () => {
+  const heartbeats = watch(cleanup, 'heartbeats', HEARTBEAT_MS, async () => {
     const outcomes = await Promise.all(
       BEATING.map(({ id }) => outcomeOf(send('PUT', `/v1/agent/check/pass/service:${id}`, token))),
     );
@@ -71,8 +72,8 @@ export async function runBrokenLinks({
     'all instances to be discovered',
     SAMPLE_MS,
   );
-  const [dns = [], targets = []] = sources.map((source) =>
-    watch(cleanup, SAMPLE_MS, async () => {
+  const [dns = [], targets = []] = sources.map((source, at) =>
+    watch(cleanup, at === 0 ? 'DNS' : 'Prometheus', SAMPLE_MS, async () => {
       const ports = await source();
       return HEALTHY.find(({ port }) => !ports.includes(port))?.id.concat(' is missing');
     }),
@@ -184,11 +185,18 @@ async function signalsOf(cluster: Installation): Promise<CheckResult[]> {
 /** Runs a check at an interval until cleanup. @returns the growing list of its outcomes; undefined is a success */
 function watch(
   cleanup: AsyncDisposableStack,
+  client: string,
   intervalMs: number,
   check: () => Promise<string | undefined>,
 ): (string | undefined)[] {
   const outcomes: (string | undefined)[] = [];
-  cleanup.use(atRate(intervalMs, async () => outcomes.push(await check().catch(messageOf))));
+  const sample = async () => {
+    const end = beginRequest(client, GATEWAY_URL);
+    const outcome = await check().catch(messageOf);
+    end(outcome === undefined);
+    outcomes.push(outcome);
+  };
+  cleanup.use(atRate(intervalMs, sample));
   return outcomes;
 }
 

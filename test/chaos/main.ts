@@ -11,7 +11,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { printClusterLogs } from '../../launch/local-cluster.ts';
+import { messageOf } from '../../shared/errors.ts';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
+import { doctorRule, observeRequests } from '../doctor-rule/processes.ts';
 import { findPrometheus } from '../e2e/tools.ts';
 import { runBrokenLinks } from './broken-links.ts';
 import { runCutLinks } from './cut-links.ts';
@@ -75,6 +77,7 @@ const { values } = parseArgs({
     help: { type: 'boolean', default: false },
   },
 });
+observeRequests();
 try {
   if (values.help) process.stdout.write(HELP);
   else if (values.check !== undefined) process.exitCode = check(values.check);
@@ -86,6 +89,13 @@ try {
   printClusterLogs();
   console.error(error instanceof Error ? error.message : error);
   process.exitCode = 2;
+}
+for (const report of doctorRule.reports) console.log(`doctor after a bad minute: ${report.split('\n')[0]}`);
+try {
+  doctorRule.verify();
+} catch (error) {
+  console.log(`VIOLATION ${messageOf(error)}`);
+  process.exitCode = 1;
 }
 
 function check(file: string): number {

@@ -2,6 +2,7 @@
 
 import { messageOf } from '../../../shared/errors.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { beginRequest } from '../../doctor-rule/processes.ts';
 import { pace, runFor } from '../../timing.ts';
 import type { Network } from '../network.ts';
 import { lookUpOverHttp, lookUpOverTcp, lookUpOverUdp, outcomeOf, type Service, send } from './clients.ts';
@@ -87,10 +88,12 @@ class Load {
       const { phase } = this;
       if (phase === undefined || !isActive(client, phase)) continue;
       const startMs = performance.now();
+      const end = beginRequest(client, GATEWAY_URL);
       const done: Promise<void> = request(count++)
         .catch(messageOf)
         .then((outcome) => {
           this.#pending.delete(done);
+          end(outcome === 'ok');
           this.samples.push({ client, phase, startMs, endMs: performance.now(), outcome });
         });
       this.#pending.set(done, client);

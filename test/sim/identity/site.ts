@@ -15,6 +15,7 @@ import { ServerCluster } from '../../../node/rpc/identity/server-cluster.ts';
 import { randomUuid, sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { SeededRandom, SimulatedClock } from '../../../shared/testing/simulated-env.ts';
+import { SimulatedDoctor } from '../../doctor-rule/simulated.ts';
 import { type SimulatedAgent, startAgent } from '../secured/agent.ts';
 import { trackZlib } from '../secured/zlib.ts';
 import {
@@ -56,6 +57,7 @@ export class Site {
   readonly #around: SimulationContext;
   readonly #gossip: SimulatedNetwork;
   readonly #user: Host;
+  readonly #doctor: SimulatedDoctor;
   #hosts = 0;
 
   constructor(seed: number, log?: (line: string) => void) {
@@ -81,6 +83,7 @@ export class Site {
     };
     this.#user = this.newHost('user');
     this.#user.boot();
+    this.#doctor = new SimulatedDoctor(this.#around, this.#user, MANAGEMENT);
   }
 
   /** Advances the clock until the scenario has finished. */
@@ -97,7 +100,8 @@ export class Site {
       do await new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
       while (zlib.isBusy());
     }
-    return result;
+    await result;
+    this.#doctor.rule.verify();
   }
 
   /** @param prefix of the node names */
@@ -175,7 +179,7 @@ export class Site {
   call(via: Machine | Gateway, path: string, body?: unknown, token = MANAGEMENT): Promise<HttpResponseText> {
     const access = via instanceof Gateway ? via : directAccess(this.#user, () => via.host, this.#around);
     const method = body === undefined ? 'GET' : 'PUT';
-    return access.call({
+    return this.#doctor.observed(access).call({
       method,
       target: `/v1/${path}`,
       headers: ['X-Consul-Token', token],

@@ -70,6 +70,10 @@ export class Oracle {
     return this.#published.get(id);
   }
 
+  isListedDead(instance: Instance): boolean {
+    return !instance.isUp && this.of(instance)?.status === 'passing';
+  }
+
   /** Announces a fault of an agent, a server or a link between them. */
   disturb(forMs: number): void {
     this.#disturbedUntilMs = Math.max(this.#disturbedUntilMs, this.#nowMs() + forMs + RECOVERY_MS);
@@ -139,7 +143,7 @@ export class Oracle {
       this.report(violation);
     for (const instance of this.#instances) {
       if (instance.isHttp) this.#checkHarm(instance);
-      if (instance.isUp || this.of(instance)?.status !== 'passing') continue;
+      if (!this.isListedDead(instance)) continue;
       // Only a closed port can show that an instance without a path for its heartbeats is down.
       const needsPath = instance.behaviour !== 'crashing' || this.moves > 0;
       const startMs = Math.max(

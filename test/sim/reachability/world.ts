@@ -212,6 +212,8 @@ async function run(
   while (cluster.nowMs < overMs && oracle.violations.length === 0) {
     await cluster.sleep(TICK_MS);
     oracle.checkBounds();
+    for (const instance of instances)
+      cluster.beginRequest(`discovery of ${instance.id}`, 'gateway')(!oracle.isListedDead(instance));
   }
   if (oracle.violations.length > 0) return;
   if (forbidsMoves) await checkNoBlame(world);

@@ -7,6 +7,7 @@ import { type AgentApiParts, createAgentApi } from '../../../node/agent/agent-ap
 import { type Core, clientCallers } from '../../../node/agent/core.ts';
 import { createAgentResolver } from '../../../node/agent/dns/agent-resolver.ts';
 import type { LocalAgent, LocalAgentOptions } from '../../../node/agent/local/types.ts';
+import { watchTokens } from '../../../node/agent/token-watch.ts';
 import { AgentCache } from '../../../node/cache/agent-cache.ts';
 import type { Config } from '../../../node/config/config.ts';
 import type { GossipPool } from '../../../node/gossip/types.ts';
@@ -62,9 +63,12 @@ interface Machine {
   readonly createProbe: LocalAgentOptions['createProbe'];
   readonly createConnection?: LocalAgentOptions['createConnection'];
   readonly hasCa: boolean;
+  readonly watchesTokens?: boolean | undefined;
 }
 
 export const CHECKPOINT_MS = 20_000;
+/** Replaces that of the real machine. */
+const DISK_USAGE = { path: 'data', usedPercent: 0, inodesUsedPercent: 0 };
 const UNCOUNTED = { add: (): void => {} };
 
 export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
@@ -73,7 +77,8 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
   const log = logOf(host, 'agent', around);
   const tokens = new AgentTokens(config.acl.tokens);
   const replica: Replica = { isAltered: false };
-  const server = config.isServer ? await startServer(machine, log, replica) : undefined;
+  const metrics = new Metrics();
+  const server = config.isServer ? await startServer(machine, log, replica, metrics) : undefined;
   const core = server
     ? { backend: server, callers: (secret: string) => server.callers(secret) }
     : startClient(machine, tokens, log);
@@ -87,8 +92,13 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
     { checks: {} },
   );
   await local.start({ services: [], checks: [] });
-  // Events, metrics, reload and leave are never requested.
-  const agent = createAgentApi({ config, nodeId, env, log, pools, core, local } as AgentApiParts);
+  if (machine.watchesTokens) watchTokens(tokens, core.callers, lan, env.clock);
+  // Events, reload and leave are never requested.
+  const parts = { config, effectiveConfig: () => config, nodeId, env, log, pools, local, metrics };
+  const agent = {
+    ...createAgentApi({ ...parts, core: { ...core, stats: () => server?.stats() ?? {} } } as AgentApiParts),
+    host: async () => ({ CollectionTime: env.clock.nowMs() * 1e6, Disk: DISK_USAGE }),
+  };
   const shared = { waits: new BlockingQueryTracker(), cache: new AgentCache<JsonReply>(env) };
   around.http.listen(
     host,
@@ -114,6 +124,7 @@ async function startServer(
   { around, cluster, config, disk, env, hasCa, host, lan }: Machine,
   log: Logger,
   replica: Replica,
+  metrics: Metrics,
 ): Promise<Server> {
   const server = createServer({
     ...config,
@@ -124,7 +135,7 @@ async function startServer(
     cluster: cluster instanceof ServerCluster ? cluster : undefined,
     env,
     log,
-    metrics: new Metrics(),
+    metrics,
     ...(hasCa && { newAuthority: async (spec) => newBuiltInCa(spec) }),
     onFatal(error) {
       if (host.isUp) throw error;

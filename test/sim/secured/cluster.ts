@@ -16,6 +16,8 @@ import { sendQuery } from '../../../shared/dns/testing/fake-catalog.ts';
 import { type Clock, randomUuid, sleep } from '../../../shared/env.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { SeededRandom, SimulatedClock } from '../../../shared/testing/simulated-env.ts';
+import type { DoctorRule } from '../../doctor-rule/rule.ts';
+import { SimulatedDoctor } from '../../doctor-rule/simulated.ts';
 import { announceRestart, endProcess, type SimulationContext, USUAL_DISK_MS } from '../world/agents.ts';
 import {
   directAccess,
@@ -39,8 +41,8 @@ export const NODES = [...CLIENTS, ...SERVERS];
 
 const secret = (number: number): string => `00000000-0000-4000-8000-${String(number).padStart(12, '0')}`;
 export const MANAGEMENT = secret(100);
-const GATEWAY_TOKEN = secret(101);
-const DNS_TOKEN = secret(102);
+export const GATEWAY_TOKEN = secret(101);
+export const DNS_TOKEN = secret(102);
 export const agentToken = (node: string): string => secret(110 + NODES.indexOf(node));
 
 /** Simulated addresses must never be dialled. */
@@ -70,6 +72,8 @@ export interface ClusterOptions {
   readonly agentSettings?: Partial<Config>;
   /** Enables the Connect CA and network coordinates. */
   readonly hasAllFeatures?: boolean;
+  /** Lets agents check their own tokens periodically, as real ones do. */
+  readonly watchesTokens?: boolean;
   /** Replaces the probes of all agents. */
   readonly probe?: (node: string, definition: CheckDefinition) => CheckProbe;
   /** Replaces their held connections. */
@@ -85,6 +89,7 @@ export class SecuredCluster {
   readonly #agents = new Map<string, SimulatedAgent>();
   readonly #listeners = new Set<(event: GossipEvent) => void>();
   readonly #user: Host;
+  readonly #doctor: SimulatedDoctor;
   readonly #gateways = new Map<string, Gateway>();
   #hosts = 0;
 
@@ -110,7 +115,8 @@ export class SecuredCluster {
         await endOfTurn();
       }
     }
-    return result;
+    await result;
+    cluster.doctorRule.verify();
   }
 
   private constructor(log: ((line: string) => void) | undefined, options: ClusterOptions) {
@@ -136,6 +142,7 @@ export class SecuredCluster {
     };
     this.#user = this.#newHost('user');
     this.#user.boot();
+    this.#doctor = new SimulatedDoctor(this.#around, this.#user, MANAGEMENT);
   }
 
   get clock(): Clock {
@@ -146,6 +153,10 @@ export class SecuredCluster {
     return this.#clock.monotonicMs();
   }
 
+  get doctorRule(): DoctorRule {
+    return this.#doctor.rule;
+  }
+
   agent(node: string): SimulatedAgent {
     const agent = this.#agents.get(node);
     if (agent === undefined) throw new Error(`no agent ${node}`);
@@ -154,7 +165,16 @@ export class SecuredCluster {
 
   /** The route to an agent or gateway. */
   access(via: string): RawAccess {
-    return this.#gateways.get(via) ?? directAccess(this.#user, () => this.agent(via).host, this.#around);
+    return this.#doctor.observed(this.#route(via));
+  }
+
+  /** Subjects a client that judges its answers to the doctor rule. @returns the function that takes the outcome */
+  beginRequest(client: string, via: string): (isRight: boolean) => void {
+    return this.#doctor.begin(client, this.#route(via));
+  }
+
+  runDoctor(via: string): Promise<string> {
+    return this.#doctor.run(this.#route(via));
   }
 
   call(method: HttpRequestText['method'], path: string, call: Call = {}): Promise<HttpResponseText> {
@@ -175,8 +195,8 @@ export class SecuredCluster {
   }
 
   /** The sorted addresses of a service in DNS. */
-  async resolve(service: string): Promise<string[]> {
-    const { answers } = await sendQuery(this.agent('server1').dns, `${service}.service.consul.`, 'A', {
+  async resolve(service: string, via = 'server1'): Promise<string[]> {
+    const { answers } = await sendQuery(this.agent(via).dns, `${service}.service.consul.`, 'A', {
       transport: 'tcp',
     });
     return answers.map((record) => record.split(' ').at(-1) ?? '').sort();
@@ -308,6 +328,10 @@ export class SecuredCluster {
     });
   }
 
+  #route(via: string): RawAccess {
+    return this.#gateways.get(via) ?? directAccess(this.#user, () => this.agent(via).host, this.#around);
+  }
+
   async #atLeader<T>(work: (server: Server) => Promise<T>): Promise<T> {
     await this.eventually(() => this.ok('GET', 'acl/token/self', { via: 'server1' }));
     return work(await this.eventually(() => this.#leader()));
@@ -376,6 +400,7 @@ export class SecuredCluster {
         createProbe,
         createConnection: this.#options.connection?.bind(undefined, node),
         hasCa: hasAllFeatures,
+        watchesTokens: this.#options.watchesTokens,
       }),
     );
   }
