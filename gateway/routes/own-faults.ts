@@ -1,6 +1,5 @@
-/** Tells `doctor` about the faults that only this gateway can see: its rejected tokens, and agents that it cannot reach. */
+/** Tells `doctor` about the faults that only this gateway can see: its rejected tokens, and agents that it has lost. */
 
-import { isLoopbackHost } from '../../shared/cross-origin.ts';
 import { repeat, type Timer } from '../../shared/env.ts';
 import type { GatewayWarning } from '../../shared/model/gateway-warnings.ts';
 import { readToken } from '../cache/token-validator.ts';
@@ -25,12 +24,10 @@ export function watchOwnFaults(
   const failures = { token: 0, link: 0 };
   return repeat(clock, INTERVAL_MS, async () => {
     const hasBadToken = settings.dnsListen !== 'none' && (await isRejected(live, settings.dnsToken));
-    // An agent that listens only on loopback is not meant to be reached.
-    const agent = pool
-      .unreachable()
-      .find(({ url }) => !isLoopbackHost(URL.parse(url)?.hostname ?? 'localhost'));
+    // An agent that never responded may be closed to gateways on purpose.
+    const hasLostAgent = pool.unreachable().some(({ hasResponded }) => hasResponded);
     failures.token = hasBadToken ? failures.token + 1 : 0;
-    failures.link = agent === undefined ? 0 : failures.link + 1;
+    failures.link = hasLostAgent ? failures.link + 1 : 0;
     if (failures.token >= MIN_FAILURES) await report('dns-token-rejected');
     if (failures.link >= MIN_FAILURES) await report('agent-unreachable');
   });

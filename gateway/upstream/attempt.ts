@@ -190,7 +190,7 @@ function healthRecorder({ pool, poller, latencies, counters, clock }: Upstream):
   return {
     responded(node, startedMs) {
       const { circuit } = node;
-      if (circuit.state !== 'closed' || circuit.timeouts > 0)
+      if (circuit.state !== 'closed' || circuit.timeouts > 0 || !node.hasResponded)
         pool.note(node, 'answered', clock.monotonicMs());
       if (startedMs === undefined) return;
       const tookMs = clock.monotonicMs() - startedMs;

@@ -29,6 +29,8 @@ export interface PoolNode {
   canRelay: boolean;
   supportsClaims: boolean;
   circuit: Circuit;
+  /** Whether it has ever responded to this process. */
+  hasResponded: boolean;
   /** Monotonic time until which it counts as cut off from the leader. See `leader-contact.ts`. */
   cutOffUntilMs: number;
   /** In-flight requests. */
@@ -162,6 +164,7 @@ export class NodePool {
     const alive = event === 'slow' ? this.nodes().filter(({ isAlive }) => isAlive) : [];
     const ejected = alive.filter((each) => each.circuit.state !== 'closed').length;
     if (event === 'slow' && ejected + 1 > alive.length * MAX_SLOW_SHARE) return false;
+    if (event === 'answered') node.hasResponded = true;
     const isGood = event === 'answered' || event === 'trial';
     node.circuit = step(circuit, event, nowMs, isGood ? 0 : this.#random.next());
     return circuit.state === 'closed' && node.circuit.state === 'open';
@@ -325,6 +328,7 @@ function newNode(url: string): PoolNode {
     isLeader: false,
     isAlive: true,
     deaths: 0,
+    hasResponded: false,
     isDraining: false,
     canRelay: false,
     supportsClaims: false,

@@ -167,6 +167,21 @@ test.for(Object.keys(FAULTS))('doctor reports %s', { tags: 'long' }, (name) =>
   ),
 );
 
+test('an agent that the gateway has never reached is no finding', { tags: 'long' }, () =>
+  SecuredCluster.run(
+    async (cluster) => {
+      cluster.gateway('gateway').end();
+      cut(cluster, 'gateway', ['client1']);
+      cluster.restartGateway('gateway');
+      await cluster.ok('GET', 'agent/services');
+      await cluster.sleep(70_000);
+      expect(await cluster.runDoctor('server1')).toMatch(/^All is well/);
+    },
+    undefined,
+    OPTIONS,
+  ),
+);
+
 function register(cluster: SecuredCluster, Name: string, via: string, TTL: string): Promise<unknown> {
   const body = { Name, Address: ADDRESS, Port: 80, Check: { TTL, Status: 'passing' } };
   return cluster.ok('PUT', 'agent/service/register', { via, body });

@@ -557,7 +557,7 @@ With ACLs enabled, the token needs \`agent:read\`, \`node:read\` and \`operator:
 report lists the server as not checked. Run the command on that server as well.
 
 If a gateway's clients have errors, run the command through that gateway. The servers cannot tell a gateway that is cut off, or whose
-token was deleted, from one that was shut down.
+token was deleted, from one that was shut down. An agent that a gateway has not reached since it started is reported only if heartbeats are relayed to it.
 
 | Finding | Condition | Remedy |
 | --- | --- | --- |
