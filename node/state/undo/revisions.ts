@@ -96,7 +96,7 @@ export function addRevision(
   if (kept !== value) markIncomplete(tables, timeMs);
   if (kept === null && last === undefined) return;
   const by = accessor === '' ? '' : authorOf(tables, accessor);
-  const revisions = older.concat({
+  const revisions = older.toSpliced(older.length, 0, {
     index,
     timeMs,
     firstTimeMs: timeMs,
@@ -119,15 +119,20 @@ export function addRevision(
  */
 function surplusValue(revisions: readonly Revision[], nowMs: number): number | undefined {
   if (revisions.length <= VALUES_PER_OBJECT) return undefined;
-  let [count, lowest, found] = [0, Number.POSITIVE_INFINITY, 0];
-  let sinceMs: number | undefined;
-  revisions.forEach(({ timeMs, value }, at) => {
-    const share = sinceMs === undefined ? 1 : (timeMs - sinceMs) / Math.max(1, nowMs - sinceMs);
+  let count = 0;
+  let lowest = Number.POSITIVE_INFINITY;
+  let found = 0;
+  let sinceMs = 0;
+  for (let at = 0; at < revisions.length; at++) {
+    const { timeMs, value } = revisions[at] as Revision;
+    const share = (timeMs - sinceMs) / Math.max(1, nowMs - sinceMs);
     sinceMs = timeMs;
-    if (value === null) return;
+    if (value === null) continue;
     count++;
-    if (at > 0 && at < revisions.length - 1 && share < lowest) [lowest, found] = [share, at];
-  });
+    if (at === 0 || at === revisions.length - 1 || share >= lowest) continue;
+    lowest = share;
+    found = at;
+  }
   return count > VALUES_PER_OBJECT ? found : undefined;
 }
 
