@@ -149,7 +149,13 @@ describe('inspectRaft', () => {
     const newest = (await snapshotsOf(disk).list())[0]?.path ?? '';
     await disk.remove(`${newest}/meta.json`);
     const { defects, outline } = await inspect(disk);
-    expect(defects).toMatchObject([{ path: `${newest}/meta.json`, severity: 'damaged', what: 'is missing' }]);
+    expect(defects).toMatchObject([
+      {
+        path: `${newest}/meta.json`,
+        severity: 'damaged',
+        what: 'is missing; nothing is lost: the server starts without this snapshot, so delete its directory',
+      },
+    ]);
     expect([outline.snapshot?.meta.index, outline.lastIndex]).toEqual([4, 9]);
   });
 

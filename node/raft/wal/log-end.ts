@@ -68,8 +68,8 @@ export async function findLostLogEnd(
 ): Promise<LostLogEnd | undefined> {
   const marked = parseLogEnd(new TextDecoder().decode(await disk.read(`${directory}/log-end`))) ?? 0;
   const lastIndex = Math.max(snapshotIndex, entries.at(-1)?.index ?? reset?.index ?? 0);
-  // A server stores a term before it takes or accepts a snapshot.
-  const isEmptied = snapshotIndex > 0 && hardState.term === 0;
+  // A snapshot can cover the mark, but a server that wrote a mark had also stored a term.
+  const isEmptied = marked > 0 && hardState.term === 0;
   if (lastIndex >= marked && !isEmptied) return undefined;
   const lost =
     lastIndex < marked
