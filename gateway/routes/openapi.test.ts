@@ -23,7 +23,8 @@ const UNDESCRIBED = /^\/(?:\*|v1\/agent\/\*|ui\b.*|robots\.txt)?$/;
 test('the documented built-in endpoints match the routes', () => {
   const served = gateway.app.routes.map(({ path }) => path).filter((path) => !UNDESCRIBED.test(path));
   const described = [...Object.values(GATEWAY_OPERATIONS).map(({ path }) => path), '/openapi.json'];
-  expect(new Set(served)).toEqual(new Set([...described, OPERATIONS.agentServiceHold.route]));
+  const wrapped = [OPERATIONS.agentServiceHold.route, OPERATIONS.internalGatewayWarnings.route];
+  expect(new Set(served)).toEqual(new Set([...described, ...wrapped]));
 });
 
 test('the OpenAPI document is served without an upstream request', async () => {
