@@ -1,7 +1,6 @@
 /** Findings about the certificates of agents and gateways, and the Connect root. */
 
-import type { GatewayWarning } from '../../../../shared/model/gateway-warnings.ts';
-import { printable } from '../../table.ts';
+import { gatewaysWith } from './client-faults.ts';
 import { type ClusterFacts, gauge } from './facts.ts';
 
 const DAY_S = 86_400;
@@ -17,7 +16,7 @@ export const CERTIFICATE_ENDED = {
     ...secondsLeft(facts, 'agent.tls.cert.expiry').flatMap(([node, leftS]) =>
       leftS <= 0 ? `${node}: a certificate has expired` : [],
     ),
-    ...ofGateways(facts, 'certificate-ended', 'a certificate has expired'),
+    ...gatewaysWith(facts, 'certificate-ended', 'a certificate has expired'),
   ],
 };
 
@@ -31,7 +30,7 @@ export const CERTIFICATE_ENDS = {
         ? `${node}: a certificate expires in ${Math.floor(leftS / DAY_S)} days`
         : [],
     ),
-    ...ofGateways(facts, 'certificate-ends', 'a certificate expires within 30 days'),
+    ...gatewaysWith(facts, 'certificate-ends', 'a certificate expires within 30 days'),
   ],
 };
 
@@ -55,14 +54,4 @@ function secondsLeft({ agents }: ClusterFacts, metric: string): [node: string, l
     agent.self.Config.NodeName,
     gauge(agent, metric) ?? Number.POSITIVE_INFINITY,
   ]);
-}
-
-function ofGateways(
-  { gatewayWarnings = [] }: ClusterFacts,
-  kind: GatewayWarning['Kind'],
-  text: string,
-): string[] {
-  return gatewayWarnings.flatMap(({ Gateway, Kind }) =>
-    Kind === kind ? printable(`gateway ${JSON.stringify(Gateway)}: ${text}`) : [],
-  );
 }
