@@ -1,4 +1,8 @@
-/** Silences the link between the gateway and one agent of the simulated secured cluster. */
+/**
+ * Silences the link between the gateway and one agent of the simulated secured cluster.
+ *
+ * @module-tag long
+ */
 
 import { describe, expect, test } from 'vitest';
 import { SERVERS, SecuredCluster } from './cluster.ts';

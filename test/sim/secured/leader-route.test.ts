@@ -1,4 +1,8 @@
-/** The time bounds of agents' routes to the leader, with one link cut. */
+/**
+ * The time bounds of agents' routes to the leader, with one link cut.
+ *
+ * @module-tag long
+ */
 
 import { describe, expect, test } from 'vitest';
 import { headerOf } from '../../../gateway/http/message.ts';
