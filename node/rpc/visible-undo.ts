@@ -1,18 +1,26 @@
 /** The ACL filter for previous values. Each needs the permissions that it needed while it was current. */
 
 import type { UndoItem, UndoQuery, UndoValue } from '../../shared/model/undo.ts';
+import { isSelected } from '../../shared/undo/selection.ts';
 import type { AclFilter } from '../acl/caller.ts';
 import { isNamed, visibleDefinitions, visibleEntries, withoutToken } from './visible.ts';
 
-/** @param node selects floating services too, whose node the caller may not be allowed to learn */
-export function visibleUndoItems(items: UndoItem[], filter: AclFilter, { node }: UndoQuery): UndoItem[] {
+export function visibleUndoItems(items: UndoItem[], filter: AclFilter, query: UndoQuery): UndoItem[] {
   return filter
-    .list(items, (item) => canReadObject(item, filter) && (node === '' || filter.canRead('node', node)))
+    .list(items, (item) => canReadObject(item, filter) && canSeeMatch(item, filter, query))
     .map(({ Accessor, By, Before: before, After: after, ...item }) => {
       const [Before, After] = [before, after].map((value) => value && visibleValue(value, filter));
       const author = filter.canRead('acl', '') && { ...(Accessor && { Accessor }), ...(By && { By }) };
       return { ...item, ...author, ...(Before && { Before }), ...(After && { After }) };
     });
+}
+
+/** Selectors also match a floating service's node and an object's new name, which the caller may not be allowed to learn. */
+function canSeeMatch(item: UndoItem, filter: AclFilter, query: UndoQuery): boolean {
+  if (query.node !== '' && !filter.canRead('node', query.node)) return false;
+  return (
+    isSelected(item, { ...query, node: '' }) || (item.After && visibleValue(item.After, filter)) !== undefined
+  );
 }
 
 function canReadObject({ Kind, Name, Node, Service = '' }: UndoItem, filter: AclFilter): boolean {

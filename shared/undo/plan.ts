@@ -1,9 +1,11 @@
 /** Reads the previous values of the selected writes, and decides which can be restored. For the CLI and the web UI. */
 
 import { type Send, statusOf, unmanagedReason } from '../apply/registry.ts';
+import type { NodeWithServiceList, Service } from '../model/catalog.ts';
 import type { HistoryEntry } from '../model/history.ts';
 import type { UndoItem, UndoStatus, UndoValue } from '../model/undo.ts';
 import { parseUint64Json } from '../uint64-json.ts';
+import { type Neighbors, withNeighbors } from './neighbors.ts';
 import { historyKey, type ObjectName, parseKinds } from './selection.ts';
 import { definitionOf } from './values.ts';
 
@@ -21,7 +23,7 @@ export interface UndoSelectors {
 }
 
 /** One from a snapshot has no time or author. */
-export type UndoCandidate = Omit<UndoItem, 'Count' | 'Index' | 'Time'> & Partial<UndoItem>;
+export type UndoCandidate = Omit<UndoItem, 'Count' | 'Index' | 'Time'> & Partial<UndoItem> & Neighbors;
 
 /** `After` is the current value, which the write must still find. */
 export type UndoStep = UndoCandidate & { readonly Before: UndoValue };
@@ -39,7 +41,7 @@ export interface UndoPlan {
   readonly skipped: readonly SkippedObject[];
   /** The number of objects that have their previous value again. */
   readonly unchanged: number;
-  /** Why the plan may be incomplete. */
+  /** Side effects, and why the plan may be incomplete. */
   readonly warnings: readonly string[];
 }
 
@@ -57,12 +59,13 @@ export async function readUndoPlan(send: Send, selectors: UndoSelectors): Promis
   // Read second, so that it covers whatever was evicted before the list.
   const status = await readJson<UndoStatus>(send, '/v1/undo/status', { since });
   if (status.WindowMs === 0) throw new Error(UNDO_IS_OFF);
-  const plan = planOf(candidates, selectors);
+  const plan = planOf(await withNeighbors(candidates, (node) => readServicesOn(send, node)), selectors);
   const history = await readOtherChanges(send, selectors);
   return {
     ...plan,
     skipped: [...plan.skipped, ...irreversibleChanges(history, selectors)],
     warnings: [
+      ...plan.warnings,
       ...statusWarnings(status, selectors),
       ...(history.length < HISTORY_LIMIT
         ? []
@@ -86,7 +89,7 @@ export function planOf(candidates: readonly UndoCandidate[], selectors: UndoSele
     steps,
     skipped,
     unchanged: candidates.length - steps.length - skipped.length,
-    warnings: [],
+    warnings: [...new Set(steps.flatMap(({ neighborWarning }) => neighborWarning ?? []))],
   };
 }
 
@@ -103,6 +106,11 @@ export function undoSummary({ steps, skipped, unchanged }: UndoPlan): string {
 export async function readJson<T>(send: Send, path: string, parameters: object = {}): Promise<T> {
   const query = Object.fromEntries(Object.entries(parameters).filter(([, value]) => value));
   return parseUint64Json(await send({ method: 'GET', path, query })) as T;
+}
+
+export async function readServicesOn(send: Send, node: string): Promise<readonly Service[]> {
+  const path = `/v1/catalog/node-services/${encodeURIComponent(node)}`;
+  return (await readJson<NodeWithServiceList>(send, path)).Services ?? [];
 }
 
 export function otherHostText(formerAddress = ''): string {
@@ -122,6 +130,8 @@ function obstacleOf(candidate: UndoCandidate, { key, kind = [] }: UndoSelectors)
   if (Before.Query?.Token === '<hidden>') return 'It has a token, which only acl:write may read.';
   if ((Kind === 'policy' || Kind === 'role') && kind.length === 0 && key !== historyKey(candidate))
     return `It would grant permissions. To restore it, select it with -kind=acl or -key=${historyKey(candidate)}.`;
+  if (candidate.laterNeighbor !== undefined)
+    return `Restoring its node's address would move ${candidate.laterNeighbor}, which was registered afterwards. Give that one an address of its own first.`;
   const ofNode = State === 'node-changed' ? otherHostText(Before.Entry?.Node.Address) : undefined;
   return instanceObstacle(Before) ?? (After && instanceObstacle(After)) ?? ofNode;
 }

@@ -1,5 +1,6 @@
 /** Compares an object's values, ignoring indexes and health. */
 
+import { canonical, identifiedChecks } from '../instances/canonical-definition.ts';
 import { storedDefinition } from '../instances/stored-definition.ts';
 import { isEmptyJson } from '../json.ts';
 import type { HealthCheck, HealthEntry, Node } from '../model/catalog.ts';
@@ -8,12 +9,30 @@ import { isMaintenanceCheck } from '../model/instance-state.ts';
 import { isPlainObject } from '../model/schema.ts';
 import type { UndoValue } from '../model/undo.ts';
 
-/** Whether restoring `wanted` would change nothing. */
+/** Whether `current` has all of `wanted`. Adding a check creates something, which undo does not revert. */
 export function isRestored(wanted: UndoValue, current: UndoValue | undefined): boolean {
   if (current === undefined) return false;
   if (wanted.Key) return wanted.Key.Value === current.Key?.Value && wanted.Key.Flags === current.Key.Flags;
   if (wanted.Entry && checksToRestore(wanted.Entry, current.Entry).length > 0) return false;
-  return normalJson(contentOf(wanted)) === normalJson(contentOf(current));
+  return normalJson(contentOf(wanted)) === normalJson(contentOf(withoutAddedChecks(wanted, current)));
+}
+
+/** The IDs of the instance's checks that `wanted` does not have. */
+export function addedChecks(wanted: UndoValue, current: UndoValue): string[] {
+  const idsOf = ({ Entry, Instance }: UndoValue): string[] => {
+    const own = Entry?.Checks.filter((check) => check.ServiceID !== '' && !isMaintenanceCheck(check)) ?? [];
+    return (Instance ? identifiedChecks(Instance.Definition) : own).map(({ CheckID }) => CheckID);
+  };
+  const known = idsOf(wanted);
+  return idsOf(current).filter((id) => !known.includes(id));
+}
+
+/** Changes only a floating service, since the definition of an `Entry` has no checks. */
+export function withoutAddedChecks(wanted: UndoValue, current: UndoValue): UndoValue {
+  const [{ Instance }, added] = [current, addedChecks(wanted, current)];
+  if (Instance === undefined || added.length === 0) return current;
+  const Checks = identifiedChecks(Instance.Definition).filter(({ CheckID }) => !added.includes(CheckID));
+  return { Instance: { ...Instance, Definition: canonical({ ...Instance.Definition, Checks }) } };
 }
 
 /** The instance's checks that are missing or defined differently. Maintenance mode returns only with a deleted instance. */

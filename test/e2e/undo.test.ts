@@ -192,8 +192,57 @@ test('a token sees and restores only what it could read and write', async () => 
   expect((await cli(['undo', start, '-author=someone'], secret)).err).toContain('acl:read');
 });
 
+test("restoring a node's address names its other instances, and never moves a later one", async () => {
+  const register = (Address, Service) =>
+    call('PUT', 'catalog/register', { Node: 'shared', Address, Service: { Service } });
+  await register('192.0.2.1', 'first');
+  const args = ['undo', await since(), 'first'];
+  await register('192.0.2.2', 'intruder');
+  expect((await cli(args)).err).toContain('node shared also moves intruder to 192.0.2.1');
+  await register('192.0.2.2', 'later');
+  expect((await cli(args)).out).toMatch(/^! service first on node shared: .* later, .*\nPlan: 0 to restore/);
+});
+
+test('an added check stays, unless the plan says that it goes with an overwrite', async () => {
+  const instance = { ID: 'w', Name: 'old-name', Address: '127.0.0.1', Check: { TTL: '1h' } };
+  const entry = (Port, Check?) => ({
+    Node: 'ext',
+    Address: '192.0.2.1',
+    Service: { Service: 'e', Port },
+    Check,
+  });
+  await call('PUT', 'agent/service/register', instance);
+  await call('PUT', 'catalog/register', entry(1));
+  const start = await since();
+  await call('PUT', 'agent/check/register', { Name: 'extra', ServiceID: 'w', TTL: '1h' });
+  expect((await cli(['undo', start])).out).toMatch(/^Plan: 0 to restore/);
+  await call('PUT', 'agent/service/register', { ...instance, Port: 2 });
+  await call('PUT', 'catalog/register', entry(2, { Name: 'ping', ServiceID: 'e' }));
+  const { out } = await cli(['undo', start]);
+  expect(out).toContain('(port: 2 -> (none); removes check extra; overwritten');
+  expect(out).toContain('(port: 2 -> 1; keeps the added check ping; overwritten');
+});
+
+test('a renamed instance is selected by its new name too, if the token can read that', async () => {
+  const { secret } = await createToken(agent.url, 'service "former" { policy = "write" }');
+  await call('PUT', 'agent/service/register', { ID: 'r', Name: 'former', Address: '127.0.0.1' });
+  const args = ['undo', await since(), 'latter'];
+  await call('PUT', 'agent/service/register', { ID: 'r', Name: 'latter', Address: '127.0.0.1' });
+  expect((await cli(args)).out).toContain('~ service r (name: "latter" -> "former"');
+  expect((await cli(args, secret)).out).toBe('Plan: 0 to restore, 0 left alone, 0 unchanged.\n');
+  const file = join(folder, 'renamed.snap');
+  await cli(['snapshot', 'save', file]);
+  expect((await cli(['undo', `-snapshot=${file}`, 'latter'], secret)).err).toContain('may still exist');
+});
+
 test.each([
   [[], 'Specify -since'],
+  [['-since=1h', '-key='], '-key is empty'],
+  [['-since=1h', '-author='], '-author is empty'],
+  [['-since=1h', ''], 'The service name is empty'],
+  [['-since=1h', '-key=a', '-key=b'], 'Specify -key once'],
+  [['-since=1h', '-key=a', 'web'], '-key cannot be combined'],
+  [[`-snapshot=${folder}`, '-kind=key'], 'is a directory'],
   [['-since=yesterday'], 'since must be a duration'],
   [['-since=1m', '-until=1h'], 'until must not be before since'],
   [['-since=1h', '-kind=health'], 'kind must be one of'],

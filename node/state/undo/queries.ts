@@ -90,12 +90,14 @@ function itemOf(
   const run = own.slice(start, end);
   const [first, last] = [run[0], run.at(-1)];
   const named = [...run, ...own].find(({ value }) => value !== null)?.value;
-  if (first === undefined || last === undefined || !named || !isValueSelected(named, query)) return undefined;
+  if (first === undefined || last === undefined || !named) return undefined;
   const next = all[all.indexOf(last) + 1];
   // A transaction that deletes and sets a key overwrites it.
   const createIndex = current !== undefined && 'key' in current ? current.createIndex : 0;
   const deletes = ({ index, isDeleted }: Revision): boolean => isDeleted && index !== createIndex;
   const after = deletes(last) ? undefined : next === undefined ? current : next.value;
+  // The history lists a renamed object under its new name.
+  if (!isValueSelected(named, query) && !(after && isValueSelected(after, query))) return undefined;
   const Before = first.value && apiValue(tables, first.value);
   const stateOf = (): UndoItem['State'] => {
     if (Before === null) return 'not-kept';

@@ -1,6 +1,7 @@
 /** Compares the selected objects of a snapshot file with the cluster's. */
 
-import { CATALOG_DEFINITIONS_PATH, idKey } from '../../../../shared/apply/registry.ts';
+import { statSync } from 'node:fs';
+import { CATALOG_DEFINITIONS_PATH, idKey, type Send } from '../../../../shared/apply/registry.ts';
 import { decodeJsonResponse } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { AclPolicy, AclRole } from '../../../../shared/model/acl.ts';
@@ -11,8 +12,11 @@ import type { PreparedQuery } from '../../../../shared/model/prepared-query.ts';
 import type { TxnOutcome } from '../../../../shared/model/txn.ts';
 import type { UndoValue } from '../../../../shared/model/undo.ts';
 import { batches, MAX_TXN_OPERATIONS } from '../../../../shared/transaction-batches.ts';
+import { withNeighbors } from '../../../../shared/undo/neighbors.ts';
 import {
   planOf,
+  readJson,
+  readServicesOn,
   type UndoCandidate,
   type UndoPlan,
   type UndoSelectors,
@@ -28,6 +32,7 @@ type Read = <T>(path: string) => Promise<T>;
 
 export async function readSnapshotPlan(
   client: ApiClient,
+  send: Send,
   path: string,
   selectors: UndoSelectors,
 ): Promise<UndoPlan> {
@@ -36,6 +41,8 @@ export async function readSnapshotPlan(
     throw new Error('-snapshot cannot be combined with -since, -until or -author.');
   if (key + node + service === '' && kind.length === 0)
     throw new Error('Select what to restore from the snapshot, with -key, -kind, -node or a service name.');
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
+    throw new Error(`${path} is a directory. Name one of the snapshot files in it.`);
   const objects = await readSnapshotObjects(path, { key, node, service, kinds: parseKinds(kind) }).catch(
     (error: unknown) => {
       throw new Error(`Error reading snapshot: ${messageOf(error)}`);
@@ -43,7 +50,7 @@ export async function readSnapshotPlan(
   );
   const responses = new Map<string, Promise<unknown>>();
   const read: Read = (target) => {
-    const response = responses.get(target) ?? client.get(target);
+    const response = responses.get(target) ?? readJson(send, target);
     responses.set(target, response);
     return response as Promise<never>;
   };
@@ -71,8 +78,8 @@ export async function readSnapshotPlan(
       ...(After && { After }),
     };
   });
-  const warnings = objects.length === 0 ? ['The snapshot has no such object.'] : [];
-  return { ...planOf(candidates, selectors), warnings };
+  const plan = planOf(await withNeighbors(candidates, (name) => readServicesOn(send, name)), selectors);
+  return objects.length === 0 ? { ...plan, warnings: ['The snapshot has no such object.'] } : plan;
 }
 
 /** A transaction can name keys that a URL cannot. A missing key has index 0, and one that the token cannot read is omitted. */

@@ -14,6 +14,9 @@ import { senderFor } from '../apply/send.ts';
 import { valueChange } from '../apply/value-change.ts';
 
 const CONCURRENCY = 32;
+const OMITS_OBJECTS = 'The plan omits objects that the token cannot read.';
+const MAY_EXIST =
+  'The token cannot read everything. An object marked + may still exist, and is then not written.';
 
 export const command = clientCommand({
   synopsis: 'Restores what was deleted or overwritten',
@@ -35,7 +38,7 @@ export const command = clientCommand({
   flags: {
     since: text('Start of the period: a duration such as 2h, or a time such as 2026-01-02T03:00:00Z.'),
     until: text('End of the period, in the same formats. Default: now.'),
-    key: text(
+    key: list(
       'Only this key, or this prefix if it ends in a slash. Also policy/NAME, role/NAME or prepared-query/NAME.',
     ),
     kind: list(
@@ -49,9 +52,18 @@ export const command = clientCommand({
   },
   maxArgs: 1,
   isLocal: true,
-  async run({ args: [service = ''], client, flags, io }) {
-    const { snapshot, yes, 'hide-values': hidesValues, ...others } = flags;
-    const selectors = { ...others, service };
+  async run({ args: [service], client, flags, io, isGiven }) {
+    const { snapshot, yes, 'hide-values': hidesValues, key: keys, ...others } = flags;
+    const selectors = { ...others, key: keys[0] ?? '', service: service ?? '' };
+    // An unset shell variable must not widen the selection.
+    const empty = (['until', 'key', 'node', 'author'] as const).find(
+      (name) => isGiven(name) && !selectors[name],
+    );
+    if (empty !== undefined || service === '')
+      throw new Error(`${empty ? `-${empty}` : 'The service name'} is empty. Omit it to select everything.`);
+    if (keys.length > 1) throw new Error('Specify -key once, and repeat the command for the others.');
+    if (selectors.key && (selectors.service || selectors.node))
+      throw new Error('-key cannot be combined with -node or a service name: no object matches both.');
     if (snapshot === '' && selectors.since === '')
       throw new Error(
         'Specify -since, such as -since=10m, or -snapshot. proconsul history shows when a change was made.',
@@ -63,7 +75,7 @@ export const command = clientCommand({
     const plan =
       snapshot === ''
         ? await readUndoPlan(send, selectors)
-        : await (await import('./snapshot-plan.ts')).readSnapshotPlan(client, snapshot, selectors);
+        : await (await import('./snapshot-plan.ts')).readSnapshotPlan(client, send, snapshot, selectors);
     const lines = [
       ...plan.steps.flatMap((step) => stepLines(step, hidesValues)),
       ...plan.skipped.map(({ label, reason }) => `! ${label}: ${reason}`),
@@ -73,7 +85,7 @@ export const command = clientCommand({
     const isExactKey = plan.candidates.length === 0 && /[^/]$/.test(selectors.key);
     warn(io, [
       ...plan.warnings,
-      ...(isPartial ? ['The plan omits objects that the token cannot read.'] : []),
+      ...(isPartial ? [snapshot === '' ? OMITS_OBJECTS : MAY_EXIST] : []),
       ...(isExactKey ? ['-key selects a prefix only if it ends in a slash.'] : []),
     ]);
     if (plan.steps.length === 0) return 0;
