@@ -4,6 +4,7 @@ import type { X509Certificate } from 'node:crypto';
 import {
   chmodSync,
   chownSync,
+  existsSync,
   readdirSync,
   realpathSync,
   renameSync,
@@ -11,11 +12,13 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { systemText } from '../../../../shared/go-errors.ts';
 import { readPemFile } from '../../../../shared/node/text-file.ts';
 import { certificatesIn } from '../../../tls/credentials.ts';
 import { readNamedFile } from '../../data-argument.ts';
+
+export const RESTORE = 'Copy it back from the machine that uses it, or from a backup; nothing was changed.';
 
 export interface CertificateFile {
   readonly path: string;
@@ -23,9 +26,12 @@ export interface CertificateFile {
   readonly certificates: readonly X509Certificate[];
 }
 
-/** @throws Error if a *.pem file below `folder` is unreadable or damaged */
+/** @throws Error if a *.pem file below `folder` is unreadable or damaged, or a key.pem has no cert.pem */
 export function readCertificateFiles(folder: string): CertificateFile[] {
   return pemFilesBelow(folder).flatMap((path) => {
+    const certPath = join(dirname(path), 'cert.pem');
+    if (basename(path) === 'key.pem' && !existsSync(certPath))
+      throw new Error(`${certPath} is missing. ${RESTORE}`);
     const text = readNamedFile(path, '', readPemFile);
     const expected = text.split('-----BEGIN CERTIFICATE-----').length - 1;
     try {
@@ -35,7 +41,7 @@ export function readCertificateFiles(folder: string): CertificateFile[] {
     } catch {
       // OpenSSL's reason does not name the file.
     }
-    throw new Error(`${path} is not a valid PEM file. Restore or remove it; nothing was changed.`);
+    throw new Error(`${path} is not a valid PEM file. ${RESTORE}`);
   });
 }
 

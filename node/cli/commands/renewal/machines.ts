@@ -1,7 +1,7 @@
 /** Installs certificate files over SSH, which unlike the HTTPS API works after they have expired. */
 
 import { execFile } from 'node:child_process';
-import { readdirSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { CliIo } from '../../command.ts';
@@ -16,17 +16,22 @@ interface Machine {
 
 /** Excludes the characters that ssh or the remote shell would interpret. */
 const LINE = /^([\w:][\w.:-]*)\s+\S+\s+(server|client|gateway)\s+(\/[\w./+@-]*)$/;
+const LINE_FORMAT = 'ADDRESS DATACENTER server|client|gateway /DIRECTORY';
 const TIMEOUT_MS = 120_000;
 
 /** @param root must contain each machine's directory, and is never copied itself @throws Error for an invalid line */
 export function readMachines(path: string, root: string): Machine[] {
+  if (!existsSync(path))
+    throw new Error(
+      `${path} does not exist. Create it with a line ${LINE_FORMAT} for each machine, or omit -machines and copy the renewed files yourself.`,
+    );
   const lines = readNamedFile(path, 'Error reading -machines: ').split('\n');
   const machines = lines.flatMap((line, index) => {
     const content = line.replace(/#.*/, '').trim();
     if (content === '') return [];
     const [, host, role, given] = LINE.exec(content) ?? [];
     if (host === undefined || given === undefined)
-      throw new Error(`${path}:${index + 1}: expected ADDRESS DATACENTER server|client|gateway /DIRECTORY`);
+      throw new Error(`${path}:${index + 1}: expected ${LINE_FORMAT}`);
     const folder = resolve(given);
     if (!folder.startsWith(`${root}/`) || !statSync(folder, { throwIfNoEntry: false })?.isDirectory())
       throw new Error(`${path}:${index + 1}: ${folder} is not a directory below ${root}`);

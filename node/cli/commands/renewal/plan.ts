@@ -9,7 +9,7 @@ import { reissue, reissueWithNewKey } from '../../../tls/certificate.ts';
 import type { CertifiedKey } from '../../../tls/credentials.ts';
 import { extended, needsExtension, validityOf } from '../../../tls/validity.ts';
 import { readNamedFile } from '../../data-argument.ts';
-import type { CertificateFile } from './certificate-files.ts';
+import { type CertificateFile, RESTORE } from './certificate-files.ts';
 
 interface Renewal {
   readonly files: readonly CertificateFile[];
@@ -37,6 +37,7 @@ export function planRenewal(renewal: Renewal): Plan {
     requireUnexpired(ca, nowMs, 'It is an intermediate CA, which only its issuer can renew.');
   const isRenewable = (each: X509Certificate): boolean =>
     isIssued(each) && (!each.ca || each.publicKey.equals(ca.publicKey));
+  for (const file of files) requireUsable(file, isRenewable, nowMs);
   const lifetimeOf = (each: X509Certificate): number => (each.ca ? 2 : 1) * lifetimeMs;
   const extend = (each: X509Certificate): string =>
     reissue(signer, each, extended(validityOf(each), nowMs, lifetimeOf(each))).trimEnd();
@@ -83,6 +84,24 @@ export function planNewKeys(renewal: Renewal): Plan {
   }
   if (contents.size === 0) throw new Error('-dir holds no cert.pem');
   return { contents, isDue: true, warnings: [] };
+}
+
+/** An agent's files are about to be installed, so they must work after the renewal. */
+function requireUsable(
+  { certificates: [leaf], path }: CertificateFile,
+  isRenewable: (certificate: X509Certificate) => boolean,
+  nowMs: number,
+): void {
+  const keyPath = join(dirname(path), 'key.pem');
+  if (basename(path) !== 'cert.pem' || leaf === undefined) return;
+  if (!isRenewable(leaf)) {
+    if (validityOf(leaf).toMs > nowMs) return;
+    throw new Error(
+      `${path} expired on ${expiryOf(leaf)}, and another CA issued it. Replace it first; nothing was changed.`,
+    );
+  }
+  if (existsSync(keyPath) && !leaf.checkPrivateKey(parseKey(readPemFile(keyPath), keyPath)))
+    throw new Error(`${keyPath} does not belong to ${path}. ${RESTORE}`);
 }
 
 /** An interrupted renewal leaves copies with different dates, of which the latest counts. */

@@ -100,6 +100,22 @@ test('changes nothing if a file is damaged or the list of machines is invalid', 
   expect(read('new/client/cert.pem')).toBe(read('old/client/cert.pem'));
 });
 
+test(
+  'refuses a key without its certificate, and an expired certificate that it cannot renew',
+  LONG,
+  async () => {
+    const refusal = (text) => ({ code: 1, err: expect.stringContaining(text) });
+    write('new/server1/key.pem', read('old/client/key.pem'));
+    expect(await renew(4)).toMatchObject(refusal('server1/key.pem does not belong to'));
+    rmSync(`${cwd}/new/server1/cert.pem`);
+    expect(await renew(4)).toMatchObject(refusal('server1/cert.pem is missing'));
+    await runCli(['init', `-out=${cwd}/other`, '-address=2001:db8::1'], inYear(-6));
+    for (const name of ['cert', 'key']) write(`new/server1/${name}.pem`, read(`other/server1/${name}.pem`));
+    expect(await renew(0, '-if-due')).toMatchObject(refusal('server1/cert.pem expired on'));
+    expect(await renew(0, `-machines=${cwd}/machines`)).toMatchObject(refusal('ADDRESS DATACENTER'));
+  },
+);
+
 test('a machine that is down does not hold up the others', LONG, async () => {
   write(
     'machines',
