@@ -340,6 +340,21 @@ describe('damage', () => {
     expect(existsSync(pathOf('checks', 'service:web'))).toBe(true);
   });
 
+  it.each([
+    ['service:web', 1],
+    ['service:web:2', 2],
+  ])('of the check %s keeps its service from returning as healthy', async (id, count) => {
+    const first = await startAgent();
+    await first.registerService(CALLER, service({ Checks: Array(count).fill(ttl()) }), API);
+    await first.stop();
+    truncateSync(pathOf('checks', id), 0);
+    const second = await startAgent();
+    expect(second.services().size).toBe(0);
+    await second.stop();
+    expect(existsSync(pathOf('services', 'web'))).toBe(true);
+    expect(existsSync(pathOf('checks', id.replace('2', '1')))).toBe(true);
+  });
+
   it('from an interrupted write is cleaned up', async () => {
     mkdirSync(join(dataDir, 'services'));
     writeFileSync(pathOf('services', 'web'), good);

@@ -7,6 +7,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { DefinitionFiles, readFolder, type StoredFile } from './definition-files.ts';
 import type { CheckRecord, ServiceRecord } from './local-state.ts';
+import { serviceMaintenanceId } from './maintenance.ts';
 import {
   decodeCheck,
   decodeService,
@@ -17,6 +18,8 @@ import {
   type TtlState,
 } from './persisted-form.ts';
 import { fileNameOf } from './registration.ts';
+
+const MAX_NUMBERED_CHECKS = 16;
 
 export interface Persistence {
   /** Each resolves when it is on disk and rejects with the file system's error. */
@@ -41,7 +44,7 @@ export interface Persisted {
   readonly checks: readonly CheckRecord[];
   /** Unexpired states by check ID. */
   readonly ttlStates: ReadonlyMap<string, TtlState>;
-  /** A service file was unreadable, so seemingly orphaned checks may belong to it. */
+  /** A service was skipped, so seemingly orphaned checks may belong to it. */
   readonly hasDamagedServices: boolean;
 }
 
@@ -59,6 +62,7 @@ export const NO_PERSISTENCE: Persistence = {
 export function createPersistence(dataDir: string, clock: Clock, log: Logger): Persistence {
   const files = new DefinitionFiles();
   const written = new Map<string, TtlState>();
+  const damagedPaths = new Set<string>();
   const serviceFolder = join(dataDir, 'services');
   const checkFolder = join(dataDir, 'checks');
   const stateFolder = join(checkFolder, 'state');
@@ -94,10 +98,22 @@ export function createPersistence(dataDir: string, clock: Clock, log: Logger): P
     for (const file of await readFolder(folder)) {
       const item = decoded(file, decode, `Failed decoding ${what} file`, log);
       items.push(item);
+      if (item === undefined) damagedPaths.add(file.path);
       const path = item === undefined ? file.path : join(folder, fileNameOf(idOf(item)));
       if (path !== file.path) await rename(file.path, path);
     }
     return items;
+  }
+
+  /** Without its check, an instance would count as healthy. A file's name reveals only an ID that the agent derived. */
+  function hasDamagedCheck({ service: { ID: id } }: ServiceRecord): boolean {
+    if (damagedPaths.size === 0) return false;
+    const numbered = Array.from({ length: MAX_NUMBERED_CHECKS }, (_, at) => `service:${id}:${at + 1}`);
+    const paths = [`service:${id}`, serviceMaintenanceId(id), ...numbered].map(checkPath);
+    const file = paths.find((path) => damagedPaths.has(path));
+    if (file !== undefined)
+      log.error('not restoring a service whose check is damaged', { service: id, file });
+    return file !== undefined;
   }
 
   return {
@@ -125,11 +141,14 @@ export function createPersistence(dataDir: string, clock: Clock, log: Logger): P
       const ttlStates = await loadTtlStates();
       const services = await loadFolder(serviceFolder, decodeService, ({ service }) => service.ID, 'service');
       const checks = await loadFolder(checkFolder, decodeCheck, ({ check }) => check.CheckID, 'check');
+      const whole = services
+        .filter((record) => record !== undefined)
+        .filter((record) => !hasDamagedCheck(record));
       return {
-        services: services.filter((record) => record !== undefined),
+        services: whole,
         checks: checks.filter((record) => record !== undefined),
         ttlStates,
-        hasDamagedServices: services.includes(undefined),
+        hasDamagedServices: whole.length < services.length,
       };
     },
     close: () => files.idle(),

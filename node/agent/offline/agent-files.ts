@@ -13,6 +13,7 @@ import { decodeRecord } from '../../rpc/identity/identity-store.ts';
 import { decodeOrphans } from '../floating/orphan-file.ts';
 import { decodeCheck, decodeService, decodeTtlState } from '../local/persisted-form.ts';
 import { isNodeId } from '../node-id.ts';
+import { verifySnapshot } from './snapshot-file.ts';
 
 /** Far above any valid file: a service or check takes a few hundred bytes. */
 const MAX_FILE_BYTES = 64 * 1024 * 1024;
@@ -51,6 +52,8 @@ interface Kind {
   readonly inspect: (path: string) => Promise<string>;
   /** Set if defects are harmless; describes the automatic repair. */
   readonly repair?: string;
+  /** Whether `inspect` streams the file, which may then have any size. */
+  readonly isStreamed?: boolean;
 }
 
 /**
@@ -111,6 +114,13 @@ const KINDS: readonly Kind[] = [
     repair: 'the next heartbeat of the check rewrites it',
   },
   {
+    kind: 'backup',
+    matches: /^backups\/[^/]+\.snap$/,
+    inspect: async (path) => `index ${(await verifySnapshot(path)).Index}`,
+    repair: 'it cannot be restored, and later backups replace it',
+    isStreamed: true,
+  },
+  {
     kind: 'tokens of the agent',
     matches: /^acl-tokens\.json$/,
     inspect: async (path) => `for ${Object.keys(JSON.parse(await text(path))).join(', ')}`,
@@ -142,7 +152,7 @@ export async function checkAgentFiles(
 async function checkFile(dataDir: string, { path, bytes }: DirectoryEntry, kind: Kind): Promise<FileReport> {
   const report = { path, kind: kind.kind, bytes };
   try {
-    if (bytes > MAX_FILE_BYTES) throw new Error(`is larger than ${MAX_FILE_BYTES} bytes`);
+    if (bytes > MAX_FILE_BYTES && !kind.isStreamed) throw new Error(`is larger than ${MAX_FILE_BYTES} bytes`);
     return { ...report, detail: await kind.inspect(join(dataDir, path)), defects: [] };
   } catch (error) {
     return { ...report, detail: '', defects: [defectOf(error, kind.repair)] };

@@ -133,6 +133,15 @@ describe('crash artifacts are repairable', () => {
     ]);
   });
 
+  it('an emptied backup', async () => {
+    mkdirSync(join(dataDir, 'backups'));
+    writeFileSync(join(dataDir, 'backups/consul-1.snap'), '');
+    expect(await defects()).toMatchObject({
+      soundness: 'repairable',
+      found: [{ path: 'backups/consul-1.snap' }],
+    });
+  });
+
   it('files that were being written', async () => {
     writeFileSync(join(dataDir, 'services', 'abc.tmp'), '{"Serv');
     mkdirSync(join(dataDir, 'raft/snapshots/2-9-2000.tmp'));

@@ -125,7 +125,6 @@ function isInside(path: string, checked: readonly FileReport[]): boolean {
 function kindOf(path: string): string {
   if (path === 'raft/peers.info') return 'explanation of peers.json';
   if (path.startsWith('raft.dropped-')) return 'set aside after a recovery, not checked';
-  if (path.startsWith('backups/')) return 'backup, see `snapshot verify`';
   if (path.startsWith('agent.lock.')) return 'lock of the agent';
   return 'unknown file, not checked';
 }

@@ -21,7 +21,7 @@ If raft files are damaged and the other servers have a quorum, move the raft
 directory and the node-id file of this server away and start it: it joins as a
 new server and gets everything from the leader. With its old node-id it would
 vote for a log that it no longer has. If the others have no quorum, restore the
-damaged files from a copy, or the cluster from a snapshot archive (consul
+damaged files from a copy, or the cluster from a snapshot archive (proconsul
 snapshot restore). Other damaged files concern this agent alone: restore or
 delete them. A remedy beside a file above takes precedence.
 `;
