@@ -16,7 +16,12 @@ const LIMIT = 1000;
 /** Filters that the servers apply to the whole history. */
 const SERVER_FILTERS = ['service', 'node', 'key', 'since', 'until'] as const;
 
-const UNDO_COLUMN = { title: 'Values', width: '130px', cell: (entry: ChangeRow) => <UndoLink {...entry} /> };
+const UNDO_COLUMN = {
+  title: 'Values',
+  width: '130px',
+  class: 'below',
+  cell: (entry: ChangeRow) => <UndoLink {...entry} />,
+};
 
 export function Timeline({ parts }: PageProps) {
   return parts[0] === 'undo' ? <UndoPage /> : <History />;
