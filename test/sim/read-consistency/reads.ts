@@ -34,6 +34,7 @@ export type Template = (random: Random) => Read;
 /** Operations whose response differs with every evaluation, so that no two can be compared. */
 const VOLATILE: Readonly<Partial<Record<keyof typeof OPERATIONS, string>>> = {
   snapshotSave: 'an archive with its time of creation',
+  internalClocks: 'the current times',
   meshAgentLeaf: 'each agent has a key and certificate of its own',
   operatorAutopilotHealth: 'the times since the last heartbeats',
   operatorAutopilotState: 'the times since the last heartbeats',
