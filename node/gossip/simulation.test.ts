@@ -330,11 +330,30 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     );
   });
 
-  it('a live member refutes a force-leave', async () => {
+  it.each([
+    [[0, 1], false],
+    [[0, 1], true],
+    [[0, 1, 2], false],
+    [[0, 1, 2], true],
+  ])('a live member of %j refutes a force-leave (prune: %s)', async (all, prune) => {
+    const world = new World(11);
+    await world.grow(all.length);
+    await world.passSeconds(5);
+    await world.during(world.member(0).pool.forceLeave('n1', prune));
+    for (const seconds of [2, 30]) {
+      await world.passSeconds(seconds);
+      expect(world.allSee(all, all, 'alive')).toBe(true);
+    }
+  });
+
+  it.each([false, true])('a live member refutes a force-leave that it missed (prune: %s)', async (prune) => {
     const world = new World(11);
     await world.grow(3);
     await world.passSeconds(5);
-    await world.during(world.member(0).pool.forceLeave('n1', false));
+    world.network.partition((host) => Number(host === hostOf(1)));
+    await world.during(world.member(0).pool.forceLeave('n1', prune));
+    await world.passSeconds(1);
+    world.network.heal();
     await world.passSeconds(30);
     expect(world.allSee([0, 1, 2], [0, 1, 2], 'alive')).toBe(true);
   });

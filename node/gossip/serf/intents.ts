@@ -7,6 +7,7 @@ import { isPlausible, LamportClock } from './lamport-clock.ts';
 import type { SerfMember } from './member-table.ts';
 
 const BROADCAST_TIMEOUT_MS = 5000;
+const PRUNE_RETRY_MS = 1000;
 
 export class Intents {
   readonly clock = new LamportClock();
@@ -89,17 +90,35 @@ export class Intents {
   announceLeave(node: string, prune: boolean, onSent: () => void): void {
     const intent = { type: 'leave', lTime: this.clock.time, node, prune } as const;
     this.clock.increment();
-    this.receiveLeave(intent);
     const { config, members } = this.#context;
+    // The member itself counts, because it has to refute the intent if it is running.
     const hasLivePeers = members.withStatus('alive').some((member) => member.name !== config.nodeName);
+    this.receiveLeave(intent);
     if (hasLivePeers) queueBroadcast(this.#context, 'intent', encodeSerfMessage(intent), onSent);
     else onSent();
   }
 
-  /** Erases a pruned member after its leave delay, unless it has rejoined with a newer status time. */
+  /** Sends each leaving member its leave intent again. A running one that missed the broadcast then refutes it. */
+  repeatLeaves(): void {
+    const { config, effects, members } = this.#context;
+    for (const { host, name, port, statusLTime } of members.withStatus('leaving')) {
+      if (name === config.nodeName) continue;
+      const payload = encodeSerfMessage({ type: 'leave', lTime: statusLTime, node: name, prune: false });
+      effects.push({ kind: 'send-user', host, port, payload });
+    }
+  }
+
+  /**
+   * Erases a pruned member after its leave delay, unless it has rejoined with a newer status time. One that SWIM
+   * still considers alive is kept, because SWIM would never announce it again.
+   */
   onPruneDue(name: string, statusLTime: bigint): void {
-    const member = this.#context.members.get(name);
-    if (member?.statusLTime === statusLTime) this.#erasePruned(member);
+    const { deadlines, members, nowMs } = this.#context;
+    const member = members.get(name);
+    if (member?.statusLTime !== statusLTime) return;
+    if (member.status === 'leaving')
+      deadlines.set(nowMs + PRUNE_RETRY_MS, { kind: 'prune', name, statusLTime });
+    else this.#erasePruned(member);
   }
 
   #prune(member: SerfMember): void {

@@ -221,6 +221,7 @@ export class Serf {
       case 'reap':
         deadlines.set(nowMs + REAP_INTERVAL_MS, deadline);
         this.#reap();
+        this.#intents.repeatLeaves();
         return;
       case 'reconnect':
         deadlines.set(nowMs + config.timers.reconnectIntervalMs, deadline);
