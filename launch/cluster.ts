@@ -31,7 +31,12 @@ const gatewayEnv = {
   GATEWAY_DNS_LISTEN: `127.0.0.1:${DNS_PORT}`,
 };
 try {
-  await cluster.add({ servers: 3, clients: 2, gatewayEnv, settings: { undo_window: '24h' } });
+  await cluster.add({
+    servers: 3,
+    clients: 2,
+    gatewayEnv,
+    settings: { undo_window: '24h', resume_ttl_on_listen: true },
+  });
   await cluster.start();
   print(`${table(cluster)}\n${hints(cluster.firstGateway.url)}`);
 } catch (error) {

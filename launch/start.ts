@@ -34,6 +34,7 @@ function agentArgs(): string[] {
     '-log-level=INFO',
     '-ui',
     '-hcl=undo_window = "24h"',
+    '-hcl=resume_ttl_on_listen = true',
     '-hcl=http_config { block_cross_origin = true }',
   ];
   return keepsData ? ['-server', '-bootstrap', ...common, ...extra] : ['-dev', ...common, ...extra];

@@ -365,6 +365,10 @@ export const SETTINGS = struct('', {
     'How long an expired floating TTL check keeps its status while the gateway of its heartbeats is down. 0 disables the wait.',
     { default: 300_000 },
   ),
+  resumeTtlOnListen: bool(
+    'After a detected crash, an unexpired TTL check regains its status as soon as the port accepts connections, without a heartbeat.',
+    { default: false, self: 'ResumeTTLOnListen' },
+  ),
   hostFloatingServices: bool(
     'Whether the agent runs the checks of floating services. Set it to false and reload to drain the agent.',
     { default: true },

@@ -15,6 +15,7 @@ useSecuredCluster();
 
 const RULES = 'operator = "read" agent_prefix "" { policy = "read" } node_prefix "" { policy = "read" }';
 const NO_BACKUP = { Name: 'no-backup', Text: 'scheduled snapshots are off on server' };
+const NO_RESUMPTION = { Name: 'no-ttl-resumption', Text: expect.stringContaining('server') };
 const NO_UNDO = { Name: 'no-undo', Text: '`undo_window` is not set on server' };
 
 const folder = temporaryFolder();
@@ -109,11 +110,12 @@ test('warns about a service that does not fit in a default DNS answer', async ()
     { Name: 'dns-answer-size', Text },
     NO_BACKUP,
     NO_UNDO,
+    NO_RESUMPTION,
   ]);
   expect(await findings('dns-')).toEqual([]);
   expect((await cli(server, 'doctor')).stdout).toContain(`Warning: dns-answer-size: ${Text}\n`);
   expect(await report(server, (await createToken(server.url, RULES)).secret)).toMatchObject({
-    Warnings: [NO_BACKUP, NO_UNDO],
+    Warnings: [NO_BACKUP, NO_UNDO, NO_RESUMPTION],
     Unseen: [
       'DNS answer sizes of the services that the token cannot read',
       expect.stringMatching(/^lookups of services .*'service:read'/),
@@ -126,7 +128,10 @@ test('warns about a service that does not fit in a default DNS answer', async ()
     '-hcl=dns_config { enable_truncate = true }',
   ]);
   await waitForLeader(client);
-  expect(await report(client, token)).toMatchObject({ Warnings: [NO_BACKUP, NO_UNDO], Unseen: [] });
+  expect(await report(client, token)).toMatchObject({
+    Warnings: [NO_BACKUP, NO_UNDO, NO_RESUMPTION],
+    Unseen: [],
+  });
 });
 
 test('reports stalled ACL replication and a failed datacenter, until its remedies are followed', async ({

@@ -12,7 +12,11 @@ export interface CheckResult {
   readonly isInterrupted?: boolean;
   /** Set if a TTL check keeps its status because this gateway is down. Empty if the gateway is unknown. */
   readonly awaitedGateway?: string;
+  /** Set if a TTL check is critical only because of a crash, and regains this status when its port opens. */
+  readonly suspendedStatus?: SuspendedStatus | undefined;
 }
+
+export type SuspendedStatus = 'passing' | 'warning';
 
 /**
  * Runs one probe. Resolves within the check's timeout plus cleanup time and never rejects. After `signal`

@@ -193,8 +193,9 @@ export class CrashDetector {
       `Instance stopped listening on ${port.check.TCP}: connection refused\nObserved by ${observers}.`,
     );
     for (const checkId of this.#checksOf(port)) {
-      this.#options.onOverridden(checkId, registry().state.check(checkId)?.check.Status ?? 'critical');
+      const before = registry().state.check(checkId);
       registry().runner.force(checkId, result);
+      this.#options.onOverridden(checkId, before?.suspendedStatus ?? before?.check.Status ?? 'critical');
     }
   }
 

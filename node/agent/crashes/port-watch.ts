@@ -26,7 +26,7 @@ export type PortInput =
   | { readonly kind: 'hint' }
   /** No hint can arrive at present, so the port is probed once. */
   | { readonly kind: 'poll' }
-  /** No heartbeat can announce a restart at present, so the port is probed now, even if it is unproven again. */
+  /** A heartbeat may not announce the restart, so the port is probed now, even if it is unproven again. */
   | { readonly kind: 'no-path' }
   /** A new connection to or from the instance shows that its process is running. */
   | { readonly kind: 'connected' }

@@ -11,6 +11,7 @@ import type { FloatingCheck, FloatingPart, PlacedService } from '../../../shared
 import type { CheckRecord, LocalPlacement } from '../local/local-state.ts';
 import { requirePermitted } from '../local/prepare.ts';
 import type { Registry } from '../local/registry.ts';
+import { suspendedStatusOf } from './suspension-output.ts';
 
 export interface PlacementOptions {
   readonly registry: Registry;
@@ -107,6 +108,7 @@ function applyCheck(
     source: 'api',
     criticalSinceMs: before?.criticalSinceMs,
     awaitedGateway: before === undefined ? awaitedGatewayOf(check.Output) : before.awaitedGateway,
+    suspendedStatus: before === undefined ? suspendedStatusOf(check.Output) : before.suspendedStatus,
     isInterrupted: before?.isInterrupted,
   };
   const restarts = before === undefined || !isDeepStrictEqual(before.definition, runs);

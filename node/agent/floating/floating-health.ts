@@ -123,7 +123,7 @@ export class FloatingHealth implements CheckReview {
   }
 
   admitsExpiry(checkId: string, result: CheckResult): boolean {
-    this.#suspended.forget(checkId);
+    this.#suspended.expired(checkId);
     return this.#crashes.admitsExpiry(checkId, result);
   }
 
@@ -132,8 +132,9 @@ export class FloatingHealth implements CheckReview {
     this.#suspended.forget(checkId);
   }
 
-  resumedCritical(checkId: string): void {
-    this.#crashes.resumedCritical(checkId);
+  started(checkId: string, resumedStatus: string | undefined): void {
+    this.#suspended.started(checkId);
+    if (resumedStatus === 'critical') this.#crashes.resumedCritical(checkId);
   }
 
   stopped(checkId: string): void {

@@ -1,15 +1,19 @@
 /**
- * Keeps the status that a floating TTL check would have without the crash of its instance. Normally the new process's
- * heartbeat restores the check. While its gateway is down, an open port does.
+ * Keeps the status that a TTL check would have without the crash of its instance. An open port restores it: always with
+ * `resume_ttl_on_listen`, and otherwise only while the check's gateway is down.
  */
 
 import type { Timer } from '../../../shared/env.ts';
 import { RESTART_PATH_MS } from '../../../shared/floating-timing.ts';
 import type { HeartbeatPath, Verdict } from '../../rpc/floating-messages.ts';
 import { recoveryPauseMs } from '../checks/quick-runs.ts';
+import type { SuspendedStatus } from '../checks/types.ts';
 import type { CrashDetector } from '../crashes/crash-detector.ts';
 import type { GatewayWaits } from './gateway-waits.ts';
 import type { HealthOptions } from './health-options.ts';
+import { withSuspension } from './suspension-output.ts';
+
+const RESUMED_OUTPUT = 'Instance is listening again. This is the status of its last heartbeat.';
 
 /** Resolves to undefined if the leader could not be asked. */
 type JudgePath = (checkId: string, path: HeartbeatPath) => Promise<Verdict | undefined>;
@@ -17,7 +21,7 @@ type JudgePath = (checkId: string, path: HeartbeatPath) => Promise<Verdict | und
 interface Suspended {
   readonly checkId: string;
   readonly serviceId: string;
-  readonly status: 'passing' | 'warning';
+  readonly status: SuspendedStatus;
   /** Set while the leader reports this gateway as down. */
   awaitedGateway?: string | undefined;
 }
@@ -39,14 +43,22 @@ export class SuspendedChecks {
     this.#judgePath = judgePath;
   }
 
-  /** A crash overrides this status. Ignores all but floating TTL checks. */
+  /** A crash has overridden this status. Ignores the checks that an open port cannot restore. */
   suspend(checkId: string, status: string): void {
-    const { runner, state } = this.#options.registry();
-    const serviceId = state.floatingCheck(checkId)?.check.ServiceID;
-    if (serviceId === undefined || !runner.hasTtl(checkId)) return;
-    if (status === 'passing' || status === 'warning')
-      this.#checks.set(checkId, { checkId, serviceId, status });
+    const { registry, resumeTtlOnListen } = this.#options;
+    const { runner, state } = registry();
+    const check = (resumeTtlOnListen ? state.check(checkId) : state.floatingCheck(checkId))?.check;
+    if (check?.Status !== 'critical' || !runner.hasTtl(checkId)) return;
+    if (status !== 'passing' && status !== 'warning') return;
+    this.#checks.set(checkId, { checkId, serviceId: check.ServiceID, status });
+    if (resumeTtlOnListen) this.#publish(checkId, status);
     this.#arm();
+  }
+
+  /** A suspension outlasts a move and a new registration, as the status would. */
+  started(checkId: string): void {
+    const status = this.#options.registry().state.check(checkId)?.suspendedStatus;
+    if (status !== undefined) this.suspend(checkId, status);
   }
 
   has(checkId: string): boolean {
@@ -56,12 +68,18 @@ export class SuspendedChecks {
   /** The port of the check's service has accepted a connection. */
   accepted(checkId: string): void {
     const check = this.#checks.get(checkId);
-    if (check?.awaitedGateway === undefined) return;
-    this.forget(checkId);
-    this.#waits.reportNotCurrent(checkId, check.status, check.awaitedGateway);
+    if (check === undefined) return;
+    const { awaitedGateway, status } = check;
+    const { registry, resumeTtlOnListen } = this.#options;
+    if (resumeTtlOnListen) registry().report(checkId, { status, output: RESUMED_OUTPUT });
+    else if (awaitedGateway !== undefined) this.#waits.reportNotCurrent(checkId, status, awaitedGateway);
   }
 
-  /** The check has received a heartbeat, expired or stopped. */
+  expired(checkId: string): void {
+    if (this.#checks.delete(checkId)) this.#publish(checkId, undefined);
+  }
+
+  /** The check has received a heartbeat, regained its status or stopped. */
   forget(checkId: string): void {
     this.#checks.delete(checkId);
   }
@@ -71,15 +89,29 @@ export class SuspendedChecks {
     this.#timer?.cancel();
   }
 
+  #publish(checkId: string, suspendedStatus: SuspendedStatus | undefined): void {
+    const registry = this.#options.registry();
+    const output = withSuspension(registry.state.check(checkId)?.check.Output ?? '', suspendedStatus);
+    registry.report(checkId, { status: 'critical', output, suspendedStatus });
+  }
+
   #arm(): void {
     if (this.#checks.size === 0 || this.#isStopped) return;
     this.#timer ??= this.#options.env.clock.setTimer(recoveryPauseMs(this.#checks.size), () => {
       this.#timer = undefined;
-      const gatewayOf = ({ checkId }: Suspended) => this.#waits.pathOf(checkId, 0)?.gateway;
-      for (const [gateway, checks] of Map.groupBy(this.#checks.values(), gatewayOf))
-        if (gateway !== undefined) void this.#probeIfDown(gateway, checks);
+      this.#probe();
       this.#arm();
     });
+  }
+
+  #probe(): void {
+    if (this.#options.resumeTtlOnListen) {
+      for (const { serviceId } of this.#checks.values()) this.#crashes.probeForRestart(serviceId);
+      return;
+    }
+    const gatewayOf = ({ checkId }: Suspended) => this.#waits.pathOf(checkId, 0)?.gateway;
+    for (const [gateway, checks] of Map.groupBy(this.#checks.values(), gatewayOf))
+      if (gateway !== undefined) void this.#probeIfDown(gateway, checks);
   }
 
   /** One request to the leader serves all checks of a gateway. */

@@ -24,8 +24,8 @@ export interface CheckReview {
   admitsExpiry(checkId: string, result: CheckResult): boolean;
   /** A heartbeat or a restart has superseded the check's earlier results. */
   reset(checkId: string): void;
-  /** The check was critical on its previous agent, and now runs here. */
-  resumedCritical(checkId: string): void;
+  /** @param resumedStatus the status that the check reached on another agent */
+  started(checkId: string, resumedStatus: string | undefined): void;
   stopped(checkId: string): void;
 }
 
@@ -119,7 +119,7 @@ export function createCheckRunner(
       stopAlias(checkId);
       lastOutputs.delete(checkId);
       monitor.watch(checkId, definition, resumedStatus);
-      if (resumedStatus === 'critical') review.resumedCritical(checkId);
+      review.started(checkId, resumedStatus);
       if (checkKind(definition) === 'alias') startAlias(checkId, definition);
     },
     publish(checkId, result) {

@@ -45,6 +45,7 @@ export interface CheckRecord {
   readonly criticalSinceMs: number | undefined;
   /** See `CheckResult`. */
   readonly awaitedGateway?: string | undefined;
+  readonly suspendedStatus?: CheckResult['suspendedStatus'];
   readonly isInterrupted?: boolean | undefined;
 }
 
@@ -287,11 +288,20 @@ export class LocalState {
       return;
     }
     const changed = { ...check, Status: result.status, Output: result.output };
-    const { awaitedGateway, isInterrupted } = result;
-    this.#replaceCheck({ ...record, check: changed, criticalSinceMs, awaitedGateway, isInterrupted });
+    const { awaitedGateway, isInterrupted, suspendedStatus } = result;
+    this.#replaceCheck({
+      ...record,
+      check: changed,
+      criticalSinceMs,
+      awaitedGateway,
+      isInterrupted,
+      suspendedStatus,
+    });
     // Checks start out critical, so a first failure changes nothing but the output.
     const isFirstFailure = check.Output === '' && result.status !== 'passing';
-    const changesCurrency = (record.awaitedGateway === undefined) !== (awaitedGateway === undefined);
+    const changesCurrency =
+      (record.awaitedGateway === undefined) !== (awaitedGateway === undefined) ||
+      record.suspendedStatus !== suspendedStatus;
     // The error of a probe that was in flight when its target stopped would hide the lasting one.
     const isLasting = check.Status === 'critical' && record.isInterrupted && !isInterrupted;
     const outputOnly = check.Status === result.status && !isFirstFailure && !changesCurrency && !isLasting;

@@ -123,7 +123,7 @@ export class Registry {
 
   /** An existing check keeps its status and output. A TTL check may restore them from disk. */
   applyCheck({ check, definition }: BuiltCheck, source: DefinitionSource, ttlStates: TtlStates): void {
-    const before = this.state.check(check.CheckID)?.check;
+    const { check: before, suspendedStatus } = this.state.check(check.CheckID) ?? {};
     const left = definition.TTL !== undefined ? ttlStates?.get(check.CheckID) : undefined;
     this.setCheck({
       check: {
@@ -135,6 +135,7 @@ export class Registry {
       token: definition.Token ?? '',
       source,
       criticalSinceMs: undefined,
+      suspendedStatus,
     });
   }
 

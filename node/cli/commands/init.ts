@@ -193,6 +193,7 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
     });
     const config = {
       ...shared,
+      resume_ttl_on_listen: true,
       addresses: { https: ips[0] ?? '0.0.0.0' },
       ...(ips[0] !== undefined && { bind_addr: ips[0] }),
       tls: {

@@ -56,10 +56,10 @@ export class Oracle {
   forbidsMoves = false;
   onMove: (instance: Instance) => void = () => {};
 
-  constructor(instances: readonly Instance[], nowMs: () => number) {
+  constructor(instances: readonly Instance[], nowMs: () => number, resumesTtl: boolean) {
     this.#instances = instances;
     this.#nowMs = nowMs;
-    this.#twins = new Twins(instances);
+    this.#twins = new Twins(instances, resumesTtl);
   }
 
   get moves(): number {

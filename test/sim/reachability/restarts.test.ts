@@ -5,9 +5,10 @@
  * @module-tag long
  */
 
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { critical, passing } from '../../../node/agent/checks/types.ts';
 import { SecuredCluster } from '../secured/cluster.ts';
+import { runReachability } from './world.ts';
 
 const TTL = { TTL: '20s' };
 const DIRECT = { via: 'client1' };
@@ -31,13 +32,18 @@ class Scene {
 
   async start(Check, { via } = this) {
     this.via = via;
+    await this.register(Check);
+    await this.cluster.sleep(10_000);
+    if (Check.TTL) await this.heartbeat();
+  }
+
+  async register(Check) {
+    const { via } = this;
     for (const ID of ['app', 'twin']) {
       const Meta = { 'proconsul-crash-detection': String(ID === 'app') };
       const body = { ID, Name: 'a-app', Address: '127.0.0.1', Port: 80, Meta, Check };
       await this.cluster.ok('PUT', 'agent/service/register', { via, body });
     }
-    await this.cluster.sleep(10_000);
-    if (Check.TTL) await this.heartbeat();
   }
 
   async heartbeat(verb = 'pass') {
@@ -60,9 +66,10 @@ class Scene {
   }
 }
 
-function run(scenario) {
+function run(scenario, agentSettings = {}) {
   const scene = new Scene();
   const options = {
+    agentSettings,
     probe: (_, check) => () => scene.probe(check),
     connection: () => async () => {},
   };
@@ -161,3 +168,66 @@ test('a heartbeat does not wait behind the probes of other crashed instances', (
     await scene.heartbeat();
     expect(await scene.after(1000)).toEqual(['passing', 'passing']);
   }));
+
+describe('with resume_ttl_on_listen', () => {
+  const resuming = (scenario) => run(scenario, { resumeTtlOnListen: true });
+  const nodeOf = async (cluster) =>
+    (await cluster.ok('GET', 'catalog/service/a-app', { via: 'server1' })).find(
+      ({ ServiceID }) => ServiceID === 'app',
+    ).Node;
+  const moveBy =
+    (cause, forMs) =>
+    async ({ cluster }) => {
+      const node = await nodeOf(cluster);
+      cause(cluster.agent(node));
+      await cluster.sleep(forMs);
+      expect(await nodeOf(cluster)).not.toBe(node);
+    };
+  const EVENTS = {
+    nothing: () => {},
+    'a new registration': (scene) => scene.register({ TTL: '61s' }),
+    'a drain': moveBy((agent) => agent.local.setHostFloatingServices(false), 5000),
+    "its agent's failure": moveBy((agent) => agent.host.pause(120_000), 30_000),
+  };
+
+  test.each([
+    ['gateway', 'pass', 'nothing', 'passing'],
+    ['gateway', 'fail', 'a drain', 'critical'],
+    ['gateway', 'warn', 'a drain', 'warning'],
+    ['gateway', 'pass', "its agent's failure", 'passing'],
+    ['gateway', 'pass', 'a new registration', 'passing'],
+    ['client1', 'pass', 'a new registration', 'passing'],
+  ])('through %s, an open port restores the last heartbeat (%s) after %s', (via, verb, event, status) =>
+    resuming(async (scene) => {
+      await scene.start({ TTL: '60s' }, { via });
+      await scene.heartbeat(verb);
+      await scene.crash();
+      await EVENTS[event](scene);
+      expect(await scene.after(1000)).toEqual(['critical', status]);
+      scene.isOpen = true;
+      expect(await scene.after(1000)).toEqual([status, status]);
+      expect(await scene.after(62_000)).toEqual(['critical', 'critical']);
+    }),
+  );
+
+  test.each(['nothing', "its agent's failure"])(
+    'an expired check stays critical and unprobed after %s',
+    (event) =>
+      resuming(async (scene) => {
+        await scene.start(TTL);
+        await scene.crash();
+        expect(await scene.after(21_000)).toEqual(['critical', 'critical']);
+        await EVENTS[event](scene);
+        Object.assign(scene, { isOpen: true, probes: 0 });
+        expect(await scene.after(5000)).toEqual(['critical', 'critical']);
+        expect(scene.probes).toBe(0);
+      }),
+  );
+
+  test.each([9, 10, 11, 15, 27])(
+    'seed %i: no lost or late heartbeat hides an application for longer than its twin',
+    async (seed) => {
+      expect((await runReachability(seed, undefined, true)).violations).toEqual([]);
+    },
+  );
+});

@@ -1,5 +1,6 @@
 /**
  * Runs the reachability simulation: `node test/sim/reachability/run.ts [--seed N] [--seeds N] [--bug NAME] [--bugs] [--logs]`.
+ * `--resume-ttl` sets `resume_ttl_on_listen`.
  * With a planted bug it runs only seeds of that bug's theme, and stops at the first violation.
  */
 
@@ -16,6 +17,7 @@ const { values } = parseArgs({
     seeds: { type: 'string', default: '1' },
     bug: { type: 'string' },
     bugs: { type: 'boolean', default: false },
+    'resume-ttl': { type: 'boolean', default: false },
     logs: { type: 'boolean', default: false },
   },
 });
@@ -37,7 +39,7 @@ async function simulate(): Promise<void> {
   let moves = 0;
   for (let run = 0; run < Number(values.seeds); run++) {
     const seed = first + run * (bug === undefined ? 1 : THEMES.length);
-    const outcome = await runReachability(seed, values.logs ? console.log : undefined);
+    const outcome = await runReachability(seed, values.logs ? console.log : undefined, values['resume-ttl']);
     moves += outcome.moves;
     if (outcome.violations.length === 0) continue;
     console.error(`seed ${seed}: ${outcome.violations.join('\n')}`);

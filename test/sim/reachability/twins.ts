@@ -10,10 +10,13 @@ const MARGIN_MS = 1000;
 
 export class Twins {
   readonly #applications: readonly Instance[];
+  readonly #resumesTtl: boolean;
   /** The changes of each registration, oldest first. */
   readonly #timelines = new Map<string, { readonly atMs: number; readonly isListed: boolean }[]>();
 
-  constructor(instances: readonly Instance[]) {
+  /** @param resumesTtl the agents have `resume_ttl_on_listen`, so an instance needs no heartbeat to return */
+  constructor(instances: readonly Instance[], resumesTtl: boolean) {
+    this.#resumesTtl = resumesTtl;
     this.#applications = instances.filter(({ isApplication }) => isApplication);
   }
 
@@ -35,7 +38,9 @@ export class Twins {
   violations(notBeforeMs: number, silentLossMs: number, nowMs: number): string[] {
     return this.#applications.flatMap(
       ({ behaviour, hasTtl, id, intervalMs, isUp, readyMs, sinceMs, twinId }) => {
-        const fromMs = Math.max(notBeforeMs, isUp ? readyMs : sinceMs, isUp && hasTtl ? silentLossMs : 0);
+        const ttlReadyMs = this.#resumesTtl ? sinceMs : Math.max(readyMs, silentLossMs);
+        const dueBackMs = hasTtl ? ttlReadyMs : readyMs;
+        const fromMs = Math.max(notBeforeMs, isUp ? dueBackMs : sinceMs);
         const wrongMs = (each: string) => this.#durationMs(each, !isUp, fromMs, nowMs);
         // Only the checks notice a vanished host, and each starts at a random point of its interval.
         const staggerMs = behaviour === 'vanishing' && !hasTtl && !isUp ? intervalMs : 0;

@@ -124,7 +124,11 @@ export interface Outcome {
   readonly moves: number;
 }
 
-export async function runReachability(seed: number, log?: (line: string) => void): Promise<Outcome> {
+export async function runReachability(
+  seed: number,
+  log?: (line: string) => void,
+  resumeTtlOnListen = false,
+): Promise<Outcome> {
   const theme = THEMES[seed % THEMES.length] as Theme;
   const random = new SeededRandom(seed);
   const steady = theme.isShort ? [] : STEADY;
@@ -137,7 +141,7 @@ export async function runReachability(seed: number, log?: (line: string) => void
     ),
   ];
   let running: SecuredCluster;
-  const oracle = new Oracle(instances, () => running.nowMs);
+  const oracle = new Oracle(instances, () => running.nowMs, resumeTtlOnListen);
   const targetOf = (check: CheckDefinition) =>
     instances.find(({ id }) => tcpTargetOf(check) === `${id}:80`) as Instance;
   const probe = (node: string, check: CheckDefinition) =>
@@ -162,7 +166,7 @@ export async function runReachability(seed: number, log?: (line: string) => void
       );
     },
     log,
-    { seed, hasSecondGateway: true, probe, connection },
+    { seed, hasSecondGateway: true, probe, connection, agentSettings: { resumeTtlOnListen } },
   );
   return { violations: oracle.violations, moves: oracle.moves };
 }

@@ -24,6 +24,7 @@ import {
   heldRequestTexts,
   REGISTRATION_MISTAKE,
 } from './registrations.ts';
+import { NO_TTL_RESUMPTION } from './ttl-resumption.ts';
 import { describeMissingVoters } from './voters.ts';
 
 const MAX_LISTED = 10;
@@ -444,6 +445,7 @@ export const WARNINGS: readonly FindingKind[] = [
   NO_BACKUP,
   OLD_BACKUP,
   NO_UNDO,
+  NO_TTL_RESUMPTION,
   {
     name: 'min-quorum',
     when: 'Autopilot may reduce the cluster to two voters. After a second crash, the removed server then cannot restore the quorum.',
