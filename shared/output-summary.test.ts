@@ -66,3 +66,19 @@ test.each([`${HTTP} 200 OK Output: `, 'TCP connect 10.0.0.7:80: Success', 'gRPC 
   '%j names its host',
   (output) => expect(probedHost(output)).toBe('10.0.0.7'),
 );
+
+const BODY = {
+  timestamp: '2026-03-12',
+  error: 'Oops',
+  trace: 'x'.repeat(300),
+  message: 'no column "vat_rate"',
+};
+
+test.each([
+  ['a long body', `${HTTP} 500 Oops Output: ${JSON.stringify(BODY)}${NOTE}`, '500: '],
+  ['an indented body', `${HTTP} 500 Oops Output: ${JSON.stringify(BODY, null, 2)}`, '500: '],
+  ['a long URL', `HTTP GET http://web/${'a'.repeat(300)}: 500 Oops Output: ${JSON.stringify(BODY)}`, '500: '],
+  ['a script’s JSON', JSON.stringify(BODY, null, 2), ''],
+])('the summary of %s keeps the unescaped reason', (_, output, status) => {
+  for (const text of [output, outputSummary(output)]) expect(failureReason(text)).toBe(status + BODY.message);
+});

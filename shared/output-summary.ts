@@ -2,15 +2,24 @@
 
 const LONGEST_LINE = 200;
 
-/** The first line that is not blank, at most 200 characters. */
+/** The first line that is not blank, at most 200 characters. It keeps the reason, like `withLeadingReason`. */
 export function outputSummary(output: string): string {
-  return (
-    output
-      .slice(0, 4 * LONGEST_LINE)
-      .trimStart()
-      .split('\n', 1)[0]
-      ?.slice(0, LONGEST_LINE) ?? ''
-  );
+  return cutLine(withLeadingReason(output));
+}
+
+/**
+ * Replaces a response body or JSON document with its message, if the first 200 characters of the first line lack it.
+ * The history stores the result, so a change to it needs a protocol level.
+ */
+export function withLeadingReason(output: string): string {
+  if (output.length <= LONGEST_LINE && !output.includes('\n')) return output;
+  const text = ownOutput(output);
+  const [, code, phrase = '', body = text] = HTTP_RESPONSE.exec(text) ?? [];
+  if (code === undefined ? !JSON_START.test(text) : code.startsWith('2')) return output;
+  if (failureReason(cutLine(output).slice(0, LONGEST_LINE - 1)) === failureReason(output)) return output;
+  if (code === undefined) return messageIn(body);
+  const request = text.slice(0, Math.min(text.indexOf(`: ${code}`), LONGEST_REQUEST));
+  return `${request}: ${code}${phrase} Output: ${messageIn(body)}`.toWellFormed();
 }
 
 /**
@@ -25,8 +34,9 @@ export function failureReason(output: string): string {
   if (code !== undefined) {
     const message = messageIn(body);
     const isRedundant = !/[\p{L}\p{N}]/u.test(message) || `${code}${phrase}`.endsWith(message);
-    return outputSummary(isRedundant ? code + phrase : `${code}: ${message}`).trimEnd();
+    return firstLine(isRedundant ? code + phrase : `${code}: ${message}`);
   }
+  if (JSON_START.test(text)) return firstLine(messageIn(text));
   const line = firstLine(text);
   return REWRITES.reduce((rest, [pattern, replacement]) => rest.replace(pattern, replacement), line) || line;
 }
@@ -43,6 +53,9 @@ export function isUnreachable(output: string): boolean {
 
 /** Bounds the work of the patterns. It is the default size limit of a check's output. */
 const LONGEST_OUTPUT = 4096;
+/** Leaves room for the reason after a long URL. */
+const LONGEST_REQUEST = 70;
+const JSON_START = /^(?:\[\s*)?\{\s*"/;
 const HTTP_RESPONSE = /^HTTP \S+ \S+: (\d{3})(.*?) Output:([\s\S]*)/;
 const TARGET =
   /^(?:(?:HTTP \S+ |[A-Z][a-z]+ "?)https?:\/\/(?:[^\s/@]*@)?|TCP\S* connect |gRPC check |Failed to dial to |(?:rpc error: .*?)?dial (?:tcp|udp) )(\[[^\]]+\]|[^\s:/?"]+)/;
@@ -81,9 +94,28 @@ function messageIn(body: string): string {
   if (!/^[{[]/.test(text)) return firstLine(text);
   const field = (names: string) =>
     new RegExp(`"(?:${names})"\\s*:\\s*"((?:[^"\\\\]|\\\\.)+)"`, 'i').exec(text)?.[1];
-  return field('message|reason|detail') ?? field('error') ?? text.replace(/\s+/g, ' ');
+  const message =
+    field('message|msg|reason|detail|error_?message') ?? field('error|err') ?? field('description|title');
+  return (message === undefined ? text : unescapeJson(message)).replace(/\s+/g, ' ');
+}
+
+function unescapeJson(content: string): string {
+  try {
+    return String(JSON.parse(`"${content}"`)).toWellFormed();
+  } catch {
+    // Handwritten JSON may have invalid escapes, and is still readable.
+    return content;
+  }
 }
 
 function firstLine(text: string): string {
-  return outputSummary(text).trimEnd();
+  return cutLine(text).trimEnd();
+}
+
+function cutLine(text: string): string {
+  const [line = ''] = text
+    .slice(0, 4 * LONGEST_LINE)
+    .trimStart()
+    .split('\n', 1);
+  return line.slice(0, LONGEST_LINE);
 }

@@ -5,6 +5,7 @@
 
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import { explainsFailures, isMaintenanceCheck } from '../../shared/model/instance-state.ts';
+import { withLeadingReason } from '../../shared/output-summary.ts';
 import type { Steps } from '../lib/steps.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import type { CheckRegistration } from './catalog-records.ts';
@@ -139,6 +140,8 @@ export function recordStatusChange(
   const To = before === undefined && isPending(change.tables, after) ? PENDING : after?.Status;
   if (From === To) return;
   const hasReason = isMaintenanceCheck(check) && clusterLevel(change.tables) >= 4;
+  const detail = (hasReason ? after?.Notes : after?.Output) ?? '';
+  const isCondensed = !hasReason && To !== 'passing' && clusterLevel(change.tables) >= 6;
   record(change, 'health', before === undefined ? 'created' : after === undefined ? 'deleted' : 'changed', {
     Node: check.Node,
     Service: check.ServiceName,
@@ -146,7 +149,7 @@ export function recordStatusChange(
     CheckID: check.CheckID,
     From: From ?? '',
     To: To ?? '',
-    Detail: firstLineOf((hasReason ? after?.Notes : after?.Output) ?? ''),
+    Detail: firstLineOf(isCondensed ? withLeadingReason(detail) : detail),
   });
 }
 
