@@ -1,4 +1,4 @@
-/** The entry point of `on-demand.js`: the views that need a leader or are rarely used, and that `app.js` omits. */
+/** The entry point of `on-demand.js`: the views that `app.js` omits, because the first look at an incident does not need them. */
 
 import { Dependents, RemovalWarning, ServiceConsumers } from './consumers/views.tsx';
 import { InstanceActions } from './instance-editing/actions.tsx';
@@ -7,10 +7,9 @@ import { InstanceForm } from './instance-editing/form.tsx';
 import { ImportPage } from './instance-editing/import.tsx';
 import { InstancePage } from './instance-editing/instance.tsx';
 import { ScrapeConfigPage } from './instance-editing/scrape-config.tsx';
-import { KvExport } from './kv-transfer/export.tsx';
-import { KvImport } from './kv-transfer/import.tsx';
 import { Access } from './pages/access.tsx';
 import { ClusterLoadLists } from './pages/cluster-load.tsx';
+import { KeyValue } from './pages/kv.tsx';
 import { Sessions } from './pages/sessions.tsx';
 import { Timeline } from './pages/timeline.tsx';
 
@@ -28,8 +27,7 @@ export const views = {
   InstanceActions,
   InstanceForm,
   InstancePage,
-  KvExport,
-  KvImport,
+  KeyValue,
   ScrapeConfigPage,
   Sessions,
   Timeline,

@@ -4,7 +4,6 @@ import type { ComponentType } from 'preact';
 import { onDemand } from './on-demand.tsx';
 import { Cluster } from './pages/cluster.tsx';
 import { InstancesSection } from './pages/instances.tsx';
-import { KeyValue } from './pages/kv.tsx';
 import { NodePage } from './pages/node.tsx';
 import { Nodes } from './pages/nodes.tsx';
 import { Overview } from './pages/overview.tsx';
@@ -31,7 +30,7 @@ export const ROUTES: readonly Route[] = [
   { section: 'services', label: 'Services', page: Services, item: Service },
   { section: 'instances', label: 'Instances', page: InstancesSection },
   { section: 'nodes', label: 'Nodes', page: Nodes, item: NodePage },
-  { section: 'kv', label: 'Key/Value', page: KeyValue, hasPanes: true },
+  { section: 'kv', label: 'Key/Value', page: onDemand('KeyValue'), hasPanes: true },
   { section: 'sessions', label: 'Sessions', page: onDemand('Sessions') },
   { section: 'timeline', label: 'Timeline', page: onDemand('Timeline') },
   { section: 'cluster', label: 'Cluster', page: Cluster },

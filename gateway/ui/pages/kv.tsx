@@ -15,9 +15,10 @@ import {
   splitListing,
 } from '../kv-key.ts';
 import { Crumbs, WriteFailure } from '../kv-parts.tsx';
+import { KvExport } from '../kv-transfer/export.tsx';
+import { KvImport } from '../kv-transfer/import.tsx';
 import { DeletedKeys } from '../kv-versions.tsx';
 import { stringList } from '../model.ts';
-import { onDemand } from '../on-demand.tsx';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
 import { IfAllowed, writingAny, writingTree } from '../permissions.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
@@ -25,9 +26,6 @@ import { useWindow } from '../table.tsx';
 import { useUndoOffer } from '../undo/offer.ts';
 import { Key } from './key.tsx';
 import { NewKey } from './new-key.tsx';
-
-const KvExport = onDemand('KvExport');
-const KvImport = onDemand('KvImport');
 
 export function KeyValue({ parts }: PageProps) {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
