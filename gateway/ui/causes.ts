@@ -132,6 +132,12 @@ export function isDown({ healthy, state, states }: ServiceRow): boolean {
   return state === 'critical' && healthy + states.warning === 0;
 }
 
+/** A service with critical instances is either down or degraded. */
+export function outageName(service: ServiceRow): 'down' | 'degraded' | undefined {
+  if (isDown(service)) return 'down';
+  return service.state === 'critical' ? 'degraded' : undefined;
+}
+
 /** The number of services that are down among those of a failure. */
 export function outagesOf({ services, status }: Cause): number {
   return status === 'critical' ? services.filter(isDown).length : 0;

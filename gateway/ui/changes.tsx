@@ -8,7 +8,7 @@ import {
 } from '../../shared/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { failureReason } from '../../shared/output-summary.ts';
-import { pluralize, type Status } from './format.ts';
+import { pluralize, type Status, timeOf } from './format.ts';
 import { authorOf, type ChangeRow, keyOf, readChanges } from './history.ts';
 import { kvParts } from './kv-key.ts';
 import { checkStatus, StatusBadge, StatusIcon } from './parts.tsx';
@@ -127,18 +127,6 @@ export function describeRow(row: ChangeRow): HistoryDescription {
     detail:
       (isMove ? 'to ' : '') + names.slice(0, MAX_NAMED).join(', ') + (names.length > MAX_NAMED ? ', …' : ''),
   };
-}
-
-/** `02:14`, or with the date if it is not that of `nowMs`. */
-export function timeOf(
-  time: number | string,
-  nowMs: number,
-  timeStyle: 'short' | 'medium' = 'short',
-): string {
-  const at = new Date(time);
-  const isToday = at.toDateString() === new Date(nowMs).toDateString();
-  const day = isToday ? '' : `${at.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} `;
-  return day + at.toLocaleTimeString('en-GB', { timeStyle });
 }
 
 function Timestamp({ time }: { time: string }) {

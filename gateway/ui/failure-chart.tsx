@@ -4,9 +4,9 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { pause } from '../../shared/env.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { CallApi } from './api.ts';
-import { describeRow, timeOf } from './changes.tsx';
+import { describeRow } from './changes.tsx';
 import { type CurrentFailures, failureSeries, type Step } from './failure-series.ts';
-import { numbers, pluralize } from './format.ts';
+import { numbers, pluralize, timeOf } from './format.ts';
 import {
   authorOf,
   DELIBERATE_KINDS,
@@ -45,27 +45,29 @@ export function FailureChart({ current }: { current: CurrentFailures }) {
     }).value ?? [];
   const all = series?.steps ?? [];
   const endMs = Math.max(currentAtMs.current, all.at(-1)?.fromMs ?? 0);
-  const startMs = endMs - rangeMs;
-  const x = (ms: number) => Number(Math.min(100, Math.max(0, (100 * (ms - startMs)) / rangeMs)).toFixed(2));
-  const steps = all.filter((_, i) => (all[i + 1]?.fromMs ?? endMs) > startMs);
+  const steps = all.filter((_, i) => (all[i + 1]?.fromMs ?? endMs) > endMs - rangeMs);
   const peak = steps.reduce((most, { count }) => Math.max(most, count), 0);
+  const top = scaleTop(peak);
   const knownMs = steps[0]?.fromMs ?? endMs;
+  const widthMs = steps.length === 0 ? rangeMs : Math.min(rangeMs, Math.max(1, endMs - knownMs));
+  const startMs = endMs - widthMs;
+  const x = (ms: number) => Number(Math.min(100, Math.max(0, (100 * (ms - startMs)) / widthMs)).toFixed(2));
+  const timeStyle = widthMs < SECONDS_BELOW_MS ? 'medium' : 'short';
   const line = steps.map(({ count, fromMs }, i) => {
-    const y = (100 - (100 * count) / (peak || 1)).toFixed(1);
+    const y = (100 - (100 * count) / top).toFixed(1);
     return `${i === 0 ? `M${x(fromMs)} ` : `H${x(fromMs)}V`}${y}`;
   });
-  const marks = Map.groupBy(groupBulkWrites(withoutRoutineWrites(changes)), ({ Time }) =>
-    Math.round(x(Date.parse(Time))),
-  );
+  const marked = withoutRoutineWrites(changes).filter(({ Time }) => Date.parse(Time) >= startMs);
+  const marks = Map.groupBy(groupBulkWrites(marked), ({ Time }) => Math.round(x(Date.parse(Time))));
   const notes = [
-    series?.problem ?? (knownMs > startMs && series && `no data before ${timeOf(knownMs, endMs)}`),
+    series?.problem ?? (widthMs < rangeMs && `no data before ${timeOf(knownMs, endMs)}`),
     changes.length === HISTORY_LIMIT && `no marks before ${timeOf(changes.at(-1)?.Time ?? '', endMs)}`,
   ];
   return (
     <section class="chart" aria-labelledby="chart">
       <div class="label-row">
         <h2 id="chart">
-          Failing instances <span class="quiet">{steps.length > 0 && `peak ${numbers.format(peak)}`}</span>
+          Critical instances <span class="quiet">{steps.length > 0 && `peak ${numbers.format(peak)}`}</span>
         </h2>
         <a class="legend" href={`${href('timeline')}?since=${range}`}>
           changes
@@ -84,10 +86,18 @@ export function FailureChart({ current }: { current: CurrentFailures }) {
         </fieldset>
       </div>
       <div class="plot">
-        <span class="unknown" style={{ width: `${x(knownMs)}%` }} />
+        {steps.length === 0 ? (
+          <span class="unknown" />
+        ) : (
+          <span class="scale quiet" aria-hidden="true">
+            {[top, top / 2, 0].map((count) => (
+              <span key={count}>{numbers.format(count)}</span>
+            ))}
+          </span>
+        )}
         {steps.length > 0 && (
           <svg viewBox="0 0 100 100" preserveAspectRatio="none" role="img">
-            <title>{`From ${steps[0]?.count} to ${pluralize(steps.at(-1)?.count ?? 0, 'failing instance')}`}</title>
+            <title>{`From ${steps[0]?.count} to ${pluralize(steps.at(-1)?.count ?? 0, 'critical instance')}`}</title>
             <path class="area" d={`${line.join('')}H100V100H${x(knownMs)}Z`} />
             <path d={`${line.join('')}H100`} />
           </svg>
@@ -112,15 +122,23 @@ export function FailureChart({ current }: { current: CurrentFailures }) {
         ))}
       </div>
       <p class="axis quiet">
-        <span>{timeOf(startMs, endMs)}</span>
+        <span>{timeOf(startMs, endMs, timeStyle)}</span>
         <span>{notes.filter(Boolean).join(' · ') || timeOf(endMs - rangeMs / 2, endMs)}</span>
-        <span>{timeOf(endMs, clock.nowMs())}</span>
+        <span>{timeOf(endMs, clock.nowMs(), timeStyle)}</span>
       </p>
     </section>
   );
 }
 
 const MAX_MARK_LINES = 5;
+const SECONDS_BELOW_MS = 10 * 60_000;
+
+/** A round number at or above the peak, whose half is an integer. */
+function scaleTop(peak: number): number {
+  const half = Math.max(1, peak / 2);
+  const unit = 10 ** Math.floor(Math.log10(half));
+  return 2 * unit * Math.ceil(half / unit);
+}
 
 interface Series {
   readonly rangeMs: number;

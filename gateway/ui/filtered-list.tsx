@@ -1,14 +1,14 @@
 /** A list with filter controls. The filter state is stored in the URL. */
 
 import type { ComponentChildren } from 'preact';
-import { INSTANCE_STATES, type InstanceState } from '../../shared/model/instance-state.ts';
+import { INSTANCE_STATES } from '../../shared/model/instance-state.ts';
 import { matchesFilter, type Searchable } from './filter.ts';
 import { numbers, pluralize } from './format.ts';
 import type { Health } from './health.ts';
 import { EmptyState } from './parts.tsx';
 import { useScope } from './scope.ts';
 
-type ChipHealth = Pick<Health, 'isInMaintenance' | 'state'>;
+type ChipHealth = Pick<Health, 'isInMaintenance' | 'state'> & { readonly outage?: string | undefined };
 
 export interface FilteredListProps<T> {
   readonly items: readonly T[];
@@ -16,6 +16,8 @@ export interface FilteredListProps<T> {
   readonly search: (item: T) => Searchable;
   /** Omit it to hide the status filter. */
   readonly status?: (item: T) => ChipHealth;
+  /** Offers Down and Degraded instead of Critical. */
+  readonly isOfServices?: boolean;
   /** The singular and plural name of an item. */
   readonly noun: readonly [one: string, many: string];
   /** Rendered next to the filter. */
@@ -30,6 +32,7 @@ export function FilteredList<T>({
   items,
   search,
   status,
+  isOfServices = false,
   noun,
   aside,
   otherFilters = [],
@@ -37,7 +40,9 @@ export function FilteredList<T>({
 }: FilteredListProps<T>) {
   const { query, narrow } = useScope();
   const filter = query.get('filter') ?? '';
-  const wanted = INSTANCE_STATES.find((each) => each === query.get('status')) ?? '';
+  const chips = isOfServices ? SERVICE_CHIPS : CHIPS;
+  const wanted =
+    [...INSTANCE_STATES, ...chips.map(([name]) => name)].find((each) => each === query.get('status')) ?? '';
   const found = items.filter(
     (item) =>
       (status === undefined || isInState(status(item), wanted)) &&
@@ -49,7 +54,7 @@ export function FilteredList<T>({
   return (
     <>
       <search class="controls">
-        {status !== undefined && <Chips statuses={items.map(status)} wanted={wanted} />}
+        {status !== undefined && <Chips chips={chips} statuses={items.map(status)} wanted={wanted} />}
         <label class="grow">
           <span class="unseen">Filter {noun[1]}</span>
           <input
@@ -87,32 +92,41 @@ export function FilteredList<T>({
 }
 
 /** A failing item in maintenance matches both filters. */
-function isInState({ isInMaintenance, state }: ChipHealth, wanted: InstanceState | ''): boolean {
-  return wanted === '' || state === wanted || (wanted === 'maintenance' && isInMaintenance);
+function isInState({ isInMaintenance, outage, state }: ChipHealth, wanted: string): boolean {
+  return ['', state, outage].includes(wanted) || (wanted === 'maintenance' && isInMaintenance);
 }
 
-/** The chips after the first three appear only when they match something. */
-const CHIPS = [
+/** The last three chips appear only when they match something. */
+const CHIPS: readonly (readonly [status: string, label: string])[] = [
   ['', 'All'],
   ['critical', 'Critical'],
   ['warning', 'Warning'],
   ['maintenance', 'Maintenance'],
   ['pending', 'Pending'],
   ['unchecked', 'No check'],
-] as const;
+];
+const SERVICE_CHIPS = CHIPS.toSpliced(1, 1, ['down', 'Down'], ['degraded', 'Degraded']);
 
-function Chips({ statuses, wanted }: { statuses: readonly ChipHealth[]; wanted: InstanceState | '' }) {
+function Chips({
+  chips,
+  statuses,
+  wanted,
+}: {
+  chips: typeof CHIPS;
+  statuses: readonly ChipHealth[];
+  wanted: string;
+}) {
   const { narrow } = useScope();
   return (
     <fieldset class="chips" aria-label="Status">
-      {CHIPS.map(([status, label], at) => {
+      {chips.map(([status, label], at) => {
         const count = statuses.filter((each) => isInState(each, status)).length;
-        if (at >= 3 && count === 0 && wanted !== status) return null;
+        if (at >= chips.length - 3 && count === 0 && wanted !== status) return null;
         return (
           <button
             key={status}
             type="button"
-            class={count > 0 ? status : ''}
+            class={count > 0 ? status.replace(/down|degraded/, 'critical') : ''}
             aria-pressed={wanted === status}
             onClick={() => narrow({ status })}
           >

@@ -1,6 +1,15 @@
 import { expect, test } from 'vitest';
 import { bestMatches, matchesFilter } from './filter.ts';
-import { byName, byteSize, hostPort, pluralize, seconds, shellQuote, span } from './format.ts';
+import {
+  byName,
+  byteSize,
+  hostPort,
+  pluralize,
+  seconds,
+  shellQuote,
+  span,
+  withLocalTimes,
+} from './format.ts';
 
 test('formats numbers with their units', () => {
   expect([pluralize(0, 'node'), pluralize(1, 'node'), pluralize(1200, 'node')]).toEqual([
@@ -63,4 +72,11 @@ test('formats durations in their largest unit', () => {
     '2 h',
     '1 d',
   ]);
+});
+
+test('timestamps in a text become local times, with the date unless it is today', () => {
+  const at = new Date(2026, 2, 12, 14, 46, 33);
+  const text = `since ${at.toISOString()}.`;
+  expect(withLocalTimes(text, +at)).toMatch(/^since 14.46.33\.$/);
+  expect(withLocalTimes(text, +at + 86_400_000)).toMatch(/^since .*12.* 14.46.33\.$/);
 });

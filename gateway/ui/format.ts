@@ -1,4 +1,4 @@
-/** Formats numbers and durations. */
+/** Formats numbers, durations and times. */
 
 import type { InstanceState } from '../../shared/model/instance-state.ts';
 
@@ -41,6 +41,25 @@ const SPANS = [
 export function span(ms: number): string {
   const [unit, size] = SPANS.find(([, each]) => ms >= each) ?? ['s', 1000];
   return `${Math.max(0, Math.floor(ms / size))} ${unit}`;
+}
+
+/** `02:14` in the browser's time zone and locale, with the date if it is not that of `nowMs`. */
+export function timeOf(
+  time: number | string,
+  nowMs: number,
+  timeStyle: 'short' | 'medium' = 'short',
+): string {
+  const at = new Date(time);
+  const isToday = at.toDateString() === new Date(nowMs).toDateString();
+  const day = isToday ? '' : `${at.toLocaleDateString([], { day: 'numeric', month: 'short' })} `;
+  return day + at.toLocaleTimeString([], { timeStyle, hourCycle: 'h23' });
+}
+
+/** Replaces the RFC 3339 timestamps in a text that the servers or the CLI's code wrote. */
+export function withLocalTimes(text: string, nowMs: number): string {
+  return text.replace(/\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)/g, (time) =>
+    Number.isNaN(Date.parse(time)) ? time : timeOf(time, nowMs, 'medium'),
+  );
 }
 
 const natural = new Intl.Collator('en', { numeric: true });

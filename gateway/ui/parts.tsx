@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
 import type { InstanceState } from '../../shared/model/instance-state.ts';
 import { explain } from './api.ts';
-import { numbers, type Status, seconds, span } from './format.ts';
+import { numbers, type Status, seconds, span, timeOf } from './format.ts';
 import type { Onset } from './health-changes.ts';
 import type { Live } from './live.ts';
 import type { ServiceRow } from './model.ts';
@@ -25,13 +25,13 @@ export function stateName(status: Status): string {
 }
 
 /** Each state that needs attention has its own glyph, so that it does not rely on colour alone. */
-export function StatusIcon({ status }: { status: Status }) {
+export function StatusIcon({ status, name }: { status: Status; name?: string | undefined }) {
   return (
     <>
       <span class={`icon ${status}`} aria-hidden="true">
         {GLYPHS[status]}
       </span>
-      <span class="unseen">{stateName(status)}</span>
+      <span class="unseen">{name ?? stateName(status)}</span>
     </>
   );
 }
@@ -110,13 +110,14 @@ export function Ago({ timeMs }: { timeMs: number | undefined }) {
 
 /** `since 02:14 (18 min)`, or `since before 02:14`. For maintenance, it also names who started it. */
 export function Since({ onset }: { onset: Onset | undefined }) {
+  const { clock } = useScope();
   if (onset === undefined) return null;
   const { timeMs, isBefore, by } = onset;
   return (
     <>
       {by !== undefined && `started by ${by}, `}
       since {isBefore && 'before '}
-      {new Date(timeMs).toLocaleTimeString('en-GB', { timeStyle: 'short' })}
+      {timeOf(timeMs, clock.nowMs())}
       {!isBefore && (
         <>
           {' '}

@@ -96,7 +96,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
       expect(await text('.totals > a')).toEqual([
         '2 services down',
         '13 services degraded',
-        '55 instances failing',
+        '55 instances critical',
         '4 instances warning',
       ]);
       expect(await text('.failing .down')).toEqual(['search down, 0 of 12', 'thumbnails down, 0 of 12']);
@@ -120,9 +120,10 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
         expect.stringContaining('node-exporter 2 instances: New disks started by Platform team'),
       ]);
       expect(await page.evaluate(`document.querySelector('.plot title')?.textContent`)).toBe(
-        'From 0 to 55 failing instances',
+        'From 0 to 55 critical instances',
       );
       expect(await text('.chart')).toEqual([expect.stringMatching(/peak 5\d .* no data before/)]);
+      expect(await text('.plot :is(.scale, .unknown)')).toEqual(['60 30 0']);
       expect(await text('.plot i')).not.toEqual([]);
     });
     const PARTS = ['.totals', '.chart', '.failing', '.causes', '.latest'];
@@ -184,7 +185,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
       expect.stringMatching(/maintenance db 2 instances: new disks started by Night shift, since/),
     ]);
     await open('services', '2 in maintenance');
-    expect((await text('tbody tr'))[0]).toMatch(/critical db 1\/4 disk full 2 in maintenance/);
+    expect((await text('tbody tr'))[0]).toMatch(/degraded db 1\/4 disk full 2 in maintenance/);
     await expectAccessible();
     await open('services/db', 'started by Night shift');
     expect(await text('.chips button')).toEqual(['All 4', 'Critical 1', 'Warning 0', 'Maintenance 2']);
@@ -258,11 +259,11 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
         expect.stringMatching(/pending slow 0\/1/),
       ]),
     );
-    expect(await text('.chips button')).toEqual(expect.arrayContaining(['Critical 1', 'Pending 1']));
+    expect(await text('.chips button')).toEqual(expect.arrayContaining(['Degraded 1', 'Pending 1']));
     await expectAccessible();
     await open('', 'disk full');
     await shows('1 instance pending');
-    expect((await text('.totals > a'))[2]).toBe('1 instance failing');
+    expect((await text('.totals > a'))[2]).toBe('1 instance critical');
     expect((await text('.causes')).join()).not.toContain('slow');
     await open('timeline?service=slow', '→ pending');
     await call('agent/service/deregister/slow-1', {});

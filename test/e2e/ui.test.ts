@@ -71,7 +71,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
     await shows('redis');
     expect(await path()).toBe('/ui/dc1/services');
     expect(await page.evaluate('document.activeElement.innerText')).toBe('web');
-    await press('Critical 1');
+    await press('Down 1');
     await page.click('a[href="/ui/dc1/services/web"]');
     await shows('healthy, on 1 node');
     await page.evaluate('history.back()');
@@ -395,7 +395,7 @@ describe.skipIf(!hasTool('chromium'))('the web UI', () => {
       await shows('config/limits');
       await page.until(
         'the chart',
-        `document.querySelector('.plot title')?.textContent.endsWith('to 2 failing instances')`,
+        `document.querySelector('.plot title')?.textContent.endsWith('to 2 critical instances')`,
       );
     } finally {
       await pool.stop();

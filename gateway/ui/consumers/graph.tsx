@@ -9,7 +9,7 @@ const MAX_PER_SIDE = 8;
 const HEALTH_WORDS: Readonly<Record<ServiceHealth, string>> = {
   critical: 'down',
   missing: 'not registered',
-  warning: 'not all passing',
+  warning: 'degraded',
   passing: 'healthy',
 };
 const RANKS = Object.keys(HEALTH_WORDS);

@@ -14,7 +14,7 @@ test("a service's graph shows its callers and what it looks up, the worst first"
   const page = await showPage(<ServiceConsumers service="web" />);
   await page.respond('/v1/consumers/web', LIST);
   expect(page.text()).toContain(
-    'Looked up by Looks up shop not all passing cron possibly healthy mail possibly healthy unidentified clients web healthy db down cache possibly healthy',
+    'Looked up by Looks up shop degraded cron possibly healthy mail possibly healthy unidentified clients web healthy db down cache possibly healthy',
   );
   expect(page.attributes('path', 'class').filter(Boolean)).toHaveLength(3);
   expect(page.links()).toContain('/ui/dc1/services/db');

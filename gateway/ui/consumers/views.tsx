@@ -15,7 +15,7 @@ import {
 import type { Consumer } from '../../../shared/model/consumers.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { type CallApi, parseJson } from '../api.ts';
-import { byName, numbers } from '../format.ts';
+import { byName, numbers, withLocalTimes } from '../format.ts';
 import { useNow, useScope } from '../scope.ts';
 import { Scroll } from '../scroll.tsx';
 import { ConsumerGraph } from './graph.tsx';
@@ -87,7 +87,7 @@ function Coverage({ list, failure }: ConsumersState) {
   const nowMs = useNow();
   if (failure !== undefined) return <p class="quiet">Consumers could not be determined: {failure}.</p>;
   if (list === undefined) return <p class="quiet loading">Loading…</p>;
-  const [since, ...gaps] = coverageOf(list, nowMs);
+  const [since, ...gaps] = coverageOf(list, nowMs).map((line) => withLocalTimes(line, nowMs));
   return (
     <div class="coverage quiet">
       <p>
@@ -142,7 +142,7 @@ export function RemovalWarning({ instances }: { instances: readonly InstanceDefi
       {warnings !== undefined && warnings.length > 0 && (
         <ul class="note warning">
           {warnings.slice(0, MAX_DOWN).map((warning) => (
-            <li key={warning}>{warning}</li>
+            <li key={warning}>{withLocalTimes(warning, clock.nowMs())}</li>
           ))}
           {warnings.length > MAX_DOWN && <li>And {warnings.length - MAX_DOWN} more warnings.</li>}
         </ul>

@@ -45,7 +45,7 @@ export function Nodes() {
       ),
     },
     { title: 'Address', width: '150px', cell: ({ address }) => <Copy text={address} /> },
-    { title: 'Services', width: '80px', class: 'number aside', cell: ({ instances }) => instances.length },
+    { title: 'Instances', width: '80px', class: 'number aside', cell: ({ instances }) => instances.length },
     {
       title: 'Leader RTT',
       width: '90px',
@@ -109,5 +109,5 @@ function Failing({ checks: [worst], failing }: NodeRow) {
         {failureReason(worst.output) || worst.name}
       </span>
     );
-  return failing === 0 ? null : <span class="quiet">{pluralize(failing, 'service')}</span>;
+  return failing === 0 ? null : <span class="quiet">{pluralize(failing, 'instance')} critical</span>;
 }

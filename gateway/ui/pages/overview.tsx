@@ -133,7 +133,7 @@ function Totals({ current }: { current: CurrentFailures }) {
   const large = [
     [down, 'service', 'down', 'down', `${ofServices}?filter=health:down`],
     [degraded, 'service', 'degraded', 'critical', `${ofServices}?filter=health:degraded`],
-    [failingInstances(current), 'instance', 'failing', 'critical', `${ofInstances}?status=critical`],
+    [failingInstances(current), 'instance', 'critical', 'critical', `${ofInstances}?status=critical`],
     [sum(({ states }) => states.warning), 'instance', 'warning', 'warning', `${ofInstances}?status=warning`],
   ] as const;
   const small = [

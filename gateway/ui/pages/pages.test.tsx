@@ -32,7 +32,7 @@ describe('services', () => {
       summary('db', 1, { FailingCheck: 'alive' }),
       summary('web', 3, { FailingCheck: 'HTTP', FailingOutput: 'dial tcp 10.0.0.1:80: connect: refused' }),
     ]);
-    expect(page.text()).toMatch(/critical web 1\/4 refused v1 <b> .*db 3\/4 alive .*passing a\/b 4\/4 v1/);
+    expect(page.text()).toMatch(/degraded web 1\/4 refused v1 <b> .*db 3\/4 alive .*passing a\/b 4\/4 v1/);
     expect(page.links()).toEqual(['/ui/dc1/services/web', '/ui/dc1/services/db', '/ui/dc1/services/a%2Fb']);
   });
 
@@ -51,7 +51,7 @@ describe('services', () => {
     ];
     const instances = [1, 2, 3].map((n) => ({ ID: `db-${n}`, Service: 'db' }));
     await page.respond('/v1/internal/ui/nodes', [{ Node: 'n1', Services: instances, Checks }]);
-    expect(page.text()).toMatch(/critical db 1\/3 disk full 1 in maintenance/);
+    expect(page.text()).toMatch(/degraded db 1\/3 disk full 1 in maintenance/);
   });
 
   test('show their last change if it is in the history', async () => {
@@ -70,7 +70,7 @@ describe('services', () => {
     const page = await showPage(<Services />);
     const sidecar = { Kind: 'connect-proxy', ProxyFor: 'web', FailingOutput: 'not listening' };
     await page.respond('/v1/internal/ui/services', [summary('web'), summary('web-proxy', 1, sidecar)]);
-    expect(page.text()).toMatch(/All 1 Critical 1 .*critical web 3\/4 not listening/);
+    expect(page.text()).toMatch(/All 1 Down 0 Degraded 1 .*degraded web 3\/4 not listening/);
   });
 
   test('are filtered by words, by status and by a tag', async () => {
@@ -81,7 +81,7 @@ describe('services', () => {
       ['/ui/dc1/services/db'],
       expect.stringContaining('1 of 2 services'),
     ]);
-    await page.press('Critical 1');
+    await page.press('Degraded 1');
     expect(page.text()).toContain('Nothing matches');
     await page.press('Clear the filter');
     expect(page.links()).toHaveLength(2);
@@ -181,7 +181,7 @@ test('overview: groups failures by cause, largest impact first, with check outpu
   ]);
   await page.respond('/v1/health/state/warning', [{ ...check('n2', 'fine', 'slow'), Status: 'warning' }]);
   expect(page.text()).toContain(
-    '2 servers · leader s2 · failure tolerance 1 3 services down 3 services degraded 6 instances failing',
+    '2 servers · leader s2 · failure tolerance 1 3 services down 3 services degraded 6 instances critical',
   );
   expect(page.text()).toMatch(
     /n1 is down .*3 instances cache down, 0 of 1 db down, 0 of 1 web 1 of 2 .*alive 1 instance mail down, 0 of 1 .*postgres refused .*2 instances payments 1 of 3 ledger 1 of 2 ! warning slow 1 instance fine/,

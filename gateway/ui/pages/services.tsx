@@ -2,7 +2,7 @@
 
 import { useMemo } from 'preact/hooks';
 import { failureReason } from '../../../shared/output-summary.ts';
-import { isDown, worstServiceFirst } from '../causes.ts';
+import { isDown, outageName, worstServiceFirst } from '../causes.ts';
 import { FilteredList } from '../filtered-list.tsx';
 import { byUrgency } from '../health.ts';
 import { useHealthChanges } from '../health-changes.ts';
@@ -24,7 +24,7 @@ export function Services() {
       width: '26%',
       cell: (service) => (
         <>
-          <StatusIcon status={service.state} />
+          <StatusIcon status={service.state} name={outageName(service)} />
           <a href={href('services', service.name)} title={service.name}>
             {service.name}
           </a>
@@ -71,7 +71,12 @@ export function Services() {
             <FilteredList
               items={sorted}
               search={searchable}
-              status={({ state, inMaintenance }) => ({ state, isInMaintenance: inMaintenance > 0 })}
+              status={(row) => ({
+                state: row.state,
+                isInMaintenance: row.inMaintenance > 0,
+                outage: outageName(row),
+              })}
+              isOfServices
               noun={['service', 'services']}
             >
               {(found) => (
@@ -87,7 +92,7 @@ export function Services() {
 }
 
 function searchable(service: ServiceRow) {
-  const health = service.state === 'critical' ? [isDown(service) ? 'down' : 'degraded'] : [];
+  const health = [outageName(service) ?? ''];
   return { name: [service.name], tag: service.tags, node: service.nodes, health };
 }
 

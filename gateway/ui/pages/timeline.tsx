@@ -4,7 +4,7 @@ import { isMoveEntry } from '../../../shared/history-description.ts';
 import type { HistoryEntry, HistoryKind } from '../../../shared/model/history.ts';
 import { Changes } from '../changes.tsx';
 import { FilteredList } from '../filtered-list.tsx';
-import { numbers } from '../format.ts';
+import { numbers, withLocalTimes } from '../format.ts';
 import { type ChangeRow, groupBulkWrites, readChanges } from '../history.ts';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
@@ -28,7 +28,7 @@ export function Timeline({ parts }: PageProps) {
 }
 
 function History() {
-  const { dc, narrow, query } = useScope();
+  const { clock, dc, narrow, query } = useScope();
   const named = SERVER_FILTERS.flatMap((name) => {
     const value = query.get(name);
     return value ? [[name, value] as const] : [];
@@ -43,7 +43,8 @@ function History() {
         <Kinds kind={kind} />
         {named.map(([name, value]) => (
           <button key={name} type="button" onClick={() => narrow({ [name]: '' })}>
-            {name} {value} <span aria-hidden="true">✕</span>
+            {name} {name === 'since' || name === 'until' ? withLocalTimes(value, clock.nowMs()) : value}{' '}
+            <span aria-hidden="true">✕</span>
             <span class="unseen">, remove filter</span>
           </button>
         ))}

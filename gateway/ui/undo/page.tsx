@@ -13,6 +13,7 @@ import {
   undoSummary,
 } from '../../../shared/undo/plan.ts';
 import { restoreAll } from '../../../shared/undo/restore.ts';
+import { withLocalTimes } from '../format.ts';
 import { Messages } from '../instance-editing/plan.tsx';
 import { useLocalDatacenter, useSend } from '../instance-editing/registry.ts';
 import { useWriter } from '../instance-editing/writer.tsx';
@@ -96,10 +97,12 @@ async function readPlan(send: Send, query: URLSearchParams, isLocal: boolean): P
 }
 
 function Preview({ plan, undo }: { plan: UndoPlan; undo: () => void }) {
+  const { clock } = useScope();
+  const warnings = plan.warnings.map((line) => withLocalTimes(line, clock.nowMs()));
   const reasons = new Map(plan.skipped.map(({ label, reason }) => [label, reason]));
   return (
     <section class="plan" aria-label="Plan">
-      <Messages title="The plan may be incomplete" status="warning" lines={plan.warnings} />
+      <Messages title="The plan may be incomplete" status="warning" lines={warnings} />
       {plan.candidates.length === 0 ? (
         <EmptyState title="No previous value">
           The change belongs to a lock, or its value has expired, was purged, or cannot be read with this
