@@ -35,6 +35,10 @@ export function validateAgentToken(tokens: TokenValidator): Wrapper {
   };
 }
 
+/**
+ * Exempts the version, which needs no permission, and heartbeats and rechecks. Those are the only agent writes that
+ * the operation table declares `idempotent`, so `replay === 'always'` identifies them.
+ */
 function isExempt({ method, target }: Exchange): boolean {
   const { isRead, replay } = kindOf(method, target);
   return isRead ? /^\/v1\/agent\/version(\?|$)/.test(target) : replay === 'always';

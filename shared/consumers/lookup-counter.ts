@@ -32,12 +32,19 @@ export class LookupCounter {
   hasDropped = false;
   /** Those that have used this agent since the last report. */
   readonly gateways = new Set<string>();
+  /** All tallies, keyed by the JSON of their subject and client. */
   readonly #tallies = new Map<string, Tally>();
-  /** The latest tally by `hashOf`, which saves building a key. Cleared whenever the table loses a tally. */
+  /**
+   * A cache in front of `#tallies`, keyed by `hashOf`, which saves building the JSON key. Hashes can collide, so
+   * `isSame` verifies each hit. Cleared whenever `#tallies` loses an entry.
+   */
   readonly #last = new Map<number, Tally>();
   readonly #clock: Clock;
   readonly #capacity: number;
-  /** Alternating subjects and clients. Invariant: `#timer` is set while there are any. */
+  /**
+   * The uncounted lookups as `[subject, client, subject, client, …]`, which saves allocating a pair for each.
+   * Invariant: `#timer` is set while there are any.
+   */
   #batch: (Subject | Client)[] = [];
   #timer: Timer | undefined;
 
@@ -133,6 +140,7 @@ function newTally(key: string, sinceMs: number): Tally {
   return { kind, protocol, name, datacenter, address, token, accessor: undefined, ...counts };
 }
 
+/** Tokens are usually random, so two characters as the seed tell most apart without hashing the whole token. */
 function hashOf({ name }: Subject, { address, token }: Client): number {
   const seed = token.length < 2 ? 0 : (token.charCodeAt(0) << 8) + token.charCodeAt(1);
   return textHash(address, textHash(name, seed));

@@ -18,7 +18,12 @@ export async function listLocalAddresses(): Promise<string[]> {
   const [routes, ipv6] = await Promise.all([readTable('fib_trie'), readTable('if_inet6')]);
   const all = new Set([
     ...runningInterfaceAddresses(),
+    // `fib_trie` lists each address above its routes. A local address has this one, possibly after others:
+    //   |-- 192.0.2.2
+    //      /32 host LOCAL
     ...Array.from(routes.matchAll(/-- ([\d.]+)\n(?: +\/.*\n)*? +\/32 host LOCAL/g), ([, ip = '']) => ip),
+    // `if_inet6` has the address, interface index, prefix length, scope, flags and interface name:
+    //   fe800000000000000000000000000001 04 40 20 80     eth0
     ...Array.from(ipv6.matchAll(/^([\da-f]{32}) .* (\S+)$/gm), ([, hex = '', name = '']) =>
       withScope(formatIp(Buffer.from(hex, 'hex')), name),
     ),
@@ -29,7 +34,10 @@ export async function listLocalAddresses(): Promise<string[]> {
 /** Returns the loopback addresses to which local UDP sockets are connected on `port`, by their own port. */
 export async function listLoopbackDestinations(port: number): Promise<ReadonlyMap<number, string>> {
   const tables = await Promise.all([readTable('udp'), readTable('udp6')]);
-  // The last word of an IPv4-mapped address is the IPv4 address.
+  // A row starts with its slot and the local and remote address, in hexadecimal words of the host's byte order.
+  // On a little-endian host, this socket on port 18902 is connected to 127.0.0.2:8600:
+  //   1483: 0100007F:49D6 0200007F:2198 01 …
+  // In `udp6`, the remote address is IPv4-mapped: 0000000000000000FFFF00000200007F.
   const sockets = tables.join('').matchAll(/: \w+:(\w{4}) (?:0{16}(?:FFFF0000|0000FFFF))?(\w{8}):(\w{4}) /g);
   const destinations = new Map<number, string>();
   for (const [, ownPort = '', word = '', remotePort = ''] of sockets) {
