@@ -36,8 +36,8 @@ export function validateAgentToken(tokens: TokenValidator): Wrapper {
 }
 
 /**
- * Exempts the version, which needs no permission, and heartbeats and rechecks. Those are the only agent writes that
- * the operation table declares `idempotent`, so `replay === 'always'` identifies them.
+ * Exempts the version, which needs no permission, and the PUT and POST operations that are declared `idempotent`
+ * (`replay === 'always'`): heartbeats, rechecks and `connect/authorize`.
  */
 function isExempt({ method, target }: Exchange): boolean {
   const { isRead, replay } = kindOf(method, target);
