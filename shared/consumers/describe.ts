@@ -1,7 +1,7 @@
 /** Puts a list of consumers into words, for the CLI and the web UI. */
 
 import { messageOf } from '../errors.ts';
-import type { ConsumerList, Dependency } from '../model/consumers.ts';
+import type { Callers, Consumer, ConsumerList, Dependency } from '../model/consumers.ts';
 
 const MAX_NAMED = 5;
 
@@ -12,21 +12,27 @@ export const COUNTING_OFF = 'lookups are not counted, because consumer_report_in
 export const consumersPath = (service: string): string =>
   service === '' ? CONSUMERS_PATH : `${CONSUMERS_PATH}/${encodeURIComponent(service)}`;
 
-/** `orders`, `possibly orders`, `one of orders, billing`, or ''. */
-export function callerText({ Caller, Candidates }: Pick<Dependency, 'Caller' | 'Candidates'>): string {
-  if (Candidates.length === 0) return Caller;
+/** `orders`, `possibly orders`, `one of orders, billing`, `monitor`, or ''. */
+export function callerText({
+  Caller,
+  Candidates,
+  IsGuess,
+  IsMonitor,
+}: Callers & Pick<Consumer, 'IsMonitor'>): string {
+  if (IsMonitor) return Caller === '' ? 'monitor' : `${Caller} (monitor)`;
+  if (Candidates.length === 0) return IsGuess ? `possibly ${Caller}` : Caller;
   return `${Candidates.length === 1 ? 'possibly' : 'one of'} ${Candidates.join(', ')}`;
 }
 
 /** `orders; one of billing, mail; unidentified clients` */
 export function callersText(dependencies: readonly Dependency[]): string {
   // Certain callers come first, or they would read as further candidates.
-  const { certain = [], other = [] } = Object.groupBy(dependencies, ({ Caller }) =>
-    Caller ? 'certain' : 'other',
+  const { certain = [], other = [] } = Object.groupBy(dependencies, ({ Caller, IsGuess }) =>
+    Caller && !IsGuess ? 'certain' : 'other',
   );
   const callers = [certain, other].flatMap((group) => group.map(callerText).filter(Boolean).sort());
   const unknown = callers.length < dependencies.length ? 'unidentified clients' : '';
-  return [someOf(callers, '; '), unknown].filter(Boolean).join('; ');
+  return [someOf([...new Set(callers)], '; '), unknown].filter(Boolean).join('; ');
 }
 
 /** `a, b, c, d, e and 2 more` */

@@ -70,6 +70,9 @@ const edge = {
   Service: text('The name that was looked up.'),
   Caller: text('The calling service. Empty if it is unknown or ambiguous, or the token cannot read it.'),
   Candidates: listOf(text(), 'If the caller is uncertain, the services that it may be. Empty above ten.'),
+  IsGuess: optional(
+    bool('`Caller` is only the service at the same address, where other programs may run too.'),
+  ),
   LastSeen: time('The last lookup, or the last report of an open watcher.'),
 };
 
@@ -79,6 +82,7 @@ const Consumer = struct('A client that looks a service up.', {
   Accessor: text("The accessor ID of the client's token. Empty without `acl:read`."),
   Protocol,
   IsQuery: bool('It executes a prepared query.'),
+  IsMonitor: optional(bool('It watches nearly every service, and is left out of `Dependencies`.')),
   Lookups: int('The total so far.'),
   PerMinute: float('The rate over about five minutes.'),
   Watchers: int('The open blocking queries and streams.'),
@@ -90,6 +94,8 @@ const Dependency = struct('The consumers of a service that have the same caller.
   IsActive: bool('The last lookup was within ten minutes.'),
 });
 export type Dependency = Static<typeof Dependency>;
+
+export type Callers = Pick<Dependency, 'Caller' | 'Candidates' | 'IsGuess'>;
 
 const ServiceHealth = choice(
   '`warning`: some instances fail or warn. `critical`: none is healthy. `missing`: none is registered.',

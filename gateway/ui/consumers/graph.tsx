@@ -35,7 +35,10 @@ export function ConsumerGraph({ service, list }: { service: string; list: Consum
     const more = nodes.length - MAX_PER_SIDE;
     return more > 0 ? [...nodes.slice(0, MAX_PER_SIDE), { name: `${more} more` }] : nodes;
   };
-  const incoming = list.Dependencies.filter(({ Service }) => isSelf(Service));
+  const dependencies = list.Dependencies.map((each) =>
+    each.IsGuess ? { ...each, Caller: '', Candidates: [each.Caller] } : each,
+  );
+  const incoming = dependencies.filter(({ Service }) => isSelf(Service));
   const hasUnknown = incoming.some(({ Caller, Candidates }) => Caller === '' && Candidates.length === 0);
   const callers = [
     ...side(
@@ -45,8 +48,8 @@ export function ConsumerGraph({ service, list }: { service: string; list: Consum
     ...(hasUnknown ? [{ name: 'unidentified clients' }] : []),
   ];
   const used = side(
-    list.Dependencies.flatMap(({ Caller, Service }) => (isSelf(Caller) ? Service : [])),
-    list.Dependencies.flatMap(({ Candidates, Service }) => (Candidates.some(isSelf) ? Service : [])),
+    dependencies.flatMap(({ Caller, Service }) => (isSelf(Caller) ? Service : [])),
+    dependencies.flatMap(({ Candidates, Service }) => (Candidates.some(isSelf) ? Service : [])),
   );
   if (callers.length + used.length === 0) return null;
   const rows = Math.max(callers.length, used.length);

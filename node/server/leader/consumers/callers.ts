@@ -3,7 +3,7 @@
 import { isLoopbackHost } from '../../../../shared/cross-origin.ts';
 import type { Clock } from '../../../../shared/env.ts';
 import { plainAddress } from '../../../../shared/ip.ts';
-import type { Dependency, ReportedLookup } from '../../../../shared/model/consumers.ts';
+import type { Callers, ReportedLookup } from '../../../../shared/model/consumers.ts';
 import type { Steps } from '../../../lib/steps.ts';
 import { linked, ROLES, tokenByAccessor } from '../../../state/acl.ts';
 import { nameKey } from '../../../state/byte-text.ts';
@@ -51,7 +51,7 @@ export function callersOf(
   tables: Tables,
   { accessor, address, protocol }: ReportedLookup,
   atAddress: ReadonlySet<string> = new Set(),
-): Pick<Dependency, 'Caller' | 'Candidates'> {
+): Callers {
   // The token of a DNS lookup is the listener's, not the client's.
   const token = protocol === 'dns' ? undefined : tokenByAccessor(tables, accessor);
   const holders = token === undefined ? [] : [token, ...linked(tables, ROLES, token.Roles)];
@@ -65,9 +65,10 @@ export function callersOf(
   );
   const names = [identities.intersection(atAddress), identities].find(({ size }) => size > 0) ?? atAddress;
   const [first = ''] = names;
-  // A loopback client may be any program on its machine.
-  const isCertain = identities.size > 0 || !isLoopbackHost(plainAddress(address));
-  if (names.size === 1 && isCertain) return { Caller: first, Candidates: [] };
+  if (names.size === 1 && identities.size > 0) return { Caller: first, Candidates: [] };
+  // A loopback client may be any program on its machine, whereas another address often belongs to one container.
+  if (names.size === 1 && !isLoopbackHost(plainAddress(address)))
+    return { Caller: first, Candidates: [], IsGuess: true };
   // A shortened list could lack the real caller.
   return { Caller: '', Candidates: names.size > MAX_CANDIDATES ? [] : [...names].sort() };
 }

@@ -349,3 +349,29 @@ test('the load adds up current reports, and names an agent that reports no calle
   await env.clock.advanceAsync(3 * INTERVAL_MS);
   expect(await consumers.load(TRUSTED)).toMatchObject({ Tokens: [], Addresses: [] });
 });
+
+test('a caller that only its address names is a guess', async () => {
+  const { list, register, report } = leader();
+  register('n2', 'orders');
+  await report([{ address: '10.0.0.2' }]);
+  const { Consumers, Dependencies } = await list();
+  expect([...Consumers, ...Dependencies].map(callerText)).toEqual(['possibly orders', 'possibly orders']);
+});
+
+test.each([
+  ['watches nine of ten services', 10, 9, { watchers: 1 }, true],
+  ['watches half of them', 10, 5, { watchers: 1 }, false],
+  ['reads them without watching', 10, 9, {}, false],
+  ['forwards DNS queries for all', 10, 10, { protocol: 'dns' }, false],
+  ['needs all services of a small catalog', 5, 4, { watchers: 1 }, false],
+  ["also follows the servers' own service there", 4, 4, {}, true],
+])('a client that %s', async (_, total, count, lookup, isMonitor) => {
+  const { list, register, report } = leader();
+  const names = [...['web', 'exporter', ...'abcdefg'].slice(0, total - 1), 'consul'];
+  for (const name of names) register(name === 'exporter' ? 'n2' : 'n1', name);
+  await report(names.slice(0, count).map((name) => ({ ...lookup, name, address: '10.0.0.2' })));
+  const { Consumers, Dependencies, Gaps } = await list('web', callerWith('service:web', 'service:exporter'));
+  expect(Consumers.map(callerText)).toEqual([isMonitor ? 'monitor' : 'possibly exporter']);
+  expect(Dependencies).toHaveLength(isMonitor ? 0 : 1);
+  expect(Gaps.join().includes('Monitors')).toBe(isMonitor);
+});

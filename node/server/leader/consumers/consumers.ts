@@ -84,9 +84,10 @@ export class Consumers {
     const Gaps = [...this.#reporters.gaps(this.#context, filter, nowMs)];
     if (this.#droppedMs >= oldestMs) Gaps.push('A table was full, so occasional consumers may be missing.');
     const request = { service, filter, nowMs, oldestMs, timeOf };
-    const { omitted, ...list } = await this.#slices.run(
+    const { hasMonitors, omitted, ...list } = await this.#slices.run(
       listConsumers(records, snapshotOf(tables()), request),
     );
+    if (hasMonitors) Gaps.push('Monitors, which watch nearly every service, do not count as dependencies.');
     if (omitted > 0) Gaps.push(`${omitted} entries are omitted.`);
     return { ...list, Since: timeOf(Math.max(this.#startMs, oldestMs)), Gaps };
   }
@@ -124,6 +125,7 @@ export class Consumers {
         lookup: { ...lookup, address, isSteady: lookup.isSteady || before !== undefined },
         service: registered ?? before?.service ?? name,
         callers: callersOf(tables, lookup, servicesAt.get(address)),
+        hasWatched: lookup.watchers > 0 || before?.hasWatched === true,
         total: (before?.total ?? 0) + count,
         rate: earlierRate + (count / periodMs) * (1 - decay(periodMs)),
         firstMs: before?.firstMs ?? nowMs - periodMs,

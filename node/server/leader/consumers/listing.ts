@@ -2,6 +2,7 @@
 
 import { isHealthy } from '../../../../shared/dns/health.ts';
 import type {
+  Callers,
   Consumer,
   ConsumerList,
   Dependency,
@@ -12,6 +13,7 @@ import type { AclFilter } from '../../../acl/caller.ts';
 import { type Steps, sorted } from '../../../lib/steps.ts';
 import { isPassing, serviceHealth } from '../../../state/health-queries.ts';
 import type { Tables } from '../../../state/tables.ts';
+import { findMonitors } from './monitors.ts';
 import { CURRENT_INTERVALS } from './reporters.ts';
 
 const MINUTE_MS = 60_000;
@@ -27,7 +29,8 @@ export interface ConsumerRecord {
   readonly lookup: ReportedLookup;
   readonly service: string;
   /** As of the last report, because the address may since have passed to another service. */
-  readonly callers: Pick<Dependency, 'Caller' | 'Candidates'>;
+  readonly callers: Callers;
+  readonly hasWatched: boolean;
   readonly total: number;
   /** Lookups per millisecond: the moving average at `reportedMs`, which started from 0 at `firstMs`. */
   readonly rate: number;
@@ -53,26 +56,35 @@ export function* listConsumers(
   records: ConsumerRecord[],
   tables: Tables,
   { service, filter, nowMs, oldestMs, timeOf }: ListingRequest,
-): Steps<Omit<ConsumerList, 'Since' | 'Gaps'> & { omitted: number }> {
+): Steps<Omit<ConsumerList, 'Since' | 'Gaps'> & { omitted: number; hasMonitors: boolean }> {
   const isRequested = (name: string) => name.toLowerCase() === service.toLowerCase();
   const isReadable = (name: string) => name === '' || filter.canRead('service', name);
   // Records that look the same to the caller are merged into the latest one.
   const consumers = new Map<string, Consumer>();
   const dependencies = new Map<string, Dependency>();
+  const isMonitor = yield* findMonitors(
+    records.filter(({ seenMs }) => seenMs >= oldestMs),
+    tables,
+  );
+  let hasMonitors = false;
   for (const record of yield* sorted(records, (a, b) => b.seenMs - a.seenMs)) {
     yield;
     const { service: Service, lookup, seenMs } = record;
+    const IsMonitor = isMonitor(lookup);
+    // The service at a monitor's address is usually just an exporter.
+    const isNamed = !IsMonitor || (record.callers.Caller !== '' && !record.callers.IsGuess);
     // Naming only the readable candidates would choose among them, and marking the gap would reveal the others.
-    const callers = namesOf(record.callers).every(isReadable)
-      ? record.callers
-      : { Caller: '', Candidates: [] };
+    const callers =
+      isNamed && namesOf(record.callers).every(isReadable) ? record.callers : { Caller: '', Candidates: [] };
     const isWanted = service === '' || [Service, ...namesOf(callers)].some(isRequested);
     if (!isWanted || !isReadable(Service) || seenMs < oldestMs) continue;
     const edge = { Service, ...callers, LastSeen: timeOf(seenMs) };
-    firstOf(dependencies, [Service.toLowerCase(), callers], {
-      ...edge,
-      IsActive: nowMs - seenMs < ACTIVE_MS,
-    });
+    if (IsMonitor) hasMonitors = true;
+    else
+      firstOf(dependencies, [Service.toLowerCase(), callers], {
+        ...edge,
+        IsActive: nowMs - seenMs < ACTIVE_MS,
+      });
     if (!isRequested(Service)) continue;
     const Address = filter.canRead('operator', '') ? lookup.address : '';
     const Accessor = filter.canRead('acl', '') ? lookup.accessor : '';
@@ -82,6 +94,7 @@ export function* listConsumers(
       Accessor,
       Protocol: lookup.protocol,
       IsQuery: lookup.kind === 'query',
+      ...(IsMonitor && { IsMonitor }),
     };
     const consumer = firstOf(consumers, client, {
       ...edge,
@@ -107,10 +120,10 @@ export function* listConsumers(
     yield;
   }
   const omitted = consumers.size - Consumers.length + dependencies.size - Dependencies.length;
-  return { Consumers, Dependencies, Services, omitted };
+  return { Consumers, Dependencies, Services, omitted, hasMonitors };
 }
 
-const namesOf = ({ Caller, Candidates }: ConsumerRecord['callers']) => [Caller, ...Candidates];
+const namesOf = ({ Caller, Candidates }: Callers) => [Caller, ...Candidates];
 const byLoad = (a: Consumer, b: Consumer) => b.Watchers - a.Watchers || b.PerMinute - a.PerMinute;
 
 /** Stores the row unless one with the same identity exists. @returns the stored one */
