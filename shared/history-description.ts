@@ -16,6 +16,7 @@ export function describeHistoryEntry(entry: HistoryEntry): HistoryDescription {
   const times = Count > 1 ? ` ×${Count}` : '';
   switch (Kind) {
     case 'health':
+      if (From === To) return { subject: ServiceID || Node, change: `${To}, new reason`, detail: Detail };
       return {
         subject: ServiceID || Node,
         change: isMaintenanceEntry(entry) ? `maintenance ${To ? 'started' : 'ended'}` : arrow(From, To),

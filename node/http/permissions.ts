@@ -192,6 +192,7 @@ export const HTTP_PERMISSIONS = {
   internalNodeInfo: 'servers',
   internalUiServices: 'servers',
   internalUiGatewayServices: 'servers',
+  internalUiOutages: 'servers',
   internalUiLocks: 'servers',
   internalFloatingService: 'servers',
   internalFloatingCheck: 'servers',

@@ -70,7 +70,7 @@ import {
 } from '../../shared/model/schema.ts';
 import { SESSION_FIELDS, Session } from '../../shared/model/session.ts';
 import { TxnOp, type TxnOutcome } from '../../shared/model/txn.ts';
-import { Lock, NodeInfo, ServiceSummary } from '../../shared/model/ui.ts';
+import { Lock, NodeInfo, Outage, ServiceSummary } from '../../shared/model/ui.ts';
 import { UndoItem, UndoQuery, UndoStatus } from '../../shared/model/undo.ts';
 import type { ResolvedToken } from '../acl/authorizer-cache.ts';
 import { background, essential, followable, readEndpoint, routine, writeEndpoint } from './endpoint.ts';
@@ -359,6 +359,7 @@ export const internalServiceDump = readEndpoint(
 );
 /** All keys locked by sessions. */
 export const internalLocks = readEndpoint('Internal.Locks', {}, listOf(Lock));
+export const internalOutages = readEndpoint('Internal.Outages', {}, listOf(Outage), 6);
 /** `Internal.ServiceDump` summarized by service and ordered by name. The filter applies to its entries. */
 export const internalServiceSummary = readEndpoint(
   'Internal.ServiceSummary',

@@ -45,6 +45,7 @@ import {
   visibleMatches,
   visibleMethod,
   visibleNodes,
+  visibleOutages,
   visibleOutcome,
   visibleQuery,
   visibleSessions,
@@ -447,6 +448,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   consumersList: { needs: ({ service }) => (service === '' ? [] : [reading('service', service)]) },
 
   internalServiceDump: { filter: { by: ['node', 'service'], keep: visibleEntries } },
+  internalOutages: { filter: { by: ['node', 'service'], keep: visibleOutages } },
   internalLocks: {
     filter: {
       by: ['key'],

@@ -6,6 +6,7 @@
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import { explainsFailures, isMaintenanceCheck } from '../../shared/model/instance-state.ts';
 import { withLeadingReason } from '../../shared/output-summary.ts';
+import { isNewReason } from '../../shared/reason-key.ts';
 import type { Steps } from '../lib/steps.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import type { CheckRegistration } from './catalog-records.ts';
@@ -127,7 +128,7 @@ export function* deleteCheck(change: Change, nodeKey: string, checkId: string): 
   recordStatusChange(change, existing, undefined);
 }
 
-/** Adds a history entry if the status differs. Undefined stands for a check that does not exist. */
+/** Adds a history entry if the status or the reason for a failure differs. Undefined stands for a check that does not exist. */
 export function recordStatusChange(
   change: Change,
   before: HealthCheck | undefined,
@@ -138,7 +139,7 @@ export function recordStatusChange(
   // With `discard_check_output` a failure looks pending too, so no check returns to that status.
   const From = after?.Output !== '' && isPending(change.tables, before) ? PENDING : before?.Status;
   const To = before === undefined && isPending(change.tables, after) ? PENDING : after?.Status;
-  if (From === To) return;
+  if (From === To && !failsDifferently(change.tables, before, check)) return;
   const hasReason = isMaintenanceCheck(check) && clusterLevel(change.tables) >= 4;
   const detail = (hasReason ? after?.Notes : after?.Output) ?? '';
   const isCondensed = !hasReason && To !== 'passing' && clusterLevel(change.tables) >= 6;
@@ -153,15 +154,20 @@ export function recordStatusChange(
   });
 }
 
-/** Records the removal of a check with its service or node only if it was failing, which no other entry tells. */
+function failsDifferently(tables: Tables, before: HealthCheck | undefined, after: HealthCheck): boolean {
+  return !passes(after) && clusterLevel(tables) >= 6 && isNewReason(before?.Output ?? '', after.Output);
+}
+
+/** Records the removal of a check with its service or node only if it was critical, which no other entry tells. */
 export function recordEndedFailure(change: Change, check: HealthCheck): void {
   const { tables } = change;
-  const isFailing = check.Status === CRITICAL && !isMaintenanceCheck(check) && !isPending(tables, check);
-  if (isFailing && clusterLevel(tables) >= 5) recordStatusChange(change, check, undefined);
+  if (check.Status !== CRITICAL) return;
+  const level = isMaintenanceCheck(check) || isPending(tables, check) ? 6 : 5;
+  if (clusterLevel(tables) >= level) recordStatusChange(change, check, undefined);
 }
 
 /** Whether the check awaits its first result, as `instanceHealth` defines it. */
-function isPending(tables: Tables, check: HealthCheck | undefined): boolean {
+export function isPending(tables: Tables, check: HealthCheck | undefined): boolean {
   return (
     check?.Status === CRITICAL &&
     check.Output === '' &&

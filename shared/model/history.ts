@@ -36,7 +36,7 @@ export const HistoryEntry = struct(
         'The previous status or leader, or the node from which a floating service moved. The status of a check without a result is `pending`.',
       ),
     ),
-    To: optional(text()),
+    To: optional(text('Equal to `From` if a check keeps failing for a new reason.')),
     Detail: optional(
       text(
         'The first line of a check’s output, the reason for maintenance, or a short description. At most 200 characters.',

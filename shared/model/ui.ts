@@ -42,6 +42,24 @@ export const ServiceSummary = struct(
 );
 export type ServiceSummary = Static<typeof ServiceSummary>;
 
+export const Outage = struct(
+  'A service without a healthy instance. It is down from `FromMs` on, and before `Removal.UntilMs`. Times are Unix milliseconds.',
+  {
+    Service: text(),
+    Node: text('The node of one of the instances.'),
+    FromMs: optional(int('When its pending instances count as failing. 0 if an instance is critical.')),
+    Removal: optional(
+      struct('The removal of its last failing instance.', {
+        TimeMs: int(),
+        UntilMs: int('An hour later.'),
+        Output: text('The last failure, as the history has it.'),
+      }),
+    ),
+  },
+  { name: 'UiOutage' },
+);
+export type Outage = Static<typeof Outage>;
+
 export const Lock = struct(
   'A key that a session holds.',
   { Key: text(), Session: text('', { format: 'uuid' }) },

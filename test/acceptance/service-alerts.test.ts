@@ -8,6 +8,7 @@ import { parse } from 'yaml';
 import { INSTANCE_STATES } from '../../shared/model/instance-state.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { findPrometheus } from '../e2e/tools.ts';
+import { outageScenario } from './outage-scenarios.ts';
 
 const prometheus = findPrometheus();
 const RULES = join(import.meta.dirname, '../../monitoring/service-alerts.yml');
@@ -278,6 +279,30 @@ describe.runIf(prometheus !== undefined)('service alerts', () => {
   test('ServiceDown continues if a removal leaves only an instance that was in maintenance already', () => {
     const series = instances({ maintenance: '1x120', passing: '1x4 0x120', critical: '0x4 1x2 0x120' });
     check(series, '1 * ALERTS{alertname="ServiceDown"}', { 20: [labelsOf('ServiceDown')], 90: [] });
+  });
+
+  test('the servers report a service as down exactly while the condition of ServiceDown holds', () => {
+    const { expr } = parse(readFileSync(RULES, 'utf8')).groups[0].rules.find(
+      ({ alert }) => alert === 'ServiceDown',
+    );
+    const { counts, down } = outageScenario(Number(process.env.OUTAGE_SEED ?? 1));
+    expect([...down.values()].flat().length).toBeGreaterThan(100);
+    const series = [
+      ...Object.entries(scraped('1x400')),
+      ...[...counts].map(([labels, values]) => [
+        `proconsul_service_instances{${JOB},instance="g1",${labels}}`,
+        values.join(' '),
+      ]),
+    ];
+    runPromtool('1m', {
+      interval: '1m',
+      input_series: series.map(([series, values]) => ({ series, values })),
+      promql_expr_test: [...down].map(([minute, names]) => ({
+        expr: `count by (service_name) (${expr})`,
+        eval_time: `${minute}m`,
+        exp_samples: names.map((name) => ({ labels: `{service_name="${name}"}`, value: 1 })),
+      })),
+    });
   });
 
   test('ServiceVanished resolves after an hour', () => {

@@ -74,6 +74,7 @@ beforeAll(async () => {
     Port: 81,
     Proxy: { DestinationServiceName: 'web' },
   });
+  await put('/v1/agent/service/register', { Name: 'down', Check: { TTL: '600s' } });
   const definition = { HTTP: 'http://10.0.0.9/', Interval: '10s', Header: { A: ['b'] } };
   await put('/v1/catalog/register', {
     Node: 'outside',

@@ -578,3 +578,38 @@ it('reports a result that old servers held back within seconds of their upgrade'
   expect(reported).toEqual([['critical', 'agent']]);
   expect(refusalReports).toEqual([true, false]);
 });
+
+describe('the reason for a failure', () => {
+  /** Reports one output every 10 s. @returns the number of writes after the first */
+  async function writesFor(outputs: string[], status = 'critical') {
+    setCheck('c');
+    state.report('c', { status, output: outputs[0] }, 0);
+    sync.start();
+    await settle();
+    const before = backend.log().length;
+    for (const output of outputs.slice(1)) {
+      await env.clock.advanceAsync(5000);
+      state.report('c', { status, output }, 0);
+      await env.clock.advanceAsync(5000);
+    }
+    return backend.log().length - before;
+  }
+  const runs = (output) => Array.from({ length: 14 }, (_, n) => output(n));
+
+  it('is synced within seconds when it changes, also back', async () => {
+    expect(await writesFor(['timeout', 'certificate expired', 'timeout', 'disk full'])).toBe(3);
+    expect(backend.checks.get('c').Output).toBe('disk full');
+  });
+
+  it('causes no write while only numbers vary', async () => {
+    expect(await writesFor(runs((n) => `queue at ${n * 9}% after ${n}ms`))).toBe(0);
+  });
+
+  it('causes no write for a passing check', async () => {
+    expect(await writesFor(['fine', 'splendid'], 'passing')).toBe(0);
+  });
+
+  it('stops causing writes if its words differ in every run', async () => {
+    expect(await writesFor(runs((n) => `no ${'x'.repeat(n)}`))).toBe(4);
+  });
+});

@@ -12,6 +12,7 @@ import type { LocalChange } from '../local/local-state.ts';
 import { type CatalogRequestOptions, CatalogRequests } from './catalog-requests.ts';
 import { isRegistration, type Operation, type Outcome, SyncCore } from './core.ts';
 import { isDenied, isMissingService, isNameReserved, isNotPlaced, outcomeOf } from './messages.ts';
+import { ReasonChanges } from './reason-changes.ts';
 import {
   fullSyncDelayMs,
   outputDelayMs,
@@ -97,6 +98,7 @@ class SyncDriver implements AntiEntropy {
   readonly #core = new SyncCore();
   readonly #requests: CatalogRequests;
   readonly #deferred = new Map<string, Timer>();
+  readonly #reasons: ReasonChanges;
   readonly #unsubscribe: () => void;
   #state: 'new' | 'running' | 'stopped' = 'new';
   /** Operations that the servers rejected since the last full sync, which retries all of them. */
@@ -117,6 +119,7 @@ class SyncDriver implements AntiEntropy {
 
   constructor(options: AntiEntropyOptions) {
     this.#options = options;
+    this.#reasons = new ReasonChanges(options.env.clock);
     for (const definition of Object.values(BLOCKED)) options.metrics?.counter(definition);
     this.#requests = new CatalogRequests(options, () => this.#awaitUpgrade());
     this.#unsubscribe = options.state.onChange((change) => this.#note(change));
@@ -137,6 +140,7 @@ class SyncDriver implements AntiEntropy {
     this.#stall?.cancel();
     for (const timer of this.#deferred.values()) timer.cancel();
     this.#deferred.clear();
+    this.#reasons.clear();
     this.#core.abandonWaiters();
   }
 
@@ -213,7 +217,7 @@ class SyncDriver implements AntiEntropy {
         break;
       case 'check-reported':
         if (change.outputOnly && this.#options.checkUpdateIntervalMs > 0) {
-          this.#defer(change.id, change.serviceId);
+          this.#defer(change.id, change.serviceId, change.hasNewReason);
           return;
         }
         this.#cancelDeferred(change.id);
@@ -225,18 +229,25 @@ class SyncDriver implements AntiEntropy {
     this.#scheduleFlush();
   }
 
-  #defer(checkId: string, serviceId: string): void {
-    if (this.#deferred.has(checkId) || this.#state === 'stopped') return;
-    const { clock, random } = this.#options.env;
-    const timer = clock.setTimer(outputDelayMs(this.#options.checkUpdateIntervalMs, random), () => {
-      this.#deferred.delete(checkId);
+  #defer(checkId: string, serviceId: string, hasNewReason = false): void {
+    if (this.#state === 'stopped') return;
+    const sync = () => {
+      this.#deferred.get(checkId)?.cancel();
+      if (!this.#deferred.delete(checkId)) return;
       this.#core.checkSet(checkId, serviceId, true);
       this.#scheduleFlush();
-    });
-    this.#deferred.set(checkId, timer);
+    };
+    if (hasNewReason) this.#reasons.changed(checkId, sync);
+    if (this.#deferred.has(checkId)) return;
+    const { clock, random } = this.#options.env;
+    this.#deferred.set(
+      checkId,
+      clock.setTimer(outputDelayMs(this.#options.checkUpdateIntervalMs, random), sync),
+    );
   }
 
   #cancelDeferred(checkId: string): void {
+    this.#reasons.forget(checkId);
     this.#deferred.get(checkId)?.cancel();
     this.#deferred.delete(checkId);
   }

@@ -6,6 +6,7 @@ import { type ConsulError, notFound } from '../../../shared/errors.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition, DefinitionSource } from '../../../shared/model/definitions.ts';
 import type { PlacementTotals } from '../../../shared/model/floating.ts';
+import { isNewReason } from '../../../shared/reason-key.ts';
 import { isSameService } from '../anti-entropy/same.ts';
 import type { CheckResult } from '../checks/types.ts';
 
@@ -74,6 +75,8 @@ export type LocalChange =
       readonly serviceId: string;
       /** Only the output changed, and its sync may be deferred. */
       readonly outputOnly: boolean;
+      /** The check keeps failing, but for another reason. */
+      readonly hasNewReason?: true;
     }
   | {
       readonly kind: 'check-removed';
@@ -305,7 +308,15 @@ export class LocalState {
     // The error of a probe that was in flight when its target stopped would hide the lasting one.
     const isLasting = check.Status === 'critical' && record.isInterrupted && !isInterrupted;
     const outputOnly = check.Status === result.status && !isFirstFailure && !changesCurrency && !isLasting;
-    this.#emit({ kind: 'check-reported', id: checkId, serviceId: check.ServiceID, outputOnly });
+    const hasNewReason =
+      outputOnly && result.status !== 'passing' && isNewReason(check.Output, result.output);
+    this.#emit({
+      kind: 'check-reported',
+      id: checkId,
+      serviceId: check.ServiceID,
+      outputOnly,
+      ...(hasNewReason && { hasNewReason }),
+    });
   }
 
   #renameService(checkId: string, service: Service, isKnown: boolean): void {

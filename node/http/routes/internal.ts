@@ -19,6 +19,7 @@ import {
   internalLocks,
   internalNodeDump,
   internalNodeInfo,
+  internalOutages,
   internalServiceSummary,
   migrationGet,
   migrationLedger,
@@ -66,6 +67,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
       const gateway = requiredPathParameter(request, 'Missing gateway name');
       return serveRead(request, internalGatewayServiceSummary, { gateway }, UI_READ);
     },
+    internalUiOutages: (request) => serveRead(request, internalOutages, {}, UI_READ),
     internalUiLocks: (request) => serveRead(request, internalLocks, {}, UI_READ),
   }),
   internalPool: async (request) => {

@@ -10,12 +10,14 @@ import {
   catalogServiceAtAddress,
   internalNodeDump,
   internalNodeInfo,
+  internalOutages,
   internalServiceDump,
   internalServiceSummary,
   operatorUsage,
 } from '../../rpc/endpoints.ts';
 import { nodeDump, nodeInfo, serviceAtAddress, serviceDump } from '../../state/dump-queries.ts';
 import { usageCounts } from '../../state/instances.ts';
+import { outages } from '../../state/outages.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import { summarizeServices } from '../../state/service-summaries.ts';
 import type { Tables } from '../../state/tables.ts';
@@ -36,6 +38,7 @@ export const dumpHandlers = [
     (args) => args,
     summarizeServices,
   ),
+  readFromTables(internalOutages, outages),
   readFromTables(operatorUsage, function* (tables) {
     const counts = usageCounts(tables);
     const result = yield* serviceDump(tables);

@@ -69,6 +69,16 @@ const registerWeb = (status: string, Output = '', rest = {}) =>
   );
 
 describe('the history', () => {
+  it('records a new reason for a failure, once every server does', () => {
+    for (const output of ['refused', 'timeout after 3 s']) registerWeb('critical', output);
+    harness.raiseLevel();
+    for (const output of ['timeout after 4 s', 'disk full']) registerWeb('critical', output);
+    expect(words({ kinds: ['health'] })).toEqual([
+      'health n1 web-1 up changed critical critical disk full',
+      'health n1 web-1 up created critical refused',
+    ]);
+  });
+
   it('records each effective change, newest first', () => {
     registerWeb('passing', 'fine');
     registerWeb('passing', 'still fine');
@@ -97,6 +107,7 @@ describe('the history', () => {
     harness.write(catalogDeregister, deregistration('n1', { ServiceID: 'web-1' }));
     expect(words({ service: 'web', kinds: ['health'] })).toEqual([
       'health n1 web-1 up deleted critical',
+      'health n1 web-1 up changed critical critical timeout',
       'health n1 web-1 up changed pending critical refused',
       'health n1 web-1 up created pending',
     ]);

@@ -9,7 +9,7 @@ import { InstanceDefinition } from '../instance-definition.ts';
 import { LedgerEntry, MIGRATION_PATH, Migration, MigrationOutcome, MigrationUpdate } from '../migration.ts';
 import { BATCH_PATH, BatchResult } from '../read-batch.ts';
 import { anything, bool, int, listOf, mapOf, optional, struct, text } from '../schema.ts';
-import { Lock, NodeInfo, ServiceSummary } from '../ui.ts';
+import { Lock, NodeInfo, Outage, ServiceSummary } from '../ui.ts';
 import { ACL_OPERATIONS } from './acl-operations.ts';
 import { AGENT_OPERATIONS } from './agent-operations.ts';
 import { MESH_OPERATIONS } from './mesh-operations.ts';
@@ -50,6 +50,13 @@ export const INTERNAL_OPERATIONS = {
     'storable',
     'Instance and check counts for the services behind a mesh gateway.',
     listOf(ServiceSummary),
+    READ,
+  ),
+  internalUiOutages: get(
+    '/v1/internal/ui/outages',
+    'storable',
+    'The services that are down.',
+    listOf(Outage),
     READ,
   ),
   internalUiLocks: get(

@@ -25,8 +25,15 @@ export interface FailingLookups {
   readonly unknown: readonly string[];
 }
 
-/** Both reads are filtered by the token, so no message names a service that it cannot read. */
-export async function readFailingLookups(client: ApiClient): Promise<FailingLookups> {
+/**
+ * Both reads are filtered by the token, so no message names a service that it cannot read.
+ *
+ * @param down the services that are down, whose names are right even if they have been removed
+ */
+export async function readFailingLookups(
+  client: ApiClient,
+  down: readonly string[],
+): Promise<FailingLookups> {
   const list = await client.get<ConsumerList>(CONSUMERS_PATH).catch((error: unknown) => {
     throw new Error(failureText(error));
   });
@@ -35,7 +42,9 @@ export async function readFailingLookups(client: ApiClient): Promise<FailingLook
     ({ Service }) => Service,
   );
   const inState = (health: ServiceHealth) =>
-    list.Services.flatMap(({ Name, Health }) => (Health === health && active.has(Name) ? Name : []));
+    list.Services.flatMap(({ Name, Health }) =>
+      (down.includes(Name) ? 'critical' : Health) === health && active.has(Name) ? Name : [],
+    );
   const describe = (names: readonly string[], problem: (name: string) => string) => [
     ...names.slice(0, MAX_LISTED).map((name) => {
       const callers = callersText(active.get(name) ?? []);

@@ -368,6 +368,7 @@ describe('doctor', () => {
       'GET /v1/internal/proconsul/migration': { body: NO_MIGRATION },
       'GET /v1/catalog/datacenters': { body: ['dc1'] },
       'GET /v1/acl/replication': { body: { Enabled: false } },
+      'GET /v1/internal/ui/outages': { body: [] },
       'GET /v1/consumers': { body: consumerList() },
       'GET /v1/operator/load': { status: 404, body: '' },
       'GET /v1/status/leader': { body: '"10.0.0.1:8300"' },
@@ -481,6 +482,21 @@ describe('doctor', () => {
       'Warning: consumers-without-instance: "db" has no healthy instance, but is looked up by web',
       'Warning: unknown-service: "paymnets" is not registered (the closest name is "payments"), but is looked up by web',
       'Warning: unknown-service: "xyz" is not registered, but is looked up by unidentified clients',
+    ]);
+  });
+
+  test('a service that was removed while failing is down for an hour, not unknown', async () => {
+    const removed = (Service, UntilMs) => ({ Service, Removal: { TimeMs: 0, UntilMs } });
+    const target = await start(server('n1'), [], {
+      'GET /v1/internal/ui/outages': {
+        body: [{ Service: 'db', FromMs: 0 }, removed('mailer', 9e12), removed('old', 0)],
+      },
+      'GET /v1/consumers': { body: consumerList([['mailer', 'web']], { mailer: 'missing' }) },
+    });
+    expect((await runCli(['doctor'], target)).out.match(/(?<=^Warning: ).*/gm)).toEqual([
+      'service-down: "db" is down',
+      expect.stringMatching(/^service-down: "mailer" is down, and was removed while failing .* ago$/),
+      'consumers-without-instance: "mailer" has no healthy instance, but is looked up by web',
     ]);
   });
 

@@ -20,6 +20,7 @@ import { isClusterFailure } from './failed-checks.ts';
 import { FINDINGS, type FindingKind, WARNINGS } from './findings.ts';
 import { readLargeServices } from './large-services.ts';
 import { CALLER_OVERLOAD, loadReport, readLoad } from './load.ts';
+import { readOutages } from './outages.ts';
 import { readGatewayWarnings, readMistakes } from './registrations.ts';
 import type { RaftServer } from './voters.ts';
 
@@ -204,6 +205,11 @@ async function collectFacts(
   const servers = await Promise.all(
     others.map((server) => orSkipped(`${server.node} itself`, serverFacts(server, clientAt, io, orSkipped))),
   );
+  const outages =
+    leader === ''
+      ? undefined
+      : await orSkipped('the health of services', readOutages(client, io.clock.nowMs()));
+  if (outages?.isFiltered) unseen.push('the health of the services that the token cannot read');
   const [autopilot, catalogDrift, hostBound, brokenLinks, large, importer, failingLookups] =
     leader === ''
       ? []
@@ -220,7 +226,7 @@ async function collectFacts(
           ),
           orSkipped('DNS answer sizes', readLargeServices(client, target.self.DebugConfig)),
           orSkipped('the migration from Consul', importerState(client, io)),
-          orSkipped('lookups of services', readFailingLookups(client)),
+          orSkipped('lookups of services', readFailingLookups(client, [...(outages?.down.keys() ?? [])])),
         ]);
   const quorum = await quorumFacts(client, leader, orSkipped);
   const load =
@@ -269,6 +275,7 @@ async function collectFacts(
       brokenLinks,
       largeServices: large?.messages,
       importer,
+      downServices: outages && [...outages.down.values()],
       failingLookups,
       load,
       syncRefused,

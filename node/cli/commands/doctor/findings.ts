@@ -17,6 +17,7 @@ import { CHECK_FAILED } from './failed-checks.ts';
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
 import { LARGE_SERVICES } from './large-services.ts';
 import { CALLER_OVERLOAD } from './load.ts';
+import { SERVICE_DOWN } from './outages.ts';
 import {
   AMBIGUOUS_WRITES,
   ambiguousWriteTexts,
@@ -436,6 +437,7 @@ export const FINDINGS: readonly FindingKind[] = [
 /** They concern services or recommend a setting, and do not change the exit status. */
 export const WARNINGS: readonly FindingKind[] = [
   CALLER_OVERLOAD,
+  { ...SERVICE_DOWN, find: ({ downServices = [] }) => capped(downServices) },
   { ...CONSUMERS_DOWN, find: ({ failingLookups }) => failingLookups?.down ?? [] },
   { ...UNKNOWN_NAME, find: ({ failingLookups }) => failingLookups?.unknown ?? [] },
   { ...AMBIGUOUS_WRITES, find: ({ gatewayWarnings = [] }) => gatewayWarnings.flatMap(ambiguousWriteTexts) },

@@ -1,0 +1,42 @@
+/** Lists the services that are down, as the `ServiceDown` alert and the web UI define it. */
+
+import { isEndpointUnsupported } from '../../../../shared/callers/busiest.ts';
+import { ageText } from '../../../../shared/consumers/describe.ts';
+import type { Outage } from '../../../../shared/model/ui.ts';
+import { isCurrent, OUTAGES_PATH } from '../../../../shared/outages.ts';
+import type { ApiClient } from '../../api-client.ts';
+import { printable } from '../../table.ts';
+
+export const SERVICE_DOWN = {
+  name: 'service-down',
+  when: 'An instance of a service fails and none is healthy. Like the `ServiceDown` alert, this continues for an hour after the failing instances are removed.',
+  remedy:
+    '`proconsul history SERVICE` shows what failed. `DeregisterCriticalServiceAfter` removes failing instances automatically, and they must register again.',
+};
+
+export interface Outages {
+  /** A description by service name. */
+  readonly down: ReadonlyMap<string, string>;
+  /** ACLs have hidden a service. */
+  readonly isFiltered: boolean;
+}
+
+/** @returns undefined if the agent or a server is older than 0.6.0 */
+export async function readOutages(client: ApiClient, nowMs: number): Promise<Outages | undefined> {
+  const response = await client.send({ method: 'GET', path: OUTAGES_PATH }).catch((error: unknown) => {
+    if (!isEndpointUnsupported(error)) throw error;
+  });
+  if (response === undefined) return undefined;
+  const text = new TextDecoder().decode(response.bytes);
+  const current = (JSON.parse(text) as Outage[]).filter((outage) => isCurrent(outage, nowMs));
+  return {
+    down: new Map(current.map((outage) => [outage.Service, printable(describe(outage, nowMs))])),
+    isFiltered: response.headers.get('x-consul-results-filtered-by-acls') === 'true',
+  };
+}
+
+function describe({ Removal, Service }: Outage, nowMs: number): string {
+  const name = JSON.stringify(Service);
+  if (Removal === undefined) return `${name} is down`;
+  return `${name} is down, and was removed while failing ${ageText(new Date(Removal.TimeMs).toISOString(), nowMs)} ago`;
+}

@@ -1,0 +1,71 @@
+import { beforeEach, expect, test } from 'vitest';
+import {
+  catalogDeregister,
+  catalogRegister,
+  floatingRegister,
+  internalOutages,
+} from '../../rpc/endpoints.ts';
+import { Harness } from '../testing/harness.ts';
+import {
+  check,
+  deregistration,
+  floatingCheck,
+  floatingPart,
+  registration,
+  service,
+} from '../testing/samples.ts';
+import { leaderRecorded } from './history.ts';
+
+let harness: Harness;
+beforeEach(() => {
+  harness = new Harness().raiseLevel();
+  harness.apply(leaderRecorded({ node: 'n1', historyBytes: 1 << 20 }));
+});
+
+const register = (node, status, name = 'web') =>
+  harness.write(
+    catalogRegister,
+    registration(node, {
+      Service: service(name, name),
+      Checks: [check(name, status, { ServiceID: name, Output: 'refused' })],
+    }),
+  );
+const remove = (node) => harness.write(catalogDeregister, deregistration(node, { ServiceID: 'web' }));
+const wait = (ms) => harness.env.clock.advance(ms);
+const outages = () => harness.value(internalOutages, {});
+
+test('an outage outlasts the removal and thousands of other changes, until an instance is healthy', () => {
+  register('n1', 'critical');
+  expect(outages()).toEqual([{ Service: 'web', Node: 'n1', FromMs: 0 }]);
+  wait(30_000);
+  remove('n1');
+  for (let n = 0; n < 2000; n++) register('n1', n % 2 ? 'passing' : 'critical', 'other');
+  const TimeMs = harness.env.clock.nowMs();
+  expect(outages()).toEqual([
+    { Service: 'web', Node: 'n1', Removal: { TimeMs, UntilMs: TimeMs + 3_600_000, Output: 'refused' } },
+  ]);
+  register('n2', 'passing');
+  remove('n2');
+  expect(outages()).toEqual([]);
+});
+
+test('stopping the last instance just before its deregistration is no outage', () => {
+  register('n1', 'critical');
+  register('n2', 'passing');
+  wait(600_000);
+  register('n2', 'critical');
+  wait(29_000);
+  remove('n2');
+  remove('n1');
+  expect(outages()).toEqual([]);
+});
+
+test('a failure continues across the move of a floating service', () => {
+  for (const node of ['n1', 'n2']) {
+    const parts = [floatingPart(service('web', 'web'), [floatingCheck('up', 'web', 'critical')])];
+    harness.write(floatingRegister, { node: registration(node), parts, replaceChecks: true });
+    wait(20_000);
+  }
+  remove('n2');
+  expect(outages()).toMatchObject([{ Service: 'web', Node: 'n2', Removal: {} }]);
+});
