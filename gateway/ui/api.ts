@@ -32,6 +32,8 @@ export class ApiError extends Error {
   }
 }
 
+export const NO_LEADER = 'No cluster leader';
+
 export interface ApiRequest {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE';
   /** Absolute and percent-encoded: `/v1/kv/a%20b`. */
@@ -44,6 +46,10 @@ export interface ApiRequest {
   readonly everyMs?: number;
   /** The response describes the configuration, so a page is current even if its watch is not. */
   readonly isConfiguration?: true;
+  /** The page's read of `/v1/status/leader`, which never waits for other reads. */
+  readonly isProbe?: true;
+  /** What a read does while there is no leader. Default: `stale` for a watch, and `wait` for most other reads. */
+  readonly withoutLeader?: 'fail' | 'stale' | 'wait';
   /** Request timeout. Default: 90 s. */
   readonly timeoutMs?: number;
   /** A larger response fails with status 413. */

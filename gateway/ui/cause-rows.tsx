@@ -6,6 +6,7 @@ import { CheckOutput } from './check-output.tsx';
 import { pluralize } from './format.ts';
 import { type HealthChanges, type Onset, sortedOnsets } from './health-changes.ts';
 import { readSuspectNodes, type ServiceRow } from './model.ts';
+import { OutageCauses } from './outages.tsx';
 import { Since, StatusIcon } from './parts.tsx';
 import { Rows } from './rows.tsx';
 import { useLive, useScope } from './scope.ts';
@@ -26,8 +27,9 @@ export function Causes({ causes, changes, isPartial, services }: CausesProps) {
     (node) =>
       !causes.some(({ kind, name, status }) => kind === 'node' && name === node && status === 'critical'),
   );
-  if (causes.length === 0 && suspects.length === 0 && isPartial) return <NoVisibleFailures />;
-  if (causes.length === 0 && suspects.length === 0)
+  const isCalm = causes.length === 0 && suspects.length === 0 && !services.some(isDown);
+  if (isCalm && isPartial) return <NoVisibleFailures />;
+  if (isCalm)
     return (
       <p class="calm" role="status">
         <span aria-hidden="true">✓</span>
@@ -36,6 +38,7 @@ export function Causes({ causes, changes, isPartial, services }: CausesProps) {
     );
   return (
     <>
+      <OutageCauses services={services} />
       {suspects.length > 0 && (
         <Rows items={suspects} step={SHOWN_CAUSES}>
           {(node) => (
@@ -123,9 +126,10 @@ const BRIEF_ABOVE = 4;
 export function ServiceLink({ service, isBrief = false }: { service: ServiceRow; isBrief?: boolean }) {
   const { healthy, instances, name } = service;
   const down = isDown(service);
+  const share = instances === 0 ? 'removed' : `${healthy} of ${instances}`;
   return (
     <a class={down ? 'service down' : 'service'} href={useScope().href('services', name)}>
-      <b>{name}</b> {(down || !isBrief) && `${down ? 'down, ' : ''}${healthy} of ${instances}`}
+      <b>{name}</b> {(down || !isBrief) && `${down ? 'down, ' : ''}${share}`}
     </a>
   );
 }

@@ -127,9 +127,10 @@ export function hostOf({ node, output }: Check): string {
   return /^(?:localhost|127\.0\.0\.1|\[::1\])$/.test(host) ? node : host;
 }
 
-/** Whether the service fails and discovery returns none of its instances. */
-export function isDown({ healthy, state, states }: ServiceRow): boolean {
-  return state === 'critical' && healthy + states.warning === 0;
+/** The condition of the `ServiceDown` alert: an instance fails outside maintenance, and discovery returns none. */
+export function isDown({ healthy, inMaintenance, instances, outage, state, states }: ServiceRow): boolean {
+  const isFailing = state === 'critical' && inMaintenance + states.pending < instances;
+  return outage !== undefined || (isFailing && healthy + states.warning === 0);
 }
 
 /** A service with critical instances is either down or degraded. */

@@ -7,20 +7,23 @@ import { useEffect, useLayoutEffect, useReducer } from 'preact/hooks';
 import { explain, parseJson } from './api.ts';
 import { span } from './format.ts';
 import type { Live } from './live.ts';
+import { MissingServers } from './missing-servers.tsx';
 import { useLive, useNow } from './scope.ts';
 import type { Freshness, Watches } from './watches.ts';
 
 /** Interval plus timeout is under 3 s, which bounds the time until an outage is shown. */
-const POLLING = { everyMs: 1000, timeoutMs: 1900 };
+const POLLING = { everyMs: 1000, timeoutMs: 1900, isProbe: true } as const;
 
-export function Connection({ watches, isExpired }: { watches: Watches; isExpired: boolean }) {
-  const leader = useLive({ path: '/v1/status/leader', ...POLLING }, parseJson);
-  const [, redraw] = useReducer((count: number) => count + 1, 0);
-  useLayoutEffect(() => {
-    // The page's watches have started since this component rendered.
-    redraw(undefined);
-    return watches.onLag(() => redraw(undefined));
-  }, [watches]);
+interface ConnectionProps {
+  readonly watches: Watches;
+  readonly isExpired: boolean;
+  /** The page's datacenter, unless it is the agent's own. */
+  readonly remote: string | undefined;
+}
+
+export function Connection({ watches, isExpired, remote }: ConnectionProps) {
+  const leader = useLive({ path: '/v1/status/leader', query: { dc: remote }, ...POLLING }, parseJson);
+  useUpdates(watches);
   const outage = outageOf(leader);
   useEffect(() => {
     if (outage === undefined) watches.retry();
@@ -30,7 +33,8 @@ export function Connection({ watches, isExpired }: { watches: Watches; isExpired
   if (problem !== undefined)
     return (
       <p class="outdated trouble" role="alert">
-        <strong>{problem}</strong> <Age sinceMs={freshness.sinceMs} />
+        <strong>{problem}</strong> {leader.value === '' && !leader.error && !remote && <MissingServers />}
+        <Age sinceMs={freshness.sinceMs} />
       </p>
     );
   return freshness.lag === undefined ? null : (
@@ -38,6 +42,26 @@ export function Connection({ watches, isExpired }: { watches: Watches; isExpired
       Updating… <Age sinceMs={freshness.sinceMs} />
     </p>
   );
+}
+
+/** While it is in the document, `app.css` greys the all-clear message. */
+export function PartialView({ watches }: { watches: Watches }) {
+  useUpdates(watches);
+  if (!watches.isPartial()) return null;
+  return (
+    <p class="partial" role="note">
+      <strong>Partial view.</strong> This page leaves out what your token may not read.
+    </p>
+  );
+}
+
+function useUpdates(watches: Watches): void {
+  const [, redraw] = useReducer((count: number) => count + 1, 0);
+  useLayoutEffect(() => {
+    // The page's watches have started since this component rendered.
+    redraw(undefined);
+    return watches.onLag(() => redraw(undefined));
+  }, [watches]);
 }
 
 function outageOf({ error, value }: Live<unknown>): string | undefined {

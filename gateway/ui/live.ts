@@ -2,9 +2,9 @@
 
 import type { Backoff } from '../../shared/backoff.ts';
 import { runBlockingLoop } from '../../shared/blocking-loop.ts';
+import { isEndpointUnsupported } from '../../shared/callers/busiest.ts';
 import { type Env, pause } from '../../shared/env.ts';
-import { UPGRADE_REQUIRED } from '../../shared/wire/protocol-level.ts';
-import { ApiError, type ApiRequest, type ApiResponse, type CallApi, explain } from './api.ts';
+import { ApiError, type ApiRequest, type ApiResponse, type CallApi, explain, NO_LEADER } from './api.ts';
 
 export interface Live<T> {
   /** The latest result, retained while requests fail. Undefined before the first response, and after a denial. */
@@ -122,7 +122,9 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
       onFailure(error, delayMs) {
         state.error = error instanceof ApiError ? error : new ApiError(0, String(error));
         state.retryAtMs = env.clock.monotonicMs() + delayMs;
-        if (explain(state.error).isAboutToken) state.value = state.currentAtMs = undefined;
+        // Data that only a leader has would name one that is gone.
+        const isVoid = request.withoutLeader === 'fail' && state.error.message === NO_LEADER;
+        if (isVoid || explain(state.error).isAboutToken) state.value = state.currentAtMs = undefined;
         dueMs = Number.POSITIVE_INFINITY;
         onChange();
       },
@@ -151,6 +153,7 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
 }
 
 /** Other errors mean that the token or the cluster has no such data, so the page is complete without it. */
-function isTemporary({ message, status }: ApiError): boolean {
-  return status === 0 || status === 429 || (status >= 500 && !message.includes(UPGRADE_REQUIRED));
+function isTemporary(error: ApiError): boolean {
+  const { status } = error;
+  return status === 0 || status === 429 || (status >= 500 && !isEndpointUnsupported(error));
 }

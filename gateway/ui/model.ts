@@ -5,6 +5,7 @@
 
 import type { Coordinate } from '../../shared/model/coordinate.ts';
 import { compareStates, INSTANCE_STATES, type InstanceState } from '../../shared/model/instance-state.ts';
+import type { Outage } from '../../shared/model/ui.ts';
 import { byName } from './format.ts';
 
 export type StateCounts = Readonly<Record<InstanceState, number>>;
@@ -32,6 +33,8 @@ export interface ServiceRow {
   readonly proxyFor: string;
   /** Names of this service's sidecar services. */
   readonly sidecars: readonly string[];
+  /** Set while the servers report the service as down. It may then have no instance. */
+  readonly outage?: Outage;
 }
 
 export interface Check {

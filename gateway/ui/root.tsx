@@ -105,7 +105,7 @@ export function Root({ root, apiPrefix, env }: RootProps) {
     return () => timer.cancel();
   }, [notice, undoUrl, env]);
 
-  const api = useMemo(() => ({ call, ...createWatches(call, env) }), [call, env]);
+  const api = useMemo(() => createWatches(call, env), [call, env]);
   useEffect(() => api.close, [api]);
 
   const scope = useMemo(

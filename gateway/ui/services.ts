@@ -7,6 +7,7 @@ import { parseJson } from './api.ts';
 import { healthOf } from './health.ts';
 import type { Live } from './live.ts';
 import { type Fields, readNodes, readServices, records, type ServiceRow } from './model.ts';
+import { useWithOutages } from './outages.tsx';
 import { useLive, useScope } from './scope.ts';
 
 /**
@@ -27,7 +28,7 @@ export function useServices(): Live<ServiceRow[]> {
   useEffect(() => {
     if (typeof value === 'string') setProduct(value);
   }, [value]);
-  return { ...live, value: typeof value === 'string' ? undefined : value };
+  return { ...live, value: useWithOutages(typeof value === 'string' ? undefined : value) };
 }
 
 /** Derives what `/v1/internal/ui/services` reports from a `/v1/internal/ui/nodes` response. */

@@ -4,7 +4,7 @@ import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { useHasAcls } from './acl.ts';
 import { addressPath } from './address.ts';
 import { parseJson } from './api.ts';
-import { Connection } from './connection.tsx';
+import { Connection, PartialView } from './connection.tsx';
 import { stringList } from './model.ts';
 import { EmptyState, Loaded, PageHead } from './parts.tsx';
 import { Permissions, PermissionsContext } from './permissions.tsx';
@@ -82,9 +82,14 @@ export function Shell({ root, path, section, parts, session, watches, openPalett
             <span class="unseen">Toggle theme</span>
           </button>
         </div>
-        <Connection watches={watches} isExpired={session.kind === 'expired'} />
+        <Connection
+          watches={watches}
+          remote={datacenters.value?.includes(dc, 1) ? dc : undefined}
+          isExpired={session.kind === 'expired'}
+        />
       </header>
       <main id="main" tabIndex={-1}>
+        <PartialView watches={watches} />
         {lacksDatacenter ? (
           <Loaded live={datacenters}>
             {([local = 'dc1']) => (

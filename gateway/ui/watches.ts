@@ -2,8 +2,9 @@
 
 import { queryText } from '../../shared/client/transport.ts';
 import type { Env } from '../../shared/env.ts';
-import type { ApiError, ApiResponse, CallApi } from './api.ts';
+import type { ApiError, ApiRequest, ApiResponse, CallApi } from './api.ts';
 import { LAGS, type Lag, type Live, POLL_MS, type Watch, watchLive } from './live.ts';
+import { ReadGate } from './read-gate.ts';
 import type { Scope } from './scope.ts';
 import { watchWindows } from './windows.ts';
 
@@ -35,9 +36,13 @@ export interface Freshness {
 }
 
 export interface Watches {
+  /** Shares the connections with the watches. */
+  readonly call: CallApi;
   readonly watch: Scope['watch'];
   freshness(): Freshness;
-  /** Calls `changed` whenever `freshness().lag` changes. @returns a function that unsubscribes */
+  /** Whether ACLs have hidden a part of the page's content. */
+  isPartial(): boolean;
+  /** Calls `changed` whenever `freshness().lag` or `isPartial()` changes. @returns a function that unsubscribes */
   onLag(changed: () => void): () => void;
   /** Repeats the failed requests without waiting for their backoff. */
   retry(): void;
@@ -49,8 +54,8 @@ interface CachedResponse {
   currentAtMs?: number | undefined;
 }
 
-/** Cached responses belong to the token of `call`, so each token needs its own `Watches`. */
-export function createWatches(call: CallApi, env: Env): Watches {
+/** Cached responses belong to the token of `send`, so each token needs its own `Watches`. */
+export function createWatches(send: CallApi, env: Env): Watches {
   const cache = new Map<string, CachedResponse>();
   const remember = (key: string, response: ApiResponse) => {
     cache.delete(key);
@@ -59,8 +64,9 @@ export function createWatches(call: CallApi, env: Env): Watches {
     if (oldest !== undefined && cache.size > MAX_CACHED_RESPONSES) cache.delete(oldest);
   };
   let count = 0;
-  /** Every open watch, and whether its value is part of the page's content. */
-  const open = new Map<Watch<unknown>, boolean>();
+  const open = new Map<Watch<unknown>, ApiRequest>();
+  /** The watches whose last response was filtered by ACLs. */
+  const partial = new Set<number>();
   /** The watches whose endpoints can block, by the order in which they started. */
   const blockable = new Map<number, Live<unknown>>();
   const blocking = new Set<number>();
@@ -78,14 +84,24 @@ export function createWatches(call: CallApi, env: Env): Watches {
     }
   };
   const windows = watchWindows(env, releaseConnections);
+  const { call } = new ReadGate({
+    call: send,
+    clock: env.clock,
+    isShared: () => windows.count() > 1,
+    onLeaderChange: () => {
+      for (const [live, { isProbe }] of open) if (!isProbe) live.refresh();
+    },
+  });
 
-  const freshness = () => freshnessOf([...open].flatMap(([live, isContent]) => (isContent ? live : [])));
+  const freshness = () =>
+    freshnessOf([...open].flatMap(([live, { isConfiguration }]) => (isConfiguration ? [] : live)));
   const listeners = new Set<() => void>();
-  let reportedLag: Lag | undefined;
+  const isPartial = () => partial.size > 0;
+  let reported = '';
   const report = () => {
-    const { lag } = freshness();
-    if (lag === reportedLag) return;
-    reportedLag = lag;
+    const state = (freshness().lag ?? '') + (isPartial() ? ' partial' : '');
+    if (state === reported) return;
+    reported = state;
     for (const changed of listeners) changed();
   };
   const stopMonitoring = monitorTab(env, report, () => {
@@ -98,7 +114,7 @@ export function createWatches(call: CallApi, env: Env): Watches {
     const last = cache.get(key);
     const order = count++;
     const live: Watch<T> = watchLive<T>({
-      request,
+      request: { withoutLeader: 'stale', ...request },
       read: (response) => {
         remember(key, response);
         if (response.index !== undefined && !blockable.has(order)) {
@@ -108,7 +124,13 @@ export function createWatches(call: CallApi, env: Env): Watches {
         return read(response);
       },
       initial: last && { value: read(last.response), currentAtMs: last.currentAtMs },
-      call,
+      // An unchanged response is not read again, although its header may have changed.
+      call: async (sent) => {
+        const response = await call(sent);
+        if (response.isPartial && open.has(live) && !request.isConfiguration) partial.add(order);
+        else partial.delete(order);
+        return response;
+      },
       onChange: () => {
         const cached = cache.get(key);
         if (live.currentAtMs === undefined) cache.delete(key);
@@ -125,13 +147,14 @@ export function createWatches(call: CallApi, env: Env): Watches {
       env,
       isVisible: () => !document.hidden,
     });
-    open.set(live, request.isConfiguration !== true);
+    open.set(live, request);
     report();
     const { close } = live;
     return Object.assign(live, {
       close: () => {
         close();
         open.delete(live);
+        partial.delete(order);
         blockable.delete(order);
         blocking.delete(order);
         report();
@@ -139,8 +162,10 @@ export function createWatches(call: CallApi, env: Env): Watches {
     });
   };
   return {
+    call,
     watch,
     freshness,
+    isPartial,
     onLag(changed) {
       listeners.add(changed);
       return () => listeners.delete(changed);

@@ -16,13 +16,16 @@ export interface TargetsCluster {
   instance(id: string): Promise<InstanceDefinition | undefined>;
 }
 
-/** Starts three servers and a gateway. The first server has the service `from-file` in its configuration. */
+/** Starts three servers and a gateway. The first server has the service `from-file` in its configuration, and serves the UI. */
 export async function startTargetsCluster(): Promise<TargetsCluster> {
   const cluster = new LocalCluster();
   await cluster.init(CURRENT, 3);
   const services = [{ name: 'from-file', port: 1, token: cluster.token }];
   const servers: Member[] = [];
-  for (const n of [1, 2, 3]) servers.push(await cluster.agent(`server${n}`, n === 1 ? { services } : {}));
+  for (const n of [1, 2, 3])
+    servers.push(
+      await cluster.agent(`server${n}`, n === 1 ? { services, ui_config: { enabled: true } } : {}),
+    );
   const gateway = await cluster.gateway('gateway');
   for (const machine of [...servers, gateway]) await machine.run(CURRENT);
   const instance: TargetsCluster['instance'] = async (id) =>

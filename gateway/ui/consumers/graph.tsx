@@ -2,6 +2,7 @@
 
 import type { ConsumerList, ServiceHealth } from '../../../shared/model/consumers.ts';
 import { byName } from '../format.ts';
+import { useOutages } from '../outages.tsx';
 import { useScope } from '../scope.ts';
 
 const MAX_PER_SIDE = 8;
@@ -24,6 +25,8 @@ interface GraphNode {
 
 export function ConsumerGraph({ service, list }: { service: string; list: ConsumerList }) {
   const health = new Map(list.Services.map(({ Name, Health }) => [Name, Health]));
+  for (const { Service } of useOutages() ?? [])
+    if (health.get(Service) === 'missing') health.set(Service, 'critical');
   const isSelf = (name: string) => name.toLowerCase() === service.toLowerCase();
   const side = (certain: readonly string[], possible: readonly string[]): GraphNode[] => {
     const nodes = [...new Set([...certain, ...possible])]

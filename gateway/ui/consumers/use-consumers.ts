@@ -23,6 +23,7 @@ export function useConsumers(service: string): ConsumersState {
     query: { dc: useScope().dc },
     everyMs: POLL_MS,
     isConfiguration: true as const,
+    withoutLeader: 'fail' as const,
   };
   // An older agent's 404 is a result, because retrying sooner would not help.
   const { value, error } = useLive(request, (response) => (response.isFound ? readList(response) : null));

@@ -20,7 +20,13 @@ const POLL_MS = 15_000;
 export function ClusterLoadLists({ ifDenied }: { ifDenied: VNode }) {
   const { value, error } = useLive(
     // A failure concerns only these lists, and does not mark the page as outdated.
-    { path: '/v1/operator/load', query: { dc: useScope().dc }, everyMs: POLL_MS, isConfiguration: true },
+    {
+      path: '/v1/operator/load',
+      query: { dc: useScope().dc },
+      everyMs: POLL_MS,
+      isConfiguration: true,
+      withoutLeader: 'fail',
+    },
     (response) => (response.isFound ? (parseJson(response) as ClusterLoad) : null),
   );
   if (error !== undefined && explain(error).isAboutToken) return ifDenied;

@@ -30,7 +30,13 @@ export function Cluster() {
   const { dc } = useScope();
   const health = useLive(
     // The endpoint responds with 429 if a server is unhealthy.
-    { path: '/v1/operator/autopilot/health', query: { dc }, acceptedStatus: 429, everyMs: POLL_INTERVAL_MS },
+    {
+      path: '/v1/operator/autopilot/health',
+      query: { dc },
+      acceptedStatus: 429,
+      withoutLeader: 'fail',
+      everyMs: POLL_INTERVAL_MS,
+    },
     (response) => readServersHealth(parseJson(response)),
   );
   const leader = health.value?.servers.find(({ isLeader }) => isLeader);

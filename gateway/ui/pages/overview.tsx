@@ -63,6 +63,7 @@ function Servers() {
     path: '/v1/operator/autopilot/health',
     query: { dc },
     acceptedStatus: 429,
+    withoutLeader: 'fail' as const,
     everyMs: SERVER_POLL_MS,
   };
   const tolerated = useLive(request, (response) => readToleratedFailures(parseJson(response)));
@@ -73,7 +74,7 @@ function Servers() {
     tolerated.value !== undefined && `failure tolerance ${tolerated.value}`,
   ];
   return (
-    <p class="actions quiet">
+    <p class="actions quiet servers">
       {facts.filter(Boolean).join(' · ')}
       {tolerated.value === 0 && peers && peers.length > 1 && (
         <a href={href('cluster')}>

@@ -234,6 +234,8 @@ test('overview: groups failures by cause, largest impact first, with check outpu
   await page.respond('/v1/health/state/warning', []);
   expect(page.text()).toMatch(/n2 is not responding: 5 services .*n1 is not responding: 3 services/);
   await page.respond('/v1/internal/proconsul/pool', []);
+  expect(page.text()).not.toContain('No check is critical.');
+  await page.respond('/v1/internal/ui/services', [service('web', ['n1'], 0)]);
   expect(page.text()).toContain('No check is critical.');
   await page.respond('/v1/health/state/critical', [], { isPartial: true });
   expect(page.text()).toContain('No visible problems.');

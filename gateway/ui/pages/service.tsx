@@ -14,6 +14,7 @@ import { LastDay, type LastDayProps } from '../last-day.tsx';
 import { Mistakes } from '../mistakes.tsx';
 import { type Instance, readDns, readInstances, withSidecars, worstState } from '../model.ts';
 import { onDemand } from '../on-demand.tsx';
+import { RemovalNote, useOutages } from '../outages.tsx';
 import { EmptyState, HealthBar, Loaded, OtherStates, PageHead } from '../parts.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
 import { ChangesBeforeFailure } from '../service-changes.tsx';
@@ -33,6 +34,10 @@ export function Service({ parts: [name = ''] }: PageProps) {
       Source === 'floating' ? `${Node}/${Definition.ID}` : [],
     ),
   );
+  const outages = useOutages(
+    `${instances.value?.length} ${instances.value?.some(({ checks }) => checks.every(({ status }) => status !== 'critical'))}`,
+  );
+  const outage = outages?.find(({ Service }) => Service === name);
   const body = shellQuote(JSON.stringify({ Name: name, Port: 80 }));
   return (
     <>
@@ -42,9 +47,18 @@ export function Service({ parts: [name = ''] }: PageProps) {
       <PageHead title={name}>
         <Commands name={name} path={path} />
       </PageHead>
+      {outage?.Removal && <RemovalNote {...outage.Removal} />}
       <Loaded live={instances}>
         {(own) => {
           const found = withSidecars([...own, ...(mesh.value ?? [])]);
+          if (found.length === 0 && (outages === undefined || outage !== undefined))
+            return (
+              outage && (
+                <div class="summary">
+                  <LastDay service={name} instances={[]} />
+                </div>
+              )
+            );
           return found.length === 0 ? (
             <EmptyState
               title="No instances"
@@ -62,6 +76,7 @@ export function Service({ parts: [name = ''] }: PageProps) {
           );
         }}
       </Loaded>
+      {instances.value?.length === 0 && <LastChanges of={{ service: name }} />}
       {instances.value !== undefined && <Consumers service={name} />}
     </>
   );

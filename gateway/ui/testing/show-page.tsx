@@ -4,6 +4,7 @@ import { Window } from 'happy-dom';
 import { type ComponentChildren, render } from 'preact';
 import { useState } from 'preact/hooks';
 import { act } from 'preact/test-utils';
+import { OUTAGES_PATH } from '../../../shared/outages.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { addressPath } from '../address.ts';
 import type { ApiRequest, ApiResponse } from '../api.ts';
@@ -117,7 +118,8 @@ export async function showPage(page: ComponentChildren, search = ''): Promise<Sh
     },
     watch: <T,>(request: ApiRequest, read: (response: ApiResponse) => T, onChange: () => void) => {
       const live = {
-        value: undefined as T | undefined,
+        // Lists of services wait for the outages, of which most tests have none.
+        value: request.path === OUTAGES_PATH ? read(responseOf([])) : undefined,
         error: undefined,
         retryAtMs: undefined,
         refresh: () => journal.push(`refresh ${request.path}`),
