@@ -16,9 +16,11 @@ const DAY_MS = 24 * 3600_000;
 export interface LastDayProps {
   readonly service: string;
   readonly instances: readonly AssessedInstance[];
+  /** When the service was removed while failing, if it has been down since. */
+  readonly removedMs?: number | undefined;
 }
 
-export function LastDay({ service, instances }: LastDayProps) {
+export function LastDay({ service, instances, removedMs }: LastDayProps) {
   const { clock, dc } = useScope();
   // Changes may be newer than the last tick.
   const nowMs = Math.max(useNow(60_000), clock.nowMs());
@@ -38,6 +40,7 @@ export function LastDay({ service, instances }: LastDayProps) {
   // Skip node checks: the service's history does not include their changes.
   const checks = instances.flatMap((instance) => instance.checks.filter(({ serviceId }) => serviceId !== ''));
   const periods = periodsOf(changes, checks, sinceMs, nowMs);
+  if (removedMs !== undefined) periods.push({ fromMs: removedMs, toMs: nowMs, state: 'critical' });
   const marks = changes.flatMap((entry) =>
     entry.Kind === 'health' || isMoveEntry(entry) ? [] : percent(Date.parse(entry.Time) - dayStartMs),
   );

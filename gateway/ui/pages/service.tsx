@@ -55,7 +55,7 @@ export function Service({ parts: [name = ''] }: PageProps) {
             return (
               outage && (
                 <div class="summary">
-                  <LastDay service={name} instances={[]} />
+                  <LastDay service={name} instances={[]} removedMs={outage.Removal?.TimeMs} />
                 </div>
               )
             );
