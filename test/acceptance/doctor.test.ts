@@ -119,6 +119,7 @@ test('warns about a service that does not fit in a default DNS answer', async ()
     Unseen: [
       'DNS answer sizes of the services that the token cannot read',
       expect.stringMatching(/^lookups of services .*'service:read'/),
+      'the health of the services that the token cannot read',
     ],
   });
   await client.process.stop();
