@@ -1,7 +1,5 @@
 /** Rendezvous hashing (Thaler & Ravishankar 1998): gateways and leaders pick the same owner, and few owners move when the pool changes. */
 
-import { sortFew } from './sort-few.ts';
-
 /**
  * Orders candidates by their score for a key, best first. Removing a candidate reassigns only its own keys.
  *
@@ -17,9 +15,9 @@ export function byRendezvous<T>(
     const name = nameOf(candidate);
     return { candidate, name, score: finish(hashText(seed, name)) };
   });
-  return sortFew(scored, (a, b) => b.score - a.score || (a.name < b.name ? -1 : 1)).map(
-    ({ candidate }) => candidate,
-  );
+  return scored
+    .sort((a, b) => b.score - a.score || (a.name < b.name ? -1 : 1))
+    .map(({ candidate }) => candidate);
 }
 
 /** FNV-1a over UTF-16 code units, 32 bits. */

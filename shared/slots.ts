@@ -37,20 +37,9 @@ export class Slots<T> {
   }
 }
 
-/** A map gets its table at this size, so that thousands of quiet connections have none. */
-const TABLE_FROM_SIZE = 16;
-/** A power of two. */
-const TABLE_SIZE = 256;
-
-/**
- * A map whose values live in `Slots`, so that its hash tables hold only keys and indexes. A `Map` is rebuilt after every few
- * deletions, so an integer key goes into a direct-mapped table, unless another key has its entry.
- *
- * Invariant: a key is in `#places` or in `#table`, which alternates keys and slots, but not in both.
- */
+/** A map whose values live in `Slots`, so that its hash tables hold only keys and indexes. */
 export class SlotMap<K extends string | number | symbol, V> {
   readonly #places = new Map<K, number>();
-  #table: (number | undefined)[] | undefined;
   readonly #slots = new Slots<V>();
 
   get size(): number {
@@ -58,43 +47,27 @@ export class SlotMap<K extends string | number | symbol, V> {
   }
 
   has(key: K): boolean {
-    return this.#slotOf(key) !== undefined;
+    return this.#places.has(key);
   }
 
   get(key: K): V | undefined {
-    const slot = this.#slotOf(key);
+    const slot = this.#places.get(key);
     return slot === undefined ? undefined : this.#slots.at(slot);
   }
 
   set(key: K, value: V): void {
     this.delete(key);
-    const slot = this.#slots.add(value);
-    if (slot >= TABLE_FROM_SIZE) this.#table ??= Array.from({ length: 2 * TABLE_SIZE });
-    const table = this.#table;
-    if (typeof key === 'number' && table !== undefined && table[entryOf(key)] === undefined) {
-      table[entryOf(key)] = key;
-      table[entryOf(key) + 1] = slot;
-    } else this.#places.set(key, slot);
+    this.#places.set(key, this.#slots.add(value));
   }
 
   delete(key: K): void {
-    const slot = this.#slotOf(key);
+    const slot = this.#places.get(key);
     if (slot === undefined) return;
-    if (typeof key === 'number' && this.#table?.[entryOf(key)] === key) this.#table[entryOf(key)] = undefined;
-    else this.#places.delete(key);
+    this.#places.delete(key);
     this.#slots.remove(slot);
   }
 
   all(): V[] {
     return this.#slots.all();
   }
-
-  #slotOf(key: K): number | undefined {
-    if (typeof key === 'number' && this.#table?.[entryOf(key)] === key) return this.#table[entryOf(key) + 1];
-    return this.#places.size === 0 ? undefined : this.#places.get(key);
-  }
-}
-
-function entryOf(key: number): number {
-  return 2 * (key & (TABLE_SIZE - 1));
 }

@@ -2,39 +2,33 @@
 
 import type { Operation, Operations } from '../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
-import { textHash } from '../../shared/text-hash.ts';
 
 /** @returns undefined if the table has no such operation */
 export type FindOperation = (method: string, decodedPath: string) => Operation | undefined;
 
-type Matcher = (path: string) => boolean;
-
 /** Of several matching paths, the one with the longest literal text wins. */
 export function operationFinder(operations: Operations): FindOperation {
-  const groups = new Map<number, { readonly operation: Operation; readonly matches: Matcher }[]>();
+  const groups = new Map<string, { readonly operation: Operation; readonly pattern: RegExp }[]>();
   for (const operation of Object.values(operations).sort((a, b) => b.route.length - a.route.length)) {
     const group = groupOf(operation.path);
-    groups.set(group, [...(groups.get(group) ?? []), { operation, matches: matcherOf(operation.route) }]);
+    groups.set(group, [...(groups.get(group) ?? []), { operation, pattern: patternOf(operation.route) }]);
   }
   return (method, path) =>
-    groups.get(groupOf(path))?.find(({ operation, matches }) => operation.method === method && matches(path))
-      ?.operation;
+    groups
+      .get(groupOf(path))
+      ?.find(({ operation, pattern }) => operation.method === method && pattern.test(path))?.operation;
 }
 
 /** Searches the operations that agents serve. */
 export const findOperation = operationFinder(OPERATIONS);
 
-/** Most routes of a group differ in the last character before their parameter, which is cheaper to test than a pattern. */
-function matcherOf(route: string): Matcher {
-  const pattern = new RegExp(`^${route.replaceAll('.', '\\.').replaceAll('*', '.*')}$`, 's');
-  const at = (route.includes('*') ? route.indexOf('*') : route.length) - 1;
-  const code = route.charCodeAt(at);
-  return (path) => at < path.length && path.charCodeAt(at) === code && pattern.test(path);
+function patternOf(route: string): RegExp {
+  return new RegExp(`^${route.replaceAll('.', '\\.').replaceAll('*', '.*')}$`, 's');
 }
 
-/** A hash of the first segment after `/v1/`, which is never a parameter. Other paths share one group. */
-function groupOf(path: string): number {
-  if (!path.startsWith('/v1/')) return 0;
+/** The first segment after `/v1/`, which is never a parameter. Other paths share one group. */
+function groupOf(path: string): string {
+  if (!path.startsWith('/v1/')) return '';
   const end = path.indexOf('/', 4);
-  return textHash(path.slice(4, end === -1 ? undefined : end));
+  return path.slice(4, end === -1 ? undefined : end);
 }

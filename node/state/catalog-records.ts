@@ -72,27 +72,26 @@ export function serviceRecord(service: ServiceRegistration, indexes: Indexes): S
   const taggedAddresses = internMap(service.TaggedAddresses);
   const hasTaggedAddresses = taggedAddresses !== null && Object.keys(taggedAddresses).length > 0;
   const port = defaultPort(service);
-  // In a literal, each property after a spread would be a call into V8's runtime.
-  const record: { -readonly [Name in keyof Service]?: Service[Name] } = {};
-  if (isFilled(service.Kind)) record.Kind = intern(service.Kind);
-  record.ID = intern(service.ID);
-  record.Service = intern(service.Service);
-  record.Tags = isFilled(service.Tags) ? internStrings(service.Tags) : NO_TAGS;
-  record.Address = intern(service.Address ?? '');
-  if (hasTaggedAddresses) record.TaggedAddresses = taggedAddresses;
-  record.Meta = internMap(service.Meta);
-  if (port !== 0) record.Port = port;
-  if (isFilled(service.Ports)) record.Ports = internBySchema(ServicePorts, service.Ports);
-  if (isFilled(service.SocketPath)) record.SocketPath = intern(service.SocketPath);
-  record.Weights = weightsRecord(service.Weights);
-  record.EnableTagOverride = service.EnableTagOverride ?? false;
-  if (service.Locality) Object.assign(record, localityOf(service));
-  record.Proxy = proxyRecord(service.Proxy);
-  record.Connect = service.Connect?.Native === true ? NATIVE : NOT_CONNECTED;
-  record.PeerName = '';
-  record.CreateIndex = indexes.CreateIndex;
-  record.ModifyIndex = indexes.ModifyIndex;
-  return record as Service;
+  return {
+    ...(isFilled(service.Kind) && { Kind: intern(service.Kind) }),
+    ID: intern(service.ID),
+    Service: intern(service.Service),
+    Tags: isFilled(service.Tags) ? internStrings(service.Tags) : NO_TAGS,
+    Address: intern(service.Address ?? ''),
+    ...(hasTaggedAddresses && { TaggedAddresses: taggedAddresses }),
+    Meta: internMap(service.Meta),
+    ...(port !== 0 && { Port: port }),
+    ...(isFilled(service.Ports) && { Ports: internBySchema(ServicePorts, service.Ports) }),
+    ...(isFilled(service.SocketPath) && { SocketPath: intern(service.SocketPath) }),
+    Weights: weightsRecord(service.Weights),
+    EnableTagOverride: service.EnableTagOverride ?? false,
+    ...localityOf(service),
+    Proxy: proxyRecord(service.Proxy),
+    Connect: service.Connect?.Native === true ? NATIVE : NOT_CONNECTED,
+    PeerName: '',
+    CreateIndex: indexes.CreateIndex,
+    ModifyIndex: indexes.ModifyIndex,
+  };
 }
 
 export function checkRecord(

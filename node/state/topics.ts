@@ -77,18 +77,6 @@ export const topic = {
   nodeSessions: byName('node-sessions'),
 } as const;
 
-/**
- * Reuses the last two topics. V8 looks a new string up in its global table before using it as a map key, which is most of
- * the cost of a touch.
- */
 function byName(kind: string): (name: string) => Topic {
-  let last = { name: '', topic: `${kind}:` };
-  let earlier = last;
-  return (name) => {
-    if (name === last.name) return last.topic;
-    const current = name === earlier.name ? earlier : { name, topic: `${kind}:${nameKey(name)}` };
-    earlier = last;
-    last = current;
-    return current.topic;
-  };
+  return (name) => `${kind}:${nameKey(name)}`;
 }

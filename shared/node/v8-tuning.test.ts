@@ -1,24 +1,25 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
+import { flagsFor } from './v8-tuning.ts';
 
-/** @returns the states of V8's inline caches for the properties of a tick, after a collection without queued ticks */
-function tickCachesAfter(setUp: string): Set<string> {
-  const program = `
-    import { keepTickShape } from ${JSON.stringify(new URL('v8-tuning.ts', import.meta.url).href)};
-    ${setUp}
-    const tick = () => new Promise((resolve) => process.nextTick(resolve));
-    for (let i = 0; i < 100; i++) await tick();
-    await new Promise(setImmediate);
-    for (let i = 0; i < 3; i++) gc();
-    await tick();
-    %DebugPrint(process.nextTick);`;
-  const flags = ['--expose-gc', '--allow-natives-syntax', '--input-type=module', '-e', program];
-  const output = execFileSync(process.execPath, flags, { encoding: 'utf8' });
-  return new Set(output.match(/(?<=DefineKeyedOwnPropertyInLiteral )\w+/g));
-}
+test('this version of V8 knows each of its flags', () => {
+  const known = execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' });
+  const names = flagsFor(process.versions.v8, []).map((flag) => flag.replace(/no-|=.*/g, ''));
+  expect(names).not.toEqual([]);
+  expect(names.filter((name) => !known.includes(`  ${name} (`))).toEqual([]);
+});
 
-test('process.nextTick stays on its fast path after a full collection', () => {
-  expect(tickCachesAfter('keepTickShape();')).toEqual(new Set(['MONOMORPHIC']));
-  // If this fails, Node no longer needs the workaround.
-  expect(tickCachesAfter('')).toContain('MEGAMORPHIC');
+test('an unmeasured version gets no flag', () => {
+  expect(flagsFor('15.0.1', [])).toEqual([]);
+});
+
+test.each([
+  ['--max_semi_space_size=64', ['--semi-space-growth-factor']],
+  ['--heap-growing-percent=10', ['--heap-growing-percent=50']],
+  ['--parallel-scavenge', ['--no-parallel-scavenge']],
+  ['--max-old-space-size=400', []],
+  ['--require=./semi-space.js', []],
+])('%s disables only %j', (given, disabled) => {
+  const kept = flagsFor('14.1', [given]);
+  expect(flagsFor('14.1', []).filter((flag) => !kept.includes(flag))).toEqual(disabled);
 });

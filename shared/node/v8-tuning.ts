@@ -13,31 +13,60 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 /** Target size of the young generation: both semi-spaces plus V8's overhead. */
 const YOUNG_GENERATION_BYTES = 12 * 1024 * 1024;
 
+/** The major versions of V8 in Node 22, 24 and 26. */
+const [NODE_22, NODE_24, NODE_26] = [12, 13, 14];
+const GROWTH_FLAG = '--semi-space-growth-factor';
+
+/** Each flag with the versions of V8 on which its effect was measured. Another version may reject it, or get slower. */
+const FLAGS: Readonly<Record<string, readonly number[]>> = {
+  // Set after each collection, to keep the young generation at its target size.
+  [GROWTH_FLAG]: [NODE_22, NODE_24, NODE_26],
+  // Let the old generation grow by half between collections. By default it may grow to four times its live size.
+  '--heap-growing-percent=50': [NODE_22, NODE_24, NODE_26],
+  // Otherwise 64 MiB of buffers start a full collection, during which every new buffer costs a marking step of several
+  // milliseconds. With a large heap, that stalls a leader past the election timeout.
+  '--external-memory-accounted-in-global-limit': [NODE_24, NODE_26],
+  // Strings have more than four internal shapes, the default limit, so loops over their characters would be megamorphic.
+  '--max-valid-polymorphic-map-count=10': [NODE_26],
+  // For a small young generation, waking helper threads costs more than they save.
+  '--no-parallel-scavenge': [NODE_26],
+  // With the default threshold, optimizing rarely used functions competes with the first thousands of requests.
+  '--invocation-count-for-turbofan=20000': [NODE_26],
+};
+
 /**
- * Sets no flag if the user set V8's semi-space flag. Call once per process, after its modules are loaded: a changed flag
- * makes V8 reject all cached bytecode, even that of Node's built-in modules.
+ * Call once per process, after its modules are loaded: a changed flag makes V8 reject all cached bytecode, even that of
+ * Node's built-in modules.
  */
 export function tuneV8(): void {
   keepTickShape();
-  const given = [...process.execArgv, process.env.NODE_OPTIONS ?? ''].join(' ');
-  if (given.includes('semi-space') || given.includes('semi_space')) return;
-  // Let the old generation grow by half between collections. By default it may grow to four times its live size.
-  setFlagsFromString('--heap-growing-percent=50');
-  // Otherwise 64 MiB of buffers start a full collection, during which every new buffer costs a marking step of several
-  // milliseconds. With a large heap, that stalls a leader past the election timeout. Other versions may reject the flag.
-  if (/^1[34]\./.test(process.versions.v8)) setFlagsFromString('--external-memory-accounted-in-global-limit');
-  // Strings have more than four internal shapes, the default limit, so loops over their characters would be megamorphic.
-  setFlagsFromString('--max-valid-polymorphic-map-count=10');
-  // For a small young generation, waking helper threads costs more than they save.
-  setFlagsFromString('--no-parallel-scavenge');
-  // With the default threshold, optimizing rarely used functions competes with the first thousands of requests.
-  setFlagsFromString('--invocation-count-for-turbofan=20000');
+  const given = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(/[\s"]+/)];
+  for (const flag of flagsFor(process.versions.v8, given))
+    if (flag === GROWTH_FLAG) limitYoungGeneration();
+    else setFlagsFromString(flag);
+}
+
+/** @param given the user's own flags. Each disables only the flag that it replaces */
+export function flagsFor(v8Version: string, given: readonly string[]): string[] {
+  const replaced = new Set(given.map(subjectOf));
+  return Object.entries(FLAGS).flatMap(([flag, versions]) =>
+    versions.includes(Number.parseInt(v8Version, 10)) && !replaced.has(subjectOf(flag)) ? flag : [],
+  );
+}
+
+/** A flag's name without its value or negation. All semi-space flags size the young generation. */
+function subjectOf(flag: string): string {
+  const name = flag.replaceAll('_', '-').replace(/^--(no-?)?|=.*/gs, '');
+  return name.includes('semi-space') ? 'semi-space' : name;
+}
+
+function limitYoungGeneration(): void {
   let growth = 0;
   // Keep observing: V8 shrinks the young generation when idle, and an undersized one promotes short-lived
   // objects.
   const observer = new PerformanceObserver(() => {
     const wanted = youngGenerationBytes() < YOUNG_GENERATION_BYTES ? 2 : 1;
-    if (wanted !== growth) setFlagsFromString(`--semi-space-growth-factor=${wanted}`);
+    if (wanted !== growth) setFlagsFromString(`${GROWTH_FLAG}=${wanted}`);
     growth = wanted;
   });
   observer.observe({ entryTypes: ['gc'] });

@@ -5,7 +5,6 @@ import { Cancellation } from '../../../shared/cancellation.ts';
 import type { Clock } from '../../../shared/env.ts';
 import type { FastExchange, Http1Parts } from '../../../shared/node/http1/fast-path.ts';
 import { LAST_CHUNK, ResponseBuffer, writePart } from '../../../shared/node/http1/framing.ts';
-import { writeNow } from '../../../shared/node/http1/write-now.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   type BufferedResponse,
@@ -122,8 +121,7 @@ export class Http1Exchange implements Exchange, FastExchange {
     const length = status === 304 ? declared : String(body.length);
     if (length !== undefined && status !== 204) output.add('Content-Length', length);
     if (body.length < ZERO_COPY_MIN_BYTES) {
-      output.end(body);
-      writeNow(this.#socket, output.bytes, output.length);
+      this.#socket.write(output.end(body).copy());
       return;
     }
     this.#socket.cork();

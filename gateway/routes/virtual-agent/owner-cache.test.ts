@@ -1,10 +1,8 @@
 import { expect, test } from 'vitest';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
-import { textHash } from '../../../shared/text-hash.ts';
 import { textResponse } from '../../http/message.ts';
 import { NodePool } from '../../upstream/node-pool.ts';
 import { internalRead } from '../../upstream/request.ts';
-import { OwnerCache } from './owner-cache.ts';
 import { createVirtualAgent } from './virtual-agent.ts';
 
 /** Both agents claim the service, as when the former owner has missed its move. */
@@ -52,14 +50,4 @@ test('an owner stays in use while there is no leader to move the service', async
   await ownerAfter(0);
   cluster.isDegraded = true;
   expect([await ownerAfter(120_000), cluster.lookups]).toEqual(['former', 1]);
-});
-
-test('an ID does not get the owner of another ID with the same hash', () => {
-  const [a, b] = ['web-tys', 'web-im52'];
-  expect(textHash(a)).toBe(textHash(b));
-  const env = simulatedEnv(1);
-  const [node] = new NodePool(['agent'], env.random).nodes();
-  const owners = new OwnerCache(env.clock);
-  owners.set('service', a, node, true);
-  expect([owners.get('service', a)?.node, owners.get('service', b)]).toEqual([node, undefined]);
 });

@@ -2,7 +2,6 @@
 
 import type { Clock } from '../../../shared/env.ts';
 import { LruCache } from '../../../shared/lru-cache.ts';
-import { textHash } from '../../../shared/text-hash.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { OwnedKind } from './agents.ts';
 
@@ -20,12 +19,10 @@ export interface CachedOwner {
 }
 
 interface Entry extends CachedOwner {
-  readonly id: string;
   readonly deaths: number;
 }
 
-/** IDs with the same hash evict each other. */
-const newCache = () => new LruCache<number, Entry>(MAX_CACHED_OWNERS);
+const newCache = () => new LruCache<string, Entry>(MAX_CACHED_OWNERS);
 
 export class OwnerCache {
   readonly #owners = { service: newCache(), check: newCache() };
@@ -37,15 +34,14 @@ export class OwnerCache {
 
   /** An agent that has been reported dead may still accept updates for services that have moved away. */
   get(kind: OwnedKind, id: string): CachedOwner | undefined {
-    const owner = this.#owners[kind].get(textHash(id));
-    return owner?.id === id && owner.node.isAlive && owner.deaths === owner.node.deaths ? owner : undefined;
+    const owner = this.#owners[kind].get(id);
+    return owner?.node.isAlive && owner.deaths === owner.node.deaths ? owner : undefined;
   }
 
   set(kind: OwnedKind, id: string, node: PoolNode, isFloating: boolean, isShared = false): void {
     const expiresMs = this.#clock.monotonicMs() + MAX_AGE_MS;
     // Copies the ID, because a substring would retain its whole request.
-    this.#owners[kind].set(textHash(id), {
-      id: structuredClone(id),
+    this.#owners[kind].set(structuredClone(id), {
       node,
       isFloating,
       isShared,
@@ -55,6 +51,6 @@ export class OwnerCache {
   }
 
   delete(kind: OwnedKind, id: string): void {
-    this.#owners[kind].delete(textHash(id));
+    this.#owners[kind].delete(id);
   }
 }

@@ -17,7 +17,6 @@ import {
   type RequestId,
   UNKNOWN_WRITE_SESSION,
 } from '../../../shared/request-id.ts';
-import { sortFew } from '../../../shared/sort-few.ts';
 import type { Caller } from '../../acl/caller.ts';
 import type { Steps } from '../../lib/steps.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
@@ -222,7 +221,7 @@ function canonicalText(value: unknown): string {
   if (value instanceof Uint8Array) return `<${hash('sha256', value, 'base64')}>`;
   if (Array.isArray(value)) return `[${value.map(canonicalText).join()}]`;
   let text = '{';
-  for (const name of sortFew(Object.keys(value), byCodeUnits)) {
+  for (const name of Object.keys(value).sort(byCodeUnits)) {
     const field: unknown = Reflect.get(value, name);
     if (field !== undefined) text += `${name.length}"${name}${canonicalText(field)},`;
   }
