@@ -42,7 +42,22 @@ describe('operations', () => {
   });
 });
 
+test('every route but the probes and the API description is rate-limited', async ({ onTestFinished }) => {
+  const limited = await openTestApp(pool, { GATEWAY_RATE_LIMIT_ADDRESS: '0.001/1' });
+  onTestFinished(() => limited.stop());
+  await limited.app.request('/v1/catalog/nodes');
+  const unlimited = [];
+  for (const { path } of limited.app.routes)
+    if ((await limited.app.request(path)).status !== 429) unlimited.push(path);
+  expect(unlimited).toEqual(['/health', '/ready', '/metrics', '/openapi.json']);
+});
+
 describe('proxying', () => {
+  test.each(['%0A', '%0D', '%E2%80%A8'])('forwards a path with the line break %s', async (escaped) => {
+    await gateway.app.request(`/v1/kv/a${escaped}b`);
+    expect(requestsWith('/v1/kv/a')).toHaveLength(1);
+  });
+
   test("returns the agent's status, body and headers", async () => {
     const response = await gateway.app.request('/v1/catalog/nodes?pretty');
     expect(response.status).toBe(200);

@@ -3,8 +3,7 @@
 import { Hono } from 'hono';
 import { GATEWAY_WARNINGS_PATH } from '../shared/model/gateway-warnings.ts';
 import { routingPath } from './http/context.ts';
-import { PrefixRouter } from './http/prefix-router.ts';
-import { inOrder } from './http/route.ts';
+import { inOrder, type Route } from './http/route.ts';
 import { accessLog } from './middleware/access-log.ts';
 import { admission } from './middleware/admission.ts';
 import { bodyLimit } from './middleware/body-limit.ts';
@@ -25,7 +24,7 @@ import type { Services } from './services.ts';
 
 export function createApp(services: Services, { mayBeMounted = false } = {}): Hono {
   const { settings, ui } = services;
-  const app = new Hono({ getPath: routingPath, router: new PrefixRouter() });
+  const app = new Hono({ getPath: routingPath });
   app.onError(errorHandler(services.logger));
 
   if (mayBeMounted) app.use(canonicalPath());
@@ -41,17 +40,25 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
 
   if (settings.accessLog !== 'off') app.use(accessLog(settings.accessLog, services));
   if (settings.telemetryEndpoint !== '') app.use(tracing());
+  // As `app.use` middleware, the limits would cost over a tenth of the throughput (docs/internals/architecture.md).
   const limited = inOrder(admission(services), rateLimit(services.checkLimits), bodyLimit(services));
-  const ownApi = inOrder(limited, agentCors(services));
-  const agentApi = inOrder(limited, validateAgentToken(services.tokens));
-
-  app.all('/dns-query', limited(dnsOverHttps(services.resolvers, services)));
-  app.all('/resolve', limited(dnsOverHttps(services.resolvers, services)));
-  app.all('/v1/watch', ownApi(requireToken(services.tokens)(watchRoute(services.watch, services))));
-  app.all('/v1/prometheus/sd', ownApi(prometheusRoute(services.prometheusTargets, services)));
-  app.all('/v1/prometheus/health', ownApi(prometheusRoute(services.prometheusHealth, services)));
-  app.get('/v1/agent/service/hold/*', agentApi(services.holds.route(proxy(services))));
-  app.get(GATEWAY_WARNINGS_PATH, agentApi(withOwnTokenWarning(services, proxy(services))));
-  app.all('*', agentApi(proxy(services)));
+  for (const [method, path, route] of apiRoutes(services)) app.on(method, path, limited(route));
   return app;
+}
+
+/** The first match responds. Each route gets admission control, the rate limits and the body limit. */
+function apiRoutes(services: Services): [method: string, path: string, route: Route][] {
+  const ownApi = agentCors(services);
+  const withToken = requireToken(services.tokens);
+  const agentApi = validateAgentToken(services.tokens);
+  return [
+    ['ALL', '/dns-query', dnsOverHttps(services.resolvers, services)],
+    ['ALL', '/resolve', dnsOverHttps(services.resolvers, services)],
+    ['ALL', '/v1/watch', ownApi(withToken(watchRoute(services.watch, services)))],
+    ['ALL', '/v1/prometheus/sd', ownApi(prometheusRoute(services.prometheusTargets, services))],
+    ['ALL', '/v1/prometheus/health', ownApi(prometheusRoute(services.prometheusHealth, services))],
+    ['GET', '/v1/agent/service/hold/*', agentApi(services.holds.route(proxy(services)))],
+    ['GET', GATEWAY_WARNINGS_PATH, agentApi(withOwnTokenWarning(services, proxy(services)))],
+    ['ALL', '*', agentApi(proxy(services))],
+  ];
 }

@@ -38,7 +38,9 @@ export function routingPath(request: Request, options?: { env?: unknown }): stri
 export function routedPathOf(target: string): string {
   const end = target.indexOf('?');
   const raw = end === -1 ? target : target.slice(0, end);
-  return raw.includes('%') ? (splitTarget(raw).path ?? raw) : raw;
+  if (!raw.includes('%')) return raw;
+  // Hono's wildcard does not match a line break, which a key or an ID may contain.
+  return splitTarget(raw).path?.replace(/[\n\r\u2028\u2029]/g, encodeURIComponent) ?? raw;
 }
 
 /** Turns an upstream response into a `Response`, without its hop-by-hop headers. */
