@@ -1,8 +1,7 @@
 /** The Raft driver, which connects the pure core to the clock, disk and network. */
 
 import { refused } from '../../../shared/errors.ts';
-import { RaftCore } from '../core/core.ts';
-import { asIndex } from '../core/entry.ts';
+import type { RaftCore } from '../core/core.ts';
 import type { Outcome, Ready } from '../core/input.ts';
 import type { Message } from '../core/messages.ts';
 import type { Notice } from '../core/outbox.ts';
@@ -19,40 +18,17 @@ import type {
   Term,
 } from '../types.ts';
 import type { LogEndMarker } from '../wal/log-end.ts';
-import { Applier } from './applier.ts';
+import { assemble, type Running } from './components.ts';
+import { CoreObserver } from './core-observer.ts';
 import { leadershipLost, notLeader, shuttingDown, tooLarge } from './errors.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
 import { Freshness } from './freshness.ts';
 import { logCondition, logFollower, logInitialConfiguration, logNotice } from './log-lines.ts';
-import { entrySizes, LogWriter } from './log-writer.ts';
-import { type OpenedStorage, openStorage } from './open.ts';
-import {
-  coreLimits,
-  DEFAULTS,
-  MAX_COMMAND_BYTES,
-  type RaftNodeOptions,
-  type ResolvedOptions,
-} from './options.ts';
-import { Peers } from './peers.ts';
-import { ReplicaRepair } from './replica-repair.ts';
+import { openStorage } from './open.ts';
+import { DEFAULTS, MAX_COMMAND_BYTES, type RaftNodeOptions, type ResolvedOptions } from './options.ts';
 import { Requests } from './requests.ts';
-import { SnapshotCoordinator, type SnapshotCoordinatorContext } from './snapshot-coordinator.ts';
 import { NOT_STARTED, raftStatus } from './status.ts';
 import { validateMessage } from './validate-message.ts';
-
-/** Minimum stall before storage counts as stuck. Healthy disks occasionally come close to it. */
-const MIN_STUCK_MS = 1000;
-
-/** The components that exist between `start` and `stop`. */
-interface Running {
-  readonly core: RaftCore;
-  readonly storage: OpenedStorage['storage'];
-  readonly writer: LogWriter;
-  readonly applier: Applier;
-  readonly peers: Peers;
-  readonly snapshots: SnapshotCoordinator;
-  readonly repair: ReplicaRepair;
-}
 
 /**
  * Invariant: the core is stepped and flushed synchronously, never across an await. Its effects run in the
@@ -62,6 +38,7 @@ export class RaftDriver implements RaftNode {
   readonly #options: ResolvedOptions;
   readonly #requests = new Requests();
   readonly #turns: FlushScheduler;
+  readonly #observer: CoreObserver;
   readonly #listeners = new Set<(event: RaftEvent) => void>();
   readonly #freshness = new Freshness();
   #condition: ReplicaCondition = 'ok';
@@ -70,11 +47,6 @@ export class RaftDriver implements RaftNode {
   #isEnded = false;
   #failure: Error | undefined;
   #stopping: Promise<void> | undefined;
-  /** The batch that was overdue at the previous storage check. */
-  #lateBatch: number | undefined;
-  /** The peers and commit index last reported to the observer. */
-  #observedPeers: readonly RaftPeer[] | undefined;
-  #observedCommitIndex = 0;
   #lastAnnounced:
     | { readonly role: string; readonly term: number; readonly leader: string | undefined }
     | undefined;
@@ -82,6 +54,7 @@ export class RaftDriver implements RaftNode {
   /** Nothing runs before `start`. */
   constructor(options: RaftNodeOptions) {
     this.#options = { ...DEFAULTS, ...options };
+    this.#observer = new CoreObserver(this.#options);
     this.#turns = new FlushScheduler({
       clock: options.env.clock,
       endOfTurn: this.#options.endOfTurn,
@@ -110,7 +83,14 @@ export class RaftDriver implements RaftNode {
       await opened.storage.close();
       throw shuttingDown();
     }
-    const running = this.#assemble(opened);
+    const running = assemble(this.#options, opened, {
+      pending: this.#requests.pending,
+      step: (input) => void this.#step(input),
+      isEnded: () => this.#isEnded,
+      receive: (from, message) => this.#receive(from, message),
+      checkStorage: () => this.#checkStorage(),
+      fail: (error) => this.#fail(error),
+    });
     this.#running = running;
     const { address, log } = this.#options;
     logInitialConfiguration(log, running.core.state.configurations.current);
@@ -204,8 +184,8 @@ export class RaftDriver implements RaftNode {
 
   status(): RaftStatus {
     if (this.#running === undefined) return NOT_STARTED;
-    const { core, applier, peers, writer } = this.#running;
-    const disk = writer.isFull ? 'full' : this.#isWriteLate(writer) ? 'stalled' : 'ok';
+    const { core, applier, peers } = this.#running;
+    const disk = this.#running.disk.condition;
     const nowMs = this.#nowMs();
     const stateAgeMs = this.#freshness.ageMs(nowMs);
     const local = { appliedIndex: applier.appliedIndex, disk, replica: this.#condition, stateAgeMs } as const;
@@ -225,65 +205,6 @@ export class RaftDriver implements RaftNode {
     return this.#running;
   }
 
-  #assemble({ storage, snapshots: store, diverged, restored }: OpenedStorage): Running {
-    const { address, env, id, log, network, stateMachine, timing } = this.#options;
-    const random = () => env.random.next();
-    const core = new RaftCore(
-      { id, timing, limits: coreLimits(this.#options.maxEntriesPerAppend), random },
-      restored,
-      this.#nowMs(),
-    );
-    const writer = new LogWriter({
-      storage,
-      clock: env.clock,
-      onPersisted: (sequence) => {
-        this.#step({ kind: 'persisted', sequence });
-        if (core.state.storage.isStuck) this.#checkStorage();
-      },
-      onStored: (elapsedMs, items) =>
-        this.#options.replication?.stored(elapsedMs, {
-          entryBytes: entrySizes(items),
-          isLeader: core.state.role === 'leader',
-        }),
-      onDiskFull: (isFull) => this.#diskFull(isFull),
-      onFailure: (error) => this.#fail(error),
-    });
-    const peers = new Peers({
-      id,
-      address,
-      network,
-      env,
-      log,
-      peerById: (peer) => core.state.configurations.current.peers.find((known) => known.id === peer),
-      liveMs: 2 * timing.electionMs,
-      onDecoded: (elapsedMs) => this.#options.replication?.processed('decode', elapsedMs),
-      onMessage: (from, message) => this.#receive(from, message),
-      onInboundClosed: (from) => void this.#step({ kind: 'stream-closed', id: from }),
-      onLost: (peer) => this.#lost(peer),
-    });
-    const applier = new Applier(
-      stateMachine,
-      this.#requests.pending,
-      env.clock,
-      restored.snapshot?.index ?? asIndex(0),
-      this.#options.directory,
-    );
-    const context: SnapshotCoordinatorContext = {
-      options: this.#options,
-      core,
-      applier,
-      storage,
-      writer,
-      store,
-      send: (to, message) => peers.send([[to, [message]]]),
-      step: (input) => void this.#step(input),
-      isEnded: () => this.#isEnded,
-    };
-    const snapshots = new SnapshotCoordinator(context);
-    const repair = new ReplicaRepair({ ...context, snapshots, diverged });
-    return { core, storage, writer, peers, applier, snapshots, repair };
-  }
-
   /** Steps the core. An exception indicates a violated invariant and is fatal. */
   #step(input: Parameters<RaftCore['step']>[0]): Outcome {
     const running = this.#running;
@@ -292,7 +213,7 @@ export class RaftDriver implements RaftNode {
     try {
       const [startMs, termBefore] = [this.#nowMs(), running.core.state.term];
       const outcome = running.core.step(input, startMs);
-      this.#observeStep(running.core, input, termBefore, startMs);
+      this.#observer.stepped(running.core, input, termBefore, startMs);
       // Flush immediately after an fsync or a tick. Other inputs are batched until the end of the turn.
       if (input.kind === 'persisted' || input.kind === 'tick') this.#turns.flush();
       else this.#turns.schedule();
@@ -316,7 +237,7 @@ export class RaftDriver implements RaftNode {
   }
 
   #processReady(running: Running, ready: Ready): void {
-    this.#observeState(running.core);
+    this.#observer.flushed(running.core);
     if (ready.write !== undefined) running.writer.write(ready.write);
     this.#send(running, ready.messages);
     for (const notice of ready.notices) this.#dispatchNotice(running, notice);
@@ -345,31 +266,6 @@ export class RaftDriver implements RaftNode {
     if (applier.run(core)) this.#turns.schedule();
     if (applier.appliedIndex > before)
       this.#options.replication?.applied(this.#nowMs() - startMs, core.state.role === 'leader');
-  }
-
-  #observeStep(
-    { state }: RaftCore,
-    input: Parameters<RaftCore['step']>[0],
-    termBefore: Term,
-    startMs: number,
-  ): void {
-    const { replication } = this.#options;
-    const kind = input.kind === 'message' ? input.message.kind : undefined;
-    if (state.term > termBefore && state.role !== 'follower')
-      replication?.processed('campaign', this.#nowMs() - startMs);
-    else if (kind === 'append' || kind === 'heartbeat' || kind === 'vote-request')
-      replication?.processed(kind, this.#nowMs() - startMs);
-  }
-
-  #observeState({ state }: RaftCore): void {
-    const { id, replication } = this.#options;
-    const { peers } = state.configurations.current;
-    if (peers !== this.#observedPeers)
-      replication?.configured(peers.map((peer) => peer.id).filter((peer) => peer !== id));
-    if (state.role === 'leader' && state.commitIndex > this.#observedCommitIndex)
-      replication?.committed(state.commitIndex - this.#observedCommitIndex);
-    this.#observedPeers = peers;
-    this.#observedCommitIndex = state.commitIndex;
   }
 
   #send(running: Running, messages: Ready['messages']): void {
@@ -402,54 +298,18 @@ export class RaftDriver implements RaftNode {
       this.#running?.[message.term === REPAIR_TERM ? 'repair' : 'snapshots'].chunkArrived(from, message);
     else if (message.kind === 'snapshot-chunk-reply') this.#running?.snapshots.replyArrived(from, message);
     else {
-      this.#observeReply(from, message);
+      this.#observer.received(from, message);
       this.#step({ kind: 'message', from, message: message satisfies Message });
       if ('commitIndex' in message && message.term === this.#running?.core.state.term)
         this.#freshness.announced(message.commitIndex, message.term, this.#nowMs());
     }
   }
 
-  #observeReply(from: NodeId, message: Message): void {
-    const { replication } = this.#options;
-    const isReply = message.kind === 'append-reply' || message.kind === 'heartbeat-reply';
-    // Round 0 marks a reply without a stamp. Other stamps carry this server's own clock.
-    if (replication === undefined || !isReply || message.stamp.round === 0) return;
-    const elapsedMs = Math.max(0, this.#nowMs() - message.stamp.sentAtMs);
-    replication.replied(message.kind === 'append-reply' ? 'append' : 'heartbeat', from, elapsedMs);
-  }
-
-  #lost(peer: NodeId): void {
-    this.#running?.snapshots.peerLost(peer);
-    this.#step({ kind: 'unreachable', id: peer });
-  }
-
-  #diskFull(isFull: boolean): void {
-    const { log } = this.#options;
-    if (isFull) log.error('disk is full: writes are not logged or acknowledged until space is freed');
-    else log.info('disk space is available again');
-    this.#checkStorage();
-  }
-
   #checkStorage(): void {
     const running = this.#running;
     if (running === undefined) return;
-    const isStuck = running.writer.isFull || this.#isWriteStuck(running.writer);
+    const isStuck = running.disk.checkIsStuck();
     if (isStuck !== running.core.state.storage.isStuck) this.#step({ kind: 'storage', isStuck });
-  }
-
-  /**
-   * Whether the same batch was overdue at two consecutive checks. The second check rules out a process pause
-   * during which the write completed unnoticed. The delay is harmless while the other servers form a quorum.
-   */
-  #isWriteStuck(writer: LogWriter): boolean {
-    const isLate = this.#isWriteLate(writer);
-    const isLateStill = isLate && this.#lateBatch === writer.batch;
-    this.#lateBatch = isLate ? writer.batch : undefined;
-    return isLateStill;
-  }
-
-  #isWriteLate(writer: LogWriter): boolean {
-    return writer.behindMs() >= Math.max(2 * this.#options.timing.electionMs, MIN_STUCK_MS);
   }
 
   #dispatchNotice(running: Running, notice: Notice): void {
