@@ -5,14 +5,16 @@
 import type { Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { defineMetric, type Metrics } from '../../lib/metrics.ts';
+import type { Metrics } from '../../lib/metrics.ts';
 import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import { wasInterrupted } from '../../rpc/rpc-errors.ts';
 import type { LocalChange } from '../local/local-state.ts';
 import { type CatalogRequestOptions, CatalogRequests } from './catalog-requests.ts';
 import { isRegistration, type Operation, type Outcome, SyncCore } from './core.ts';
 import { isDenied, isMissingService, isNameReserved, isNotPlaced, outcomeOf } from './messages.ts';
+import { BLOCKED, logOutcome } from './outcome-reports.ts';
 import { ReasonChanges } from './reason-changes.ts';
+import { type SyncProblemOptions, SyncProblems } from './sync-problems.ts';
 import {
   fullSyncDelayMs,
   outputDelayMs,
@@ -22,7 +24,7 @@ import {
   serverJoinedDelayMs,
 } from './timing.ts';
 
-export interface AntiEntropyOptions extends CatalogRequestOptions {
+export interface AntiEntropyOptions extends CatalogRequestOptions, SyncProblemOptions {
   readonly log: Logger;
   readonly metrics?: Metrics | undefined;
   readonly clusterSize: () => number;
@@ -33,10 +35,6 @@ export interface AntiEntropyOptions extends CatalogRequestOptions {
   readonly onMisplaced: () => void;
   /** Delays the update of a check. Never rejects. */
   readonly beforeCheck?: (checkId: string) => Promise<void> | undefined;
-  /** Called when the servers start or stop refusing this agent's updates. */
-  readonly onSyncRefused?: ((isRefused: boolean) => void) | undefined;
-  /** Called when an update has reached no server for some seconds, and when that ends. */
-  readonly onSyncStalled?: ((isStalled: boolean) => void) | undefined;
 }
 
 export interface AntiEntropy {
@@ -65,25 +63,8 @@ export interface AntiEntropy {
 const MAX_IN_FLIGHT = 64;
 /** Time for the leader to hand the node's name to this agent. */
 const NAME_RETRY_MS = 3000;
-/** Time from a failed update until the agent calls its sync stalled, which outlasts a retry after an election. */
-const STALL_MS = 5000;
 /** How often to ask whether the servers have been upgraded, while a check's result waits for that. */
 const UPGRADE_PROBE_MS = 2000;
-
-const blocked = (subject: string, action: string) =>
-  defineMetric(
-    'counter',
-    `acl.blocked.${subject}.${action}`,
-    'updates',
-    `Denied ${subject} ${action}s of this agent.`,
-  );
-const BLOCKED = {
-  'register-service': blocked('service', 'registration'),
-  'register-check': blocked('check', 'registration'),
-  'deregister-service': blocked('service', 'deregistration'),
-  'deregister-check': blocked('check', 'deregistration'),
-  'update-node': blocked('node', 'registration'),
-};
 
 export function createAntiEntropy(options: AntiEntropyOptions): AntiEntropy {
   return new SyncDriver(options);
@@ -99,11 +80,9 @@ class SyncDriver implements AntiEntropy {
   readonly #requests: CatalogRequests;
   readonly #deferred = new Map<string, Timer>();
   readonly #reasons: ReasonChanges;
+  readonly #problems: SyncProblems;
   readonly #unsubscribe: () => void;
   #state: 'new' | 'running' | 'stopped' = 'new';
-  /** Operations that the servers rejected since the last full sync, which retries all of them. */
-  readonly #refusals = new Set<string>();
-  #isRefusalReported = false;
   #pauses = 0;
   #inFlight = 0;
   #isReachable = true;
@@ -114,11 +93,10 @@ class SyncDriver implements AntiEntropy {
   #timer: Timer | undefined;
   #timerDueMs = Number.POSITIVE_INFINITY;
   #upgradeProbe: Timer | undefined;
-  /** Set from a failed update until one gets a response, or none is left. */
-  #stall: Timer | undefined;
 
   constructor(options: AntiEntropyOptions) {
     this.#options = options;
+    this.#problems = new SyncProblems(options);
     this.#reasons = new ReasonChanges(options.env.clock);
     for (const definition of Object.values(BLOCKED)) options.metrics?.counter(definition);
     this.#requests = new CatalogRequests(options, () => this.#awaitUpgrade());
@@ -137,7 +115,7 @@ class SyncDriver implements AntiEntropy {
     this.#unsubscribe();
     this.#timer?.cancel();
     this.#upgradeProbe?.cancel();
-    this.#stall?.cancel();
+    this.#problems.stop();
     for (const timer of this.#deferred.values()) timer.cancel();
     this.#deferred.clear();
     this.#reasons.clear();
@@ -200,7 +178,7 @@ class SyncDriver implements AntiEntropy {
       case 'service-removed':
         for (const checkId of change.checkIds) {
           this.#cancelDeferred(checkId);
-          this.#refusals.delete(checkSubject(checkId));
+          this.#problems.checkRemoved(checkId);
         }
         if (change.isKnown) core.serviceForgotten(change.id, change.checkIds);
         else core.serviceRemoved(change.id, change.checkIds, change.callerToken);
@@ -273,15 +251,7 @@ class SyncDriver implements AntiEntropy {
       this.#inFlight++;
       void this.#run(operation);
     }
-    this.#reportRefusals();
-  }
-
-  /** Recovery is reported only once the retries have finished, so that a lasting refusal does not flap. */
-  #reportRefusals(): void {
-    const isRefused = this.#refusals.size > 0;
-    if (isRefused === this.#isRefusalReported || (!isRefused && this.#inFlight > 0)) return;
-    this.#isRefusalReported = isRefused;
-    this.#options.onSyncRefused?.(isRefused);
+    this.#problems.reportRefusals(this.#inFlight);
   }
 
   async #run(operation: Operation): Promise<void> {
@@ -308,18 +278,11 @@ class SyncDriver implements AntiEntropy {
       return;
     }
     this.#isReachable = true;
-    this.#endStall();
-    if (outcome === 'done') this.#clearRefusals(operation);
-    else if (!isMisplaced && !isMissingService(failure)) this.#refusals.add(subjectOf(operation));
+    this.#problems.endStall();
+    if (outcome === 'done') this.#problems.accepted(operation);
+    else if (!isMisplaced && !isMissingService(failure)) this.#problems.refused(operation);
     if (outcome === 'refused') this.#onRefused(operation, failure);
     this.#flush();
-  }
-
-  #clearRefusals(operation: Operation): void {
-    if (this.#refusals.size === 0) return;
-    this.#refusals.delete(subjectOf(operation));
-    if (operation.kind === 'register-service')
-      for (const checkId of operation.checks) this.#refusals.delete(checkSubject(checkId));
   }
 
   /** Starts a full sync once the servers take reports. They refuse the probe without logging or storing it. */
@@ -333,7 +296,7 @@ class SyncDriver implements AntiEntropy {
       );
       this.#upgradeProbe = undefined;
       if (!isWaiting) this.#scheduleFullSync(0);
-      else if (this.#refusals.size > 0) this.#awaitUpgrade();
+      else if (this.#problems.isRefused) this.#awaitUpgrade();
     });
   }
 
@@ -360,15 +323,8 @@ class SyncDriver implements AntiEntropy {
     });
     this.#isReachable = false;
     this.#core.abandonWaiters();
-    this.#stall ??= env.clock.setTimer(STALL_MS, () => this.#options.onSyncStalled?.(true));
+    this.#problems.beginStall();
     this.#scheduleFullSync(retryDelayMs(env.random));
-  }
-
-  #endStall(): void {
-    if (this.#stall === undefined) return;
-    this.#stall.cancel();
-    this.#stall = undefined;
-    this.#options.onSyncStalled?.(false);
   }
 
   #onRefused(operation: Operation, failure: unknown): void {
@@ -391,14 +347,14 @@ class SyncDriver implements AntiEntropy {
     let delayMs = fullSyncDelayMs(fullSyncIntervalMs, clusterSize(), env.random);
     try {
       await this.#compare();
-      this.#refusals.clear();
+      this.#problems.clearRefusals();
       this.#isReachable = true;
     } catch (error) {
       delayMs = retryDelayMs(env.random);
       this.#isReachable = false;
       if (isDenied(error) && this.#mayRun()) {
-        this.#refusals.add('comparison');
-        this.#reportRefusals();
+        this.#problems.refused('comparison');
+        this.#problems.reportRefusals(this.#inFlight);
       }
       const text = toConsulError(error).message;
       if (this.#mayRun()) log.named('anti_entropy').error('failed to sync remote state', { error: text });
@@ -407,7 +363,7 @@ class SyncDriver implements AntiEntropy {
     const again = this.#compareAgain;
     this.#compareAgain = false;
     if (this.#isReachable) this.#flush();
-    if (this.#isReachable && this.#inFlight === 0 && this.#mayRun()) this.#endStall();
+    if (this.#isReachable && this.#inFlight === 0 && this.#mayRun()) this.#problems.endStall();
     if (again) void this.#fullSync();
     else this.#scheduleFullSync(delayMs);
   }
@@ -441,43 +397,5 @@ class SyncDriver implements AntiEntropy {
 
   #mayRun(): boolean {
     return this.#state === 'running' && this.#pauses === 0;
-  }
-}
-
-/** Consul's log messages for a success and for an ACL denial. */
-const LOG_TEXTS = {
-  'register-service': ['Synced service', 'Service registration'],
-  'register-check': ['Synced check', 'Check registration'],
-  'deregister-service': ['Deregistered service', 'Service deregistration'],
-  'deregister-check': ['Deregistered check', 'Check deregistration'],
-  'update-node': ['Synced node info', 'Node info update'],
-} as const;
-
-function subjectOf(operation: Operation): string {
-  if ('check' in operation) return checkSubject(operation.check);
-  return 'service' in operation ? `service ${operation.service}` : 'node';
-}
-
-function checkSubject(checkId: string): string {
-  return `check ${checkId}`;
-}
-
-function logOutcome(log: Logger, operation: Operation, outcome: Outcome, failure: unknown): void {
-  const [done, attempt] = LOG_TEXTS[operation.kind];
-  const item =
-    'check' in operation
-      ? { check: operation.check }
-      : 'service' in operation
-        ? { service: operation.service }
-        : {};
-  if (outcome === 'given-up') log.warn(`${attempt} blocked by ACLs`, item);
-  else if (outcome !== 'done')
-    log
-      .named('anti_entropy')
-      .error('failed to sync changes', { ...item, error: toConsulError(failure).message });
-  else {
-    log.info(done, item);
-    if (operation.kind === 'register-service')
-      for (const check of operation.checks) log.info('Synced check', { check });
   }
 }
