@@ -47,7 +47,7 @@ export interface PoolAgent {
  * Mutations validate first. On failure they change nothing and throw a `ConsulError` with Consul's status and
  * message, such as 400 `Missing service name` or 404 `Unknown service ID "x"`.
  */
-export interface AgentApi {
+export interface AgentApi extends LocalOperations {
   /** Secrets are already redacted. Map keys are unsorted. */
   self(): AgentSelf;
   /** LAN or WAN members, order undefined. A client agent has no WAN members (null). */
@@ -65,20 +65,9 @@ export interface AgentApi {
   /** @returns the changed keys that need a restart */
   reload(): Promise<readonly string[]>;
 
-  /** Local services by ID, catalog form with indexes 0. */
-  services(): ReadonlyMap<string, Service>;
-  /** Local checks by ID, indexes 0. */
-  checks(): ReadonlyMap<string, HealthCheck>;
-  /** Whether this is a floating service assigned to the agent. */
-  isFloating(serviceId: string): boolean;
   placementIndexes(): PlacementIndexes;
   /** Makes one bounded attempt to apply the placements up to the index. Never rejects. */
   catchUpPlacements(index: number): Promise<void>;
-  /** Undefined for an unknown or floating service, and for a sidecar. */
-  ownDefinition(serviceId: string): InstanceDefinition | undefined;
-  /** Calls back once when this local service changes or is removed. @returns a cancel function */
-  onServiceChange(serviceId: string, changed: () => void): () => void;
-
   /**
    * Registers locally, then syncs to the catalog; a failed sync is only logged. With `isFloating`, the
    * cluster owns the service and places it on this agent, unless the agent has a local service with the same
@@ -107,8 +96,55 @@ export interface AgentApi {
     options: { readonly isFloating: boolean; readonly cas?: number | undefined },
   ): Promise<void>;
   registerCheck(caller: AgentCaller, definition: CheckDefinition): Promise<void>;
+
+  /**
+   * Broadcasts a user event through a datacenter's servers. @throws ConsulError 500 for invalid filters and
+   * oversized events
+   */
+  fireEvent(event: NewUserEvent, options: CallOptions): Promise<UserEvent>;
+  /** Received events whose filters match this agent, oldest first. */
+  events(): readonly UserEvent[];
+  /** Calls back once, on the next event. @returns a cancel function */
+  onEvent(arrived: () => void): () => void;
+
+  /** Rejects with a `ConsulError` before any archive data is produced or read. See `SnapshotAccess`. */
+  saveSnapshot(options: SnapshotOptions): Promise<SavedSnapshot>;
+  restoreSnapshot(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void>;
+
+  /** Applies to the WAN pool and every LAN pool, or with `isLocalOnly` to the local LAN pool. */
+  keyring(args: KeyringArgs, isLocalOnly: boolean, token: string): Promise<readonly KeyringResult[]>;
+
+  /** Streams log records of at least this level until cancelled. */
+  monitor(level: LogLevel, receive: (record: LogRecord) => void): () => void;
+  /** The last finished interval, as `/v1/agent/metrics` shows it. */
+  metrics(): unknown;
+  /** Calls back when an interval is over. @returns a cancel function */
+  onMetrics(finished: () => void): () => void;
+  /** Metrics in the Prometheus format, or undefined if that is disabled. */
+  prometheusMetrics(): string | undefined;
+  /** The response of `/v1/agent/host`. */
+  host(): Promise<unknown>;
+}
+
+/** The operations that the agent passes unchanged to its `LocalAgent`. */
+export interface LocalOperations {
+  /** Local services by ID, catalog form with indexes 0. */
+  services(): ReadonlyMap<string, Service>;
+  /** Local checks by ID, indexes 0. */
+  checks(): ReadonlyMap<string, HealthCheck>;
+  /** Whether this is a floating service assigned to the agent. */
+  isFloating(serviceId: string): boolean;
+  /** Undefined for an unknown or floating service, and for a sidecar. */
+  ownDefinition(serviceId: string): InstanceDefinition | undefined;
+  /** Calls back once when this local service changes or is removed. @returns a cancel function */
+  onServiceChange(serviceId: string, changed: () => void): () => void;
+
   deregisterCheck(caller: AgentCaller, checkId: string): Promise<void>;
-  /** @throws 500 `CheckID "x" does not have associated TTL` */
+  /**
+   * Truncates the output to the limit. Resolves immediately and syncs in the background.
+   *
+   * @throws 500 `CheckID "x" does not have associated TTL`
+   */
   updateTtl(
     caller: AgentCaller,
     checkId: string,
@@ -142,6 +178,7 @@ export interface AgentApi {
   reportGateway(report: GatewayReport, token: string): void;
   /** Whether this floating check may have moved, because the agent has no contact with the leader. */
   isIsolated(checkId: string): boolean;
+  /** Enabling first moves the agent's floating services away. */
   setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
   /** With `isFloating`, also applies to a floating service placed on another agent. */
   setServiceMaintenance(
@@ -151,34 +188,6 @@ export interface AgentApi {
     reason: string,
     isFloating?: boolean,
   ): Promise<void>;
-
-  /**
-   * Broadcasts a user event through a datacenter's servers. @throws ConsulError 500 for invalid filters and
-   * oversized events
-   */
-  fireEvent(event: NewUserEvent, options: CallOptions): Promise<UserEvent>;
-  /** Received events whose filters match this agent, oldest first. */
-  events(): readonly UserEvent[];
-  /** Calls back once, on the next event. @returns a cancel function */
-  onEvent(arrived: () => void): () => void;
-
-  /** Rejects with a `ConsulError` before any archive data is produced or read. See `SnapshotAccess`. */
-  saveSnapshot(options: SnapshotOptions): Promise<SavedSnapshot>;
-  restoreSnapshot(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void>;
-
-  /** Applies to the WAN pool and every LAN pool, or with `isLocalOnly` to the local LAN pool. */
-  keyring(args: KeyringArgs, isLocalOnly: boolean, token: string): Promise<readonly KeyringResult[]>;
-
-  /** Streams log records of at least this level until cancelled. */
-  monitor(level: LogLevel, receive: (record: LogRecord) => void): () => void;
-  /** The last finished interval, as `/v1/agent/metrics` shows it. */
-  metrics(): unknown;
-  /** Calls back when an interval is over. @returns a cancel function */
-  onMetrics(finished: () => void): () => void;
-  /** Metrics in the Prometheus format, or undefined if that is disabled. */
-  prometheusMetrics(): string | undefined;
-  /** The response of `/v1/agent/host`. */
-  host(): Promise<unknown>;
 }
 
 /** The caller of a write to the agent's services or checks. */

@@ -2,19 +2,16 @@
 
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
-import type { CheckStatus, HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { Coordinate } from '../../../shared/model/coordinate.ts';
 import type {
   CheckDefinition,
   DefinitionSource,
   ServiceDefinition,
 } from '../../../shared/model/definitions.ts';
-import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import type { Config } from '../../config/config.ts';
-import type { AgentCaller } from '../../http/agent-api.ts';
+import type { AgentCaller, LocalOperations } from '../../http/agent-api.ts';
 import type { Metrics } from '../../lib/metrics.ts';
 import type { Backend } from '../../rpc/backend.ts';
-import type { GatewayReport, HeartbeatSource, HoldEvent } from '../../rpc/floating-messages.ts';
 import type { ProbeSettings } from '../checks/kinds.ts';
 import type { CheckConnection, CheckProbe } from '../checks/types.ts';
 import type { PlacementProgress } from '../floating/placement-progress.ts';
@@ -96,7 +93,7 @@ export interface LocalAgentStats {
   readonly services: number;
 }
 
-export interface LocalAgent {
+export interface LocalAgent extends LocalOperations {
   /**
    * Registers the file definitions, restores what is persisted, starts checks and anti-entropy. Call once.
    *
@@ -107,15 +104,6 @@ export interface LocalAgent {
   stop(): Promise<void>;
 
   readonly placements: Pick<PlacementProgress, 'indexes' | 'catchUp'>;
-  /** Live views, catalog form with indexes 0. */
-  services(): ReadonlyMap<string, Service>;
-  checks(): ReadonlyMap<string, HealthCheck>;
-  /** Whether this is a floating service assigned to the agent. */
-  isFloating(serviceId: string): boolean;
-  /** Undefined for an unknown or floating service, and for a sidecar. */
-  ownDefinition(serviceId: string): InstanceDefinition | undefined;
-  /** Calls back once when this service changes or is removed. */
-  onServiceChange(serviceId: string, changed: () => void): () => void;
 
   /**
    * Resolves once persisted and synced, or committed if floating. A failed sync is only logged.
@@ -135,47 +123,6 @@ export interface LocalAgent {
     caller: AgentCaller,
     definition: CheckDefinition,
     options?: { readonly source: DefinitionSource },
-  ): Promise<void>;
-  deregisterCheck(caller: AgentCaller, checkId: string): Promise<void>;
-  /** Truncates the output to the limit. Resolves immediately and syncs in the background. */
-  updateTtl(
-    caller: AgentCaller,
-    checkId: string,
-    status: CheckStatus,
-    output: string,
-    source?: HeartbeatSource,
-  ): Promise<void>;
-  /** Passes a gateway's TTL update to the agent that runs the floating check, and resolves once it has arrived. */
-  relayTtl(
-    caller: AgentCaller,
-    checkId: string,
-    status: CheckStatus,
-    output: string,
-    unreachable: string,
-    source?: HeartbeatSource,
-  ): Promise<void>;
-  /**
-   * Finds out in the background whether the instance has crashed.
-   *
-   * @param hold the event of a held request that gives the reason
-   * @throws ConsulError 404
-   */
-  recheck(serviceId: string, hold?: HoldEvent): void;
-  /** Passes a gateway's recheck to the agent of a floating service, through the leader, which authorizes the caller. */
-  relayRecheck(caller: AgentCaller, serviceId: string, hold?: HoldEvent): Promise<void>;
-  /** Tells the leader in the background that a gateway is up. */
-  reportGateway(report: GatewayReport, token: string): void;
-  /** Whether this floating check may have moved, because the agent has no contact with the leader. */
-  isIsolated(checkId: string): boolean;
-  /** Enabling first moves the agent's floating services away. */
-  setNodeMaintenance(caller: AgentCaller, enable: boolean, reason: string): Promise<void>;
-  /** With `isFloating`, also applies to a floating service placed on another agent. */
-  setServiceMaintenance(
-    caller: AgentCaller,
-    serviceId: string,
-    enable: boolean,
-    reason: string,
-    isFloating?: boolean,
   ): Promise<void>;
 
   /**
