@@ -1,7 +1,7 @@
 /** An agent that serves HTTP and DNS from worker threads. */
 
 import { Resolver } from 'node:dns/promises';
-import { afterAll, test } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
 import { startAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 
 const folder = temporaryFolder();
@@ -28,6 +28,9 @@ test('a log monitor sees every request made after it starts', async () => {
       text += Buffer.from(piece);
       if (lines('url=/v1/catalog/services') >= 3 && lines('consul.service.consul') >= 3) break;
     }
+    expect(log.status).toBe(200);
+    expect(lines('url=/v1/catalog/services')).toBeGreaterThanOrEqual(3);
+    expect(lines('consul.service.consul')).toBeGreaterThanOrEqual(3);
   } finally {
     reader.abort();
     await agent.process.stop();
