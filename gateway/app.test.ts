@@ -43,12 +43,12 @@ describe('operations', () => {
 });
 
 test('every route but the probes and the API description is rate-limited', async ({ onTestFinished }) => {
-  const limited = await openTestApp(pool, { GATEWAY_RATE_LIMIT_ADDRESS: '0.001/1' });
+  const limited = await openTestApp(pool, { GATEWAY_RATE_LIMIT_TOKEN: '0.001/1' });
   onTestFinished(() => limited.stop());
-  await limited.app.request('/v1/catalog/nodes');
+  await limited.app.request('/v1/catalog/nodes?token=t');
   const unlimited = [];
   for (const { path } of limited.app.routes)
-    if ((await limited.app.request(path)).status !== 429) unlimited.push(path);
+    if ((await limited.app.request(`${path}?token=t`)).status !== 429) unlimited.push(path);
   expect(unlimited).toEqual(['/health', '/ready', '/metrics', '/openapi.json']);
 });
 
