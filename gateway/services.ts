@@ -28,6 +28,7 @@ import { type ReportWarning, warningReporter } from './routes/warning-reports.ts
 import { type Changes, createChanges } from './routes/watch/changes.ts';
 import { reportConsumers } from './telemetry/consumers.ts';
 import { metricFamilies } from './telemetry/metrics.ts';
+import { reportStatus } from './telemetry/status-reports.ts';
 import type { Upstream } from './upstream/attempt.ts';
 import { withinInvocationLimit } from './upstream/connection-limits.ts';
 import { registrationKeys } from './upstream/idempotency.ts';
@@ -98,9 +99,11 @@ export function createServices(runtime: Runtime): Services {
   const holds = createHolds({ ...upstream, ...agents, reportWarning, logger: runtime.logger });
   let reports: Timer | undefined;
   let faultWatch: Timer | undefined;
+  let reportShutdown: (() => Promise<void>) | undefined;
   let isDraining = false;
   const drain = () => {
     isDraining = true;
+    void reportShutdown?.();
     changes.stop();
     holds.stop();
     layers.views.stop();
@@ -139,6 +142,7 @@ export function createServices(runtime: Runtime): Services {
       ),
     start: () => {
       upstream.poller.start();
+      reportShutdown ??= reportStatus(upstream);
       faultWatch ??= watchOwnFaults(live, upstream, reportWarning);
       reports ??=
         upstream.lookups && reportConsumers(upstream.lookups, live, upstream, runtime.logger, callers);
@@ -147,6 +151,7 @@ export function createServices(runtime: Runtime): Services {
     isDraining: () => isDraining,
     stop: async () => {
       drain();
+      if (reportShutdown !== undefined) await reportShutdown();
       upstream.poller.stop();
       reports?.cancel();
       faultWatch?.cancel();

@@ -1,6 +1,7 @@
 /** `/ready` and `/metrics`. */
 
 import type { Handler } from 'hono';
+import { CERTIFICATE_ERROR_HEADER, TIME_HEADER } from '../../shared/model/gateway-status.ts';
 import type { MetricFamily } from '../../shared/telemetry-export.ts';
 import type { TokenValidator } from '../cache/token-validator.ts';
 import { tokenOf } from '../http/caller.ts';
@@ -13,6 +14,7 @@ import type { Upstream } from '../upstream/attempt.ts';
 interface Dependencies extends Upstream {
   readonly tokens: TokenValidator;
   readonly totalMetrics?: ((own: readonly MetricFamily[]) => Promise<readonly MetricFamily[]>) | undefined;
+  readonly certificateLeftMs?: (() => number) | undefined;
   metrics(): readonly MetricFamily[];
   isDraining(): boolean;
 }
@@ -23,13 +25,27 @@ const UNDECIDED = textResponse(
   "No server is available to authorize this token. The gateway's own token (GATEWAY_TOKEN) needs none.",
 );
 
-export function ready({ poller, pool, clock, isDraining }: Dependencies): Handler {
+export function ready(services: Dependencies): Handler {
+  const { poller, pool, clock, isDraining } = services;
   return async (c) => {
     if (isDraining()) return c.text('draining\n', 503);
     await poller.refreshIfStale();
     const isReady = poller.hasLeader() && pool.usable(clock.monotonicMs()).length > 0;
+    c.header(TIME_HEADER, String(Math.floor(clock.nowMs())));
+    if (!isReady) c.header(CERTIFICATE_ERROR_HEADER, certificateError(services));
     return isReady ? c.text('ready\n') : c.text('no leader is known\n', 503);
   };
+}
+
+/** Undefined if an agent responds, or if no certificate's dates explain why none does. */
+function certificateError({ certificateLeftMs, pool }: Dependencies): string | undefined {
+  // Not every client agent is polled.
+  const polled = pool.nodes().filter(({ pollError, role }) => pollError !== '' || role === 'server');
+  const errors = polled.map(({ pollError }) => pollError);
+  if (errors.length === 0 || errors.includes('')) return undefined;
+  // An agent that rejects the gateway's certificate may just close the connection.
+  if ((certificateLeftMs?.() ?? 1) <= 0) return 'certificate has expired';
+  return /certificate (?:has expired|is not yet valid)/.exec(errors.join())?.[0];
 }
 
 /** Requires the gateway's own token, `operator:read`, or `agent:read` on the name `gateway`. */

@@ -1,7 +1,8 @@
-/** Tells `doctor` about the faults that only this gateway can see: its rejected tokens, and agents that it has lost. */
+/** Tells `doctor` about the faults that only this gateway can see: rejected tokens, unreachable agents and lost log lines. */
 
 import { repeat, type Timer } from '../../shared/env.ts';
 import type { GatewayWarning } from '../../shared/model/gateway-warnings.ts';
+import { recentLosses } from '../../shared/recent-losses.ts';
 import { readToken } from '../cache/token-validator.ts';
 import { tokenOf } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';
@@ -18,18 +19,26 @@ const MIN_FAILURES = 3;
 /** Reports lasting faults to the leader. */
 export function watchOwnFaults(
   live: Dispatch,
-  { clock, pool, settings }: Upstream,
+  { clock, counters, pool, settings }: Upstream,
   report: ReportWarning,
 ): Timer {
-  const failures = { token: 0, link: 0 };
+  const failures = new Map<GatewayWarning['Kind'], number>();
+  const note = async (kind: GatewayWarning['Kind'], isFailing: boolean): Promise<void> => {
+    const count = isFailing ? (failures.get(kind) ?? 0) + 1 : 0;
+    failures.set(kind, count);
+    if (count >= MIN_FAILURES) await report(kind);
+  };
+  const hasLostLines = recentLosses(() => counters.lostLines.get('dropped'), clock);
   return repeat(clock, INTERVAL_MS, async () => {
-    const hasBadToken = settings.dnsListen !== 'none' && (await isRejected(live, settings.dnsToken));
-    // An agent that never responded may be closed to gateways on purpose.
-    const hasLostAgent = pool.unreachable().some(({ hasResponded }) => hasResponded);
-    failures.token = hasBadToken ? failures.token + 1 : 0;
-    failures.link = hasLostAgent ? failures.link + 1 : 0;
-    if (failures.token >= MIN_FAILURES) await report('dns-token-rejected');
-    if (failures.link >= MIN_FAILURES) await report('agent-unreachable');
+    await note(
+      'dns-token-rejected',
+      settings.dnsListen !== 'none' && (await isRejected(live, settings.dnsToken)),
+    );
+    const responded = pool.unreachable().map(({ hasResponded }) => hasResponded);
+    await note('agent-unreachable', responded.includes(true));
+    // Such an agent may be closed to gateways on purpose.
+    await note('agent-never-reached', responded.includes(false));
+    if (hasLostLines()) await report('log-lines-lost');
   });
 }
 

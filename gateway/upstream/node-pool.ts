@@ -31,6 +31,8 @@ export interface PoolNode {
   circuit: Circuit;
   /** Whether it has ever responded to this process. */
   hasResponded: boolean;
+  /** Why its latest poll failed; '' unless it did. */
+  pollError: string;
   /** Monotonic time until which it counts as cut off from the leader. See `leader-contact.ts`. */
   cutOffUntilMs: number;
   /** In-flight requests. */
@@ -329,6 +331,7 @@ function newNode(url: string): PoolNode {
     isAlive: true,
     deaths: 0,
     hasResponded: false,
+    pollError: '',
     isDraining: false,
     canRelay: false,
     supportsClaims: false,

@@ -34,6 +34,7 @@ export interface PoolListing {
   /** The gateway's token cannot read the pool, so it is treated like Consul. */
   readonly isHidden?: boolean;
   readonly supportsRegistrationKeys?: boolean;
+  readonly acceptsStatusReports?: boolean;
   /** The sender's cluster. Consul and releases before 0.6.0 report none. */
   readonly cluster?: ClusterReport | undefined;
   /** The name of the agent that sent the listing. */
@@ -112,8 +113,14 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
     hasLeader,
     isPlain: false,
     supportsRegistrationKeys: !parsed.some(ignoresRegistrationKeys),
+    ...(!parsed.some(refusesStatusReports) && { acceptsStatusReports: true }),
     selfName: typeof self === 'string' ? self : undefined,
   };
+}
+
+function refusesStatusReports(entry: unknown): boolean {
+  const isLiveServer = fieldOf(entry, 'role') === 'server' && fieldOf(entry, 'status') === 'alive';
+  return isLiveServer && /^$|^0\.[1-5]\./.test(String(fieldOf(entry, 'version') ?? ''));
 }
 
 /** Uses the configured agents as the pool, and identifies the leader by the host of its Raft address. */

@@ -41,6 +41,8 @@ export interface PoolPoller extends OutageState {
   isPlainConsul(): boolean;
   /** Whether every live agent applies a registration only once per idempotency key. */
   supportsRegistrationKeys(): boolean;
+  /** Whether there is a leader, and the servers' release has the endpoint. */
+  acceptsStatusReports(): boolean;
   /** Adds this gateway's name to a heartbeat's headers, so that its check does not expire while the gateway is down. */
   named(headers: HeaderList): HeaderList;
   start(): void;
@@ -302,6 +304,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     waitFor: outage.waitFor,
     isPlainConsul: () => !hasListed && latest?.isPlain === true,
     supportsRegistrationKeys: () => latest?.supportsRegistrationKeys === true,
+    acceptsStatusReports: () => hasLeader && latest?.acceptsStatusReports === true,
     named: (headers) => presence?.named(headers) ?? headers,
     start: () => {
       isStarted = true;
@@ -410,6 +413,7 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
     const get = getter(options, options.presence?.report(startMs));
     const listing = await listPool(node.url, seeds, get, fanOutWidth(options.transport));
     pool.note(node, 'answered', clock.monotonicMs());
+    node.pollError = '';
     if (typeof listing?.cluster === 'object' && cluster?.known === undefined && options.isLongRunning)
       await preferEarlierSeeds(node.url, listing, options);
     if (listing !== undefined && cluster?.accepts(node.url, listing) === false) {
@@ -425,6 +429,7 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
   } catch (error) {
     if (!(error instanceof UpstreamError)) throw error;
     if (options.isStopped() || awaitsServers(node, error, options.outage)) return undefined;
+    node.pollError = error.message;
     const wasHealthy = node.circuit.state === 'closed';
     pool.note(node, 'broken', clock.monotonicMs());
     node.isLeader = false;

@@ -39,6 +39,7 @@ import { gossipCluster } from './identity/cluster-gossip.ts';
 import { createJoiner } from './joining.ts';
 import { createLocalAgent } from './local/local-agent.ts';
 import type { LocalAgent, LocalAgentOptions } from './local/types.ts';
+import { watchLog } from './log-watch.ts';
 import { type AuditLog, openAuditLog } from './logging/audit-log.ts';
 import type { MonitorSink } from './logging/monitor-sink.ts';
 import { requireServerId, resolveNodeId } from './node-id.ts';
@@ -184,6 +185,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       }
       stops.push(collectRuntime(metrics), metrics.start(env.clock));
       collectPoolStats(metrics, pools.lan);
+      stops.push(watchLog(pools.lan, env.clock).cancel);
       if (config.acl.enabled) stops.push(watchTokens(tokens, core.callers, pools.lan, env.clock).cancel);
       const dnsThreads = cacheValidity && {
         count: Math.min(MAX_DNS_THREADS, threads),

@@ -25,6 +25,7 @@ export interface PoolAgent {
   /** Present while the servers refuse the agent's catalog updates. */
   readonly isSyncRefused?: boolean;
   readonly rejectedToken?: string | undefined;
+  readonly hasLostLogLines?: boolean;
   readonly isSyncStalled?: boolean;
   /** Present while the agent takes no floating services. */
   readonly isDraining?: boolean;

@@ -205,6 +205,7 @@ export const HTTP_PERMISSIONS = {
   internalServiceHolders: 'servers',
   internalCheckHolders: 'servers',
   internalClocks: 'servers',
+  internalGatewayStatus: 'servers',
   internalGatewayWarnings: 'servers',
   internalGatewayWarningReport: 'servers',
   internalHostBound: 'servers',

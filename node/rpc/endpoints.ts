@@ -37,6 +37,7 @@ import {
   PlacedService,
   PlacementChanges,
 } from '../../shared/model/floating.ts';
+import { GatewayStatus } from '../../shared/model/gateway-status.ts';
 import { GatewayWarning } from '../../shared/model/gateway-warnings.ts';
 import { HistoryEntry, HistoryQuery } from '../../shared/model/history.ts';
 import { InstanceDefinition } from '../../shared/model/instance-definition.ts';
@@ -429,6 +430,8 @@ export const floatingAliased = readEndpoint(
 /** Nothing is logged. */
 export const gatewayWarningsReport = writeEndpoint('GatewayWarnings.Report', GatewayWarning, done, 6);
 export const gatewayWarningsList = readEndpoint('GatewayWarnings.List', {}, listOf(GatewayWarning), 6);
+/** Only a change of the gateway's state is logged. */
+export const gatewayStatus = background(essential(writeEndpoint('Gateway.Status', GatewayStatus, done, 6)));
 export const operatorClocks = readEndpoint('Operator.Clocks', {}, ClockList, 6);
 export const floatingHostBound = readEndpoint('Floating.HostBound', {}, listOf(HostBoundService), 3);
 /** Instances with their definitions. An empty `id` or `name` matches all. */

@@ -478,6 +478,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   floatingGet: { needs: ({ node }) => [writing('node', node)] },
   floatingAliased: { needs: ({ node }) => [writing('node', node)] },
   gatewayWarningsReport: { needs: () => [AS_GATEWAY] },
+  gatewayStatus: { needs: () => [AS_GATEWAY] },
   gatewayWarningsList: OPERATOR_READ,
   operatorClocks: OPERATOR_READ,
   floatingHostBound: OPERATOR_READ,

@@ -24,6 +24,8 @@ export const SYNC_REFUSED_TAG = 'pc_refused';
 export const SYNC_STALLED_TAG = 'pc_stalled';
 /** `agent`, `default` or `dns`, while that token of the agent does not work. */
 export const REJECTED_TOKEN_TAG = 'pc_token';
+/** Present while the agent has recently lost log lines. */
+export const LOST_LINES_TAG = 'pc_log';
 /** Present while the agent takes no floating services. */
 export const DRAIN_TAG = 'pc_drain';
 /** Present while the agent has no contact with a leader. */

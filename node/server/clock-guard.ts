@@ -41,6 +41,11 @@ export class ClockGuard {
     this.#steadyOriginMs = this.#originMs;
   }
 
+  /** The time since this server started. */
+  get upMs(): number {
+    return this.#clock.monotonicMs() - this.#startMs;
+  }
+
   /** Reads the clock and notices jumps. */
   report(): ClockReport {
     const [wallMs, nowMs] = [this.#clock.nowMs(), this.#clock.monotonicMs()];
@@ -73,7 +78,7 @@ export class ClockGuard {
     const { isSteady, wallMs } = this.report();
     const voters = this.#otherVoters();
     if (voters.length === 0) {
-      const upMs = this.#clock.monotonicMs() - this.#startMs;
+      const { upMs } = this;
       return isSteady && (upMs >= START_HOLD_MS || wallMs - createdMs <= upMs) ? wallMs : undefined;
     }
     this.#forgetOldReports();

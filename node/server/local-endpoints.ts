@@ -18,6 +18,7 @@ import {
   floatingGateway,
   floatingHeartbeat,
   floatingRecheck,
+  gatewayStatus,
   gatewayWarningsList,
   gatewayWarningsReport,
   internalEventFire,
@@ -115,7 +116,10 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
     live(operatorRaftConfiguration, LEADER_ONLY, () => raftConfiguration(options)),
     live(aclReplicationStatus, LEADER_ONLY, () => duties()?.replication ?? NO_REPLICATION),
     live(operatorServerHealth, LEADER_ONLY, () => duties()?.health() ?? NO_HEALTH),
-    live(gatewayWarningsList, LEADER_ONLY, () => leading(duties).gatewayWarnings.list()),
+    live(gatewayWarningsList, LEADER_ONLY, () => [
+      ...leading(duties).gatewayWarnings.list(),
+      ...leading(duties).gateways.warnings(),
+    ]),
     live(operatorClocks, LEADER_ONLY, (_, caller) => leading(duties).consumers.clocks(caller)),
     live(floatingFindings, LEADER_ONLY, () => duties()?.floating.findings() ?? []),
     live(operatorLoad, LEADER_ONLY, (_, caller) => {
@@ -148,6 +152,7 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
       floating().gatewayHeard(report);
       return true as const;
     }),
+    operation(gatewayStatus, true, (status) => leading(duties).gateways.report(status)),
     operation(gatewayWarningsReport, true, async (warning) => {
       leading(duties).gatewayWarnings.add(warning);
       return true as const;

@@ -167,3 +167,9 @@ export interface HistoryRecord {
   /** Index of the newest evicted entry, or 0. */
   readonly droppedIndex: number;
 }
+
+export interface RosterEntry {
+  readonly name: string;
+  /** A `missing` gateway has stopped reporting. A `lapsed` one has too, but may have been removed on purpose. */
+  readonly state: 'up' | 'missing' | 'lapsed';
+}

@@ -14,6 +14,7 @@ import type { Steps } from '../lib/steps.ts';
 import { Refusal } from './change.ts';
 import { keepIdentity } from './cluster-identity.ts';
 import { clusterLevel, raiseClusterLevel } from './cluster-level.ts';
+import { keepRoster } from './gateway-roster.ts';
 import { keepHistory } from './history.ts';
 import { SnapshotReader } from './snapshot.ts';
 import { highestIndex, indexOffset, markRestored } from './table-indexes.ts';
@@ -91,6 +92,7 @@ export class Restore {
     keepWriteSessions(tables, restored);
     keepHistory(tables, restored);
     keepIdentity(tables, restored);
+    keepRoster(tables, restored);
     keepUndoSettings(tables, restored, nowMs);
     raiseClusterLevel(restored, clusterLevel(tables));
     this.#follow('');

@@ -22,6 +22,7 @@ import { storeIdentity } from './cluster-identity.ts';
 import { raiseClusterLevel } from './cluster-level.ts';
 import { storeConfigEntry, withHash } from './config-entries.ts';
 import { indexFloating } from './floating-records.ts';
+import { storeRosterEntry } from './gateway-roster.ts';
 import { historyRows, loadHistory } from './history.ts';
 import { countTags, replaceInstance } from './instances.ts';
 import { intern, internDeep } from './interning.ts';
@@ -267,6 +268,12 @@ export const SECTIONS: readonly Section[] = [
     level: 6,
     rows: (tables) => valuesOf(tables.identity.snapshot(), (identity) => identity),
     load: storeIdentity,
+  },
+  {
+    name: 'gateways',
+    level: 6,
+    rows: (tables) => valuesOf(tables.gatewayRoster.snapshot(), (entry) => entry),
+    load: storeRosterEntry,
   },
   {
     name: 'migration',

@@ -30,6 +30,7 @@ import type {
   NodeRecord,
   PreparedQueryRecord,
   RestorePiece,
+  RosterEntry,
   SessionRecord,
   StoredWriteResult,
   TagRecord,
@@ -48,6 +49,8 @@ export class Tables {
   readonly protocol = new OrderedMap<number>();
   /** At most one record, see `cluster-identity`. */
   readonly identity = new OrderedMap<ClusterIdentity>();
+  /** byteText(gateway name), see `gateway-roster`. */
+  readonly gatewayRoster = new OrderedMap<RosterEntry>();
 
   /** (node) */
   readonly nodes = new OrderedMap<NodeRecord>(({ node }, key) => catalogSize(node, key));

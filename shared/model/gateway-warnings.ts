@@ -6,7 +6,7 @@ export const GATEWAY_WARNINGS_PATH = '/v1/internal/proconsul/gateway-warnings';
 
 export const GatewayWarning = struct('A condition that a gateway has reported.', {
   Kind: choice(
-    'One of three kinds of ambiguous write, many held requests from one address without a limit, an expiring or expired certificate, a rejected token, or an unreachable agent.',
+    'One of three kinds of ambiguous write, many held requests from one address without a limit, an expiring or expired certificate, a rejected token, an unreachable agent, or lost log lines. The leader adds the gateways without a current status report.',
     'shared-id',
     'taken-check-id',
     'unnamed-node',
@@ -16,6 +16,11 @@ export const GatewayWarning = struct('A condition that a gateway has reported.',
     'token-rejected',
     'dns-token-rejected',
     'agent-unreachable',
+    'agent-never-reached',
+    'log-lines-lost',
+    'missing',
+    'lapsed',
+    'unreported',
   ),
   Gateway: text("The gateway's name."),
 });

@@ -8,11 +8,17 @@ export const MAX_BACKLOG_BYTES = 16 * 1024 * 1024;
 
 /** Logging starts before the metrics exist, so losses are kept here until there is a listener. */
 let unreported = 0;
+let total = 0;
 let listener: ((lines: number) => void) | undefined;
 
 export function countLostLines(lines: number): void {
+  total += lines;
   if (listener === undefined) unreported += lines;
   else listener(lines);
+}
+
+export function totalLostLines(): number {
+  return total;
 }
 
 /** Reports the lines that this process has lost and will lose. Replaces the previous listener. */

@@ -28,6 +28,7 @@ beforeAll(async () => {
   await waitForLeader(server);
   client = await startAgent(folder.path, 'client', [
     '-bind=127.0.0.2',
+    '-hcl=consumer_report_interval = "2s"',
     `-retry-join=127.0.0.1:${server.ports.serfLan}`,
   ]);
   await waitForLeader(client);
@@ -42,7 +43,8 @@ afterAll(async () => {
 async function findings(prefix: string): Promise<string[]> {
   const { stdout } = await cli(server, 'doctor', '-format=json', `-token=${token}`);
   const report = JSON.parse(stdout) as { Findings: { Name: string; Text: string }[]; Unseen: string[] };
-  expect(report.Unseen).toEqual([]);
+  // The client cannot report its clock while its token is invalid.
+  expect(report.Unseen.filter((what) => !what.startsWith('the clock of client '))).toEqual([]);
   return report.Findings.filter(({ Name }) => Name.startsWith(prefix)).map(({ Text }) => Text);
 }
 
@@ -114,14 +116,17 @@ test('warns about a service that does not fit in a default DNS answer', async ()
   ]);
   expect(await findings('dns-')).toEqual([]);
   expect((await cli(server, 'doctor')).stdout).toContain(`Warning: dns-answer-size: ${Text}\n`);
-  expect(await report(server, (await createToken(server.url, RULES)).secret)).toMatchObject({
-    Warnings: [NO_BACKUP, NO_UNDO, NO_RESUMPTION],
-    Unseen: [
-      'DNS answer sizes of the services that the token cannot read',
-      expect.stringMatching(/^lookups of services .*'service:read'/),
-      'the health of the services that the token cannot read',
-    ],
-  });
+  const { secret } = await createToken(server.url, RULES);
+  await expect
+    .poll(() => report(server, secret))
+    .toMatchObject({
+      Warnings: [NO_BACKUP, NO_UNDO, NO_RESUMPTION],
+      Unseen: [
+        'DNS answer sizes of the services that the token cannot read',
+        expect.stringMatching(/^lookups of services .*'service:read'/),
+        'the health of the services that the token cannot read',
+      ],
+    });
   await client.process.stop();
   client.start([
     '-bind=127.0.0.2',

@@ -173,6 +173,10 @@ ${documentedCommands('operate/rotation.md', 'Preparation')[0]}`);
     const local =
       'proconsul doctor -http-addr=127.0.0.1:8500 -token=$token -ca-file=/etc/proconsul/server1/ca.pem 2>&1 || true';
     await untilDoctor(async () => expect(await on('server1', local)).toContain('certificate-ended: server1'));
+    const throughGateway = local.replace('server1', 'gateway');
+    await untilDoctor(async () =>
+      expect(await on('gateway', throughGateway)).toContain('certificate-ended: the queried gateway'),
+    );
     await followDoctor('renew');
     await until(async () => (await rootId()) !== before);
     await untilLeafIsValid();

@@ -87,18 +87,28 @@ const FAULTS: Record<string, Fault> = {
     finding: 'no-servers',
     atServer: 'gateway-silent',
   },
+  'a gateway without heartbeats cut off during an election': {
+    async inject(cluster) {
+      await cluster.sleep(60_000);
+      cut(cluster, 'gateway', NODES);
+      await cluster.changeLeader();
+    },
+    client: writes('gateway'),
+    finding: 'no-servers',
+    atServer: 'gateway-missing',
+  },
   'a gateway cut off from a client agent': {
     inject: (cluster) => cut(cluster, 'gateway', ['client1']),
     client: async (cluster) => 'local' in (await cluster.ok('GET', 'agent/services')),
     finding: 'gateway-unreachable',
   },
   'a revoked gateway token': {
-    inject: (cluster) => revoke(cluster, GATEWAY_TOKEN),
+    // After its first status report.
+    inject: (cluster) => cluster.sleep(1000).then(() => revoke(cluster, GATEWAY_TOKEN)),
     client: async (cluster) =>
       (await cluster.access('gateway').call({ method: 'GET', target: '/ready' })).status === 200,
     finding: 'token-rejected',
-    // The servers cannot tell this gateway from one that was shut down.
-    atServer: 'All is well',
+    atServer: 'gateway-missing',
   },
   'a revoked DNS token': {
     inject: (cluster) => revoke(cluster, DNS_TOKEN),
@@ -167,7 +177,7 @@ test.for(Object.keys(FAULTS))('doctor reports %s', { tags: 'long' }, (name) =>
   ),
 );
 
-test('an agent that the gateway has never reached is no finding', { tags: 'long' }, () =>
+test('an agent that the gateway has never reached is only a warning', { tags: 'long' }, () =>
   SecuredCluster.run(
     async (cluster) => {
       cluster.gateway('gateway').end();
@@ -175,11 +185,37 @@ test('an agent that the gateway has never reached is no finding', { tags: 'long'
       cluster.restartGateway('gateway');
       await cluster.ok('GET', 'agent/services');
       await cluster.sleep(70_000);
-      expect(await cluster.runDoctor('server1')).toMatch(/^All is well/);
+      expect(await cluster.runDoctor('server1')).toMatch(/^No findings.*Warning: agent-never-reached/s);
     },
     undefined,
     OPTIONS,
   ),
+);
+
+test(
+  'doctor follows a gateway without consumer reports through a wrong clock, a shutdown and a restore',
+  { tags: 'long' },
+  () =>
+    SecuredCluster.run(
+      async (cluster) => {
+        const gateway = cluster.gateway('gateway');
+        gateway.host.jump(86_400_000);
+        await cluster.sleep(25_000);
+        for (const via of ['server1', 'gateway'])
+          expect((await cluster.runDoctor(via)).match(/^wrong-clock: .* is/gm)).toEqual([
+            'wrong-clock: the clock of gateway gateway is',
+          ]);
+        const snapshot = await cluster.save();
+        gateway.drain();
+        await cluster.sleep(1000);
+        gateway.end();
+        await cluster.restore(snapshot);
+        await cluster.sleep(55_000);
+        expect(await cluster.runDoctor('server1')).toMatch(/^All is well/);
+      },
+      undefined,
+      { ...OPTIONS, gatewaySettings: { GATEWAY_CONSUMER_REPORT_INTERVAL: '0s' } },
+    ),
 );
 
 function register(cluster: SecuredCluster, Name: string, via: string, TTL: string): Promise<unknown> {

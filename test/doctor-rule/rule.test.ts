@@ -16,13 +16,14 @@ async function ruleAfter(outcomes: string, report: string): Promise<DoctorRule> 
   return rule;
 }
 
-test.each([WELL, 'open-api: n1\nno-spare-server: one server\nWarning: no-backup: off\n'])(
-  'rejects the report %j after a bad minute',
-  async (report) => {
-    const rule = await ruleAfter('xxxxxxxx', report);
-    expect(() => rule.verify()).toThrow('bad minute of writes');
-  },
-);
+test.each([
+  WELL,
+  'No findings for n1, but some agents or gateways were not checked.\n',
+  'open-api: n1\nno-spare-server: one server\nWarning: no-backup: off\n',
+])('rejects the report %j after a bad minute', async (report) => {
+  const rule = await ruleAfter('xxxxxxxx', report);
+  expect(() => rule.verify()).toThrow('bad minute of writes');
+});
 
 test.each([
   ['failures for less than a minute', 'xxxxxx.xxxxxx', WELL, 0],

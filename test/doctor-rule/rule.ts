@@ -84,5 +84,7 @@ function findingNames(report: string): string[] {
 
 function findsNoFault(report: string): boolean {
   const names = findingNames(report);
-  return names.length === 0 ? /^All is well/m.test(report) : names.every((name) => SETUP_FINDINGS.test(name));
+  return names.length === 0
+    ? /^All is well|^No findings.* were not checked/m.test(report)
+    : names.every((name) => SETUP_FINDINGS.test(name));
 }

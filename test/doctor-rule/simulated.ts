@@ -84,7 +84,9 @@ export class SimulatedDoctor {
       ).catch((error: unknown) => Promise.reject(requestError(0, messageOf(error))));
       const bytes = Buffer.from(text);
       if (status !== 200 && !input.accept?.includes(status)) throw responseError(status, bytes);
-      return { status, bytes, headers: { get: (name) => headerOf(headers, name) ?? null } };
+      // A real HTTP server adds the date.
+      const dated = [...headers, 'Date', new Date(io.clock.nowMs()).toUTCString()];
+      return { status, bytes, headers: { get: (name) => headerOf(dated, name) ?? null } };
     };
     return {
       ...methodsOver({ send, stream }, io),

@@ -63,6 +63,12 @@ test.runIf(canUseNamespaces())(
       status: 1,
       stderr: expect.stringMatching(/^Error writing to standard output: ENOSPC/),
     });
+    const warnings = `http://${agent}/v1/internal/proconsul/gateway-warnings`;
+    await eventually(async () => (await requestText(warnings)).includes('log-lines-lost'));
+    const doctor = () =>
+      spawnSync(process.execPath, [AGENT_PROGRAM, 'doctor', `-http-addr=${agent}`], { encoding: 'utf8' })
+        .stdout;
+    await expect.poll(doctor, { interval: 2000 }).toMatch(/^log-lines-lost: .*\nlog-lines-lost: gateway /m);
 
     rmSync(join(disk, 'ballast'));
     const has = (name, text) => readFileSync(join(disk, name), 'utf8').includes(text);

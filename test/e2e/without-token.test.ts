@@ -76,6 +76,13 @@ beforeAll(async () => {
   await eventually(() => exists('/v1/health/checks/web', SECRET));
   await eventually(() => exists('/v1/connect/ca/roots', 'CERTIFICATE'));
   await eventually(() => exists('/v1/health/state/passing', '"serfHealth"', 2));
+  // The gateway's first status report is logged, unless this one precedes it.
+  const { Name } = await eventually(async () =>
+    JSON.parse((await manage('/v1/internal/proconsul/clocks')).text).find(({ Kind }) => Kind === 'gateway'),
+  );
+  expect(await manage('/v1/internal/proconsul/gateway-status', 'PUT', { Name })).toMatchObject({
+    status: 200,
+  });
   // The gateway opens one write session at its first write, its first registration and its first write with `?dc`.
   await manage('/v1/kv/a?dc=dc1', 'PUT', {}, target.http.at(-1));
   await manage('/v1/kv/a', 'PUT', {}, target.http.at(-1));

@@ -108,6 +108,13 @@ test('leave, force-leave and reload', async () => {
   );
 });
 
+test('force-leave -gateway reports the shutdown on behalf of a gateway', async () => {
+  expect(
+    await run(['force-leave', '-gateway', 'g'], { 'PUT /v1/internal/proconsul/gateway-status': {} }),
+  ).toEqual(done(''));
+  expect(JSON.parse(agent.requests[0].body)).toEqual({ Name: 'g', IsStopped: true });
+});
+
 const NODE = {
   ID: '6d07b2d6-1868-4937-7815-e7dfdb83a320',
   Node: 'n1',

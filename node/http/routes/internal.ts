@@ -4,6 +4,7 @@ import { CLUSTER_HEADER } from '../../../shared/cluster-identity.ts';
 import { renderJson } from '../../../shared/json.ts';
 import { openApiDocument } from '../../../shared/model/api/openapi.ts';
 import { type INTERNAL_OPERATIONS, OPERATIONS } from '../../../shared/model/api/operations.ts';
+import { GatewayStatus } from '../../../shared/model/gateway-status.ts';
 import { GatewayWarning } from '../../../shared/model/gateway-warnings.ts';
 import { MigrationUpdate } from '../../../shared/model/migration.ts';
 import { UPGRADE_PROTOCOL } from '../../../shared/wire/http.ts';
@@ -13,6 +14,7 @@ import {
   catalogHolders,
   floatingFindings,
   floatingHostBound,
+  gatewayStatus,
   gatewayWarningsList,
   gatewayWarningsReport,
   internalGatewayServiceSummary,
@@ -95,6 +97,12 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
     // A server checks only the arguments that reach it over RPC.
     checkArguments(gatewayWarningsReport, args);
     await write(request, gatewayWarningsReport, args);
+    return EMPTY_OK;
+  },
+  internalGatewayStatus: async (request) => {
+    const args = await decodeBody(request, GatewayStatus);
+    checkArguments(gatewayStatus, args);
+    await write(request, gatewayStatus, args);
     return EMPTY_OK;
   },
   internalConsumerReport: reportConsumers,

@@ -6,7 +6,7 @@ import { MAX_GATEWAY_NAME_LENGTH } from '../../rpc/floating-messages.ts';
 
 const MAX_AGE_MS = 24 * 3_600_000;
 /** A gateway repeats these every 10 to 20 s while they hold. */
-const REPEATED = /^certificate-|-rejected$|-unreachable$/;
+const REPEATED = /^certificate-|-rejected$|^agent-|-lost$/;
 const REPEATED_MAX_AGE_MS = 30_000;
 
 export interface GatewayWarnings {

@@ -27,6 +27,7 @@ import { initializeAcls } from './acl-start.ts';
 import { Consumers } from './consumers/consumers.ts';
 import { DeadServers } from './dead-servers.ts';
 import { FloatingCoordinator } from './floating/coordinator.ts';
+import { GatewayRoster } from './gateway-roster.ts';
 import { createGatewayWarnings, type GatewayWarnings } from './gateway-warnings.ts';
 import { commitIdentity } from './identity.ts';
 import type { LeaderContext } from './leader-context.ts';
@@ -70,6 +71,7 @@ const MAY_DELETE_KEYS: ReadonlySet<string> = new Set(
 export class LeaderDuties {
   readonly floating: FloatingCoordinator;
   readonly consumers: Consumers;
+  readonly gateways: GatewayRoster;
   readonly gatewayWarnings: GatewayWarnings;
   readonly #options: LeaderContext;
   readonly #leadership: Leadership;
@@ -111,6 +113,7 @@ export class LeaderDuties {
     this.floating = new FloatingCoordinator(parts);
     this.gatewayWarnings = createGatewayWarnings(parts.env.clock);
     this.consumers = new Consumers(parts);
+    this.gateways = new GatewayRoster(parts, this.consumers);
   }
 
   /** Starts the tasks once all previously committed entries are applied. */
@@ -135,6 +138,7 @@ export class LeaderDuties {
     if (this.#isStopped) return;
     void recordLeadership(this.#options, () => this.#isStopped);
     this.floating.start();
+    this.gateways.start();
     this.#leadership.markReady();
     this.#members.start();
     this.#snapshots.start();
@@ -166,6 +170,7 @@ export class LeaderDuties {
     this.#deadServers.stop();
     this.#snapshots.stop();
     this.floating.stop();
+    this.gateways.stop();
     this.#options.log.info('cluster leadership lost');
   }
 

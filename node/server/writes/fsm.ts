@@ -12,6 +12,7 @@ import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { CA_COMMANDS } from '../endpoints/connect.ts';
 import { leaderRecorded, nodeNoted } from '../endpoints/history.ts';
 import { undoConfigured, undoDropped } from '../endpoints/undo.ts';
+import { rosterChanged } from '../leader/gateway-roster.ts';
 import { identified } from '../leader/identity.ts';
 import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
 import { levelRaised } from '../level-gate.ts';
@@ -26,6 +27,7 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
     ...WRITE_HANDLERS.flatMap(({ logs }) => logs),
     ...RESTORE_COMMANDS,
     identified,
+    rosterChanged,
     leaderRecorded,
     nodeNoted,
     ...CA_COMMANDS,

@@ -4,6 +4,7 @@ import { UPGRADE_PATH, UPGRADE_PROTOCOL } from '../../wire/http.ts';
 import { CLOCKS_PATH, ClockList } from '../clocks.ts';
 import { CONSUMER_REPORT_PATH, ConsumerReport } from '../consumers.ts';
 import { Holders, HostBoundService, LinkFinding } from '../floating.ts';
+import { GATEWAY_STATUS_PATH, GatewayStatus } from '../gateway-status.ts';
 import { GATEWAY_WARNINGS_PATH, GatewayWarning } from '../gateway-warnings.ts';
 import { InstanceDefinition } from '../instance-definition.ts';
 import { LedgerEntry, MIGRATION_PATH, Migration, MigrationOutcome, MigrationUpdate } from '../migration.ts';
@@ -79,6 +80,7 @@ export const INTERNAL_OPERATIONS = {
         isSuspect: bool('The agent is not responding but has not been declared failed.'),
         isSyncRefused: optional(bool("The servers refuse the agent's catalog updates.")),
         isSyncStalled: optional(bool("The agent's catalog updates reach no server.")),
+        hasLostLogLines: optional(bool('The agent has lost log lines in the last five minutes.')),
         rejectedToken: optional(
           text('`agent`, `default` or `dns`, if that token of the agent does not work.'),
         ),
@@ -146,6 +148,14 @@ export const INTERNAL_OPERATIONS = {
     undefined,
     [],
     { body: GatewayWarning },
+  ),
+  internalGatewayStatus: put(
+    GATEWAY_STATUS_PATH,
+    'no-key',
+    'Tells the leader that a gateway is running, or was shut down.',
+    undefined,
+    [],
+    { body: GatewayStatus },
   ),
   internalConsumerReport: put(
     CONSUMER_REPORT_PATH,

@@ -68,9 +68,14 @@ async function installs(): Promise<void> {
   appendFileSync('values.yaml', `${imageValues}servers:\n  antiAffinity: preferred\n`);
   const [helmInstall = '', doctor = ''] = install.split('\n');
   await sh(helmInstall);
-  const report = await eventually(() => sh(doctor).catch(abortUnlessOverloaded), doctor, 5000);
-  assert.match(report, /^All is well/m);
-  assert.doesNotMatch(report, /Not checked/);
+  // A gateway is listed as not checked until it has reported to the current leader.
+  const isWell = async (): Promise<boolean> => {
+    const report = await sh(doctor).catch(abortUnlessOverloaded);
+    assert.match(report, /^All is well/m);
+    assert.doesNotMatch(report, /Not checked/);
+    return true;
+  };
+  await eventually(isWell, doctor, 5000);
   await until(`${connect.replace('curl', 'curl --fail')}`);
   token = await sh(`${connect} echo; echo $CONSUL_HTTP_TOKEN`).then((out) => out.split('\n').at(-1) ?? '');
 }
@@ -99,6 +104,7 @@ function abortUnlessOverloaded(error: Error): never {
       'slow-disk',
       'late-gossip',
       'check-failed',
+      'gateway-missing',
       'gateway-unreachable',
       'leader-unreachable',
       'token-rejected',

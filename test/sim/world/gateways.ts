@@ -56,6 +56,7 @@ export class Gateway implements RawAccess {
   readonly #context: SimulationContext;
   readonly #agents: readonly Host[];
   #app: Hono | undefined;
+  #drain: (() => void) | undefined;
   /** The reject functions of pending requests. */
   readonly #waiting = new Set<(error: Error) => void>();
 
@@ -82,9 +83,15 @@ export class Gateway implements RawAccess {
       logger: logOf(this.host, 'gateway', this.#context),
     });
     this.#app = createApp(services);
+    this.#drain = services.drain;
     // Consumer reports run only in the scenarios that ask for them.
     if (variables.GATEWAY_CONSUMER_REPORT_INTERVAL === undefined) services.poller.start();
     else services.start();
+  }
+
+  /** Begins a graceful shutdown. */
+  drain(): void {
+    this.#drain?.();
   }
 
   end(): void {

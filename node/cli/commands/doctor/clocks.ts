@@ -17,12 +17,14 @@ export const WRONG_CLOCK = {
   name: 'wrong-clock',
   when: 'The clock of an agent or gateway is more than ten seconds from the median of all clocks.',
   remedy: 'Correct the clock, and keep it synchronized with NTP. See docs/operate/clocks.md.',
-  find({ agents, clocks = [] }: ClusterFacts): string[] {
+  find({ agents, clocks = [], gatewayClock }: ClusterFacts): string[] {
     const measured = agents.flatMap(({ clock, self }) =>
       clock ? { name: self.Config.NodeName, ...clock } : [],
     );
     // A direct measurement replaces the agent's last report.
     const all = [...new Map([...clocks, ...measured].map((clock) => [clock.name, clock])).values()];
+    if (gatewayClock !== undefined && !all.some((clock) => isSameGateway(clock, gatewayClock)))
+      all.push(gatewayClock);
     const median = medianOf([OWN_CLOCK, ...all]);
     return all.flatMap(({ aheadMs, errorMs, name }) => {
       const skewMs = aheadMs - median.aheadMs;
@@ -40,19 +42,20 @@ export const WRONG_CLOCK = {
  * servers' certificates.
  *
  * @param clients the URL of each live client agent, by name
+ * @returns `areReported` is false for an older cluster, whose leader collects no clocks
  */
 export async function readClocks(
   client: ApiClient,
   clients: ReadonlyMap<string, string>,
   clock: Clock,
-): Promise<ClockFacts[]> {
+): Promise<{ clocks: ClockFacts[]; areReported: boolean }> {
   const sentMs = clock.nowMs();
   const list = await client.get<ClockList>(CLOCKS_PATH).catch((error: unknown) => {
-    if (isEndpointUnsupported(error)) return [];
+    if (isEndpointUnsupported(error)) return undefined;
     throw error;
   });
   const halfTripMs = (clock.nowMs() - sentMs) / 2;
-  const reported = list.map(({ ErrorMs, Kind, Name, TimeMs }) => ({
+  const reported = (list ?? []).map(({ ErrorMs, Kind, Name, TimeMs }) => ({
     name: Kind === 'gateway' ? `gateway ${Name}` : Name,
     aheadMs: TimeMs - sentMs - halfTripMs,
     errorMs: ErrorMs + halfTripMs,
@@ -63,7 +66,7 @@ export async function readClocks(
   const probed = await Promise.all(
     silent.map(([name, url]) => probe(client, name, url, clock).catch(() => [])),
   );
-  return [...reported, ...probed.flat()];
+  return { clocks: [...reported, ...probed.flat()], areReported: list !== undefined };
 }
 
 /** Reads the `Date` of a response that needs neither a server nor the operator's token. */
@@ -75,6 +78,14 @@ async function probe(client: ApiClient, name: string, url: string, clock: Clock)
   const aheadMs = Date.parse(headers.get('date') ?? '') - sentMs;
   // The header has whole seconds.
   return Number.isNaN(aheadMs) ? [] : [{ name, aheadMs, errorMs: clock.nowMs() - sentMs + 1000 }];
+}
+
+/** The queried gateway does not disclose its name, so an accurate report of the same time counts as its own. */
+function isSameGateway(reported: ClockFacts, queried: ClockFacts): boolean {
+  return (
+    reported.name.startsWith('gateway ') &&
+    Math.abs(reported.aheadMs - queried.aheadMs) + reported.errorMs < TOLERANCE_MS / 2
+  );
 }
 
 /** Of two middle clocks, takes the one closer to the local clock. */

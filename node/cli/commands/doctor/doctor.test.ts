@@ -241,6 +241,11 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
   ],
   [{ awaitedGateways: ['g1'] }, { 'gateway-silent': 'checks wait for heartbeats through gateway g1' }],
   [{ failedChecks: ['the quorum'] }, { 'check-failed': 'could not check the quorum' }],
+  [
+    { gatewayWarnings: [{ Kind: 'missing', Gateway: 'g' }] },
+    { 'gateway-missing': 'gateway "g": it has stopped reporting' },
+  ],
+  [{ losingLogLines: ['c1'] }, { 'log-lines-lost': 'c1: log lines were lost' }],
   [second({ settings: { ClusterRefusal: 'the reason' } }), { 'foreign-cluster': 'n2: the reason' }],
   [
     { brokenLinks: [{ Node: 'c1', Kind: 'checks-disagree', Checks: 3, Example: 'service:a' }] },
@@ -431,7 +436,35 @@ describe('doctor', () => {
     });
     const { out } = await runCli(['doctor', '-token=secret'], target);
     expect(out).toMatch(/^wrong-clock: the clock of c1 is 48h\w+ ahead of/);
+    expect(out).toMatch(/^Not checked: the clock of remote \(/m);
     expect(silent.requests.map(({ headers }) => headers['x-consul-token'])).toEqual([undefined]);
+  });
+
+  test.each([
+    ['a server', [pooled('n2')], []],
+    ['a client agent', [{ ...pooled('n2'), role: 'client' }], []],
+    ['a gateway', [], [{ Kind: 'unreported', Gateway: 'n2' }]],
+  ])('does not say that all is well if it cannot examine %s, but exits with 0', async (_, pool, body) => {
+    const target = await start(server('n1'), pool, {
+      'GET /v1/internal/proconsul/gateway-warnings': { body },
+    });
+    const { code, out } = await runCli(['doctor'], target);
+    expect([code, out]).toEqual([
+      0,
+      expect.stringMatching(/^No findings for n1, .*\nNot checked: .*n2.*\n$/),
+    ]);
+  });
+
+  test('sends no API request through a gateway that rejects all certificates, and reads its clock', async () => {
+    const headers = {
+      'x-proconsul-time': String(clock.nowMs() + 48.5 * 3_600_000),
+      'x-proconsul-certificate-error': 'certificate has expired',
+    };
+    const target = await start(server('n1'), [], { 'GET /ready': { status: 503, headers } });
+    expect((await runCli(['doctor'], target)).out).toMatch(
+      /^certificate-ended: .*\nwrong-clock: the clock of the queried gateway is 48h/s,
+    );
+    expect(target.requests).toHaveLength(1);
   });
 
   test('reports a stalled disk although the host cannot be described', async () => {
@@ -569,11 +602,20 @@ test('docs/reference/doctor.md lists every finding', async () => {
 \`proconsul doctor\` checks a running agent and its servers through their HTTP APIs. It is read-only and lists findings by
 severity. It exits with 0 if there are no findings and with 1 otherwise. Use \`-format=json\` for machine-readable output.
 
-With ACLs enabled, the token needs \`agent:read\`, \`node:read\` and \`operator:read\`. If a server's API is unreachable, the
-report lists the server as not checked. Run the command on that server as well.
+With ACLs enabled, the token needs \`agent:read\`, \`node:read\` and \`operator:read\`. The report says \`All is well\` only if it
+covers every agent and gateway. Otherwise it says \`No findings\` and lists the others as not checked, which does not change the exit
+status. Run the command at those as well.
 
-If a gateway's clients have errors, run the command through that gateway. The servers cannot tell a gateway that is cut off, or whose
-token was deleted, from one that was shut down. An agent that a gateway has not reached since it started is reported only if heartbeats are relayed to it.
+Gateways report to the leader every 10 s and when they shut down, which needs \`session "gateway"\` write in \`GATEWAY_TOKEN\`.
+
+| Gateway | Shown as |
+| --- | --- |
+| Shut down with SIGTERM, SIGINT or \`close()\` | Nothing |
+| Silent for 45 s | \`gateway-missing\` for an hour, then not checked until 72 hours have passed. An election restarts these periods |
+| Silent since the whole cluster restarted | Not checked, for 72 hours |
+| Embedded in another program, and silent | Not checked, for an hour |
+| On Workers, of an older release, or never accepted with its token | Not checked, while it polls an agent that sends [consumer reports](../guides/consumers.md) |
+| Has never reached an agent | Nothing, so run the command through each new gateway |
 
 | Finding | Condition | Remedy |
 | --- | --- | --- |

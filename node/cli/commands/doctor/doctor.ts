@@ -18,10 +18,12 @@ import { readFailedDatacenters } from './datacenters.ts';
 import type { AgentFacts, ClusterFacts } from './facts.ts';
 import { isClusterFailure } from './failed-checks.ts';
 import { FINDINGS, type FindingKind, WARNINGS } from './findings.ts';
+import { readQueriedGateway } from './gateways.ts';
 import { readLargeServices } from './large-services.ts';
 import { CALLER_OVERLOAD, loadReport, readLoad } from './load.ts';
 import { readOutages } from './outages.ts';
 import { readGatewayWarnings, readMistakes } from './registrations.ts';
+import { unexamined, verdictOf } from './verdict.ts';
 import type { RaftServer } from './voters.ts';
 
 /** Keeps an unreachable server from blocking the report. */
@@ -46,6 +48,7 @@ interface PoolAgent {
   readonly version?: string;
   readonly isSyncRefused?: boolean;
   readonly rejectedToken?: string;
+  readonly hasLostLogLines?: boolean;
   readonly orphans?: string;
   readonly httpAddress: string;
   readonly httpsAddress: string;
@@ -90,13 +93,18 @@ export async function diagnose(
   wantsLoad: boolean,
 ): Promise<number> {
   const clientAt = (address: string) => client.with({ 'http-addr': address });
-  const { facts, unseen } = await collectFacts(client, clientAt, io, wantsLoad);
+  const gateway = await readQueriedGateway(client, io.clock);
+  const { facts, unseen } =
+    gateway?.serverError === undefined
+      ? await collectFacts(client, clientAt, io, wantsLoad)
+      : withoutConnection(gateway.serverError);
   const expiryErrors = [facts.serverError ?? '', ...unseen].filter(isExpiryError);
-  const findings = findingsOf(FINDINGS, { ...facts, expiryErrors });
+  const findings = findingsOf(FINDINGS, { ...facts, expiryErrors, gatewayClock: gateway?.clock });
   const warnings = findingsOf(WARNINGS, facts);
   const isHealthy = findings.length === 0;
   const isLoaded = [...findings, ...warnings].some(({ Name }) => LOAD_FINDINGS.includes(Name));
   const load = wantsLoad || isLoaded ? facts.load : undefined;
+  unseen.push(...unexamined(facts));
   if (wantsLoad && facts.leader === '') unseen.push('the busiest callers (no leader)');
   const backup = backupStatus(facts);
   if (backup?.kind === 'unknown') unseen.push(`backups (${backup.reason})`);
@@ -136,13 +144,7 @@ function report(
       return `${prefix}${Name}: ${Text}\n${isLast ? `    ${Remedy}\n` : ''}`;
     });
   const lines = describe(findings, '');
-  const names = facts.agents.map(({ self }) => self.Config.NodeName).join(', ');
-  if (lines.length === 0)
-    lines.push(
-      facts.autopilot === undefined
-        ? `No findings for ${names}, but the health of the servers is unknown.\n`
-        : `All is well with ${names}.\n`,
-    );
+  if (lines.length === 0) lines.push(`${verdictOf(facts)}\n`);
   const backup = backupStatus(facts);
   if (backup?.kind === 'found' && !backup.isOld) lines.push(`Backups: ${describeBackup(backup)}.\n`);
   return [
@@ -171,18 +173,7 @@ async function collectFacts(
     if (error instanceof RequestError && (error.status >= 500 || isExpiryError(error.message))) return error;
     throw error;
   });
-  if (leader instanceof RequestError && leader.status === 0)
-    return {
-      facts: {
-        agents: [],
-        leader: '',
-        serverError: leader.message,
-        members: [],
-        versions: [],
-        autopilot: undefined,
-      },
-      unseen: ['the cluster (no TLS connection)'],
-    };
+  if (leader instanceof RequestError && leader.status === 0) return withoutConnection(leader.message);
   if (leader instanceof RequestError) {
     const facts = await factsWithoutServers(client, leader.reason, io, orSkipped);
     return { facts, unseen: unseen.sort() };
@@ -249,13 +240,14 @@ async function collectFacts(
               )
             : undefined,
         ]);
-  const clocks =
+  const readings =
     leader === ''
       ? undefined
       : await orSkipped('the clocks', readClocks(client, clientUrls(alive, members ?? []), io.clock));
   const awaitedGateways =
     leader === '' ? undefined : await orSkipped('heartbeats', readAwaitedGateways(client));
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
+  const timed = new Set(readings?.clocks.map(({ name }) => name)).add(target.self.Config.NodeName);
   const agents = [target, ...servers.filter((server) => server !== undefined)];
   return {
     facts: {
@@ -266,7 +258,12 @@ async function collectFacts(
       ...quorum,
       autopilot,
       catalogDrift,
-      clocks,
+      clocks: readings?.clocks,
+      unreachedServers: others.flatMap(({ node }, i) => (servers[i] === undefined ? node : [])),
+      unreachedClients: alive.flatMap(({ node, role }) =>
+        readings?.areReported && role !== 'server' && !timed.has(node) ? node : [],
+      ),
+      losingLogLines: alive.filter(({ hasLostLogLines }) => hasLostLogLines).map(({ node }) => node),
       gatewayWarnings,
       mistakes,
       failedDatacenters,
@@ -285,6 +282,13 @@ async function collectFacts(
       orphanHolders: alive.filter(({ orphans }) => orphans !== undefined).map(({ node }) => node),
     },
     unseen: unseen.sort(),
+  };
+}
+
+function withoutConnection(serverError: string): { facts: ClusterFacts; unseen: string[] } {
+  return {
+    facts: { agents: [], leader: '', serverError, members: [], versions: [], autopilot: undefined },
+    unseen: ['the cluster (no TLS connection)'],
   };
 }
 

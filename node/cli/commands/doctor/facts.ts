@@ -97,6 +97,14 @@ export interface ClusterFacts {
   readonly failingLookups?: FailingLookups | undefined;
   readonly gatewayWarnings?: readonly GatewayWarning[] | undefined;
   readonly clocks?: readonly ClockFacts[] | undefined;
+  /** The clock of the queried gateway. */
+  readonly gatewayClock?: ClockFacts | undefined;
+  /** Names of the live servers that did not respond. */
+  readonly unreachedServers?: readonly string[] | undefined;
+  /** Names of the live client agents that have neither reported their clocks nor responded. */
+  readonly unreachedClients?: readonly string[] | undefined;
+  /** Names of the agents that have recently lost log lines. */
+  readonly losingLogLines?: readonly string[] | undefined;
   readonly load?: ClusterLoad | undefined;
   readonly mistakes?: readonly string[] | undefined;
   readonly hostBound?: readonly HostBoundService[] | undefined;

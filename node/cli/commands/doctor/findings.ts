@@ -14,9 +14,11 @@ import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import { ACL_REPLICATION_STALLED, DATACENTER_FAILED } from './datacenters.ts';
 import { type AgentFacts, type ClusterFacts, gauge } from './facts.ts';
 import { CHECK_FAILED } from './failed-checks.ts';
+import { AGENT_NEVER_REACHED, GATEWAY_MISSING } from './gateways.ts';
 import { FOREIGN_CLUSTER, ORPHANED_SERVICES } from './identity.ts';
 import { LARGE_SERVICES } from './large-services.ts';
 import { CALLER_OVERLOAD } from './load.ts';
+import { LOG_LINES_LOST } from './lost-lines.ts';
 import { SERVICE_DOWN } from './outages.ts';
 import {
   AMBIGUOUS_WRITES,
@@ -155,6 +157,7 @@ export const FINDINGS: readonly FindingKind[] = [
   ACL_REPLICATION_STALLED,
   { ...TOKEN_REJECTED, find: (facts) => capped(TOKEN_REJECTED.find(facts)) },
   GATEWAY_SILENT,
+  { ...GATEWAY_MISSING, find: (facts) => capped(GATEWAY_MISSING.find(facts)) },
   {
     name: 'importer-stopped',
     when: 'A migration from Consul is in progress, but its importer has stopped, cannot reach a cluster or is a minute behind.',
@@ -298,6 +301,7 @@ export const FINDINGS: readonly FindingKind[] = [
     }),
   },
   CERTIFICATE_ENDS,
+  { ...LOG_LINES_LOST, find: (facts) => capped(LOG_LINES_LOST.find(facts)) },
   {
     name: 'disk-filling',
     when: 'The disk of the data directory is 85 % full, by bytes or inodes.',
@@ -438,6 +442,7 @@ export const FINDINGS: readonly FindingKind[] = [
 export const WARNINGS: readonly FindingKind[] = [
   CALLER_OVERLOAD,
   { ...SERVICE_DOWN, find: ({ downServices = [] }) => capped(downServices) },
+  AGENT_NEVER_REACHED,
   { ...CONSUMERS_DOWN, find: ({ failingLookups }) => failingLookups?.down ?? [] },
   { ...UNKNOWN_NAME, find: ({ failingLookups }) => failingLookups?.unknown ?? [] },
   { ...AMBIGUOUS_WRITES, find: ({ gatewayWarnings = [] }) => gatewayWarnings.flatMap(ambiguousWriteTexts) },

@@ -3,6 +3,7 @@
 import { LruCache } from '../../../../shared/lru-cache.ts';
 import type { ClockList } from '../../../../shared/model/clocks.ts';
 import type { ConsumerReport } from '../../../../shared/model/consumers.ts';
+import { gatewayNameOf } from '../../../../shared/model/gateway-status.ts';
 import type { AclFilter } from '../../../acl/caller.ts';
 import { CURRENT_INTERVALS, MAX_REPORTERS, type Source } from './reporters.ts';
 
@@ -21,10 +22,13 @@ interface Reading {
 export class ReportedClocks {
   readonly #readings = new LruCache<string, Reading>(MAX_REPORTERS);
 
-  record(source: Source, report: ConsumerReport, nowMs: number): void {
+  record(
+    source: Source,
+    report: Pick<ConsumerReport, 'intervalMs' | 'name' | 'wallMs'>,
+    nowMs: number,
+  ): void {
     if (report.wallMs === undefined) return;
-    // A gateway's processes share the name before `#`.
-    const name = source === 'gateway' ? report.name.replace(/#.*/, '') : report.name;
+    const name = source === 'gateway' ? gatewayNameOf(report.name) : report.name;
     const key = `${source} ${name}`;
     const originMs = report.wallMs - nowMs;
     // Delays vary, so an offset that repeats belongs to the clock.

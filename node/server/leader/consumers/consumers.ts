@@ -7,6 +7,7 @@ import { badRequest, permissionDenied } from '../../../../shared/errors.ts';
 import { plainAddress } from '../../../../shared/ip.ts';
 import type { ClockList } from '../../../../shared/model/clocks.ts';
 import { type ConsumerList, type ConsumerReport, MAX_REPORTED } from '../../../../shared/model/consumers.ts';
+import { STATUS_INTERVAL_MS } from '../../../../shared/model/gateway-status.ts';
 import type { ClusterLoad } from '../../../../shared/model/load.ts';
 import { AclFilter, type Caller } from '../../../acl/caller.ts';
 import type { Steps } from '../../../lib/steps.ts';
@@ -101,6 +102,16 @@ export class Consumers {
 
   clocks({ authorizer }: Caller): ClockList {
     return this.#clocks.list(new AclFilter(authorizer), this.#context.env.clock.monotonicMs());
+  }
+
+  recordGatewayClock(name: string, wallMs: number): void {
+    // The reading stays listed until its gateway counts as missing.
+    const intervalMs = 2 * STATUS_INTERVAL_MS;
+    this.#clocks.record('gateway', { name, wallMs, intervalMs }, this.#context.env.clock.monotonicMs());
+  }
+
+  gatewayPollAges(): Map<string, number> {
+    return this.#reporters.gatewayPollAges(this.#context.env.clock.monotonicMs());
   }
 
   *#record(source: Source, report: ConsumerReport, nowMs: number): Steps<void> {

@@ -3,6 +3,7 @@
 import { someOf } from '../../../../shared/consumers/describe.ts';
 import { LruCache } from '../../../../shared/lru-cache.ts';
 import type { ConsumerReport } from '../../../../shared/model/consumers.ts';
+import { gatewayNameOf } from '../../../../shared/model/gateway-status.ts';
 import type { AclFilter } from '../../../acl/caller.ts';
 import type { LeaderContext } from '../leader-context.ts';
 
@@ -30,16 +31,22 @@ export class Reporters {
     for (const gateway of gateways) this.#gateways.set(gateway, { seenMs: nowMs, untilMs });
   }
 
+  /** The time since an agent last reported a poll of each gateway, in milliseconds. */
+  gatewayPollAges(nowMs: number): Map<string, number> {
+    const current = [...this.#gateways].filter(([, { untilMs }]) => untilMs >= nowMs);
+    return new Map(current.map(([name, { seenMs }]) => [gatewayNameOf(name), nowMs - seenMs]));
+  }
+
   *gaps({ datacenter, lan, wan }: LeaderContext, filter: AclFilter, nowMs: number): Iterable<string> {
     const isSilent = (key: string, atMs: number) => (this.#untilMs.peek(key) ?? -Infinity) < atMs;
     // A failed agent may only be cut off, and still serve from its caches.
     const members = lan.members().filter(({ status }) => status === 'alive' || status === 'failed');
     const agents = members.map(({ name }) => name).filter((name) => isSilent(`agent ${name}`, nowMs));
     yield* unreported(this.#what, 'agent', agents, (name) => filter.canRead('node', name));
-    // A gateway that has stopped was still reporting when it was last seen. Its processes share the name before `#`.
+    // A gateway that has stopped was still reporting when it was last seen.
     const gateways = [...this.#gateways]
       .filter(([name, { seenMs, untilMs }]) => untilMs >= nowMs && isSilent(`gateway ${name}`, seenMs))
-      .map(([name]) => name.replace(/#.*/, ''));
+      .map(([name]) => gatewayNameOf(name));
     yield* unreported(this.#what, 'gateway', [...new Set(gateways)], () => filter.canRead('operator', ''));
     if (wan?.members().some(({ status, tags }) => status === 'alive' && tags.dc !== datacenter))
       yield `${this.#what} from other datacenters are not counted.`;

@@ -1,0 +1,89 @@
+import { expect, test } from 'vitest';
+import { raiseClusterLevel } from '../../state/cluster-level.ts';
+import { Harness } from '../testing/harness.ts';
+import { fakeLeaderContext } from '../testing/leader-context.ts';
+import { Consumers } from './consumers/consumers.ts';
+import { GatewayRoster } from './gateway-roster.ts';
+
+function leaderOf(harness = new Harness()) {
+  raiseClusterLevel(harness.store.tables, 6);
+  const context = fakeLeaderContext({
+    env: harness.env,
+    tables: () => harness.store.tables,
+    propose: async (command) => harness.apply(command),
+  });
+  const consumers = new Consumers(context);
+  const roster = new GatewayRoster(context, consumers);
+  roster.start();
+  return {
+    harness,
+    roster,
+    report: (Name: string, IsStopped = false) => roster.report({ Name, IsStopped }),
+    poll: (name: string) =>
+      consumers.report('agent', {
+        name: 'n1',
+        intervalMs: 30_000,
+        periodMs: 30_000,
+        gateways: [name],
+        lookups: [],
+      }),
+    async kindsAfter(seconds: number) {
+      for (let at = 0; at < seconds; at += 5) {
+        harness.env.clock.advance(5000);
+        await new Promise(process.nextTick);
+      }
+      return roster
+        .warnings()
+        .map(({ Kind }) => Kind)
+        .join();
+    },
+  };
+}
+
+test('a silent gateway is missing, lapses and is forgotten', { tags: 'long' }, async () => {
+  const { kindsAfter, report } = leaderOf();
+  await report('g#1/2');
+  expect([await kindsAfter(40), await kindsAfter(5)]).toEqual(['', 'missing']);
+  await report('g#2/2');
+  expect([await kindsAfter(0), await kindsAfter(3600), await kindsAfter(71 * 3600)]).toEqual([
+    '',
+    'lapsed',
+    '',
+  ]);
+});
+
+test('repeated reports are not logged', async () => {
+  const { harness, report } = leaderOf();
+  await report('g');
+  const { index } = harness;
+  await report('g');
+  expect(harness.index).toBe(index);
+});
+
+test('an embedded gateway is never missing', async () => {
+  const { kindsAfter, report } = leaderOf();
+  await report(crypto.randomUUID());
+  expect([await kindsAfter(45), await kindsAfter(3600)]).toEqual(['lapsed', '']);
+});
+
+test('a gateway that does not return with the cluster lapses, until an operator removes it', async () => {
+  const before = leaderOf();
+  await before.report('g');
+  before.roster.stop();
+  const { kindsAfter, report } = leaderOf(before.harness);
+  expect([await kindsAfter(0), await kindsAfter(45)]).toEqual(['unreported', 'lapsed']);
+  await expect(report('typo', true)).rejects.toThrow('unknown gateway "typo"');
+  await report('g', true);
+  expect(await kindsAfter(60)).toBe('');
+});
+
+test('a gateway that polls without reporting is listed, unless it has just shut down', async () => {
+  const { kindsAfter, poll, report } = leaderOf();
+  await report('g#1/1');
+  await report('g#1/1', true);
+  await kindsAfter(30);
+  await poll('g#1/1');
+  expect(await kindsAfter(30)).toBe('');
+  await poll('g#1/1');
+  expect(await kindsAfter(0)).toBe('unreported');
+});

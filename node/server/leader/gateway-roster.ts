@@ -1,0 +1,134 @@
+/** Notices gateways that stop reporting without a shutdown, for `doctor`. */
+
+import { repeat, type Timer } from '../../../shared/env.ts';
+import { badRequest, messageOf } from '../../../shared/errors.ts';
+import { LruCache } from '../../../shared/lru-cache.ts';
+import {
+  type GatewayStatus,
+  gatewayNameOf,
+  STATUS_INTERVAL_MS,
+} from '../../../shared/model/gateway-status.ts';
+import type { GatewayWarning } from '../../../shared/model/gateway-warnings.ts';
+import { MAX_GATEWAY_NAME_LENGTH } from '../../rpc/floating-messages.ts';
+import {
+  deleteRosterEntry,
+  MAX_GATEWAYS,
+  rosterEntry,
+  storeRosterEntry,
+} from '../../state/gateway-roster.ts';
+import type { RosterEntry } from '../../state/records.ts';
+import { UUID } from '../endpoints/free-id.ts';
+import { logCommand } from '../writes/commands.ts';
+import type { Consumers } from './consumers/consumers.ts';
+import type { LeaderContext } from './leader-context.ts';
+
+const STEP_MS = 5000;
+/** The silence, within one term, after which a gateway is missing, has lapsed and is forgotten. */
+const MISSING_MS = 4 * STATUS_INTERVAL_MS;
+const LAPSE_MS = 3_600_000;
+const FORGET_MS = 72 * 3_600_000;
+/** A server that leads this soon after its start suggests that the whole cluster was down, and took no shutdown reports. */
+const RESTART_MS = 60_000;
+
+type State = RosterEntry['state'] | 'gone';
+
+export const rosterChanged = logCommand(
+  'gateway-roster',
+  6,
+  ({ tables }, { name, state }: { name: string; state: State }) =>
+    state === 'gone' ? deleteRosterEntry(tables, name) : storeRosterEntry(tables, { name, state }),
+);
+
+export class GatewayRoster {
+  readonly #context: LeaderContext;
+  readonly #consumers: Consumers;
+  readonly #followsRestart: boolean;
+  /** The value of `#ledMs` at each gateway's last report, including that of its shutdown. */
+  readonly #heardMs = new LruCache<string, number>(2 * MAX_GATEWAYS);
+  /** Counted in steps, so that a stall of the leader is not taken for silence. */
+  #ledMs = 0;
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(context: LeaderContext, consumers: Consumers) {
+    this.#context = context;
+    this.#consumers = consumers;
+    this.#followsRestart = context.clockGuard.upMs < RESTART_MS;
+  }
+
+  /** Sets no timer while the roster is empty. */
+  start(): void {
+    const { env, log, tables } = this.#context;
+    if (this.#isStopped || tables().gatewayRoster.size === 0) return;
+    this.#timer ??= repeat(env.clock, STEP_MS, () =>
+      this.#step().catch((error: unknown) =>
+        log.warn('failed to record a silent gateway', { error: messageOf(error) }),
+      ),
+    );
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
+
+  /** @throws ConsulError */
+  async report({ IsStopped, Name, TimeMs }: GatewayStatus): Promise<true> {
+    const { propose, tables } = this.#context;
+    const name = gatewayNameOf(Name).slice(0, MAX_GATEWAY_NAME_LENGTH).toWellFormed();
+    const entry = rosterEntry(tables(), name);
+    const isKnown = entry !== undefined || this.#heardMs.peek(name) !== undefined;
+    if (name === '' || (IsStopped && !isKnown)) throw badRequest(`unknown gateway ${JSON.stringify(name)}`);
+    const isFull = entry === undefined && tables().gatewayRoster.size >= MAX_GATEWAYS;
+    if (isFull && !IsStopped) throw badRequest(`the leader tracks at most ${MAX_GATEWAYS} gateways`);
+    this.#heardMs.set(name, this.#ledMs);
+    if (TimeMs !== undefined) this.#consumers.recordGatewayClock(name, TimeMs);
+    if (IsStopped || entry?.state !== 'up')
+      await propose(rosterChanged({ name, state: IsStopped ? 'gone' : 'up' }));
+    this.start();
+    return true;
+  }
+
+  /** Lists the gateways without a current report, including those that only the agents have seen. */
+  warnings(): GatewayWarning[] {
+    const states = new Map(
+      this.#context
+        .tables()
+        .gatewayRoster.values()
+        .map(({ name, state }) => [name, state]),
+    );
+    const pollAges = this.#consumers.gatewayPollAges();
+    return [...new Set([...states.keys(), ...pollAges.keys()])].flatMap((Gateway): GatewayWarning[] => {
+      const state = states.get(Gateway) ?? 'up';
+      if (state !== 'up') return [{ Kind: state, Gateway }];
+      // A gateway that polls long after its shutdown was restarted without a valid token.
+      const polledMs = this.#ledMs - (pollAges.get(Gateway) ?? 0);
+      const heardMs = this.#heardMs.peek(Gateway) ?? Number.NEGATIVE_INFINITY;
+      return polledMs - heardMs > MISSING_MS ? [{ Kind: 'unreported', Gateway }] : [];
+    });
+  }
+
+  async #step(): Promise<void> {
+    const { propose, tables } = this.#context;
+    this.#ledMs += STEP_MS;
+    await Promise.all(
+      tables()
+        .gatewayRoster.values()
+        .map((entry) => {
+          const state = this.#nextState(entry);
+          return state === entry.state ? undefined : propose(rosterChanged({ name: entry.name, state }));
+        }),
+    );
+  }
+
+  #nextState({ name, state }: RosterEntry): State {
+    const heardMs = this.#heardMs.peek(name);
+    const silentMs = this.#ledMs - (heardMs ?? 0);
+    if (silentMs <= MISSING_MS) return state;
+    // An embedded gateway has a new random name after each start, and its program may exit without closing it.
+    if (UUID.test(name)) return silentMs < LAPSE_MS ? 'lapsed' : 'gone';
+    if (silentMs >= FORGET_MS) return 'gone';
+    const mayHaveStopped = heardMs === undefined && this.#followsRestart;
+    return state === 'lapsed' || mayHaveStopped || silentMs >= LAPSE_MS ? 'lapsed' : 'missing';
+  }
+}
