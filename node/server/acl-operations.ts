@@ -32,6 +32,8 @@ export interface AclOperationsOptions {
   readonly log: Logger;
   readonly tables: () => Tables;
   readonly propose: (command: Command) => Promise<unknown>;
+  /** Called with each token from a login. */
+  readonly onIssued?: (token: AclToken) => void;
 }
 
 export function aclOperations(options: AclOperationsOptions): readonly ServerOperation[] {

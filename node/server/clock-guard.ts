@@ -30,6 +30,8 @@ export class ClockGuard {
   #originMs: number;
   #steadyOriginMs: number;
   #jumpedMs = Number.NEGATIVE_INFINITY;
+  /** The steady origin before the latest jump backwards. */
+  #setBackFromMs = Number.NEGATIVE_INFINITY;
 
   /** @param otherVoters empty if they cannot report their clocks */
   constructor(clock: Clock, log: Logger, otherVoters: () => readonly NodeId[]) {
@@ -53,6 +55,7 @@ export class ClockGuard {
     this.#originMs = wallMs - nowMs;
     if (Math.abs(stepMs) > TOLERANCE_MS) {
       this.#jumpedMs = nowMs;
+      if (stepMs < 0) this.#setBackFromMs = this.#steadyOriginMs;
       this.#log.warn('the clock has jumped', { seconds: Math.round(stepMs / 1000) });
     }
     const isSteady =
@@ -85,6 +88,25 @@ export class ClockGuard {
     const agreeing = voters.flatMap((id) => this.#peers.get(id) ?? []).filter((peer) => this.#agrees(peer));
     const hasQuorum = agreeing.length + 1 >= quorumOf(voters.length + 1);
     return hasQuorum && (isSteady || agreeing.some((peer) => peer.isSteady)) ? wallMs : undefined;
+  }
+
+  /**
+   * The latest origin that the clocks of a quorum have reached; undefined without enough reports.
+   *
+   * @returns `isConfirmed` if a voter without a jump has that origin, or this server had it before it was set back
+   */
+  quorumOrigin(): { readonly originMs: number; readonly isConfirmed: boolean } | undefined {
+    this.report();
+    this.#forgetOldReports();
+    const voters = this.#otherVoters();
+    const peers = voters.flatMap((id) => this.#peers.get(id) ?? []);
+    const originOf = ({ receivedMs, wallMs }: PeerClock): number => wallMs - receivedMs;
+    const originMs = [this.#originMs, ...peers.map(originOf)].sort((a, b) => b - a)[
+      quorumOf(voters.length + 1) - 1
+    ];
+    if (originMs === undefined) return undefined;
+    const confirmed = [this.#setBackFromMs, ...peers.filter(({ isSteady }) => isSteady).map(originOf)];
+    return { originMs, isConfirmed: confirmed.some((each) => Math.abs(each - originMs) <= TOLERANCE_MS) };
   }
 
   #agrees({ askedMs, receivedMs, wallMs }: PeerClock): boolean {

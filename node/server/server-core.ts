@@ -177,6 +177,7 @@ export class ServerCore {
             ...options,
             tables: () => store.tables,
             propose: (command) => this.writes.propose(command),
+            onIssued: (token) => this.#duties?.issuedWithTtl(token),
           }),
         ],
         (operation) => operation.name,

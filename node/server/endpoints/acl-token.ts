@@ -152,7 +152,7 @@ export function expirationOf(
 }
 
 /** RFC 3339 timestamps end with the year 9999. */
-const LATEST_MS = Date.UTC(9999, 11, 31);
+export const LATEST_MS = Date.UTC(9999, 11, 31);
 
 function changed(given: AclTokenRequest, { env }: HandlerContext, tables: Tables): Command<AclToken> {
   const { AccessorID: accessor } = given;

@@ -169,11 +169,11 @@ export class AclReplication {
     signal: AbortSignal,
   ): Promise<void> {
     const { propose, tables } = this.#parts;
-    const known = storedHashes(table, tables());
+    const known = storedVersions(table, tables());
     const wantedIds = new Set(wanted.map(idOf));
     const gone = [...known.keys()].filter((id) => !wantedIds.has(id));
     if (gone.length > 0) await propose(deleteObjects(table, ...gone));
-    const changed = wanted.filter((object) => known.get(idOf(object)) !== object.Hash);
+    const changed = wanted.filter((object) => known.get(idOf(object)) !== versionOf(object));
     const late = await this.#lateLinks(changed, signal);
     const complete = changed.filter((object) => !linksOf(object).some(({ id }) => late.has(id)));
     for (const batch of batches(complete)) {
@@ -236,19 +236,25 @@ interface Stored {
   readonly AccessorID?: string;
   readonly ID?: string;
   readonly Hash: string;
+  readonly ExpirationTime?: string | undefined;
   readonly Local?: boolean;
 }
 
 const idOf = ({ AccessorID, ID = '' }: Pick<Stored, 'AccessorID' | 'ID'>) => AccessorID ?? ID;
 
-/** The hashes of the locally stored replicated objects, by ID. */
-function storedHashes(table: Replicated, tables: Tables): ReadonlyMap<string, string> {
+/** The hash omits a token's dates, which the primary's leader may correct. */
+const versionOf = ({ ExpirationTime = '', Hash }: Stored) => Hash + ExpirationTime;
+
+/** The versions of the locally stored replicated objects, by ID. */
+function storedVersions(table: Replicated, tables: Tables): ReadonlyMap<string, string> {
   const stored: readonly Stored[] = {
     'acl-tokens': tables.aclTokens,
     'acl-roles': tables.aclRoles,
     'acl-policies': tables.aclPolicies,
   }[table].values();
-  return new Map(stored.filter(({ Local }) => Local !== true).map((object) => [idOf(object), object.Hash]));
+  return new Map(
+    stored.filter(({ Local }) => Local !== true).map((object) => [idOf(object), versionOf(object)]),
+  );
 }
 
 /** Names of links are not stored. */

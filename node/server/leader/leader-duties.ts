@@ -2,9 +2,10 @@
 
 import { repeat, sleep, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
-import type { ReplicationStatus } from '../../../shared/model/acl.ts';
+import type { AclToken, AclTokenRequest, ReplicationStatus } from '../../../shared/model/acl.ts';
 import type { ServerHealthReport } from '../../../shared/model/autopilot.ts';
 import type { Session } from '../../../shared/model/session.ts';
+import { aclTokenSet } from '../../rpc/acl-endpoints.ts';
 import {
   catalogDeregister,
   catalogRegister,
@@ -178,8 +179,15 @@ export class LeaderDuties {
   applied(name: string, args: unknown, result: unknown): void {
     if (name === sessionCreate.name && typeof result === 'string') this.renewSession(result);
     if (name === sessionDestroy.name) this.#sessions.forget(textIn(args, 'id'));
+    // The endpoint's name fixes the types of its arguments and result.
+    if (name === aclTokenSet.name && (args as { token: AclTokenRequest }).token.ExpirationTTL > 0)
+      this.issuedWithTtl(result as AclToken);
     const isKeyDeleted = name === kvApply.name && textIn(args, 'verb').startsWith('delete');
     if (isKeyDeleted || MAY_DELETE_KEYS.has(name)) this.#tombstones.noteDeletion();
+  }
+
+  issuedWithTtl(token: AclToken): void {
+    this.#tokens.dates.issued(token);
   }
 
   /**

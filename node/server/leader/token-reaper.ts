@@ -7,6 +7,7 @@ import { expiredTokens, hasExpired } from '../../state/acl.ts';
 import { ALL } from '../../state/ordered-map.ts';
 import { deleteObjects } from '../writes/acl-commands.ts';
 import type { LeaderContext } from './leader-context.ts';
+import { TokenDateCorrector } from './token-dates.ts';
 
 const STEP_MS = 1000;
 const BATCH_SIZE = 256;
@@ -21,15 +22,17 @@ interface Deadline {
 }
 
 export class TokenReaper {
+  readonly dates: TokenDateCorrector;
   readonly #parts: LeaderContext;
   #timer: Timer | undefined;
-  #isRemoving = false;
+  #isWriting = false;
   /** Of the tokens that were dated in the future, by accessor ID and on the monotonic clock. */
   #deadlines = new Map<string, Deadline>();
   #scannedMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: LeaderContext) {
     this.#parts = parts;
+    this.dates = new TokenDateCorrector(parts);
   }
 
   start(): void {
@@ -42,19 +45,25 @@ export class TokenReaper {
   }
 
   async #step(): Promise<void> {
-    const { clockGuard, log, propose, tables } = this.#parts;
+    const { clockGuard, log, tables } = this.#parts;
     // No leader polls a sole server, and the hold after a jump begins when it is noticed.
     clockGuard.report();
-    if (this.#isRemoving || tables().aclTokensByExpiration.size === 0) return;
-    const expired = [...new Set([...this.#expired(), ...this.#outlived()])];
-    if (expired.length === 0) return;
-    this.#isRemoving = true;
+    if (this.#isWriting || tables().aclTokensByExpiration.size === 0) return;
+    // A token from a clock that was behind looks expired until it is corrected.
+    const write = this.dates.correct() ?? this.#deleteExpired();
+    if (write === undefined) return;
+    this.#isWriting = true;
     try {
-      await propose(deleteObjects('acl-tokens', ...expired.map(({ AccessorID }) => AccessorID)));
+      await write;
     } catch (error) {
       log.error('error reaping expired ACL tokens', { error: toConsulError(error).message });
     }
-    this.#isRemoving = false;
+    this.#isWriting = false;
+  }
+
+  #deleteExpired(): Promise<unknown> | undefined {
+    const ids = [...new Set([...this.#expired(), ...this.#outlived()])].map(({ AccessorID }) => AccessorID);
+    return ids.length === 0 ? undefined : this.#parts.propose(deleteObjects('acl-tokens', ...ids));
   }
 
   #expired(): AclToken[] {

@@ -34,6 +34,7 @@ export interface LoginsOptions {
   readonly datacenter: string;
   readonly tables: () => Tables;
   readonly propose: (command: Command) => Promise<unknown>;
+  readonly onIssued?: (token: AclToken) => void;
 }
 
 export interface LoginArgs {
@@ -222,7 +223,9 @@ export class Logins {
       ...(ExpirationTime !== undefined && { ExpirationTime }),
       CreateTime: new Date(nowMs).toISOString(),
     });
-    return resultOf(await propose(loggedIn({ token }))) as AclToken;
+    const issued = resultOf(await propose(loggedIn({ token }))) as AclToken;
+    this.#options.onIssued?.(issued);
+    return issued;
   }
 
   #oidcValidatorOf(method: AuthMethod): OidcValidator {

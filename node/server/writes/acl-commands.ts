@@ -10,6 +10,8 @@ import {
   hasManyTokens,
   setAclObject,
   setLoginToken,
+  setToken,
+  tokenByAccessor,
   type Unindexed,
 } from '../../state/acl.ts';
 import { Refusal } from '../../state/change.ts';
@@ -59,6 +61,18 @@ export const bootstrapped = logCommand(
 export const loggedIn = logCommand('acl-login', 2, (change, { token }: { token: Unindexed<AclToken> }) =>
   setLoginToken(change, token),
 );
+
+export type TokenDates = Pick<AclToken, 'AccessorID' | 'CreateIndex' | 'CreateTime'> & {
+  readonly ExpirationTime: string;
+};
+
+/** Unlike `acl-set`, it undoes no concurrent update or deletion. */
+export const tokensRedated = logCommand('acl-redate', 6, (change, { tokens }: { tokens: TokenDates[] }) => {
+  for (const { AccessorID, CreateIndex, CreateTime, ExpirationTime } of tokens) {
+    const stored = tokenByAccessor(change.tables, AccessorID);
+    if (stored?.CreateIndex === CreateIndex) setToken(change, { ...stored, CreateTime, ExpirationTime });
+  }
+});
 
 /** Creates or replaces the objects atomically. The command's result is the last object. */
 export function setObjects<T extends AclTable>(

@@ -18,6 +18,7 @@ import { tombstonesReaped } from '../leader/tombstone-reaper.ts';
 import { levelRaised } from '../level-gate.ts';
 import { type Checkpoints, checkpointCompared, checkpointTaken } from '../replicas/checkpoints.ts';
 import type { ServerMetrics } from '../server-metrics.ts';
+import { tokensRedated } from './acl-commands.ts';
 import { type AnyLogCommand, type Command, decodeCommand, type Refused } from './commands.ts';
 import { applyOnce } from './idempotency.ts';
 import { RESTORE_COMMANDS } from './restore-commands.ts';
@@ -34,6 +35,7 @@ export const COMMANDS: ReadonlyMap<string, AnyLogCommand> = new Map<string, AnyL
     levelRaised,
     checkpointTaken,
     checkpointCompared,
+    tokensRedated,
     tombstonesReaped,
     undoConfigured,
     undoDropped,

@@ -28,6 +28,30 @@ test.each(['the leader', 'every server'])(
     }),
 );
 
+test.each(['the leader', 'every server'])(
+  'tokens keep their lifetimes when %s is briefly a year behind',
+  LONG,
+  (who) =>
+    SecuredCluster.run(async (cluster) => {
+      const nodes = who === 'the leader' ? [leaderOf(cluster)] : SERVERS;
+      for (const node of nodes) cluster.agent(node).host.jump(-YEAR_MS);
+      await cluster.sleep(5000);
+      const ExpirationTime = new Date(cluster.clock.nowMs() - YEAR_MS / 2).toISOString();
+      const fixed = await cluster.ok('PUT', 'acl/token', { body: { ExpirationTime } });
+      const [kept, deleted] = [await createToken(cluster, '1m'), await createToken(cluster, '1m')];
+      await cluster.ok('DELETE', `acl/token/${deleted.AccessorID}`);
+      await cluster.sleep(7000);
+      if (who === 'the leader') await cluster.changeLeader();
+      for (const node of nodes) cluster.agent(node).host.jump(YEAR_MS);
+      await cluster.sleep(48_000);
+      expect(await Promise.all([kept, deleted, fixed].map((token) => statusOf(cluster, token)))).toEqual([
+        200, 403, 403,
+      ]);
+      await cluster.sleep(7000);
+      expect(await statusOf(cluster, kept)).toBe(403);
+    }),
+);
+
 test(
   'a server that starts a year ahead neither stops the deletion of expired tokens nor deletes valid ones',
   LONG,
