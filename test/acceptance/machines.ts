@@ -8,6 +8,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { Network, serverAddress } from '../chaos/network.ts';
+import { doctorRule } from '../doctor-rule/processes.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { fakeClockEnv, setFakeClock } from '../e2e/fake-clock.ts';
 
@@ -56,6 +57,12 @@ export class Machines implements Disposable {
       error === null ? resolve(stdout) : reject(new Error(`${commands}\n${stdout}${stderr}`)),
     );
     return promise;
+  }
+
+  /** Subjects a client's request to the doctor rule. It must reject on an error or a wrong answer. */
+  asClient<T>(client: string, request: Promise<T>): Promise<T> {
+    const runDoctor = () => this.run('. /etc/proconsul/env; proconsul doctor 2>&1 || true').catch(String);
+    return doctorRule.observe(client, runDoctor, request);
   }
 
   /** @param host undefined for the administration machine */

@@ -41,7 +41,12 @@ describe.runIf(canUseNamespaces())('the runbooks', () => {
       ),
     );
   const untilServing = () =>
-    eventuallyHolds(async () => expect(await onGateways(requests)).toEqual(['200\n200\n', '200\n200\n']));
+    eventuallyHolds(() =>
+      machines.asClient(
+        'requests through the gateways',
+        onGateways(requests).then((statuses) => expect(statuses).toEqual(['200\n200\n', '200\n200\n'])),
+      ),
+    );
   /** Waits until the agent itself, which may just have started, sees all four agents of its datacenter. */
   const untilJoined = (host) =>
     eventuallyHolds(async () => {

@@ -38,11 +38,21 @@ describe.runIf(canUseNamespaces() && canFakeClocks())('twelve years', () => {
       )) || 'null',
     );
   const until = (probe) => eventually(probe, String(probe), 1000);
+  const untilServed = (probe) =>
+    eventually(
+      () =>
+        machines.asClient(
+          String(probe),
+          probe().then((value) => (value === false ? Promise.reject(new Error('wrong answer')) : value)),
+        ),
+      String(probe),
+      1000,
+    );
   const systemctl = (verb) =>
     Promise.all(
       NAMES.map((name) => on(name, `systemctl ${verb} proconsul${name === 'gateway' ? '-gateway' : ''}`)),
     );
-  const rootId = async () => (await until(() => api('client', 'connect/ca/roots'))).ActiveRootID;
+  const rootId = async () => (await untilServed(() => api('client', 'connect/ca/roots'))).ActiveRootID;
   const issued = async () => Number(await on('client', 'grep -c "upgraded to TLS" /var/log/proconsul'));
   const doctor = async () => JSON.parse(await operate('proconsul doctor -format=json 2>&1 || true'));
 
@@ -88,7 +98,7 @@ describe.runIf(canUseNamespaces() && canFakeClocks())('twelve years', () => {
 
   /** OpenSSL judges the certificate, by today's date. */
   const untilLeafIsValid = (name = 'client') =>
-    until(async () => {
+    untilServed(async () => {
       const { CertPEM } = await api(name, 'agent/connect/ca/leaf/web');
       const roots = await on('client', curl('connect/ca/roots?pem=true'));
       return machines.run(`echo '${roots}' >roots; echo '${CertPEM}' >leaf
@@ -97,9 +107,9 @@ describe.runIf(canUseNamespaces() && canFakeClocks())('twelve years', () => {
 
   async function expectService() {
     for (const name of ['client', 'gateway']) {
-      await until(() => api(name, `kv/${name}`, today));
-      expect(await until(() => api(name, 'kv/first?raw'))).toBe('kept');
-      await until(async () => (await api(name, 'health/service/web?passing')).length === 1);
+      await untilServed(() => api(name, `kv/${name}`, today));
+      expect(await untilServed(() => api(name, 'kv/first?raw'))).toBe('kept');
+      await untilServed(async () => (await api(name, 'health/service/web?passing')).length === 1);
     }
   }
 
@@ -121,7 +131,7 @@ ${documentedCommands('operate/rotation.md', 'Preparation')[0]}`);
         ssh root@$host mkdir -p $dir; scp $dir/* root@$host:$dir/; ssh root@$host ln -s $dir/* /etc/proconsul.d/
       done <machines`);
     await systemctl('start');
-    await until(() => api('client', 'kv/first', 'kept'));
+    await untilServed(() => api('client', 'kv/first', 'kept'));
     await until(() =>
       api('gateway', 'agent/service/register', { Name: 'web', Address: HOSTS.client, Port: 80 }),
     );
@@ -136,7 +146,7 @@ ${documentedCommands('operate/rotation.md', 'Preparation')[0]}`);
   afterAll(() => machines?.[Symbol.dispose]());
 
   test("the leader's clock is a year ahead", async () => {
-    const { AccessorID } = await until(() => api('gateway', 'acl/token', { ExpirationTTL: '12h' }));
+    const { AccessorID } = await untilServed(() => api('gateway', 'acl/token', { ExpirationTTL: '12h' }));
     const leader = await until(
       async () =>
         (await api('gateway', 'operator/raft/configuration')).Servers.find(({ Leader }) => Leader).Node,
@@ -144,13 +154,13 @@ ${documentedCommands('operate/rotation.md', 'Preparation')[0]}`);
     machines.setClock(HOSTS[leader], YEAR);
     await until(() => on(leader, 'grep "clock has jumped" /var/log/proconsul'));
     // Both of these certificates become valid next year.
-    await until(() => api(leader, 'agent/connect/ca/leaf/web'));
+    await untilServed(() => api(leader, 'agent/connect/ca/leaf/web'));
     const before = await issued();
     await on('client', 'systemctl stop proconsul; systemctl start proconsul');
     await until(async () => (await issued()) > before);
     await followDoctor(`clock of ${leader}`);
     await untilLeafIsValid(leader);
-    await until(() => api('gateway', `acl/token/${AccessorID}`));
+    await untilServed(() => api('gateway', `acl/token/${AccessorID}`));
     await expectService();
   });
 

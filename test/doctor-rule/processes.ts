@@ -40,6 +40,19 @@ export function observeRequests(): void {
     });
 }
 
+/** For a scenario that runs outside Vitest. A violation fails the process when it exits. */
+export function applyRuleToProgram(): void {
+  observeRequests();
+  process.on('exit', () => {
+    try {
+      doctorRule.verify();
+    } catch (error) {
+      console.error(error);
+      process.exitCode = 1;
+    }
+  });
+}
+
 /** For clients that judge their answers, or use DNS. @returns the function that takes the outcome */
 export function beginRequest(
   client: string,

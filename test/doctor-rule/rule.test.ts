@@ -1,5 +1,10 @@
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { DoctorRule } from './rule.ts';
+import { CLIENT_FUNCTION, verifyShellClients } from './shell.ts';
 
 const WELL = 'All is well with n1.\n';
 
@@ -8,7 +13,10 @@ async function ruleAfter(outcomes: string, report: string): Promise<DoctorRule> 
   let nowMs = 0;
   const rule = new DoctorRule(() => nowMs);
   for (const outcome of outcomes) {
-    if (outcome !== ' ') rule.begin('writes', async () => report)(outcome === '.');
+    if (outcome !== ' ')
+      await rule
+        .observe('writes', async () => report, outcome === '.' ? Promise.resolve() : Promise.reject())
+        .catch(String);
     rule.begin('reads', async () => report)(true);
     await Promise.resolve();
     nowMs += 10_000;
@@ -36,3 +44,21 @@ test.each([
   expect(() => rule.verify()).not.toThrow();
   expect(rule.reports).toHaveLength(runs);
 });
+
+test.skipIf(process.platform === 'win32').for([
+  ['false false false false', WELL, true],
+  ['false false false true false', WELL, false],
+  ['false false false false', 'no-leader: none', false],
+])(
+  'judges a shell client with the outcomes %s and the report %j',
+  ([outcomes, report, isViolation], { onTestFinished }) => {
+    const cwd = mkdtempSync(join(tmpdir(), 'doctor-rule-'));
+    onTestFinished(() => rmSync(cwd, { recursive: true }));
+    const script = `${CLIENT_FUNCTION}
+    now=0; date() { echo $now; }; proconsul() { echo '${report}'; }
+    for outcome in ${outcomes}; do client $outcome || true; now=$((now + 40)); done`;
+    execFileSync('sh', ['-ec', script], { cwd });
+    if (isViolation) expect(() => verifyShellClients(cwd)).toThrow('bad minute');
+    else expect(() => verifyShellClients(cwd)).not.toThrow();
+  },
+);

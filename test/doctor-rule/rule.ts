@@ -44,6 +44,16 @@ export class DoctorRule {
     };
   }
 
+  /** For a client in another process, whose request rejects on an error or a wrong answer. */
+  observe<T>(client: string, runDoctor: RunDoctor, request: Promise<T>): Promise<T> {
+    const end = this.begin(client, runDoctor);
+    request.then(
+      () => end(true),
+      () => end(false),
+    );
+    return request;
+  }
+
   /** @throws Error with the violations since the last call */
   verify(): void {
     if (this.#violations.length > 0) throw new Error(this.#violations.splice(0).join('\n'));
@@ -82,7 +92,7 @@ function findingNames(report: string): string[] {
   return [...new Set(report.match(/^[a-z]+(?:-[a-z]+)+(?=: )/gm))];
 }
 
-function findsNoFault(report: string): boolean {
+export function findsNoFault(report: string): boolean {
   const names = findingNames(report);
   return names.length === 0
     ? /^All is well|^No findings.* were not checked/m.test(report)

@@ -19,10 +19,11 @@ import { createServer, type Server } from 'node:http';
 import { connect } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
 import { cached, containerRoot } from '../cache.ts';
 import { Network } from '../chaos/network.ts';
+import { CLIENT_FUNCTION, verifyShellClients } from '../doctor-rule/shell.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { DOCKER_PLUGINS, DockerDaemon } from './docker-daemon.ts';
 import { documentedCommands } from './documented-commands.ts';
@@ -50,6 +51,8 @@ trap '[ $? = 0 ] || docker compose --profile "*" logs --tail 10' EXIT
 say() { echo "$*" >&3; }
 await() { for _ in $(seq 240); do eval "$1" && return; sleep 0.5; done; echo "timed out: $1"; docker compose ps -a; exit 1; }
 proconsul() { docker compose exec -T server1 proconsul "$@"; }
+${CLIENT_FUNCTION}
+await_client() { request=$1; await 'client "$request"'; }
 curl() { command curl -sS -H "X-Consul-Token: $CONSUL_HTTP_TOKEN" "$@"; }
 endpoints() { docker network inspect -f '{{len .Containers}}' pool; }
 service() { dig +short @127.0.0.1 -p 8600 front.service.consul SRV | cut -d ' ' -f 3; }
@@ -75,7 +78,7 @@ say "token hints: $(docker compose logs init | grep -c 'export CONSUL_HTTP_TOKEN
 ${cluster}
 say "users: $(docker compose exec -T client1 id -u) $(docker compose exec -T gateway id -u)"
 ${register}
-await '[ -n "$(service)" ]'
+await_client '[ -n "$(service)" ]'
 say "by DNS: port $(service)"
 say "checks of localhost: $(proconsul doctor | grep -c localhost)"
 await 'docker compose exec -T server2 ls /consul/backups | grep -q snap$'
@@ -104,7 +107,7 @@ ${process.execPath} ${import.meta.dirname}/bulk-mistake.ts
 docker compose kill client1
 docker compose kill $(proconsul operator raft list-peers | awk '$4 == "leader" { print $1 }')
 say "written without the leader: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/kept)"
-await '[ "$(service)" = 8500 ]'
+await_client '[ "$(service)" = 8500 ]'
 ${down}
 say "left by down: $(docker ps -aq | wc -l) containers, $(endpoints) endpoints"
 ${profiles}
@@ -122,7 +125,7 @@ ${down} -v
 export PROCONSUL_ACLS=false CONSUL_HTTP_TOKEN= REDIS_URL=
 docker compose up -d --wait
 ${register}
-await '[ -n "$(service)" ]'
+await_client '[ -n "$(service)" ]'
 say "open, without a token: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/open)"
 `;
 
@@ -196,6 +199,8 @@ describe.runIf(canRun)('Docker', () => {
     await restoreCachedImages();
     await daemon.start(network.hub);
   });
+
+  afterEach(() => verifyShellClients(folder.path));
 
   afterAll(async () => {
     await docker('compose', '--profile=*', 'kill').catch(() => undefined);

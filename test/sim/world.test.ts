@@ -5,10 +5,12 @@
  */
 
 import { describe, expect, it } from 'vitest';
+import { BAD_MINUTE_MS } from '../doctor-rule/rule.ts';
 import { BUGS } from './bugs.ts';
 import { regressionSeeds } from './regression-seeds.ts';
 import { simulate, testPlantedBugs } from './run-command.ts';
 import { shrink } from './shrink.ts';
+import { DEFAULT_CHAOS_MS, RECOVERY_MS } from './world/world.ts';
 
 /** The tests use fixed seeds, and `npm run sim` explores others. A failure names its seed. */
 const SEEDS = 12;
@@ -80,4 +82,8 @@ describe('shrinking', () => {
     expect(runs).toBe(7);
     expect(shrunk.faults).toEqual(whole.faults);
   });
+});
+
+test('a run fails before a client can have the bad minute of the doctor rule', () => {
+  expect(DEFAULT_CHAOS_MS + RECOVERY_MS).toBeLessThan(BAD_MINUTE_MS);
 });

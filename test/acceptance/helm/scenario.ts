@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import manifest from '../../../package.json' with { type: 'json' };
 import { AbortPolling, eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
+import { DoctorRule } from '../../doctor-rule/rule.ts';
 import { documentedCommands } from '../../e2e/documented-commands.ts';
 import { pace } from '../../timing.ts';
 import { becomeHealthy, sync } from './argo-cd.ts';
@@ -35,6 +36,12 @@ const podField = async (path: string): Promise<string[]> =>
   (await sh(`${SERVERS} -o 'jsonpath={.items[*]${path}}'`)).split(' ');
 const rolledOut = () => sh(`${KUBECTL} rollout status statefulset,deployment`);
 
+const doctorRule = new DoctorRule(() => performance.now());
+const runDoctor = () => sh(`${KUBECTL} exec proconsul-server-0 -- proconsul doctor 2>&1 || true`);
+/** Like `until`, for a client's request. */
+const untilServed = (script: string) =>
+  eventually(() => doctorRule.observe(script, runDoctor, sh(script)), script, 1000);
+
 let token = '';
 const acknowledged: string[] = [];
 
@@ -50,6 +57,7 @@ try {
   // Before the parallel installations compete with the servers for CPU time.
   await sh(backUp);
   await Promise.all([restoresBackup(), syncsAsArgoCd(), appliesSubchart()]);
+  doctorRule.verify();
   console.log('passed');
 } catch (error) {
   console.error(error);
@@ -311,8 +319,10 @@ async function whileWriting(steps: () => Promise<void>): Promise<number[]> {
   });
   done.catch(() => undefined); // Awaited below.
   for (let key = crypto.randomUUID(); !isDone; key = crypto.randomUUID()) {
+    const end = doctorRule.begin('writes', runDoctor);
     // Without a response, nothing was acknowledged.
     const response = await api('PUT', `kv/${key}`).catch(() => undefined);
+    end(response?.status === 200);
     if (response !== undefined) statuses.add(response.status);
     if (response?.status === 200) acknowledged.push(key);
     await pace(100);
@@ -322,7 +332,9 @@ async function whileWriting(steps: () => Promise<void>): Promise<number[]> {
 }
 
 async function hasAllWrites(): Promise<void> {
-  await until(connect.replace('curl', 'curl --fail').replace('catalog/services', 'kv/?keys >keys.json'));
+  await untilServed(
+    connect.replace('curl', 'curl --fail').replace('catalog/services', 'kv/?keys >keys.json'),
+  );
   const stored = new Set(JSON.parse(readFileSync('keys.json', 'utf8')));
   assert.ok(acknowledged.length > 0);
   assert.deepEqual(

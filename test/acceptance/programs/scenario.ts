@@ -10,6 +10,7 @@ import { LocalCluster, type Topology } from '../../../launch/local-cluster.ts';
 import { CURRENT, type Member } from '../../../launch/member.ts';
 import { type LocalProcess, startProcess } from '../../../launch/process.ts';
 import { AbortPolling, eventually } from '../../../shared/testing/eventually.ts';
+import { applyRuleToProgram } from '../../doctor-rule/processes.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 export const CACHE = join(ROOT, '.cache');
@@ -44,6 +45,7 @@ export async function runScenario(
   { settings = {}, gatewayEnv = {} }: Pick<Topology, 'settings' | 'gatewayEnv'> = {},
 ): Promise<never> {
   assert.deepEqual(Object.keys(networkInterfaces()), ['lo'], 'run this through programs.test.ts');
+  applyRuleToProgram();
   const cluster = new LocalCluster();
   process.chdir(cluster.folder);
   const PATH = [...PROGRAM_DIRS.map((dir) => join(CACHE, dir)), process.env.PATH].join(':');

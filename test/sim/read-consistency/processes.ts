@@ -9,10 +9,13 @@ import { realEnv } from '../../../shared/env.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import { createRecursor } from '../../../shared/node/dns/recursor.ts';
 import { eventually, HANG_MS } from '../../../shared/testing/eventually.ts';
+import { applyRuleToProgram } from '../../doctor-rule/processes.ts';
 import { type Deployment, GATEWAY } from './deployment.ts';
 import type { Instrumentation } from './instruments.ts';
 import type { Scenario } from './simulator.ts';
 import { PLAIN_EPISODES } from './workload.ts';
+
+applyRuleToProgram();
 
 /** The programs run from source, which can be instrumented. */
 export const SOURCE = {

@@ -71,7 +71,7 @@ const BEGIN_MS = 20_000;
  * The product's longest waits are the 9 s keepalive timeout and the 7 s for which a request waits for a
  * leader.
  */
-const RECOVERY_MS = 30_000;
+export const RECOVERY_MS = 30_000;
 const COMPARE_EVERY_MS = 250;
 /** The time limit for watchers and servers to converge after the last write. */
 const CONVERGENCE_MS = 10_000;
