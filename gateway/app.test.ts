@@ -43,7 +43,7 @@ describe('operations', () => {
 });
 
 test('every route but the probes and the API description is rate-limited', async ({ onTestFinished }) => {
-  const limited = await openTestApp(pool, { GATEWAY_RATE_LIMIT_TOKEN: '0.001/1' });
+  const limited = await openTestApp(pool, { tokenLimit: { perSecond: 0.001, burst: 1 } });
   onTestFinished(() => limited.stop());
   await limited.app.request('/v1/catalog/nodes?token=t');
   const unlimited = [];
