@@ -7,6 +7,11 @@
  *
  * Ratios are relative to Consul's fastest route. A cold round is the first two seconds after `--idle` seconds without
  * requests. CPU time is that of the agents and the front end. Any error response fails the run.
+ *
+ * npm run bench:gateway -- [--baseline 0.4.0] [--only ROW] [--rounds 5] [--seconds 5] [--generator node]
+ *
+ * This form (`--gateway-cost`) counts only the CPU time of one gateway process, without TLS, status changes or cold rounds.
+ * Ratios are relative to the baseline. `--generator node` replaces wrk.
  */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -17,12 +22,13 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { startProcess } from '../launch/process.ts';
 import { eventually } from '../shared/testing/eventually.ts';
-import { httpRequestBytes, type LoadResult } from './http-load.ts';
+import { baselineBuild } from '../test/releases.ts';
+import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
 import { isNginxInstalled } from './nginx.ts';
 import { cpuUs } from './process-usage.ts';
 import { HEALTH_PATHS, INSTANCES, KEY_PATHS, populate, type Registry } from './registry-workload.ts';
-import { startTargetsCluster } from './targets-cluster.ts';
-import { median, VALUE } from './workloads.ts';
+import { createToken, startAclCluster, startTargetsCluster } from './targets-cluster.ts';
+import { median, randomIndex, VALUE, withNewValue } from './workloads.ts';
 import { runWrk } from './wrk.ts';
 
 interface Subject {
@@ -55,30 +61,40 @@ const WARM_UP_MS = 10_000;
 const COLD_MS = 2000;
 /** Stale reads come last, because the views that they open would add work to the other rows. */
 const ROWS = ['health', 'kv-get', 'kv-put', 'health-stale'];
+const COST_ROWS = ['kv-get', 'health', 'kv-put', 'heartbeat'];
+const TTL_SERVICES = Array.from({ length: 500 }, (_, n) => `ttl-${n}`);
 
 const { values: flags } = parseArgs({
   options: {
     consul: { type: 'string' },
-    only: { type: 'string', multiple: true, default: ROWS },
+    only: { type: 'string', multiple: true, default: [] },
+    'gateway-cost': { type: 'boolean', default: false },
+    baseline: { type: 'string' },
+    generator: { type: 'string', default: 'wrk' },
     rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '5' },
     'cold-rounds': { type: 'string', default: '3' },
     idle: { type: 'string', default: '15' },
   },
 });
-if (flags.consul === undefined) throw new Error('--consul must name the Consul binary');
-if (!isNginxInstalled()) throw new Error('nginx is not installed (set NGINX to its path)');
-if (!flags.only.every((row) => ROWS.includes(row)))
-  throw new Error(`--only must be one of ${ROWS.join(', ')}`);
+const isCost = flags['gateway-cost'];
+const names = isCost ? COST_ROWS : ROWS;
+if (!isCost && flags.consul === undefined) throw new Error('--consul must name the Consul binary');
+if (!isCost && !isNginxInstalled()) throw new Error('nginx is not installed (set NGINX to its path)');
+if ((isCost ? flags.consul : flags.baseline) !== undefined)
+  throw new Error('--consul belongs to bench:compare, and --baseline to bench:gateway');
+if (!flags.only.every((row) => names.includes(row)))
+  throw new Error(`--only must be one of ${names.join(', ')}`);
+if (!['wrk', 'node'].includes(flags.generator)) throw new Error('--generator must be wrk or node');
 for (const flag of ['rounds', 'seconds', 'idle'] as const)
   if (!/^[1-9]\d*$/.test(flags[flag])) throw new Error(`--${flag} must be a positive integer`);
 if (!/^\d+$/.test(flags['cold-rounds'])) throw new Error('--cold-rounds must be an integer');
 
 {
   await using cleanup = new AsyncDisposableStack();
-  const rows = await startRows(cleanup);
+  const rows = await (isCost ? startCostRows : startRows)(cleanup);
   printRow(['workload', 'subject', 'req/s', 'range', 'p99 ms', 'CPU µs/req', 'ratio', 'range']);
-  for (const row of rows) if (flags.only.includes(row.name)) await compare(row);
+  for (const row of rows) if (flags.only.length === 0 || flags.only.includes(row.name)) await compare(row);
 }
 
 async function startRows(cleanup: AsyncDisposableStack): Promise<Row[]> {
@@ -105,6 +121,36 @@ async function startRows(cleanup: AsyncDisposableStack): Promise<Row[]> {
       ],
     },
   ];
+}
+
+async function startCostRows(cleanup: AsyncDisposableStack): Promise<Row[]> {
+  const own = await startGateway(undefined, cleanup);
+  const baselines = flags.baseline === undefined ? [] : [await startGateway(flags.baseline, cleanup)];
+  const as = (role: keyof typeof own) => ({ own: own[role], peers: baselines.map((each) => each[role]) });
+  const heartbeats = TTL_SERVICES.map((id) => `/v1/agent/check/pass/service:${id}`);
+  return [
+    { name: 'kv-get', paths: KEY_PATHS, ...as('reader') },
+    { name: 'health', paths: HEALTH_PATHS, ...as('reader') },
+    { name: 'kv-put', paths: KEY_PATHS, body: VALUE, ...as('reader') },
+    { name: 'heartbeat', paths: heartbeats, body: Buffer.alloc(0), ...as('owner') },
+  ];
+}
+
+/** @returns the gateway with an application's token, and with that of the TTL services' owner */
+async function startGateway(
+  version: string | undefined,
+  cleanup: AsyncDisposableStack,
+): Promise<Record<'reader' | 'owner', Subject>> {
+  const cluster = await startAclCluster(version === undefined ? undefined : baselineBuild(version), cleanup);
+  const url = cluster.urls[0] as URL;
+  const registry = await populate(cluster, url);
+  const token = await createToken(cluster, 'owner', 'service_prefix "ttl-" { policy = "write" }');
+  const service = (n: number) => Buffer.from(JSON.stringify({ Name: TTL_SERVICES[n], Check: { TTL: '1h' } }));
+  const request = (n: number) =>
+    httpRequestBytes('PUT', url, '/v1/agent/service/register', service(n), token);
+  await runHttpLoad({ url, connections: 16, requests: TTL_SERVICES.length, request });
+  const reader = { name: version ?? 'Proconsul', url, pids: [cluster.gatewayPid], registry };
+  return { reader, owner: { ...reader, registry: { ...registry, token } } };
 }
 
 function withFlag(subject: Subject, flag: string): Subject {
@@ -159,10 +205,10 @@ async function compare(row: Row): Promise<void> {
   }
   const warm = await alternate(row, subjects, Number(flags.rounds), Number(flags.seconds) * 1000, 0);
   const rate = (subject: Subject) => median(warm.get(subject)?.map(({ perSecond }) => perSecond) ?? []);
-  const fastest = peers.reduce((best, peer) => (rate(peer) > rate(best) ? peer : best));
+  const fastest = peers.reduce((best, peer) => (rate(peer) > rate(best) ? peer : best), peers[0] ?? own);
   printSeries(name, warm, fastest);
   const coldRounds = Number(flags['cold-rounds']);
-  if (coldRounds === 0) return;
+  if (isCost || coldRounds === 0) return;
   const cold = await alternate(row, [own, fastest], coldRounds, COLD_MS, Number(flags.idle) * 1000);
   printSeries(`${name}, cold`, cold, fastest);
 }
@@ -204,16 +250,23 @@ async function measure({ paths, body }: Row, subject: Subject, durationMs: numbe
   const requests = paths.map((path) => httpRequestBytes(method, url, path + query, body, registry.token));
   const startUs = cpuUs(pids);
   const [result] = await Promise.all([
-    runWrk({
-      url,
-      connections: CONNECTIONS,
-      seconds: durationMs / 1000,
-      requests,
-      hasNewValues: body !== undefined,
-    }),
-    registry.changeStatuses(durationMs),
+    send(url, requests, body === VALUE, durationMs),
+    isCost || registry.changeStatuses(durationMs),
   ]);
   return { ...result, cpuUsPerRequest: (cpuUs(pids) - startUs) / result.requests };
+}
+
+function send(
+  url: URL,
+  requests: readonly Buffer[],
+  hasNewValues: boolean,
+  durationMs: number,
+): Promise<LoadResult> {
+  const load = { url, connections: CONNECTIONS };
+  if (flags.generator === 'wrk')
+    return runWrk({ ...load, seconds: durationMs / 1000, requests, hasNewValues });
+  const pick = (n: number) => requests[randomIndex(n) % requests.length] as Buffer;
+  return runHttpLoad({ ...load, durationMs, request: hasNewValues ? (n) => withNewValue(pick(n)) : pick });
 }
 
 /** Prints medians. A ratio is the median of the ratios within each round. */

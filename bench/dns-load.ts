@@ -25,7 +25,10 @@ export function runDnsLoad(load: DnsLoad): Promise<LoadResult> {
   const counts = { done: 0, errors: 0 };
   const sentAt = new Float64Array(load.inFlight);
   const query = encodeQuery(load.name, load.type);
-  const socket = dgram.createSocket({ type: 'udp4', recvBufferSize: 1 << 20 });
+  const socket = dgram.createSocket({
+    type: load.host.includes(':') ? 'udp6' : 'udp4',
+    recvBufferSize: 1 << 20,
+  });
   const started = performance.now();
   const until = started + load.durationMs;
 
@@ -48,10 +51,11 @@ export function runDnsLoad(load: DnsLoad): Promise<LoadResult> {
     });
     const check = setInterval(() => {
       const now = performance.now();
-      if (now >= until) {
+      if (now >= until + (counts.done === 0 ? 3 * LOST_AFTER_MS : 0)) {
         clearInterval(check);
         socket.close();
         if (counts.errors > 0) reject(new Error(`${counts.errors} DNS queries for ${load.name} failed`));
+        else if (counts.done === 0) reject(new Error(`no DNS answer from ${load.host}:${load.port}`));
         else resolve(summarise(histogram, counts.done, now - started));
         return;
       }

@@ -7,7 +7,6 @@
  *
  * `--drop-connections` also closes every connection to the followers, as a network outage would.
  * By default it runs 500 and 5,000 agents, `open` and `secured`. An agent opens up to three connections (`ulimit -n`).
- * The npm script's V8 flags keep the simulator's garbage collection from starving the servers.
  */
 
 import { EventEmitter } from 'node:events';

@@ -4,6 +4,7 @@
  */
 
 import net from 'node:net';
+import tls from 'node:tls';
 
 export interface HttpLoad {
   readonly url: URL;
@@ -78,13 +79,15 @@ function runConnection(load: HttpLoad, until: number, histogram: Uint32Array, co
       next(now);
       return true;
     };
-    const socket = net.connect({
-      host: load.url.hostname,
-      port: Number(load.url.port),
-      noDelay: true,
+    const isSecure = load.url.protocol === 'https:';
+    const options = {
+      host: hostOf(load.url),
+      port: Number(load.url.port || (isSecure ? 443 : 80)),
       onread: { buffer: received, callback: receive },
-    });
-    socket.on('connect', () => next(performance.now()));
+    };
+    const servername = net.isIP(options.host) === 0 ? options.host : '';
+    const socket = isSecure ? tls.connect({ ...options, servername }) : net.connect(options);
+    socket.setNoDelay().on(isSecure ? 'secureConnect' : 'connect', () => next(performance.now()));
     socket.on('error', (error) => {
       counts.failure ??= error.message;
     });
@@ -93,6 +96,11 @@ function runConnection(load: HttpLoad, until: number, histogram: Uint32Array, co
     });
     socket.on('close', () => resolve());
   });
+}
+
+/** Without the brackets of an IPv6 address. */
+export function hostOf({ hostname }: URL): string {
+  return hostname.replace(/^\[|\]$/g, '');
 }
 
 const received = Buffer.allocUnsafeSlow(RECEIVE_BYTES);

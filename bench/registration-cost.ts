@@ -1,21 +1,27 @@
 /**
  * The cluster's CPU time per registration with a TTL check, until the catalog has its first heartbeat. The cluster is that
- * of `gateway-cost.ts`. A cold batch is its first, and a warm batch its second. `--services` adds a cluster that is filled
+ * of `bench:gateway`. A cold batch is its first, and a warm batch its second. `--services` adds a cluster that is filled
  * to that size before its warm batch. Linux only.
  *
  * The clusters take turns, which cancels changes in the machine's speed. A cluster's CPU time also counts while it waits,
  * so deferred work is included.
  *
  * npm run bench:registration-cost -- [--baseline 0.4.0] [--services 70000] [--rounds 3]
+ * npm run bench:registrations -- [--baseline 0.4.0] [--mode open] [--services 7000] [--connections 16] [--rounds 3]
+ *
+ * The second form (`--bulk`) measures throughput instead, with HTTP checks, through the gateway of a cluster that has just started.
  */
 
+import { once } from 'node:events';
+import { createServer } from 'node:http';
 import { parseArgs } from 'node:util';
 import { eventually } from '../shared/testing/eventually.ts';
+import { freePorts } from '../shared/testing/ports.ts';
 import { baselineBuild, type ReleaseBuild } from '../test/releases.ts';
 import { httpRequestBytes, runHttpLoad } from './http-load.ts';
 import { cpuUs } from './process-usage.ts';
 import { alternate, printRounds, type Sample } from './rounds.ts';
-import { call, createToken, startAclCluster } from './targets-cluster.ts';
+import { call, createToken, startAclCluster, startTargetsCluster } from './targets-cluster.ts';
 
 const CONNECTIONS = 64;
 const BATCH = 7000;
@@ -24,18 +30,22 @@ const GROUP = 1000;
 
 const { values: flags } = parseArgs({
   options: {
+    bulk: { type: 'boolean' },
+    mode: { type: 'string', default: 'open' },
+    connections: { type: 'string', default: '16' },
     baseline: { type: 'string' },
     services: { type: 'string', default: String(BATCH) },
     rounds: { type: 'string', default: '3' },
   },
 });
 const services = Number(flags.services);
-if (!(services >= BATCH && services % GROUP === 0))
+if (flags.mode !== 'open' && flags.mode !== 'secured') throw new Error('--mode must be open or secured');
+if (!flags.bulk && !(services >= BATCH && services % GROUP === 0))
   throw new Error(`--services must be a multiple of ${GROUP}, and at least ${BATCH}`);
 const programs: Program[] = [{ name: 'Proconsul', size: BATCH }];
 if (flags.baseline !== undefined)
   programs.push({ name: flags.baseline, size: BATCH, release: baselineBuild(flags.baseline) });
-if (services > BATCH) programs.push({ name: `at ${services} services`, size: services });
+if (!flags.bulk && services > BATCH) programs.push({ name: `at ${services} services`, size: services });
 
 interface Program {
   readonly name: string;
@@ -53,21 +63,29 @@ interface Subject {
   verify(): Promise<void>;
 }
 
-const results = new Map(programs.map(({ name }): [string, Sample[]] => [name, []]));
-for (let round = 0; round < Number(flags.rounds); round++) {
-  await using cleanup = new AsyncDisposableStack();
-  const subjects = new Map<string, Subject>();
-  for (const program of round % 2 === 0 ? programs : programs.toReversed())
-    subjects.set(program.name, await start(program, cleanup));
-  const cold = await measureBatch('cold', subjects);
-  for (const subject of subjects.values()) await subject.fill();
-  const warm = await measureBatch('warm', subjects);
-  for (const [name, subject] of subjects) {
-    await subject.verify();
-    results.get(name)?.push({ ...cold.get(name), ...warm.get(name) });
+if (flags.bulk) {
+  const byName = new Map(programs.map((program) => [program.name, program]));
+  const title = `${services} registrations on ${flags.connections} connections, ${flags.mode}`;
+  printRounds(title, await alternate(byName, Number(flags.rounds), measureBulk));
+} else printRounds('CPU time per registration in µs', await measureCost());
+
+async function measureCost(): Promise<Map<string, Sample[]>> {
+  const results = new Map(programs.map(({ name }): [string, Sample[]] => [name, []]));
+  for (let round = 0; round < Number(flags.rounds); round++) {
+    await using cleanup = new AsyncDisposableStack();
+    const subjects = new Map<string, Subject>();
+    for (const program of round % 2 === 0 ? programs : programs.toReversed())
+      subjects.set(program.name, await start(program, cleanup));
+    const cold = await measureBatch('cold', subjects);
+    for (const subject of subjects.values()) await subject.fill();
+    const warm = await measureBatch('warm', subjects);
+    for (const [name, subject] of subjects) {
+      await subject.verify();
+      results.get(name)?.push({ ...cold.get(name), ...warm.get(name) });
+    }
   }
+  return results;
 }
-printRounds('CPU time per registration in µs', results);
 
 async function measureBatch(
   label: string,
@@ -123,6 +141,42 @@ async function start({ release, size }: Program, cleanup: AsyncDisposableStack):
       const listed = (await checksIn('passing')).filter(({ Type }) => Type === 'ttl').length;
       if (listed !== count) throw new Error(`the catalog lists ${listed} of ${count} passing checks`);
     },
+  };
+}
+
+async function measureBulk({ release }: Program): Promise<Sample> {
+  await using cleanup = new AsyncDisposableStack();
+  const isSecured = flags.mode === 'secured';
+  const options = { consul: undefined, release, isSecured, maxConnections: 1000 };
+  const cluster = await startTargetsCluster(options, cleanup);
+  const token = isSecured
+    ? await createToken(cluster, 'bench', 'service_prefix "" { policy = "write" }')
+    : '';
+  const [port = 0] = await freePorts(1);
+  const target = createServer((_, response) => response.end('ok\n')).listen(port, '127.0.0.1');
+  cleanup.defer(() => target.close().closeAllConnections());
+  await once(target, 'listening');
+
+  const url = cluster.urls[0] as URL;
+  const checked = {
+    Address: '127.0.0.1',
+    Port: port,
+    Check: { HTTP: `http://127.0.0.1:${port}/`, Interval: '15s' },
+  };
+  const body = (n: number) => Buffer.from(JSON.stringify({ ...service(n), ...checked }));
+  const request = (n: number) => httpRequestBytes('PUT', url, '/v1/agent/service/register', body(n), token);
+  const connections = Number(flags.connections);
+  const startUs = cpuUs(cluster.pids);
+  const { perSecond, p99 } = await runHttpLoad({ url, connections, requests: services, request });
+  const cpuMs = (cpuUs(cluster.pids) - startUs) / 1000;
+
+  const names = Object.keys(await call<object>(cluster, 'catalog/services'));
+  const listed = names.filter((name) => name.startsWith('host-')).length;
+  if (listed !== services) throw new Error(`the catalog lists ${listed} of ${services} services`);
+  return {
+    'registrations per second': perSecond,
+    'p99 latency, ms': p99,
+    'CPU per registration, ms': cpuMs / services,
   };
 }
 

@@ -25,7 +25,7 @@ import { baselineBuild } from '../test/releases.ts';
 import { measureScrapes } from './health-scrapes.ts';
 import { httpRequestBytes, runHttpLoad } from './http-load.ts';
 import { isNginxInstalled } from './nginx.ts';
-import { cpuUs, residentKib } from './process-usage.ts';
+import { cpuUs, privateKib, residentKib } from './process-usage.ts';
 import {
   type ClusterOptions,
   call,
@@ -152,9 +152,10 @@ async function measure(
   await beforeSteady?.();
   // Lets Prometheus fetch the status changes, so that they do not count as steady load.
   await sleep(Math.min(steadyMs, SETTLE_MS));
-  const { cpuMsPerSecond, residentMib } = await steadyUsage(cluster.pids);
+  const { cpuMsPerSecond, privateMib, residentMib } = await steadyUsage(cluster.pids);
   report.set('steady CPU, ms/s', cpuMsPerSecond);
   report.set('summed RSS, MiB', residentMib);
+  report.set('summed private memory, MiB', privateMib);
   await requireNoDiscoveryErrors(prometheus, prometheusPort);
   await afterSteady?.();
 
@@ -172,20 +173,23 @@ async function measure(
 /** Memory is the mean of one sample per second, because it rises and falls with garbage collection. */
 async function steadyUsage(
   pids: readonly number[],
-): Promise<{ cpuMsPerSecond: number; residentMib: number }> {
+): Promise<{ cpuMsPerSecond: number; residentMib: number; privateMib: number }> {
   const startMs = performance.now();
   const startUs = cpuUs(pids);
   const samples = steadyMs / 1000;
   let totalKib = 0;
+  let totalPrivateKib = 0;
   for (let i = 0; i < samples; i++) {
     await sleep(1000);
     const residents = pids.map(residentKib);
     if (residents.includes(0)) throw new Error('a process of the cluster has exited');
     totalKib += residents.reduce((sum, kib) => sum + kib);
+    totalPrivateKib += pids.reduce((sum, pid) => sum + privateKib(pid), 0);
   }
   return {
     cpuMsPerSecond: (cpuUs(pids) - startUs) / (performance.now() - startMs),
     residentMib: totalKib / samples / 1024,
+    privateMib: totalPrivateKib / samples / 1024,
   };
 }
 

@@ -1,7 +1,7 @@
 /**
  * Shows whether this version of Node still needs `keepTickShape`: it does if only the second line has MEGAMORPHIC.
  *
- * node bench/tick-shape.ts
+ * npm run bench -- tick-shape
  */
 
 import { execFileSync } from 'node:child_process';

@@ -1,9 +1,15 @@
-/** The load benchmarks' six workloads and their data: ten service instances with checks and 1,000 keys. */
+/** The load benchmarks' workloads and their data: ten service instances with checks and 1,000 keys. */
 
 import { runDnsLoad } from './dns-load.ts';
-import { httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
+import { hostOf, httpRequestBytes, type LoadResult, runHttpLoad } from './http-load.ts';
 
-export interface Target {
+/** Every service, node and key of the workloads starts with the prefix. */
+export interface Scope {
+  readonly prefix: string;
+  readonly token: string;
+}
+
+export interface Target extends Scope {
   readonly name: string;
   readonly url: URL;
   readonly dnsPort?: number;
@@ -22,17 +28,20 @@ export interface Workload {
 
 const INSTANCES = 10;
 const KEYS = 1000;
+/** The `register` workload keeps changing this many instances per target. */
+const REGISTERED = 200;
+const DEFAULT_SCOPE: Scope = { prefix: 'bench', token: '' };
 export const VALUE = Buffer.alloc(128, 'x');
 
 const dns =
   (type: number): Workload['run'] =>
-  ({ dnsPort }, { connections, durationMs }) =>
+  ({ dnsPort, prefix, url }, { connections, durationMs }) =>
     dnsPort === undefined
       ? undefined
       : runDnsLoad({
-          host: '127.0.0.1',
+          host: hostOf(url),
           port: dnsPort,
-          name: 'bench.service.consul',
+          name: `${prefix}.service.consul`,
           type,
           inFlight: connections,
           durationMs,
@@ -41,12 +50,12 @@ const dns =
 export interface HttpWorkload {
   readonly name: string;
   /** Pre-encodes the requests and returns a function that gives the n-th one. */
-  readonly requests: (url: URL) => (n: number) => Buffer;
+  readonly requests: (url: URL, scope?: Scope) => (n: number) => Buffer;
 }
 
 export const HTTP_WORKLOADS: readonly HttpWorkload[] = [
-  { name: 'catalog', requests: always('GET', '/v1/catalog/service/bench') },
-  { name: 'health', requests: always('GET', '/v1/health/service/bench?passing') },
+  { name: 'catalog', requests: always('GET', '/v1/catalog/service/{prefix}') },
+  { name: 'health', requests: always('GET', '/v1/health/service/{prefix}?passing') },
   { name: 'kv-get', requests: onKeys('GET', randomIndex) },
   { name: 'kv-put', requests: onKeys('PUT', (n) => n, VALUE) },
 ];
@@ -54,23 +63,29 @@ export const HTTP_WORKLOADS: readonly HttpWorkload[] = [
 export const WORKLOADS: readonly Workload[] = [
   ...HTTP_WORKLOADS.map(({ name, requests }) => ({
     name,
-    run: ({ url }: Target, options: LoadOptions) => runHttpLoad({ url, ...options, request: requests(url) }),
+    run: (target: Target, options: LoadOptions) =>
+      runHttpLoad({ url: target.url, ...options, request: requests(target.url, target) }),
   })),
+  {
+    name: 'register',
+    run: (target, options) =>
+      runHttpLoad({ url: target.url, ...options, request: () => registration(target) }),
+  },
   { name: 'dns-a', run: dns(1) },
   { name: 'dns-srv', run: dns(33) },
 ];
 
 export function always(method: string, path: string): HttpWorkload['requests'] {
-  return (url) => {
-    const bytes = httpRequestBytes(method, url, path);
+  return (url, { prefix, token } = DEFAULT_SCOPE) => {
+    const bytes = httpRequestBytes(method, url, path.replace('{prefix}', prefix), undefined, token);
     return () => bytes;
   };
 }
 
 function onKeys(method: string, keyOf: (n: number) => number, body?: Buffer): HttpWorkload['requests'] {
-  return (url) => {
+  return (url, { prefix, token } = DEFAULT_SCOPE) => {
     const all = Array.from({ length: KEYS }, (_, key) =>
-      httpRequestBytes(method, url, `/v1/kv/bench/${key}`, body),
+      httpRequestBytes(method, url, `/v1/kv/${prefix}/${key}`, body, token),
     );
     const request = (n: number) => all[keyOf(n) % KEYS] as Buffer;
     return body === undefined ? request : (n) => withNewValue(request(n));
@@ -78,6 +93,25 @@ function onKeys(method: string, keyOf: (n: number) => number, body?: Buffer): Ht
 }
 
 let valuesWritten = 0;
+
+/** Each registration has a new Meta value, because an unchanged one needs no write. */
+function registration({ name, prefix, token, url }: Target): Buffer {
+  const n = ++valuesWritten;
+  const service = {
+    ID: `${prefix}-${name.replace(/\W/g, '-')}-${n % REGISTERED}`,
+    Name: `${prefix}-registered`,
+    Address: '192.0.2.1',
+    Port: 10_000 + (n % REGISTERED),
+    Meta: { revision: String(n) },
+  };
+  return httpRequestBytes(
+    'PUT',
+    url,
+    '/v1/agent/service/register',
+    Buffer.from(JSON.stringify(service)),
+    token,
+  );
+}
 
 /** Copies a put and makes its value unique, because Proconsul and Consul skip a put that changes nothing. */
 export function withNewValue(put: Buffer): Buffer {
@@ -93,29 +127,48 @@ export function randomIndex(n: number): number {
 }
 
 /** Writes the data that the workloads read. */
-export async function fill(base: URL): Promise<void> {
-  await fillCatalog(base);
-  await putKeys(base);
-}
-
-async function putKeys(url: URL): Promise<void> {
+export async function fill(url: URL, scope = DEFAULT_SCOPE): Promise<void> {
+  const { prefix, token } = scope;
+  for (let i = 0; i < INSTANCES; i++) {
+    const instance = {
+      Node: `${prefix}-${i}`,
+      Address: `192.0.2.${i + 1}`,
+      Service: { Service: prefix, Tags: ['a', 'b'], Port: 8000 + i },
+      Checks: [{ Name: 'alive', CheckID: 'alive', Status: 'passing', ServiceID: prefix }],
+    };
+    await send(url, token, 'PUT', '/v1/catalog/register', instance);
+  }
   await runHttpLoad({
     url,
-    connections: 64,
+    connections: 16,
     requests: KEYS,
-    request: onKeys('PUT', (n) => n, VALUE)(url),
+    request: onKeys('PUT', (n) => n, VALUE)(url, scope),
   });
 }
 
-async function fillCatalog(base: URL): Promise<void> {
-  for (let i = 0; i < INSTANCES; i++) {
-    await put(base, '/v1/catalog/register', {
-      Node: `bench-${i}`,
-      Address: `10.0.0.${i + 1}`,
-      Service: { Service: 'bench', Tags: ['a', 'b'], Port: 8000 + i },
-      Checks: [{ Name: 'alive', CheckID: 'alive', Status: 'passing', ServiceID: 'bench' }],
-    });
-  }
+/** A list that ACLs have emptied also has status 200. */
+export async function requireInstances({ prefix, token, url }: Target): Promise<void> {
+  const { length } = JSON.parse(await send(url, token, 'GET', `/v1/health/service/${prefix}?passing`));
+  if (length !== INSTANCES) throw new Error(`${url.host} lists ${length} of ${INSTANCES} instances`);
+}
+
+/** Removes all that `fill` and the workloads have written through the target. Tries every part before it rejects. */
+export async function remove({ prefix, token, url }: Target): Promise<void> {
+  const call = (method: string, path: string, body?: object) => send(url, token, method, `/v1/${path}`, body);
+  const removeRegistered = async () => {
+    const filter = encodeURIComponent(`Service == "${prefix}-registered"`);
+    for (const id of Object.keys(JSON.parse(await call('GET', `agent/services?filter=${filter}`))))
+      if (id.startsWith(`${prefix}-`)) await call('PUT', `agent/service/deregister/${id}`);
+  };
+  const parts = [
+    removeRegistered(),
+    call('DELETE', `kv/${prefix}/?recurse`),
+    ...Array.from({ length: INSTANCES }, (_, i) =>
+      call('PUT', 'catalog/deregister', { Node: `${prefix}-${i}` }),
+    ),
+  ];
+  await Promise.allSettled(parts);
+  await Promise.all(parts);
 }
 
 /** The path that the fan-out benchmarks watch: a service with one instance. */
@@ -128,77 +181,20 @@ export function changeWatched(base: URL, port: number): Promise<void> {
 }
 
 export async function put(base: URL, path: string, body: unknown): Promise<void> {
-  const response = await fetch(new URL(path, base), {
-    method: 'PUT',
-    body: body instanceof Buffer ? body : JSON.stringify(body),
-  });
-  if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
+  await send(base, '', 'PUT', path, body);
 }
 
-/** Targets alternate in short turns, so that temporary background load affects them equally. */
-const TURN_MS = 250;
-
-/**
- * Runs one workload on all targets and prints the medians of their turns. Ratios compare those rates
- * to the first peer or else the first target.
- *
- * @returns requests per second by target
- */
-export async function compare(
-  workload: Workload,
-  all: readonly Target[],
-  { connections, durationMs }: LoadOptions,
-): Promise<ReadonlyMap<string, number>> {
-  const turn = { connections, durationMs: Math.min(TURN_MS, durationMs) };
-  const turns = new Map<Target, LoadResult[]>();
-  for (let round = 0; round * turn.durationMs < durationMs; round++) {
-    // Alternate the order to cancel out warm-up and throttling effects.
-    for (const target of round % 2 === 0 ? all : all.toReversed()) {
-      const result = await workload.run(target, turn);
-      if (result !== undefined) turns.set(target, [...(turns.get(target) ?? []), result]);
-    }
-  }
-  const targets = all.filter((target) => turns.has(target));
-  const base = targets.find(({ name }) => name.startsWith('peer:')) ?? targets[0];
-  const rates = new Map<string, number>();
-  for (const target of targets) {
-    const own = turns.get(target) ?? [];
-    const of = (key: keyof LoadResult) => median(own.map((result) => result[key]));
-    const baseRate = median((turns.get(base ?? target) ?? []).map(({ perSecond }) => perSecond));
-    const cells = [
-      workload.name,
-      target.name,
-      of('perSecond').toFixed(0),
-      of('p50').toFixed(2),
-      of('p99').toFixed(2),
-      `${(of('perSecond') / baseRate).toFixed(2)} × ${base?.name}`,
-    ];
-    console.log(tableRow(cells));
-    rates.set(target.name, of('perSecond'));
-  }
-  return rates;
+async function send(base: URL, token: string, method: string, path: string, body?: unknown): Promise<string> {
+  const response = await fetch(new URL(path, base), {
+    method,
+    headers: token === '' ? {} : { 'X-Consul-Token': token },
+    body: body instanceof Buffer ? body : JSON.stringify(body),
+  });
+  const text = await response.text();
+  if (!response.ok) throw new Error(`${path}: ${response.status} ${text}`);
+  return text;
 }
 
 export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0;
-}
-
-export const TABLE_HEAD = ['workload', 'through', 'req/s', 'p50 ms', 'p99 ms', 'ratio'];
-
-export function tableRow(cells: readonly string[]): string {
-  const widths = [10, 14, 9, 8, 8, 16];
-  return cells
-    .map((cell, i) => (i < 2 ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0)))
-    .join(' ');
-}
-
-/** `NAME=URL` as the command line gives it. A peer's DNS port may follow: `NAME=URL,DNSPORT`. */
-export function parsePeer(text: string): Target {
-  const [name = 'peer', rest = ''] = text.split(/=(.*)/s);
-  const [url = '', dnsPort] = rest.split(',');
-  return {
-    name: `peer:${name}`,
-    url: new URL(url),
-    ...(dnsPort === undefined ? {} : { dnsPort: Number(dnsPort) }),
-  };
 }

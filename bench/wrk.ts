@@ -17,11 +17,6 @@ export interface WrkLoad {
   readonly hasNewValues?: boolean;
 }
 
-export interface WrkResult extends LoadResult {
-  /** wrk's own CPU time, in total. */
-  readonly generatorUs: number;
-}
-
 const SCRIPT = `
 local requests, serial = {}, nil
 function init(args)
@@ -38,11 +33,11 @@ end
 function done(summary, latency)
   local e = summary.errors
   print("result", e.connect + e.read + e.write + e.status + e.timeout, summary.requests, summary.duration,
-    latency:percentile(50), latency:percentile(99), os.clock())
+    latency:percentile(50), latency:percentile(99))
 end`;
 
 /** @throws Error if wrk is missing, a connection fails, or a response has an error status */
-export async function runWrk(load: WrkLoad): Promise<WrkResult> {
+export async function runWrk(load: WrkLoad): Promise<LoadResult> {
   using folder = mkdtempDisposableSync(join(tmpdir(), 'proconsul-bench-wrk-'));
   const [script, file] = [join(folder.path, 'load.lua'), join(folder.path, 'requests')];
   writeFileSync(script, SCRIPT);
@@ -51,13 +46,12 @@ export async function runWrk(load: WrkLoad): Promise<WrkResult> {
   const serial = load.hasNewValues ? [String(Date.now() * 1000)] : [];
   const { stdout } = await promisify(execFile)('wrk', [...flags, load.url.href, '--', file, ...serial]);
   const figures = /^result\t(.*)$/m.exec(stdout)?.[1]?.split('\t').map(Number) ?? [];
-  const [failures, requests = 0, durationUs = 0, p50Us = 0, p99Us = 0, cpuSeconds = 0] = figures;
+  const [failures, requests = 0, durationUs = 0, p50Us = 0, p99Us = 0] = figures;
   if (failures !== 0 || requests === 0) throw new Error(`requests to ${load.url.host} failed:\n${stdout}`);
   return {
     requests,
     perSecond: (requests / durationUs) * 1e6,
     p50: p50Us / 1000,
     p99: p99Us / 1000,
-    generatorUs: cpuSeconds * 1e6,
   };
 }

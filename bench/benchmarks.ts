@@ -1,0 +1,165 @@
+/** The list of benchmarks. */
+
+export interface Benchmark {
+  readonly name: string;
+  /** Relative to this folder. */
+  readonly file: string;
+  readonly minutes: number;
+  readonly summary: string;
+  readonly needs?: string;
+  /** Selects this benchmark in a program that has several. */
+  readonly flags?: readonly string[];
+  /** The command that runs the file. Default: Node without flags. */
+  readonly launcher?: readonly [string, ...string[]];
+  /** It needs no build. */
+  readonly isFromSource?: true;
+}
+
+/** These keep the simulator's garbage collection from starving the servers. */
+const FLEET_FLAGS = [
+  '--min-semi-space-size=64',
+  '--initial-old-space-size=3072',
+  '--max-old-space-size=4096',
+  '--v8-pool-size=1',
+  '--external-memory-accounted-in-global-limit',
+  '--stack-trace-limit=0',
+];
+const OWN_NETWORK = [
+  'unshare',
+  ...['--net', '--pid', '--fork', '--kill-child', '--mount-proc'],
+  ...['sh', '-c', 'ip link set lo up && "$@"', 'sh'],
+] as const;
+
+export const BENCHMARKS: readonly Benchmark[] = [
+  {
+    name: 'load',
+    file: 'load.ts',
+    minutes: 1,
+    summary: 'Reads, writes, registrations and DNS, on a temporary cluster or your own gateway',
+  },
+  {
+    name: 'compare',
+    file: 'compare.ts',
+    minutes: 12,
+    summary: 'Throughput beside Consul',
+    needs: 'Linux, Consul, nginx and wrk',
+  },
+  {
+    name: 'targets',
+    file: 'targets.ts',
+    minutes: 20,
+    summary: 'Discovery, CPU time and memory with checked targets',
+    needs: 'Linux and Prometheus',
+  },
+  {
+    name: 'crashes',
+    file: 'crashes.ts',
+    minutes: 4,
+    summary: 'Time until a crashed instance leaves discovery',
+    needs: 'Linux',
+  },
+  {
+    name: 'overload',
+    file: 'overload.ts',
+    minutes: 5,
+    summary: "One caller's latency while another overloads the cluster",
+    needs: 'Linux',
+  },
+  {
+    name: 'watchers',
+    file: 'watchers.ts',
+    minutes: 2,
+    summary: 'Fan-out of blocking queries and change streams',
+    needs: 'Linux',
+  },
+  { name: 'raft', file: 'raft.ts', minutes: 2, summary: 'Writes and failover at the leader' },
+  {
+    name: 'registrations',
+    file: 'registration-cost.ts',
+    minutes: 1,
+    summary: 'Registrations per second on a new cluster',
+    needs: 'Linux',
+    flags: ['--bulk'],
+  },
+  {
+    name: 'registration-cost',
+    file: 'registration-cost.ts',
+    minutes: 2,
+    summary: 'CPU time per registration',
+    needs: 'Linux',
+  },
+  {
+    name: 'gateway',
+    file: 'compare.ts',
+    minutes: 3,
+    summary: "The gateway's CPU time per request",
+    needs: 'Linux and wrk',
+    flags: ['--gateway-cost'],
+  },
+  { name: 'undo', file: 'undo.ts', minutes: 3, summary: 'The cost of undo_window', needs: 'Linux' },
+  { name: 'apply', file: 'apply.ts', minutes: 5, summary: 'Applying and planning large files' },
+  {
+    name: 'caches',
+    file: 'caches.ts',
+    minutes: 10,
+    summary: 'The saving of each response cache',
+    needs: 'Linux',
+    isFromSource: true,
+  },
+  {
+    name: 'threads',
+    file: 'threads.ts',
+    minutes: 3,
+    summary: 'CPU time per request on each agent thread',
+    needs: 'Linux',
+  },
+  { name: 'stall', file: 'stall.ts', minutes: 5, summary: 'Latency of small reads during large ones' },
+  {
+    name: 'idle',
+    file: 'idle.ts',
+    minutes: 2,
+    summary: 'CPU time and memory of an idle client agent',
+    needs: 'Linux',
+  },
+  { name: 'startup', file: 'startup.ts', minutes: 1, summary: 'Time until startServer accepts a write' },
+  {
+    name: 'scale',
+    file: 'scale.ts',
+    minutes: 4,
+    summary: 'A catalog of 170,000 instances',
+    needs: 'Linux; with Consul, 10 GB',
+  },
+  {
+    name: 'fleet',
+    file: 'fleet.ts',
+    minutes: 10,
+    summary: 'Servers under 5,000 simulated client agents',
+    needs: 'Linux and 8 GB',
+    launcher: [process.execPath, ...FLEET_FLAGS],
+  },
+  {
+    name: 'gossip',
+    file: 'gossip.ts',
+    minutes: 17,
+    summary: 'A simulated pool of 5,000 members',
+    needs: '6 GB',
+    isFromSource: true,
+    launcher: [process.execPath, '--max-old-space-size=10240', '--max-semi-space-size=128'],
+  },
+  { name: 'soak', file: 'soak.ts', minutes: 30, summary: 'Memory under churn', needs: 'Linux' },
+  {
+    name: 'kubernetes',
+    file: 'kubernetes-sync.ts',
+    minutes: 8,
+    summary: 'Latency of the Kubernetes syncer',
+    needs: 'root, and the programs that .ci/run installs',
+    launcher: [...OWN_NETWORK, process.execPath],
+  },
+  {
+    name: 'tick-shape',
+    file: 'tick-shape.ts',
+    minutes: 1,
+    summary: 'Whether this version of Node still needs a V8 workaround',
+    isFromSource: true,
+  },
+];
