@@ -22,7 +22,10 @@ interface ConnectionProps {
 }
 
 export function Connection({ watches, isExpired, remote }: ConnectionProps) {
-  const leader = useLive({ path: '/v1/status/leader', query: { dc: remote }, ...POLLING }, parseJson);
+  const leader = useLive(
+    { path: '/v1/status/leader', query: { dc: remote, stale: true }, ...POLLING },
+    parseJson,
+  );
   useUpdates(watches);
   const outage = outageOf(leader);
   useEffect(() => {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
+import { ApiError } from './api.ts';
 import { ReadGate } from './read-gate.ts';
 
 function setUp(isShared = false) {
@@ -57,4 +58,16 @@ test('with several windows, a read gives its connection to a slow probe once', a
     await respond('probe', '"10.0.0.1:8300"');
     expect(pending()).toEqual(['a']);
   }
+});
+
+test('with several windows, no read is pending while probes time out', async () => {
+  const { clock, pending, probe, send } = setUp(true);
+  const timeout = new AbortController();
+  send('a');
+  send('probe', { isProbe: true, signal: timeout.signal });
+  timeout.abort(new ApiError(0, 'timeout'));
+  await clock.advanceAsync(1000);
+  expect(pending()).toEqual([]);
+  await probe('"10.0.0.1:8300"');
+  expect(pending()).toEqual(['a']);
 });

@@ -55,6 +55,7 @@ export class ReadGate {
       // A read gives way only once, so that it also completes on a slow link.
       if (isShared()) for (const { controller, isFirst } of this.#sent) if (isFirst) controller.abort();
     });
+    let isStarved = false;
     try {
       const response = await call(request);
       const hasLeader = response.text.trim() !== '""';
@@ -63,20 +64,27 @@ export class ReadGate {
       if (!hasLeader) for (const { controller } of this.#sent) controller.abort();
       onLeaderChange();
       return response;
+    } catch (error) {
+      // Each window holds its reads until a probe gets through, or they would starve the probes of the others.
+      isStarved = isShared() && error instanceof ApiError && error.status === 0;
+      if (isStarved) for (const { controller } of this.#sent) controller.abort();
+      throw error;
     } finally {
       timer.cancel();
-      this.#isProbeStarved = false;
+      this.#isProbeStarved = isStarved;
       this.#wake();
     }
   }
 
   async #read(request: ApiRequest): Promise<ApiResponse> {
     const { call, clock } = this.#options;
-    const { path, query, withoutLeader = DISPLAY_ONLY.test(path) ? 'stale' : 'wait' } = request;
+    const { path, withoutLeader = DISPLAY_ONLY.test(path) ? 'stale' : 'wait' } = request;
     const deadlineMs = clock.monotonicMs() + (withoutLeader === 'wait' ? ELECTION_MS : 0);
-    const isBlocking = query?.index !== undefined;
     for (let isFirst = true; ; ) {
       request.signal?.throwIfAborted();
+      // A blocking query that started over would be overdue before its wait time ends.
+      const query = isFirst ? { ...request.query } : { ...request.query, index: undefined, wait: undefined };
+      const isBlocking = query.index !== undefined;
       const lacksLeader = !this.#hasLeader && withoutLeader !== 'stale';
       if (lacksLeader && clock.monotonicMs() >= deadlineMs) throw new ApiError(500, NO_LEADER);
       const isFull = !isBlocking && [...this.#sent].filter((each) => !each.isBlocking).length >= MAX_READS;
@@ -96,7 +104,7 @@ export class ReadGate {
         return await call({
           ...request,
           signal,
-          ...(!this.#hasLeader && { query: { ...query, stale: true } }),
+          query: this.#hasLeader ? query : { ...query, stale: true },
         });
       } catch (error) {
         if (!signal.aborted) throw error;

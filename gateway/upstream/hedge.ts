@@ -6,6 +6,7 @@
 import { Cancellation } from '../../shared/cancellation.ts';
 import { discard, type UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isQuickRead, type Upstream } from './attempt.ts';
+import { LEADER_PROBE_TARGET } from './leader-contact.ts';
 import { isCutOff, isUsable, type PoolNode } from './node-pool.ts';
 import type { Dispatch, Layer } from './request.ts';
 import { isFailure } from './retry-rules.ts';
@@ -42,17 +43,24 @@ export function hedging(upstream: HedgeContext): Layer<Attempt> {
       .filter(() => budget.take(nowMs) > 0);
   };
   return (next) => (request) => {
-    const delayMs = latencies.p95Ms ?? (request.isUrgent ? INITIAL_HEDGE_MS : undefined);
+    const delayMs = latencies.p95Ms ?? (isUrgent(request) ? INITIAL_HEDGE_MS : undefined);
     if (!isLongRunning || delayMs === undefined || !mayHedge(request)) return next(request);
-    if (!request.isUrgent && ++quickReads % UNHEDGED_EVERY === 0) return next(request);
+    if (!isUrgent(request) && ++quickReads % UNHEDGED_EVERY === 0) return next(request);
     return hedged(next, request, pickMore, Math.max(MIN_HEDGE_MS, delayMs), upstream);
   };
 }
 
+/** The web UI detects a lost quorum with the leader probe, just when most servers may be silent. */
+function isUrgent(request: Attempt): boolean {
+  return request.isUrgent === true || request.target === LEADER_PROBE_TARGET;
+}
+
 /** An urgent stale read that prefers the leader, but went elsewhere for lack of one, can be served by any agent. */
 function mayHedge(request: Attempt): boolean {
-  const { isUrgent, kind, node } = request;
-  return isQuickRead(request) || (isUrgent === true && kind.maxStaleMs !== undefined && !node.isLeader);
+  const { kind, node } = request;
+  return (
+    isQuickRead(request) || (request.isUrgent === true && kind.maxStaleMs !== undefined && !node.isLeader)
+  );
 }
 
 /** @returns the first success, cancelling the other attempts, or the last failure */
@@ -97,7 +105,7 @@ function hedged(
       }
     };
     let timer = clock.setTimer(delayMs, () => {
-      if (request.isUrgent) timer = clock.setTimer(delayMs, hedge);
+      if (isUrgent(request)) timer = clock.setTimer(delayMs, hedge);
       hedge();
     });
     start(request.node, false);
