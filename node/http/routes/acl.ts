@@ -14,6 +14,7 @@ import { FINGERPRINT_HEADER } from '../../../shared/permission-epoch.ts';
 import type { Caller } from '../../acl/caller.ts';
 import { syntheticPolicies } from '../../acl/identities.ts';
 import { emptyJson } from '../../lib/go-json.ts';
+import { parseRfc3339 } from '../../lib/rfc-3339.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';
 import {
   aclBootstrap,
@@ -191,12 +192,10 @@ async function bootstrap(request: HttpRequest): Promise<Reply> {
   return jsonReply({ ID: token.SecretID, ...token }, request.isPretty);
 }
 
-const RFC_3339 = /^\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(?:\.\d+)?(?:[Zz]|[+-]\d\d:\d\d)$/;
-
 async function tokenIn(request: HttpRequest): Promise<AclTokenRequest> {
   const token = await bodyOf(request, AclTokenRequest, 'Token');
   const { ExpirationTime: end } = token;
-  if (end === '' || (RFC_3339.test(end) && !Number.isNaN(Date.parse(end)))) return token;
+  if (end === '' || parseRfc3339(end) !== undefined) return token;
   const quoted = JSON.stringify(end);
   throw badRequest(
     `Token decoding failed: parsing time ${quoted} as "2006-01-02T15:04:05Z07:00": cannot parse ${quoted} as "2006"`,

@@ -3,6 +3,7 @@
 import { parseDurationMs } from '../../../shared/durations.ts';
 import { badRequest } from '../../../shared/errors.ts';
 import { HISTORY_KINDS, type HistoryQuery, isHistoryKind } from '../../../shared/model/history.ts';
+import { parseRfc3339 } from '../../lib/rfc-3339.ts';
 import { historyList } from '../../rpc/endpoints.ts';
 import { PLAIN_READ, serveRead } from '../read.ts';
 import type { Reply } from '../reply.ts';
@@ -30,12 +31,10 @@ export function historySelectors(request: HttpRequest): Omit<HistoryQuery, 'kind
   return { service, node, key, sinceMs: timeMs(request, 'since'), untilMs: timeMs(request, 'until') };
 }
 
-const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i;
-
 function timeMs(request: HttpRequest, name: 'since' | 'until'): number {
   const text = request.query.text(name);
   if (text === '') return 0;
-  const atMs = RFC_3339.test(text) ? Date.parse(text) : nowMs(request) - agoMs(text);
+  const atMs = parseRfc3339(text) ?? nowMs(request) - agoMs(text);
   if (!Number.isFinite(atMs))
     throw badRequest(`${name} must be a duration such as 2h, or a time in RFC 3339`);
   return Math.max(0, Math.floor(atMs));
