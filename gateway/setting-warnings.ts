@@ -33,6 +33,8 @@ const OBSTACLES: { readonly [Key in keyof GatewaySettings]?: Obstacle } = {
   nodesCertPath: needsHttps,
   nodesKeyPath: needsHttps,
   nodesTlsNames: needsHttps,
+  nodesAutoEncrypt: (settings, deployment) =>
+    needsHttps(settings, deployment) || (!settings.discovery && 'GATEWAY_DISCOVERY is off'),
   telemetryEndpoint: (_, deployment) =>
     deployment === 'worker' && 'mount the gateway in a Worker that registers an OpenTelemetry SDK',
   maxBlockingQueries: needsSharedWork,

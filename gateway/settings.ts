@@ -116,6 +116,12 @@ const SETTINGS = {
     type: ['list names such as server.dc1.consul, separated by commas', partsOf],
     scope: 'node',
   }),
+  nodesAutoEncrypt: setting('GATEWAY_NODES_AUTO_ENCRYPT', {
+    help: 'Also accept the certificate that auto_encrypt has issued to a discovered client agent.',
+    type: flag,
+    default: 'false',
+    scope: 'node',
+  }),
   redisUrl: setting('REDIS_URL', {
     help: 'Redis URL for sharing rate limits and stale-if-error responses between gateways.',
     type: [

@@ -68,6 +68,19 @@ export function withLookupMark({ method, headers }: UpstreamRequest, mark: strin
     : [...headers, LOOKUP_HEADER, mark];
 }
 
+export interface AgentIdentity {
+  readonly url: string;
+  /** '' until the agent has been listed. */
+  readonly name: string;
+  readonly role: 'server' | 'client';
+  readonly isLeader: boolean;
+}
+
+export interface PoolView {
+  nodes(): readonly AgentIdentity[];
+  usable(nowMs: number): readonly AgentIdentity[];
+}
+
 export interface Transport {
   /** @throws UpstreamError and nothing else */
   send(baseUrl: string, request: UpstreamRequest): Promise<UpstreamResponse>;
@@ -75,6 +88,8 @@ export interface Transport {
   readonly maxConcurrency?: number | undefined;
   /** The blocking query capacity of an agent's multiplexed connection, if it has one. */
   maxBlockingQueries?(baseUrl: string): number | undefined;
+  /** Provides the identities against which certificates are verified. */
+  usePool?(pool: PoolView): void;
   /** Drops the connections to an agent that left the pool, once they are idle. */
   forget(baseUrl: string): void;
   close(): Promise<void>;

@@ -50,6 +50,7 @@ export function createUpstream({
     awaited,
     pool: new NodePool(seeds, env.random),
   };
+  transport.usePool?.(common.pool);
   const poller = createPoolPoller({ ...common, seeds, discovery, pollMs, token, name, store, logger: log });
   const get = getter({ token, transport });
   let probes: Timer | undefined;

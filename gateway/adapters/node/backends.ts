@@ -14,9 +14,11 @@ import {
 import { createMemoryState, type SharedState } from '../../cache/store.ts';
 import type { Runtime } from '../../services.ts';
 import type { GatewaySettings } from '../../settings.ts';
+import { getter } from '../../upstream/pool-poller.ts';
 import type { Transport } from '../../upstream/transport.ts';
 import { createUndiciTransport } from '../../upstream/undici-transport.ts';
 import { createWireTransport } from '../../upstream/wire-transport.ts';
+import { type AutoEncryptTrust, createAutoEncryptTrust } from './auto-encrypt.ts';
 import { type AgentsTls, readAgentsTls } from './tls-identity.ts';
 
 export interface NodeTransport extends Transport {
@@ -32,13 +34,27 @@ const REDIS_TIMEOUT_MS = 500;
 export function openTransport(settings: GatewaySettings, clock: Clock): NodeTransport {
   const connectorFor = (tls: AgentsTls) =>
     buildConnector({ ...tls, allowH2: false, timeout: CONNECT_TIMEOUT_MS });
-  let connector = connectorFor(readAgentsTls(settings));
-  const connect: buildConnector.connector = (target, callback) => connector(target, callback);
+  let configured = readAgentsTls(settings);
+  let connector = connectorFor(configured);
+  let trust: AutoEncryptTrust | undefined;
+  const connect: buildConnector.connector = (target, callback) => {
+    if (trust === undefined) return connector(target, callback);
+    // A connector of its own resumes no TLS session, which would skip the identity check.
+    void trust(`${target.protocol}//${target.host}`, configured)
+      .then((tls) => (tls === undefined ? connector : connectorFor(tls))(target, callback))
+      .catch((error: Error) => callback(error, null));
+  };
   const options = { ...settings, connectTimeoutMs: CONNECT_TIMEOUT_MS, connect, clock };
   const fallback = createUndiciTransport(options);
+  const transport = settings.mux ? createWireTransport({ ...options, fallback }) : fallback;
   return {
-    ...(settings.mux ? createWireTransport({ ...options, fallback }) : fallback),
+    ...transport,
+    usePool: (pool) => {
+      if (settings.nodesAutoEncrypt)
+        trust = createAutoEncryptTrust(pool, getter({ token: '', transport }), clock);
+    },
     setTls: (tls) => {
+      configured = tls;
       connector = connectorFor(tls);
     },
   };

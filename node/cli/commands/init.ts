@@ -253,7 +253,7 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
 GATEWAY_NODES=${addresses.map((each) => `https://${joinHostPort(each, HTTPS_PORT)}`).join(',')}
 GATEWAY_NODES_CA="${join(out, 'gateway/ca.pem')}"
 GATEWAY_NODES_TLS_NAMES=server.${datacenter}.consul,client.${datacenter}.consul
-GATEWAY_DATACENTER=${datacenter}
+${allowsAutoEncrypt ? 'GATEWAY_NODES_AUTO_ENCRYPT=true\n' : ''}GATEWAY_DATACENTER=${datacenter}
 GATEWAY_TOKEN=${gateway}
 # Reject a write that could be meant for several hosts, instead of applying it to any or all of them.
 GATEWAY_AMBIGUOUS_WRITES=refuse

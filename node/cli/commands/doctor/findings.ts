@@ -191,7 +191,7 @@ export const FINDINGS: readonly FindingKind[] = [
     name: 'gateway-unreachable',
     when: 'A gateway cannot reach a live agent. It relays heartbeats through the servers, but its `/v1/agent` lists are incomplete.',
     remedy:
-      "Check the route from the gateways to the agent's HTTP port. The affected gateway logs the agent's name.",
+      "Check the route from the gateways to the agent's HTTP port. The affected gateway logs the agent's name. An `auto_encrypt` agent needs `GATEWAY_NODES_AUTO_ENCRYPT=true`.",
     find: (facts) => [
       ...brokenLinks(facts, 'gateway-unreachable'),
       ...gatewaysWith(facts, 'agent-unreachable', 'it cannot reach a live agent'),
