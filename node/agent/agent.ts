@@ -42,6 +42,7 @@ import type { LocalAgent, LocalAgentOptions } from './local/types.ts';
 import { watchLog } from './log-watch.ts';
 import { type AuditLog, openAuditLog } from './logging/audit-log.ts';
 import type { MonitorSink } from './logging/monitor-sink.ts';
+import { Manifest } from './manifest/manifest.ts';
 import { requireServerId, resolveNodeId } from './node-id.ts';
 import { createPools, type Pools } from './pools.ts';
 import { recordLastSeen, refuseOldServer } from './rejoin-age.ts';
@@ -103,7 +104,8 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
   const metrics = createMetrics(config.telemetry);
   const pools = createPools(config, nodeId, env, metrics, log.named(config.isServer ? 'server' : 'client'));
   const security = createRpcSecurity(config, pools, tls, env);
-  const tokens = createAgentTokens(config, log);
+  const manifest = dataDir === undefined ? undefined : new Manifest(dataDir, log);
+  const tokens = createAgentTokens(config, log, manifest);
   const threads = threadsFor(config);
   const cacheValidity = config.isServer && threads > 0 ? new CacheValidity() : undefined;
   if (cacheValidity !== undefined) tokens.subscribe(() => cacheValidity.invalidateAll());
@@ -133,7 +135,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
           log,
           token: () => tokens.agent,
         });
-  const local = createLocal({ ...options, metrics }, nodeId, pools, core, tokens, tls);
+  const local = createLocal({ ...options, manifest, metrics }, nodeId, pools, core, tokens, tls);
   const { nodeName } = config;
   const remoteExec = config.disableRemoteExec
     ? undefined
@@ -158,6 +160,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
     async start() {
       if (dataDir !== undefined) {
         lock = await takeDataDir(dataDir, env, log);
+        await manifest?.open();
         if (config.isServer) {
           refuseOldServer(dataDir, config.serverRejoinAgeMaxMs, env.clock);
           endLastSeen = recordLastSeen(dataDir, env.clock, log);
@@ -180,6 +183,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         await core.start();
         autoEncrypt?.watchCa(core.backend, () => local.serverJoined());
         await local.start({ services: config.services, checks: config.checks });
+        manifest?.addFixedFiles();
       } catch (error) {
         throw startFailure(dataDir, error);
       }
@@ -250,6 +254,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       await pools.cluster.close();
       await dns?.close();
       await endLastSeen?.();
+      await manifest?.close();
       await lock?.release();
       gone.resolve();
       await drained;
@@ -344,7 +349,7 @@ async function takeDataDir(dataDir: string, env: Env, log: Logger): Promise<Data
 
 export function createLocal(
   options: Pick<AgentOptions, 'config' | 'env' | 'log'> &
-    Pick<LocalAgentOptions, 'createConnection' | 'createProbe' | 'metrics'>,
+    Pick<LocalAgentOptions, 'createConnection' | 'createProbe' | 'manifest' | 'metrics'>,
   nodeId: string,
   pools: Pools,
   core: Pick<Core, 'backend'>,
@@ -367,6 +372,7 @@ export function createLocal(
     clusterSize: () => Math.max(1, aliveMembers()),
     createProbe: options.createProbe,
     createConnection: options.createConnection,
+    manifest: options.manifest,
     metrics: options.metrics,
     onSyncRefused: (isRefused) => setFlag(SYNC_REFUSED_TAG, isRefused),
     onSyncStalled: (isStalled) => setFlag(SYNC_STALLED_TAG, isStalled),

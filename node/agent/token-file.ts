@@ -9,6 +9,7 @@ import { type AgentTokenKind, AgentTokens, type SetTokens } from '../acl/agent-t
 import type { Config } from '../config/config.ts';
 import { readJson } from '../lib/go-json.ts';
 import { writeFileAtomic } from './data-dir.ts';
+import type { Manifest } from './manifest/manifest.ts';
 
 /** Consul's file format. `agent_master` is the name used before 1.11. */
 const TokenFile = struct(
@@ -37,11 +38,13 @@ const KINDS = Object.keys(NAMES) as AgentTokenKind[];
 
 type TokenConfig = Pick<Config, 'acl' | 'dataDir'>;
 
-export function createAgentTokens(config: TokenConfig, log: Logger): AgentTokens {
+export function createAgentTokens(config: TokenConfig, log: Logger, manifest?: Manifest): AgentTokens {
   const file = fileOf(config);
   const persist = (set: SetTokens) => {
     const entries = KINDS.map((kind) => [NAMES[kind], set[kind] || undefined]);
-    if (file !== undefined) writeFileAtomic(file, JSON.stringify(Object.fromEntries(entries)));
+    if (file === undefined) return;
+    writeFileAtomic(file, JSON.stringify(Object.fromEntries(entries)));
+    manifest?.add(file, []);
   };
   return new AgentTokens(config.acl.tokens, persistedTokens(config, log), persist);
 }
@@ -59,6 +62,15 @@ export function persistedTokens(config: TokenConfig, log: Logger): SetTokens {
   return persisted;
 }
 
+/** @throws GoJsonError */
+export function decodeTokens(bytes: Uint8Array): SetTokens {
+  const { agent_master: old, ...found } = readJson(bytes, TokenFile);
+  const named = { ...found, agent_recovery: found.agent_recovery || old };
+  return Object.fromEntries(
+    KINDS.flatMap((kind) => (named[NAMES[kind]] === '' ? [] : [[kind, named[NAMES[kind]]]])),
+  );
+}
+
 function fileOf({ acl, dataDir }: TokenConfig): string | undefined {
   return acl.enableTokenPersistence && dataDir !== undefined ? join(dataDir, 'acl-tokens.json') : undefined;
 }
@@ -72,11 +84,7 @@ function tokensIn(file: string, log: Logger): SetTokens {
     return {};
   }
   try {
-    const { agent_master: old, ...found } = readJson(bytes, TokenFile);
-    const named = { ...found, agent_recovery: found.agent_recovery || old };
-    return Object.fromEntries(
-      KINDS.flatMap((kind) => (named[NAMES[kind]] === '' ? [] : [[kind, named[NAMES[kind]]]])),
-    );
+    return decodeTokens(bytes);
   } catch (error) {
     log.error('failed to decode the persisted tokens', {
       file,

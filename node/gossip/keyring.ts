@@ -112,6 +112,6 @@ export async function writeKeyringFile(
   await mkdir(dirname(path), { recursive: true });
   const text = JSON.stringify(keys.map(toBase64), null, layout === 'indented' ? 2 : undefined);
   const temporaryPath = `${path}.new`;
-  await writeFile(temporaryPath, text, { mode: MODE });
+  await writeFile(temporaryPath, text, { mode: MODE, flush: true });
   await rename(temporaryPath, path);
 }

@@ -5,13 +5,14 @@
 import { messageOf } from '../../shared/errors.ts';
 import { decodeText } from '../../shared/node/text-file.ts';
 import type { Configuration } from './core/configuration.ts';
+import { type CommandCheck, type EntryVisitor, inspectCommands } from './inspect-commands.ts';
 import { type Defect, type FileReport, integrityOf } from './inspect-report.ts';
 import { parsePeersFile } from './recovery.ts';
 import { inspectSnapshots, type StateCheck } from './snapshots/inspect.ts';
 import { SNAPSHOT_NAME, type StoredSnapshot } from './snapshots/snapshot-store.ts';
 import type { LogIndex, Term } from './types.ts';
 import type { Disk } from './wal/disk.ts';
-import { findLostLogEnd, type LostLogEnd } from './wal/log-end.ts';
+import { findLostLogEnd, type LostLogEnd, readLogEnd } from './wal/log-end.ts';
 import { EMPTY_LOG, type StoredLog } from './wal/log-storage.ts';
 import type { WalItem } from './wal/record.ts';
 import { Replay } from './wal/replay.ts';
@@ -37,6 +38,7 @@ export interface RaftInspectionOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly checkState: StateCheck;
+  readonly checkCommand?: CommandCheck;
   /** Reports bytes read, for a progress display. */
   readonly onBytes?: (bytes: number) => void;
 }
@@ -44,15 +46,20 @@ export interface RaftInspectionOptions {
 /** Read-only. Rejects only on I/O errors. */
 export async function inspectRaft(options: RaftInspectionOptions): Promise<RaftInspection> {
   const { checkState, directory, disk, onBytes } = options;
-  const log = await inspectLog(disk, directory, (report) => onBytes?.(report.bytes));
+  const marked = await readLogEnd(disk, directory);
+  const commands = inspectCommands(directory, options.checkCommand);
+  const log = await inspectLog(disk, directory, (report) => onBytes?.(report.bytes), commands.visit);
   const snapshots = await inspectSnapshots(disk, `${directory}/snapshots`, checkState, onBytes);
   const isLogIntact = log.segments.every(({ defects }) => integrityOf(defects) !== 'damaged');
   const { gap, outline } = outlineOf(log.stored, snapshots.valid[0]);
   const isReadable = isLogIntact && gap === undefined;
-  const lost =
-    isReadable && (await findLostLogEnd(disk, directory, log.stored, outline.snapshot?.meta.index ?? 0));
+  const snapshotIndex = outline.snapshot?.meta.index ?? 0;
+  const lost = isReadable && (await findLostLogEnd(disk, directory, log.stored, snapshotIndex, marked));
+  const replayed = log.stored.entries.filter(
+    ({ index }) => index > snapshotIndex && index <= outline.lastIndex,
+  );
   const files = [
-    ...(lost ? withLostEnd(log.segments, lost) : log.segments),
+    ...commands.withFirstFailure(lost ? withLostEnd(log.segments, lost) : log.segments, replayed),
     ...snapshots.reports.map((report) => (isReadable && !lost ? withRemedyIfSpare(report, outline) : report)),
   ];
   if (gap !== undefined && isLogIntact) files.push(gapReport(directory, gap));
@@ -118,6 +125,7 @@ export async function inspectLog(
   disk: Disk,
   directory: string,
   onFile: (report: FileReport) => void = () => {},
+  onEntry: EntryVisitor = () => {},
 ): Promise<LogInspection> {
   const replay = new Replay();
   const segments: FileReport[] = [];
@@ -126,7 +134,7 @@ export async function inspectLog(
   for (const file of files) {
     const bytes = (await disk.read(file.path)) ?? new Uint8Array(0);
     // Replay is meaningless after a defect, so later segments get only a checksum check.
-    const report = inspectSegment(file, bytes, file === files.at(-1), isIntact ? replay : undefined);
+    const report = inspectSegment(file, bytes, file === files.at(-1), isIntact ? replay : undefined, onEntry);
     isIntact &&= report.defects.length === 0;
     segments.push(report);
     onFile(report);
@@ -139,6 +147,7 @@ function inspectSegment(
   bytes: Uint8Array,
   isNewest: boolean,
   replay: Replay | undefined,
+  onEntry: EntryVisitor,
 ): FileReport {
   const defects: Defect[] = gap === undefined ? [] : [{ severity: 'damaged', offset: 0, what: gap }];
   let batches = 0;
@@ -151,6 +160,7 @@ function inspectSegment(
       batches++;
       for (const item of piece.items) {
         if (item.kind !== 'entries') continue;
+        for (const entry of item.entries) onEntry(entry, path, offset);
         lowest = Math.min(lowest, item.entries[0]?.index ?? lowest);
         highest = Math.max(highest, item.entries.at(-1)?.index ?? 0);
       }

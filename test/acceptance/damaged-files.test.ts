@@ -21,6 +21,7 @@ import { requestText } from '../../shared/testing/request.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 
 const TOKEN = '00000000-0000-4000-8000-000000000100';
+const WEB = { Name: 'web', Check: { CheckID: 'alive', TTL: '1h' } };
 const folder = temporaryFolder();
 const [dataDir, original, backup] = ['data', 'original', 'backup.snap'].map((name) =>
   join(folder.path, name),
@@ -116,8 +117,8 @@ describe.each([
     for (const path of [dataDir, original]) rmSync(path, { recursive: true, force: true });
     const fill = async () => {
       await call('agent/token/agent', { Token: TOKEN });
-      await call('agent/service/register', { Name: 'web', Check: { TTL: '1h' } });
-      await call('agent/check/pass/service:web', '');
+      await call('agent/service/register', WEB);
+      await call('agent/check/pass/alive', '');
       await call('kv/early', '1');
       const [{ ModifyIndex }] = JSON.parse(await call('kv/early'));
       if (snapshotSettings)
@@ -134,6 +135,19 @@ describe.each([
     renameSync(dataDir, original);
   });
 
+  test('the raft directory deleted', async () => {
+    rmSync(dataDir, { recursive: true, force: true });
+    cpSync(original, dataDir, { recursive: true });
+    rmSync(join(dataDir, 'raft'), { recursive: true });
+    expect((await check()).out).toMatch(/^raft: damaged: is missing.*snapshot restore/m);
+    const { log } = await withAgent(async () => {
+      await cli('snapshot', 'restore', backup);
+      await expectKeys('early', 'late');
+    });
+    expect(log).toMatch(/is missing: file=\S+raft .*snapshot restore/);
+    expect((await check()).code).toBe(0);
+  });
+
   test.each(Object.keys(DAMAGE))('each file %s', { timeout: 600_000 }, async (damage) => {
     expect(filesOf(pattern)).toContain('raft/log-0000000000000001.wal');
     for (const file of filesOf(pattern)) {
@@ -147,6 +161,10 @@ describe.each([
       const { refusal, log } = await withAgent(async () => {
         await expectKeys('early', 'late');
         checks = await call('agent/checks');
+        if (/^checks\/(?!state)/.test(file) && damage !== 'deleted')
+          await eventually(async () => (await call('health/state/critical')).includes(file));
+        if (/^(?:services|checks)/.test(file)) await call('agent/service/register', WEB);
+        if (file === 'acl-tokens.json') await call('agent/token/agent', { Token: TOKEN });
       });
       if (file.startsWith('raft/snapshots/')) {
         expect(refusal).toBeUndefined();
@@ -157,15 +175,17 @@ describe.each([
         expect((await check()).code, file).toBe(0);
         continue;
       }
-      const isOwnFile = /^(?:services\/|checks\/(?!state)|acl-tokens)/.test(file);
-      // Deleting such a file is a way to remove what it holds.
-      const isReported = refusal !== undefined || (isOwnFile && damage !== 'deleted');
+      const isOwnFile = /^(?:services\/|checks\/(?!state)|acl-tokens|serf.*keyring)/.test(file);
+      const isReported = refusal !== undefined || isOwnFile;
       expect(verdict.code === 2, `${file}\n${refusal}\n${verdict.out}`).toBe(isReported);
-      if (!isOwnFile && !isReported) expect(checks, file).toContain('service:web');
+      if (!isOwnFile && !isReported) expect(checks, file).toContain('alive');
       if (!isReported) continue;
       expect(verdict.out).toMatch(new RegExp(`^${name}\\S*: damaged`, 'm'));
       expect(refusal ?? log, file).toMatch(new RegExp(refusal ? name : `${name}.*remedy=`));
-      if (refusal === undefined) continue;
+      if (refusal === undefined) {
+        expect((await check()).code, file).toBe(0);
+        continue;
+      }
       expect((await withAgent(() => {})).refusal, `${file}: the second start`).toBeDefined();
       const keys = await follow(refusal, path);
       expect((await withAgent(() => expectKeys(...keys))).refusal, file).toBeUndefined();

@@ -1,11 +1,12 @@
 /** A store in `-state-dir`, with one file per key. It survives restarts, and the gateway's processes share it. */
 
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, repeat } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { decodeStateFile, encodeStateFile, type StateEntry } from '../../../shared/node/state-file.ts';
 import type { SharedState } from '../../cache/store.ts';
 
 export interface FileStateOptions {
@@ -23,9 +24,6 @@ const MAX_FILES_PER_FLUSH = 200;
 const SWEEP_MS = 60_000;
 /** The least that a file counts toward the limit, which also bounds the number of files. */
 const BLOCK_BYTES = 4096;
-/** A file holds the SHA-256 of the rest, the wall-clock expiry as a double, and the value. */
-const DIGEST_BYTES = 32;
-const HEAD_BYTES = DIGEST_BYTES + 8;
 const OWN_FILE = /^[0-9a-f]{64}(\.\d+\.tmp)?$/;
 
 /** Writes happen in the background and are not synced. A file that a crash has damaged counts as a miss. */
@@ -36,14 +34,14 @@ export function openFileState({
   maxBytes = 64 * 2 ** 20,
 }: FileStateOptions): SharedState {
   /** Values to write, oldest first. */
-  const queued = new Map<string, { readonly value: Uint8Array; readonly expiresMs: number }>();
+  const queued = new Map<string, StateEntry>();
   let queuedBytes = 0;
   let sweptMs = Number.NEGATIVE_INFINITY;
   let hasFailed = false;
   /** Serializes changes, so that a write in progress cannot undo a deletion. */
   let changes = Promise.resolve();
 
-  const pathOf = (key: string) => join(folder, sha256(key).toString('hex'));
+  const pathOf = (key: string) => join(folder, hash('sha256', key));
   const change = (work: () => Promise<void>): Promise<void> => {
     changes = changes.then(work).catch((error: unknown) => {
       if (!hasFailed)
@@ -63,11 +61,8 @@ export function openFileState({
   const write = async (key: string): Promise<void> => {
     const entry = dequeue(key);
     if (entry === undefined) return;
-    const content = Buffer.concat([Buffer.alloc(HEAD_BYTES), entry.value]);
-    content.writeDoubleBE(entry.expiresMs, DIGEST_BYTES);
-    sha256(content.subarray(DIGEST_BYTES)).copy(content);
     const temporary = `${pathOf(key)}.${process.pid}.tmp`;
-    await writeFile(temporary, content, { mode: 0o600 });
+    await writeFile(temporary, encodeStateFile(entry), { mode: 0o600 });
     await rename(temporary, pathOf(key));
     hasFailed = false;
   };
@@ -107,12 +102,10 @@ export function openFileState({
   };
 }
 
-async function readEntry(path: string) {
+async function readEntry(path: string): Promise<StateEntry | undefined> {
   // A missing or unreadable file is a miss.
   const content = await readFile(path).catch(() => undefined);
-  if (content === undefined || content.length < HEAD_BYTES) return undefined;
-  if (!sha256(content.subarray(DIGEST_BYTES)).equals(content.subarray(0, DIGEST_BYTES))) return undefined;
-  return { value: content.subarray(HEAD_BYTES), expiresMs: content.readDoubleBE(DIGEST_BYTES) };
+  return content && decodeStateFile(content);
 }
 
 /** Removes the least recently written files beyond `maxBytes`. */
@@ -133,8 +126,4 @@ async function removeOldest(folder: string, maxBytes: number): Promise<void> {
 
 function weightOf(bytes: number): number {
   return Math.max(BLOCK_BYTES, bytes);
-}
-
-function sha256(content: string | Uint8Array): Buffer {
-  return createHash('sha256').update(content).digest();
 }

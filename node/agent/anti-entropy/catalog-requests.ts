@@ -12,6 +12,7 @@ import {
   catalogReportChecks,
   floatingResults,
 } from '../../rpc/endpoints.ts';
+import { isPlaceholder } from '../local/damaged-checks.ts';
 import type { CheckRecord, LocalState, ServiceRecord } from '../local/local-state.ts';
 import { CheckReports } from './check-reports.ts';
 import { isRegistration, type Operation } from './core.ts';
@@ -258,6 +259,8 @@ export class CatalogRequests {
       item?.token || (item?.source === 'file' ? fileToken() : defaultToken());
     const service = state.service(operation.service);
     const check = operation.kind === 'register-check' ? state.check(operation.check) : undefined;
+    // The check's own token was lost with its file.
+    if (isPlaceholder(check)) return [tokenOf(service), own];
     const tokens = [tokenOf(check ?? service)];
     if (check?.updateToken) tokens.push(check.updateToken);
     // 0.2.0 servers do not accept the agent's token for a floating service.

@@ -8,6 +8,7 @@ import type { FloatingPart } from '../../../shared/model/floating.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
 import { AUTO_INT64, createPackr } from '../../lib/packr.ts';
 import { DefinitionFiles } from '../local/definition-files.ts';
+import type { Manifest } from '../manifest/manifest.ts';
 
 /** Each item is a service with its sidecar. */
 export interface OrphanStore {
@@ -18,10 +19,10 @@ export interface OrphanStore {
 
 const packr = createPackr(AUTO_INT64);
 
-export function orphanFile(dataDir: string | undefined): OrphanStore {
+export function orphanFile(dataDir: string | undefined, manifest?: Manifest): OrphanStore {
   if (dataDir === undefined) return { load: async () => [], save: async () => {} };
   const path = join(dataDir, 'orphaned-services');
-  const files = new DefinitionFiles();
+  const files = new DefinitionFiles(manifest);
   return {
     async load() {
       if (!existsSync(path)) return [];
@@ -37,7 +38,7 @@ export function orphanFile(dataDir: string | undefined): OrphanStore {
     save(orphans) {
       if (orphans.length === 0) return files.remove(path);
       const body = Buffer.from(packr.pack(orphans)).toString('base64');
-      return files.write(path, `${digestOf(body)}\n${body}\n`);
+      return files.writeListed(path, `${digestOf(body)}\n${body}\n`, []);
     },
   };
 }

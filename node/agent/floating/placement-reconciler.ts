@@ -26,6 +26,7 @@ import {
 } from '../anti-entropy/messages.ts';
 import type { LocalState, ServiceRecord } from '../local/local-state.ts';
 import { maintenanceCheck } from '../local/maintenance.ts';
+import type { Manifest } from '../manifest/manifest.ts';
 import {
   applyPlacement,
   isOrphan,
@@ -42,6 +43,7 @@ import { PlacementWriter } from './placement-writer.ts';
 
 export interface PlacementReconcilerOptions extends PlacementOptions, Pick<OrphansOptions, 'onOrphans'> {
   readonly dataDir?: string | undefined;
+  readonly manifest?: Manifest | undefined;
   readonly env: Env;
   readonly log: Logger;
   readonly backend: Backend;
@@ -94,7 +96,7 @@ export class PlacementReconciler {
     this.progress = new PlacementProgress(options.env.clock, () => this.refresh());
     this.orphans = new Orphans({
       ...options,
-      store: orphanFile(options.dataDir),
+      store: orphanFile(options.dataDir, options.manifest),
       offer: (parts, token) => this.register(parts, true, { token }, { cas: 0 }),
       assignedAgentOf: (id) => this.#assignedAgentOf(id, options.agentToken()),
     });

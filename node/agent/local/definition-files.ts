@@ -3,6 +3,8 @@
 import { mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../../raft/wal/node-disk.ts';
+import type { Label } from '../manifest/format.ts';
+import type { Manifest } from '../manifest/manifest.ts';
 
 export interface StoredFile {
   readonly path: string;
@@ -22,6 +24,11 @@ export class DefinitionFiles {
   readonly #folders = new Set<string>();
   readonly #running = new Map<string, PendingOperation>();
   readonly #folderSyncs = new FolderSyncs();
+  readonly #manifest: Manifest | undefined;
+
+  constructor(manifest?: Manifest) {
+    this.#manifest = manifest;
+  }
 
   /**
    * @param isDurable false skips the fsync, for content that may be lost in a crash. The replacement is still
@@ -31,6 +38,11 @@ export class DefinitionFiles {
    */
   write(path: string, text: string, isDurable = true): Promise<void> {
     return this.#enqueue(path, { text, isDurable });
+  }
+
+  /** Like a durable `write`, and lists the file in the manifest. */
+  writeListed(path: string, text: string, label: Label): Promise<void> {
+    return this.#enqueue(path, { text, isDurable: true, label });
   }
 
   /** Succeeds if the file does not exist. */
@@ -49,7 +61,7 @@ export class DefinitionFiles {
   #enqueue(path: string, content: Content): Promise<void> {
     const before = this.#pending.get(path);
     if (before !== undefined) {
-      before.content = { text: content.text, isDurable: content.isDurable || before.content.isDurable };
+      before.content = { ...content, isDurable: content.isDurable || before.content.isDurable };
       return before.promise;
     }
     const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -73,8 +85,10 @@ export class DefinitionFiles {
 
   async #perform(path: string, operation: PendingOperation): Promise<void> {
     try {
-      if (operation.content.text === undefined) await this.#removeFile(path);
-      else await this.#replaceFile(path, operation.content.text, operation.content.isDurable);
+      const { isDurable, label, text } = operation.content;
+      if (text === undefined) await this.#removeFile(path);
+      else await this.#replaceFile(path, text, isDurable);
+      if (label !== undefined) this.#manifest?.add(path, label);
       operation.resolve();
     } catch (error) {
       operation.reject(error);
@@ -104,6 +118,7 @@ export class DefinitionFiles {
   }
 
   async #removeFile(path: string): Promise<void> {
+    await this.#manifest?.remove(path);
     try {
       await unlink(path);
     } catch (error) {
@@ -145,6 +160,7 @@ const MAX_PARALLEL_READS = 32;
 interface Content {
   readonly text: string | undefined;
   readonly isDurable: boolean;
+  readonly label?: Label;
 }
 
 interface PendingOperation {

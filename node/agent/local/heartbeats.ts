@@ -6,6 +6,7 @@ import type { AgentCaller } from '../../http/agent-api.ts';
 import { floatingRecheck } from '../../rpc/endpoints.ts';
 import type { HeartbeatSource, HoldEvent } from '../../rpc/floating-messages.ts';
 import type { FloatingHealth } from '../floating/floating-health.ts';
+import { isPlaceholder } from './damaged-checks.ts';
 import { unknownId } from './local-state.ts';
 import type { Registry } from './registry.ts';
 import type { LocalAgent, LocalAgentOptions } from './types.ts';
@@ -25,7 +26,8 @@ export function createHeartbeats(
     source?: HeartbeatSource,
   ): Promise<void> {
     const record = registry.state.check(checkId);
-    if (record === undefined) throw unknownId('check', checkId);
+    // Clients register again after a 404, which replaces a placeholder.
+    if (record === undefined || isPlaceholder(record)) throw unknownId('check', checkId);
     if (record.definition === undefined || !registry.runner.hasTtl(checkId))
       throw refused(`CheckID ${JSON.stringify(checkId)} does not have associated TTL`);
     if (health.heartbeats.wasRelayed(checkId, caller.requestId)) return;

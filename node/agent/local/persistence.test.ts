@@ -18,6 +18,7 @@ import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/d
 import { reportedMode, withSlashes } from '../../../shared/testing/platform.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
+import { Manifest } from '../manifest/manifest.ts';
 import { CALLER, FakeBackend } from '../testing/fake-backend.ts';
 import { DefinitionFiles, readFolder } from './definition-files.ts';
 import { createLocalAgent } from './local-agent.ts';
@@ -349,10 +350,42 @@ describe('damage', () => {
     await first.stop();
     truncateSync(pathOf('checks', id), 0);
     const second = await startAgent();
-    expect(second.services().size).toBe(0);
+    expect(second.checks().get(id)).toMatchObject({ ServiceID: 'web', Status: 'critical' });
+    await second.deregisterCheck(CALLER, id);
     await second.stop();
-    expect(existsSync(pathOf('services', 'web'))).toBe(true);
-    expect(existsSync(pathOf('checks', id.replace('2', '1')))).toBe(true);
+    expect(second.checks().size).toBe(count - 1);
+    expect(existsSync(pathOf('checks', id))).toBe(false);
+  });
+
+  it.each([
+    ['a registered service', 'web'],
+    ['a service from a file', 'db'],
+    ['the node', ''],
+  ])('of a check with its own ID keeps %s critical until it is registered again', async (_, ServiceID) => {
+    const definitions = { services: [service({ Name: 'db' })], checks: [] };
+    const own = ttl({ CheckID: 'own', Name: 'own', ServiceID, Status: 'passing' });
+    const withAgent = async (use) => {
+      const manifest = new Manifest(dataDir, silentLogger);
+      await manifest.open();
+      const agent = await startAgent(definitions, { manifest });
+      await use(agent);
+      await agent.stop();
+      await manifest.close();
+    };
+    await withAgent(async (agent) => {
+      await agent.registerService(CALLER, service({}), API);
+      await agent.registerCheck(CALLER, own);
+    });
+    truncateSync(pathOf('checks', 'own'), 0);
+    await withAgent(() => {});
+    await withAgent(async (agent) => {
+      await agent.reloadDefinitions(definitions);
+      const Output = expect.stringContaining(pathOf('checks', 'own'));
+      expect(agent.checks().get('own')).toMatchObject({ ServiceID, Status: 'critical', Output });
+      await expect(agent.updateTtl(CALLER, 'own', 'passing', '')).rejects.toMatchObject({ status: 404 });
+      await agent.registerCheck(CALLER, own);
+      expect(agent.checks().get('own')).toMatchObject({ Status: 'passing', Output: '' });
+    });
   });
 
   it('from an interrupted write is cleaned up', async () => {

@@ -5,9 +5,11 @@ import { join } from 'node:path';
 import type { Clock } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import type { Label } from '../manifest/format.ts';
+import type { Manifest } from '../manifest/manifest.ts';
+import type { DamagedCheck } from './damaged-checks.ts';
 import { DefinitionFiles, readFolder, type StoredFile } from './definition-files.ts';
 import type { CheckRecord, ServiceRecord } from './local-state.ts';
-import { serviceMaintenanceId } from './maintenance.ts';
 import {
   decodeCheck,
   decodeService,
@@ -18,8 +20,6 @@ import {
   type TtlState,
 } from './persisted-form.ts';
 import { fileNameOf } from './registration.ts';
-
-const MAX_NUMBERED_CHECKS = 16;
 
 export interface Persistence {
   /** Each resolves when it is on disk and rejects with the file system's error. */
@@ -42,6 +42,7 @@ export interface Persistence {
 export interface Persisted {
   readonly services: readonly ServiceRecord[];
   readonly checks: readonly CheckRecord[];
+  readonly damagedChecks: readonly DamagedCheck[];
   /** Unexpired states by check ID. */
   readonly ttlStates: ReadonlyMap<string, TtlState>;
   /** A service was skipped, so seemingly orphaned checks may belong to it. */
@@ -55,14 +56,25 @@ export const NO_PERSISTENCE: Persistence = {
   saveCheck: () => Promise.resolve(),
   removeCheck: () => Promise.resolve(),
   saveTtlState: () => {},
-  load: () => Promise.resolve({ services: [], checks: [], ttlStates: new Map(), hasDamagedServices: false }),
+  load: () =>
+    Promise.resolve({
+      services: [],
+      checks: [],
+      damagedChecks: [],
+      ttlStates: new Map(),
+      hasDamagedServices: false,
+    }),
   close: () => Promise.resolve(),
 };
 
-export function createPersistence(dataDir: string, clock: Clock, log: Logger): Persistence {
-  const files = new DefinitionFiles();
+export function createPersistence(
+  dataDir: string,
+  clock: Clock,
+  log: Logger,
+  manifest?: Manifest,
+): Persistence {
+  const files = new DefinitionFiles(manifest);
   const written = new Map<string, TtlState>();
-  const damagedPaths = new Set<string>();
   const serviceFolder = join(dataDir, 'services');
   const checkFolder = join(dataDir, 'checks');
   const stateFolder = join(checkFolder, 'state');
@@ -74,8 +86,7 @@ export function createPersistence(dataDir: string, clock: Clock, log: Logger): P
     const states = new Map<string, TtlState>();
     const nowS = clock.nowMs() / 1000;
     const found = await loadFolder(stateFolder, decodeTtlState, ({ checkId }) => checkId, 'check state');
-    for (const state of found) {
-      if (state === undefined) continue;
+    for (const state of found.items) {
       if (state.expiresAtS > nowS) {
         states.set(state.checkId, state);
         continue;
@@ -87,39 +98,34 @@ export function createPersistence(dataDir: string, clock: Clock, log: Logger): P
     return states;
   }
 
-  /** Returns undefined for each damaged file. Renames files that use an older naming scheme. */
+  /** Renames files that use an older naming scheme. */
   async function loadFolder<T>(
     folder: string,
     decode: (text: string) => T,
     idOf: (item: T) => string,
     what: string,
-  ): Promise<(T | undefined)[]> {
-    const items: (T | undefined)[] = [];
+  ): Promise<{ readonly items: T[]; readonly damagedPaths: string[] }> {
+    const items: T[] = [];
+    const damagedPaths: string[] = [];
     for (const file of await readFolder(folder)) {
       const item = decoded(file, decode, `Failed decoding ${what} file`, log);
+      if (item === undefined) {
+        damagedPaths.push(file.path);
+        continue;
+      }
       items.push(item);
-      if (item === undefined) damagedPaths.add(file.path);
-      const path = item === undefined ? file.path : join(folder, fileNameOf(idOf(item)));
+      const path = join(folder, fileNameOf(idOf(item)));
       if (path !== file.path) await rename(file.path, path);
     }
-    return items;
-  }
-
-  /** Without its check, an instance would count as healthy. A file's name reveals only an ID that the agent derived. */
-  function hasDamagedCheck({ service: { ID: id } }: ServiceRecord): boolean {
-    if (damagedPaths.size === 0) return false;
-    const numbered = Array.from({ length: MAX_NUMBERED_CHECKS }, (_, at) => `service:${id}:${at + 1}`);
-    const paths = [`service:${id}`, serviceMaintenanceId(id), ...numbered].map(checkPath);
-    const file = paths.find((path) => damagedPaths.has(path));
-    if (file !== undefined)
-      log.error('not restoring a service whose check is damaged', { service: id, file });
-    return file !== undefined;
+    return { items, damagedPaths };
   }
 
   return {
-    saveService: (record) => files.write(servicePath(record.service.ID), encodeService(record)),
+    saveService: (record) =>
+      files.writeListed(servicePath(record.service.ID), encodeService(record), [record.service.ID]),
     removeService: (id) => files.remove(servicePath(id)),
-    saveCheck: (record) => files.write(checkPath(record.check.CheckID), encodeCheck(record)),
+    saveCheck: (record) =>
+      files.writeListed(checkPath(record.check.CheckID), encodeCheck(record), checkLabel(record)),
     async removeCheck(id) {
       written.delete(id);
       await Promise.all([files.remove(checkPath(id)), files.remove(statePath(id))]);
@@ -141,18 +147,22 @@ export function createPersistence(dataDir: string, clock: Clock, log: Logger): P
       const ttlStates = await loadTtlStates();
       const services = await loadFolder(serviceFolder, decodeService, ({ service }) => service.ID, 'service');
       const checks = await loadFolder(checkFolder, decodeCheck, ({ check }) => check.CheckID, 'check');
-      const whole = services
-        .filter((record) => record !== undefined)
-        .filter((record) => !hasDamagedCheck(record));
+      for (const { service } of services.items) manifest?.add(servicePath(service.ID), [service.ID]);
+      for (const record of checks.items) manifest?.add(checkPath(record.check.CheckID), checkLabel(record));
       return {
-        services: whole,
-        checks: checks.filter((record) => record !== undefined),
+        services: services.items,
+        checks: checks.items,
+        damagedChecks: checks.damagedPaths.map((file) => ({ file, label: manifest?.labelOf(file) })),
         ttlStates,
-        hasDamagedServices: whole.length < services.length,
+        hasDamagedServices: services.damagedPaths.length > 0,
       };
     },
     close: () => files.idle(),
   };
+}
+
+function checkLabel({ check }: CheckRecord): Label {
+  return [check.CheckID, check.ServiceID];
 }
 
 function decoded<T>(
@@ -168,7 +178,7 @@ function decoded<T>(
     log.error(failure, {
       file: file.path,
       error: messageOf(error),
-      remedy: 'delete the file, and repeat its registration or heartbeat',
+      remedy: 'repeat its registration or heartbeat, or delete the file and restart',
     });
     return undefined;
   }

@@ -10,6 +10,7 @@ import { truncateTtlOutput } from '../checks/output-buffer.ts';
 import { MIN_DEREGISTER_AFTER_MS } from '../checks/reaper.ts';
 import type { CheckResult } from '../checks/types.ts';
 import { type CheckReview, type CheckRunner, createCheckRunner } from './check-runner.ts';
+import { isPlaceholder, placeholdersFor } from './damaged-checks.ts';
 import { dnsNameWarnings } from './dns-names.ts';
 import { withTokenRestored } from './edit-tokens.ts';
 import {
@@ -40,10 +41,11 @@ export class Registry {
   #discardOutput: boolean;
 
   constructor(options: LocalAgentOptions, review: CheckReview) {
-    const { dataDir, env, log } = options;
+    const { dataDir, env, log, manifest } = options;
     this.#options = options;
     this.#discardOutput = options.discardCheckOutput;
-    this.persistence = dataDir === undefined ? NO_PERSISTENCE : createPersistence(dataDir, env.clock, log);
+    this.persistence =
+      dataDir === undefined ? NO_PERSISTENCE : createPersistence(dataDir, env.clock, log, manifest);
     this.runner = createCheckRunner(
       options,
       this.state,
@@ -123,7 +125,8 @@ export class Registry {
 
   /** An existing check keeps its status and output. A TTL check may restore them from disk. */
   applyCheck({ check, definition }: BuiltCheck, source: DefinitionSource, ttlStates: TtlStates): void {
-    const { check: before, suspendedStatus } = this.state.check(check.CheckID) ?? {};
+    const existing = this.state.check(check.CheckID);
+    const { check: before, suspendedStatus } = (isPlaceholder(existing) ? undefined : existing) ?? {};
     const left = definition.TTL !== undefined ? ttlStates?.get(check.CheckID) : undefined;
     this.setCheck({
       check: {
@@ -255,7 +258,8 @@ export class Registry {
       this.state.setService(record);
       log.debug('restored service definition from file', { service: id });
     }
-    for (const record of persisted.checks) this.#restoreCheck(record, persisted);
+    const placeholders = placeholdersFor(persisted.damagedChecks, new Map(this.state.serviceRecords()));
+    for (const record of [...persisted.checks, ...placeholders]) this.#restoreCheck(record, persisted);
   }
 
   #restoreCheck(record: CheckRecord, persisted: Persisted): void {
@@ -281,7 +285,7 @@ export class Registry {
       ServiceTags: service?.Tags ?? [],
       // Critical until proven otherwise: a restart must not put a service into rotation that went down meanwhile.
       Status: left?.status ?? 'critical',
-      Output: left?.output ?? '',
+      Output: isPlaceholder(record) ? record.check.Output : (left?.output ?? ''),
     };
     this.setCheck({ ...record, check });
     log.debug('restored health check from file', { check: id });

@@ -15,6 +15,7 @@ import type { Backend } from '../../rpc/backend.ts';
 import type { ProbeSettings } from '../checks/kinds.ts';
 import type { CheckConnection, CheckProbe } from '../checks/types.ts';
 import type { PlacementProgress } from '../floating/placement-progress.ts';
+import type { Manifest } from '../manifest/manifest.ts';
 
 /** The agent's configuration plus runtime dependencies. `nodeId` is the resolved ID. */
 export interface LocalAgentOptions extends Config {
@@ -22,6 +23,7 @@ export interface LocalAgentOptions extends Config {
   readonly env: Env;
   readonly log: Logger;
   readonly metrics?: Metrics | undefined;
+  readonly manifest?: Manifest | undefined;
   /** LAN members, ≥ 1: scales the anti-entropy and coordinate intervals. */
   readonly clusterSize: () => number;
   /** Called when the servers start or stop refusing this agent's catalog updates. */

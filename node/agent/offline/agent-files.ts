@@ -1,9 +1,11 @@
 /** Verifies the files common to all agents: node ID, gossip snapshots and keys, and registrations. */
 
-import { lstat, readdir, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { lstatSync } from 'node:fs';
+import { readdir, readFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { describeCluster } from '../../../shared/cluster-identity.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { decodeStateFile } from '../../../shared/node/state-file.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
 import { readKeyringFile } from '../../gossip/keyring.ts';
 import { isSnapshotLine } from '../../gossip/serf/snapshot-lines.ts';
@@ -12,7 +14,9 @@ import { parseLogEnd } from '../../raft/wal/log-end.ts';
 import { decodeRecord } from '../../rpc/identity/identity-store.ts';
 import { decodeOrphans } from '../floating/orphan-file.ts';
 import { decodeCheck, decodeService, decodeTtlState } from '../local/persisted-form.ts';
+import { missingFiles, readManifest } from '../manifest/format.ts';
 import { isNodeId } from '../node-id.ts';
+import { decodeTokens } from '../token-file.ts';
 import { verifySnapshot } from './snapshot-file.ts';
 
 /** Far above any valid file: a service or check takes a few hundred bytes. */
@@ -35,7 +39,9 @@ export async function listFiles(root: string, below = '', depth = 0): Promise<re
   const names = (await readdir(join(root, below))).sort();
   for (const name of names) {
     const path = below === '' ? name : `${below}/${name}`;
-    const entry = await lstat(join(root, path));
+    // A running gateway renames its temporary files.
+    const entry = lstatSync(join(root, path), { throwIfNoEntry: false });
+    if (entry === undefined) continue;
     if (entry.isDirectory()) found.push(...(await listFiles(root, path, depth + 1)));
     else found.push({ path, bytes: entry.size });
   }
@@ -63,7 +69,7 @@ const KINDS: readonly Kind[] = [
   {
     kind: 'half-written file',
     matches:
-      /^(?:(?:services|checks|checks\/state)\/.*\.tmp|serf\/.*\.(?:compact|new)|raft\/(?:peers\.json|log-end)\.tmp|(?:(?:raft|serf)\/cluster\.json|orphaned-services)\.tmp)$/,
+      /^(?:(?:services|checks|checks\/state)\/.*\.tmp|serf\/.*\.(?:compact|new)|raft\/(?:peers\.json|log-end)\.tmp|(?:(?:raft|serf)\/cluster\.json|orphaned-services|manifest)\.tmp)$/,
     inspect: async () => {
       throw new Error('temporary file left by an interrupted write; the original file is intact');
     },
@@ -84,6 +90,26 @@ const KINDS: readonly Kind[] = [
       return `index ${index}`;
     },
     repair: 'the next start rewrites it',
+  },
+  {
+    kind: 'list of files',
+    matches: /^manifest$/,
+    async inspect(path) {
+      const { isIntact, labels } = await readManifest(dirname(path));
+      if (!isIntact) throw new Error('has an unreadable line, so deleted files cannot be detected');
+      return `${labels.size} files`;
+    },
+    repair: 'the next start rewrites it',
+  },
+  {
+    kind: 'gateway state',
+    matches: /^gateway\/[0-9a-f]{64}$/,
+    async inspect(path) {
+      const entry = decodeStateFile(await readFile(path));
+      if (entry === undefined) throw new Error('checksum does not match');
+      return `valid until ${new Date(entry.expiresMs).toJSON()}`;
+    },
+    repair: 'the gateway ignores it, and reads the data from the agents again',
   },
   {
     kind: 'orphaned services',
@@ -123,7 +149,11 @@ const KINDS: readonly Kind[] = [
   {
     kind: 'tokens of the agent',
     matches: /^acl-tokens\.json$/,
-    inspect: async (path) => `for ${Object.keys(JSON.parse(await text(path))).join(', ')}`,
+    async inspect(path) {
+      const bytes = await readFile(path);
+      decodeTokens(bytes);
+      return `for ${Object.keys(JSON.parse(bytes.toString())).join(', ')}`;
+    },
   },
   {
     kind: 'last run of the server',
@@ -133,7 +163,7 @@ const KINDS: readonly Kind[] = [
   },
 ];
 
-/** Reports on each file of a known kind and skips the others. */
+/** Reports on each file of a known kind, and on each missing one that the manifest lists. */
 export async function checkAgentFiles(
   dataDir: string,
   present: readonly DirectoryEntry[],
@@ -145,6 +175,11 @@ export async function checkAgentFiles(
     if (kind === undefined) continue;
     reports.push(await checkFile(dataDir, entry, kind));
     onBytes(entry.bytes);
+  }
+  for (const { contents, path, remedy } of missingFiles(dataDir, await readManifest(dataDir))) {
+    const what = `is missing; ${remedy}. The next start logs this once, and continues`;
+    const defects: Defect[] = [{ severity: 'damaged', offset: undefined, what }];
+    reports.push({ path, kind: 'missing file', bytes: 0, detail: contents, defects });
   }
   return reports;
 }

@@ -16,7 +16,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { writeServerData } from '../testing/data-dir.ts';
+import { encodeStateFile } from '../../../shared/node/state-file.ts';
+import { encodeCommand } from '../../server/writes/commands.ts';
+import { appendCommands, readLog, writeServerData } from '../testing/data-dir.ts';
 import { checkStorage, NoDataDirectoryError } from './storage-check.ts';
 
 let root = '';
@@ -253,4 +255,36 @@ describe('nothing to check', () => {
     );
     await expect(checkStorage({ dataDir: empty })).rejects.toThrow(NoDataDirectoryError);
   });
+});
+
+it.each([
+  ['malformed', Uint8Array.of(1, 0x85)],
+  ['of a newer version', Uint8Array.of(9, 0)],
+  ['of an unknown type', encodeCommand({ type: 'future' })],
+])('reports a log entry that is %s, until a leader overwrites it', async (_, command) => {
+  const { entries } = await readLog(dataDir);
+  await appendCommands(dataDir, [command, command]);
+  const what = expect.stringMatching(/^cannot apply raft log entry 13: .* -drop-from=13$/);
+  expect((await defects()).found).toMatchObject([
+    { path: `raft/${segments().at(-1)}`, severity: 'damaged', what },
+  ]);
+  await appendCommands(dataDir, [entries.at(-1).data], entries);
+  expect((await defects()).found).toEqual([]);
+});
+
+it('ignores an undecodable entry that the snapshot includes', async () => {
+  const { entries } = await readLog(dataDir);
+  await appendCommands(dataDir, [], entries.with(2, { ...entries[2], data: Uint8Array.of(9) }));
+  expect((await defects()).found).toEqual([]);
+});
+
+it("verifies a gateway's state", async () => {
+  const path = `gateway/${'a'.repeat(64)}`;
+  mkdirSync(join(dataDir, 'gateway'));
+  writeFileSync(join(dataDir, path), encodeStateFile({ value: Buffer.from('agents'), expiresMs: 1 }));
+  expect((await defects()).found).toEqual([]);
+  for (const size of [43, 0]) {
+    truncateSync(join(dataDir, path), size);
+    expect((await defects()).found).toMatchObject([{ path, severity: 'repairable' }]);
+  }
 });

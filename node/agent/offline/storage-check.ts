@@ -7,6 +7,8 @@ import { inspectRaft } from '../../raft/inspect.ts';
 import { type Defect, type FileReport, type Integrity, integrityOf } from '../../raft/inspect-report.ts';
 import type { RaftPeer } from '../../raft/types.ts';
 import { createNodeDisk } from '../../raft/wal/node-disk.ts';
+import { decodeCommand } from '../../server/writes/commands.ts';
+import { knownCommand } from '../../server/writes/fsm.ts';
 import { SnapshotStats } from '../../state/snapshot-stats.ts';
 import { isInUse } from '../data-dir-lock.ts';
 import { checkAgentFiles, type DirectoryEntry, listFiles } from './agent-files.ts';
@@ -49,6 +51,7 @@ export async function checkStorage({ dataDir, onProgress }: StorageCheckOptions)
     disk: createNodeDisk(),
     directory: `${dataDir}/raft`,
     checkState: describeState,
+    checkCommand: (data, index) => knownCommand(decodeCommand(data), index),
     onBytes,
   });
   const raftFiles = raft.files.map((file) => ({
@@ -126,5 +129,6 @@ function kindOf(path: string): string {
   if (path === 'raft/peers.info') return 'explanation of peers.json';
   if (path.startsWith('raft.dropped-')) return 'set aside after a recovery, not checked';
   if (path.startsWith('agent.lock.')) return 'lock of the agent';
+  if (/^gateway\/.*\.tmp$/.test(path)) return 'temporary file of the gateway, never read';
   return 'unknown file, not checked';
 }

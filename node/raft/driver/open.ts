@@ -8,7 +8,7 @@ import { deletePeersFile, findPeersFile, PeersFileError, parsePeersFile } from '
 import { createSnapshotStore, type SnapshotStore, type StoredSnapshot } from '../snapshots/snapshot-store.ts';
 import type { StateMachine } from '../types.ts';
 import type { Disk } from '../wal/disk.ts';
-import { findLostLogEnd, type LogEndMarker, markLogEnd } from '../wal/log-end.ts';
+import { findLostLogEnd, type LogEndMarker, markLogEnd, readLogEnd } from '../wal/log-end.ts';
 import { createVolatileLog, type LogStorage, type StoredLog } from '../wal/log-storage.ts';
 import { createMemoryDisk } from '../wal/memory-disk.ts';
 import { createNodeDisk } from '../wal/node-disk.ts';
@@ -57,7 +57,14 @@ export async function openStorage(options: ResolvedOptions): Promise<OpenedStora
     newest = await restoreNewest(await snapshots.list(), snapshots, stored, options.stateMachine, log);
     restored = restoreState(stored, newest?.meta);
     const lost =
-      options.marksLogEnd && (await findLostLogEnd(disk, directory, stored, newest?.meta.index ?? 0));
+      options.marksLogEnd &&
+      (await findLostLogEnd(
+        disk,
+        directory,
+        stored,
+        newest?.meta.index ?? 0,
+        await readLogEnd(disk, directory),
+      ));
     if (lost) throw new LogDamagedError(lost.path, undefined, lost.what);
   } catch (error) {
     if (error instanceof LogDamagedError) error.message += await salvageAdvice(disk, directory, snapshots);

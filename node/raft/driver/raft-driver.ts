@@ -248,6 +248,7 @@ export class RaftDriver implements RaftNode {
     this.#requests.serveReads(running.applier.appliedIndex);
     this.#announceCondition(running);
     running.snapshots.considerLogSize();
+    this.#logEnd?.advance();
   }
 
   #announceCondition({ applier, core }: Running): void {

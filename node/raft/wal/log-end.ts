@@ -3,15 +3,19 @@
  * was committed and on this disk. Raft never removes such an entry.
  */
 
-import { type Clock, repeat } from '../../../shared/env.ts';
-import { type Disk, writeFile } from './disk.ts';
+import type { Clock, Timer } from '../../../shared/env.ts';
+import type { AppendFile, Disk } from './disk.ts';
 import type { StoredLog } from './log-storage.ts';
 import { listSegments } from './segments.ts';
 
-const FIRST_MARK_MS = 1000;
-const MARK_INTERVAL_MS = 5000;
+/** The pause between marks, which keeps their cost independent of the write rate. */
+const MARK_PAUSE_MS = 10;
+/** Marks are appended without a sync. A file of this age is replaced by a synced one, which bounds its size. */
+const REPLACE_MS = 5000;
 
 export interface LogEndMarker {
+  /** Records the index in the background if it has grown. Cheap enough for every turn. */
+  advance(): void;
   /** Records the final index. Never rejects. */
   close(): Promise<void>;
 }
@@ -24,33 +28,71 @@ export function markLogEnd(
   safeIndex: () => number,
 ): LogEndMarker {
   const path = `${directory}/log-end`;
+  let file: AppendFile | undefined;
+  let replacedMs = Number.NEGATIVE_INFINITY;
   let marked = 0;
-  let pending = Promise.resolve();
-  const write = async (): Promise<void> => {
-    const index = safeIndex();
-    if (index <= marked) return;
+  /** Set from the start of a write to the end of the following pause. */
+  let writing: Promise<void> | undefined;
+  let pause: Timer | undefined;
+  let isClosed = false;
+
+  async function replace(line: Uint8Array): Promise<void> {
+    await file?.close();
     await disk.remove(`${path}.tmp`);
-    await writeFile(disk, `${path}.tmp`, Buffer.from(`${index}\n`));
+    file = await disk.create(`${path}.tmp`);
+    await file.appendDurably(line);
     await disk.rename(`${path}.tmp`, path);
-    marked = index;
-  };
-  const mark = (): Promise<void> => {
-    // An older mark stays true, and the log's own writes report a failing disk.
-    pending = pending.then(write).catch(() => undefined);
-    return pending;
-  };
-  const timer = repeat(clock, MARK_INTERVAL_MS, mark, FIRST_MARK_MS);
+    replacedMs = clock.monotonicMs();
+  }
+
+  /** @returns the pause before the next mark */
+  async function write(): Promise<number> {
+    const index = safeIndex();
+    const line = Buffer.from(`${index}\n`);
+    try {
+      if (clock.monotonicMs() - replacedMs >= REPLACE_MS) await replace(line);
+      else await file?.append(line);
+      marked = index;
+      return MARK_PAUSE_MS;
+    } catch {
+      // An older mark stays true, and the log's own writes report a failing disk. Nothing may follow a partial line.
+      replacedMs = Number.NEGATIVE_INFINITY;
+      return REPLACE_MS;
+    }
+  }
+
+  function advance(): void {
+    if (writing !== undefined || isClosed || safeIndex() <= marked) return;
+    writing = write().then((pauseMs) => {
+      pause = clock.setTimer(pauseMs, () => {
+        writing = undefined;
+        advance();
+      });
+    });
+  }
+
   return {
-    close() {
-      timer.cancel();
-      return mark();
+    advance,
+    async close() {
+      isClosed = true;
+      await writing;
+      pause?.cancel();
+      if (safeIndex() > marked) await write();
+      // If the last lines are lost, an older mark stays true.
+      await file?.close().catch(() => undefined);
     },
   };
 }
 
-/** @returns undefined if the text is not a whole mark */
+/** @returns the last mark before any damage, or undefined if there is none */
 export function parseLogEnd(text: string): number | undefined {
-  return /^\d{1,15}\r?\n$/.test(text) ? Number(text) : undefined;
+  const last = /^(?:(\d{1,15})\r?\n)+/.exec(text)?.[1];
+  return last === undefined ? undefined : Number(last);
+}
+
+/** Read it before the log, which a running server extends meanwhile. @returns 0 without a mark */
+export async function readLogEnd(disk: Disk, directory: string): Promise<number> {
+  return parseLogEnd(new TextDecoder().decode(await disk.read(`${directory}/log-end`))) ?? 0;
 }
 
 export interface LostLogEnd {
@@ -65,8 +107,8 @@ export async function findLostLogEnd(
   directory: string,
   { entries, hardState, reset }: StoredLog,
   snapshotIndex: number,
+  marked: number,
 ): Promise<LostLogEnd | undefined> {
-  const marked = parseLogEnd(new TextDecoder().decode(await disk.read(`${directory}/log-end`))) ?? 0;
   const lastIndex = Math.max(snapshotIndex, entries.at(-1)?.index ?? reset?.index ?? 0);
   // A snapshot can cover the mark, but a server that wrote a mark had also stored a term.
   const isEmptied = marked > 0 && hardState.term === 0;
@@ -77,6 +119,6 @@ export async function findLostLogEnd(
       : `its vote and any entries after ${lastIndex}`;
   return {
     path: (await listSegments(disk, directory)).at(-1)?.path ?? `${directory}/log-*.wal`,
-    what: `the newest segment was truncated or deleted, and the log has lost ${lost}`,
+    what: `the newest segment was truncated or deleted, and the log has lost ${lost} (if this is a copy of a running server, delete log-end instead)`,
   };
 }

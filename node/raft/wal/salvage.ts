@@ -2,7 +2,7 @@
 
 import { messageOf } from '../../../shared/errors.ts';
 import type { Disk } from './disk.ts';
-import { findLostLogEnd } from './log-end.ts';
+import { findLostLogEnd, readLogEnd } from './log-end.ts';
 import { EMPTY_LOG, type StoredLog } from './log-storage.ts';
 import type { WalItem } from './record.ts';
 import { Replay } from './replay.ts';
@@ -21,6 +21,7 @@ export interface SalvagedLog {
 
 /** @param snapshotIndex damage among the entries up to this index loses nothing */
 export async function salvageLog(disk: Disk, directory: string, snapshotIndex: number): Promise<SalvagedLog> {
+  const marked = await readLogEnd(disk, directory);
   let replay = new Replay();
   let { hardState } = EMPTY_LOG;
   let damage: string | undefined;
@@ -41,7 +42,7 @@ export async function salvageLog(disk: Disk, directory: string, snapshotIndex: n
   const stored = { ...replay.finish(), hardState };
   const nextIndex = Math.max(snapshotIndex, stored.entries.at(-1)?.index ?? 0) + 1;
   const lost =
-    damage === undefined ? await findLostLogEnd(disk, directory, stored, snapshotIndex) : undefined;
+    damage === undefined ? await findLostLogEnd(disk, directory, stored, snapshotIndex, marked) : undefined;
   return { stored, nextIndex, lastIndex, damage: lost ? `${lost.path}: ${lost.what}` : damage };
 }
 

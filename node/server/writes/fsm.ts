@@ -66,11 +66,7 @@ function* runCommand(
   index: number,
   observer?: FailureObserver,
 ): Steps<unknown> {
-  const known = COMMANDS.get(command.type);
-  if (known === undefined)
-    throw new Error(
-      `log command of unknown type "${command.type}" at index ${index}: this server needs a newer release`,
-    );
+  const known = knownCommand(command, index);
   try {
     return yield* inSteps(known.run(store, command as never, index));
   } catch (thrown) {
@@ -82,6 +78,16 @@ function* runCommand(
     observer?.log.error('a log command failed and was rolled back', { type: command.type, index, error });
     return { refused: `internal error: ${error}` } satisfies Refused;
   }
+}
+
+/** @throws Error if this release cannot apply the command */
+export function knownCommand({ type }: Command, index: number): AnyLogCommand {
+  const known = COMMANDS.get(type);
+  if (known === undefined)
+    throw new Error(
+      `log command of unknown type "${type}" at index ${index}: this server needs a newer release`,
+    );
+  return known;
 }
 
 type FailureObserver = Pick<StateMachineMeasure, 'checkpoints' | 'log'>;

@@ -32,7 +32,7 @@ const SPECIFIC: readonly (readonly [RegExp, ...Mask[]])[] = [
   [/kv (versions|rollback)/, hide(/^\d+ +|(?<=version )\d+/gm)],
   // The lowercase tables and the files are those of the storage format.
   [/^snapshot inspect/, drop(/^ ([a-z]|Coordinate).*\n/gm), hideNumbers, sortLines],
-  [/^operator storage check/, drop(/^\S*\/.* sound .*\n/gm), hideNumbers],
+  [/^operator storage check/, drop(/^(\S*\/|manifest ).* sound .*\n/gm), hideNumbers],
   // A loaded machine adds findings.
   [/^! doctor/, drop(/^(slow-disk|clocks-differ|late-gossip).*\n.*\n/gm)],
   [/^! doctor -format/, drop(/,\s*\{\s*"Name": "(slow-disk|clocks-differ|late-gossip)[^}]*\}/g)],

@@ -26,6 +26,7 @@ import {
 } from '../../../agent/local/persisted-form.ts';
 import { requirePermitted } from '../../../agent/local/prepare.ts';
 import { fileNameOf } from '../../../agent/local/registration.ts';
+import { MANIFEST_FILE } from '../../../agent/manifest/format.ts';
 import { forRelease } from './consul-release.ts';
 import { isRoot, withStandardUmask } from './machine-account.ts';
 import { GENERATED_FILE, type NextConfig } from './machine-config.ts';
@@ -126,7 +127,10 @@ export function planReplacements({ generated, toData }: Handover): Replacement[]
   const replacements =
     generated === undefined
       ? [replacement(toData, data)]
-      : [replacement(toData, [...data, 'serf']), replacement(generated.folder, [GENERATED_FILE])];
+      : [
+          replacement(toData, [...data, 'serf', MANIFEST_FILE]),
+          replacement(generated.folder, [GENERATED_FILE]),
+        ];
   commit(replacements);
   return replacements;
 }

@@ -1,0 +1,58 @@
+/** Replaces each check whose file is damaged with a critical one. Without it, the instance would count as healthy. */
+
+import { basename } from 'node:path';
+import { BLANK_CHECK, NO_INDEXES } from '../../../shared/model/catalog.ts';
+import type { Label } from '../manifest/format.ts';
+import type { CheckRecord, ServiceRecord } from './local-state.ts';
+import { NODE_MAINTENANCE_ID, serviceMaintenanceId } from './maintenance.ts';
+import { fileNameOf } from './registration.ts';
+
+const PLACEHOLDER_TYPE = 'damaged';
+const MAX_NUMBERED_CHECKS = 16;
+
+export interface DamagedCheck {
+  readonly file: string;
+  /** Undefined if the manifest does not list the file. */
+  readonly label: Label | undefined;
+}
+
+/** A placeholder has the lost check's ID, so registering or deregistering that check ends it. */
+export function placeholdersFor(
+  damaged: readonly DamagedCheck[],
+  services: ReadonlyMap<string, ServiceRecord>,
+): CheckRecord[] {
+  const derived = damaged.some(({ label }) => label === undefined)
+    ? derivedLabels(services.keys())
+    : undefined;
+  return damaged.flatMap(({ file, label }): CheckRecord[] => {
+    const [id, serviceId = ''] = label ?? derived?.get(basename(file)) ?? [];
+    if (id === undefined) return [];
+    const check: CheckRecord['check'] = {
+      ...BLANK_CHECK,
+      ...NO_INDEXES,
+      CheckID: id,
+      Name: 'Damaged check',
+      Status: 'critical',
+      Output: `The file ${file} is damaged. Register this check again, or deregister it.`,
+      ServiceID: serviceId,
+      Type: PLACEHOLDER_TYPE,
+    };
+    const token = services.get(serviceId)?.token ?? '';
+    return [{ check, definition: undefined, token, source: 'api', criticalSinceMs: undefined }];
+  });
+}
+
+export function isPlaceholder(record: CheckRecord | undefined): boolean {
+  return record?.check.Type === PLACEHOLDER_TYPE;
+}
+
+/** The labels of the checks whose IDs the agent generates, by file name. */
+function derivedLabels(serviceIds: Iterable<string>): Map<string, Label> {
+  const labels = new Map([[fileNameOf(NODE_MAINTENANCE_ID), [NODE_MAINTENANCE_ID, '']]]);
+  for (const serviceId of serviceIds) {
+    const numbered = Array.from({ length: MAX_NUMBERED_CHECKS }, (_, at) => `service:${serviceId}:${at + 1}`);
+    for (const id of [`service:${serviceId}`, serviceMaintenanceId(serviceId), ...numbered])
+      labels.set(fileNameOf(id), [id, serviceId]);
+  }
+  return labels;
+}
