@@ -312,6 +312,15 @@ describe('a read', () => {
     expect(counters.hedges.get('won') - before).toBeLessThan(60);
   });
 
+  test('of the leader probe reaches the only server that responds', async () => {
+    const send = await setUp();
+    script = () => (new Set(requested).size < 2 ? new Promise(() => {}) : reply(200, '""'));
+    let text = '';
+    void send(read({}, { target: LEADER_PROBE_TARGET })).then((response) => (text = textOf(response)));
+    await env.clock.advanceAsync(100);
+    expect([text, new Set(requested).size]).toEqual(['""', 3]);
+  });
+
   test('that requires the leader is never hedged', async () => {
     const send = await setUp();
     script = () => new Promise((resolve) => env.clock.setTimer(50, () => resolve(reply(200, 'fine'))));
