@@ -22,11 +22,11 @@ const COMMANDS = readFileSync(join(import.meta.dirname, 'commands.txt'), 'utf8')
 const CHANGES = [
   { since: '0.5.0', command: /proconsul apply/, lines: /^Skipped .*\n/gm },
   { since: '0.5.0', command: /doctor -token/, lines: /^Not checked: lookups of services .*\n/m },
-  { since: '0.6.0', command: /doctor/, lines: /^Warning: no-(backup|undo): .*\n.*\n/gm },
+  { since: '0.6.0', command: /doctor/, lines: /^Warning: no-(backup|undo|ttl-resumption): .*\n.*\n/gm },
   {
     since: '0.6.0',
     command: /doctor -format/,
-    lines: /\s*\{\s*"Name": "no-(backup|undo)",\n.*\n.*\n *\},?\s*/g,
+    lines: /\s*\{\s*"Name": "no-(backup|undo|ttl-resumption)",\n.*\n.*\n *\},?\s*/g,
   },
 ];
 
