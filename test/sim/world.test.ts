@@ -84,6 +84,6 @@ describe('shrinking', () => {
   });
 });
 
-test('a run fails before a client can have the bad minute of the doctor rule', () => {
+it('a run fails before a client can have the bad minute of the doctor rule', () => {
   expect(DEFAULT_CHAOS_MS + RECOVERY_MS).toBeLessThan(BAD_MINUTE_MS);
 });
