@@ -1,10 +1,14 @@
-/** The overview's list of causes, each with its reason, its services and its onset. */
+/** The list of causes, each with its reason, its services and its onset. */
 
 import { parseJson } from './api.ts';
-import { type Cause, isDown, outagesOf, servicesOn } from './causes.ts';
+import { type Cause, instanceKeyOf, isDown, outagesOf, servicesOn } from './causes.ts';
 import { CheckOutput } from './check-output.tsx';
-import { pluralize } from './format.ts';
-import { type HealthChanges, type Onset, sortedOnsets } from './health-changes.ts';
+import { onsetOf } from './diagnosis/preceding.ts';
+import { selectionFragment } from './diagnosis/selection.tsx';
+import type { Separation } from './diagnosis/separation.ts';
+import type { Diagnosis } from './diagnosis/use-diagnosis.ts';
+import { byName, numbers, pluralize } from './format.ts';
+import type { HealthChanges } from './health-changes.ts';
 import { readSuspectNodes, type ServiceRow } from './model.ts';
 import { OutageCauses } from './outages.tsx';
 import { Since, StatusIcon } from './parts.tsx';
@@ -12,22 +16,25 @@ import { Rows } from './rows.tsx';
 import { useLive, useScope } from './scope.ts';
 
 export interface CausesProps {
-  readonly causes: readonly Cause[];
+  readonly diagnosis: Diagnosis;
   readonly changes: HealthChanges | undefined;
   /** Whether ACLs may have filtered the checks. */
   readonly isPartial: boolean;
-  readonly services: readonly ServiceRow[];
 }
 
 const SHOWN_CAUSES = 6;
 
-export function Causes({ causes, changes, isPartial, services }: CausesProps) {
+export function Causes({ diagnosis, changes, isPartial }: CausesProps) {
+  const { causes, flapping, services } = diagnosis;
   const { href } = useScope();
   const suspects = useSuspectNodes().filter(
     (node) =>
-      !causes.some(({ kind, name, status }) => kind === 'node' && name === node && status === 'critical'),
+      !causes.some(
+        ({ checks, status }) =>
+          status === 'critical' && checks.some((check) => check.serviceId === '' && check.node === node),
+      ),
   );
-  const isCalm = causes.length === 0 && suspects.length === 0 && !services.some(isDown);
+  const isCalm = causes.length + suspects.length + flapping.length === 0 && !services.some(isDown);
   if (isCalm && isPartial) return <NoVisibleFailures />;
   if (isCalm)
     return (
@@ -57,33 +64,79 @@ export function Causes({ causes, changes, isPartial, services }: CausesProps) {
           )}
         </Rows>
       )}
-      <Rows items={causes} step={SHOWN_CAUSES} pinned={causes.filter((cause) => outagesOf(cause) > 0).length}>
-        {(cause) => (
-          <CauseRow key={`${cause.kind} ${cause.name} ${cause.status}`} cause={cause} changes={changes} />
-        )}
-      </Rows>
+      <CauseList diagnosis={diagnosis} changes={changes} count={SHOWN_CAUSES} />
     </>
+  );
+}
+
+interface CauseListProps extends Pick<CausesProps, 'changes' | 'diagnosis'> {
+  /** The number of rows shown at first. */
+  readonly count: number;
+  /** The list is on the page of its only service. */
+  readonly isOfService?: boolean;
+}
+
+export function CauseList(props: CauseListProps) {
+  const { count, diagnosis, isOfService } = props;
+  const { causes, failure, flapping } = diagnosis;
+  return (
+    <>
+      <Rows
+        items={causes}
+        step={count}
+        pinned={isOfService ? 0 : causes.filter((cause) => outagesOf(cause) > 0).length}
+      >
+        {(cause) => <CauseRow key={`${cause.kind} ${cause.name} ${cause.status}`} {...props} cause={cause} />}
+      </Rows>
+      {flapping.length > 0 && <FlappingRows {...props} />}
+      {failure !== undefined && <p class="quiet">Meta and tags were not compared: {failure}.</p>}
+    </>
+  );
+}
+
+/** One row per service, without a time or a count that would change with each flap. */
+function FlappingRows({ count, diagnosis: { flapping, fragmentOf, services } }: CauseListProps) {
+  const { href } = useScope();
+  const groups = Map.groupBy(
+    flapping.toSorted((a, b) => byName(a.service, b.service) || byName(a.serviceId, b.serviceId)),
+    ({ service }) => services.find(({ sidecars }) => sidecars.includes(service))?.name ?? service,
+  );
+  return (
+    <Rows items={[...groups]} step={count}>
+      {([service, own]) => {
+        const { size } = new Set(own.map(instanceKeyOf));
+        return (
+          <li class="row flapping" key={service}>
+            <StatusIcon status="warning" />
+            <p>
+              <a class="title" href={href('services', service) + fragmentOf(own)}>
+                {size === 1 ? own[0]?.serviceId : `${pluralize(size, 'instance')} of ${service}`}
+              </a>{' '}
+              {size === 1 ? 'is' : 'are'} flapping <span class="quiet">{own[0]?.reason}</span>
+            </p>
+          </li>
+        );
+      }}
+    </Rows>
   );
 }
 
 /** The services that a row names before it links to the rest. Those that are down are always named. */
 const NAMED_SERVICES = 12;
 
-function CauseRow({ cause, changes }: { cause: Cause; changes: HealthChanges | undefined }) {
+function CauseRow({ cause, changes, diagnosis, isOfService }: CauseListProps & { readonly cause: Cause }) {
   const { href } = useScope();
-  const { checks, example, instances, kind, name, reason, services, status } = cause;
-  const named = services.slice(0, Math.max(NAMED_SERVICES, outagesOf(cause)));
+  const { checks, example, instances, kind, name, reason, separation, services, status } = cause;
+  const named = services.slice(0, Math.max(separation ? BRIEF_ABOVE : NAMED_SERVICES, outagesOf(cause)));
   const isAgentDown = checks.some(({ id }) => id === 'serfHealth');
-  const title = isAgentDown ? `${name} is down` : reason;
-  const list = `${href('instances')}?status=${status}`;
-  const link = {
-    node: href('nodes', name),
-    host:
-      name === example.node
-        ? href('nodes', name)
-        : `${list}&filter=${encodeURIComponent(`address:${name}:`)}`,
-    error: services.length === 1 ? `${href('services', services[0]?.name ?? '')}?status=${status}` : list,
-  }[kind];
+  const { size: nodes } = new Set(checks.map(({ node }) => node));
+  const down = nodes === 1 ? `${example.node} is down` : `${pluralize(nodes, 'node')} are down`;
+  const title = isAgentDown ? down : reason;
+  const list = services.length === 1 ? href('services', services[0]?.name ?? '') : href('instances');
+  const link =
+    kind === 'node'
+      ? href('nodes', name)
+      : list + (separation ? selectionFragment(separation.failing) : diagnosis.fragmentOf(checks));
   return (
     <li class="row">
       <StatusIcon status={status} />
@@ -94,16 +147,21 @@ function CauseRow({ cause, changes }: { cause: Cause; changes: HealthChanges | u
           label={`Output of ${example.id} on ${example.node}`}
         >
           <strong>{title}</strong>
-          {kind !== 'error' && !isAgentDown && ` on ${kind} ${name}`}
+          {(kind === 'node' || kind === 'host') && !isAgentDown && ` on ${kind} ${name}`}
         </CheckOutput>
         <span class="quiet">
           <Since onset={changes && onsetOf(cause, changes)} />
         </span>
         <div class="affected">
-          <a href={link}>{pluralize(instances, 'instance')}</a>{' '}
-          {named.map((service) => (
-            <ServiceLink key={service.name} service={service} isBrief={named.length > BRIEF_ABOVE} />
-          ))}
+          {separation ? (
+            <SeparationText {...separation} link={link} />
+          ) : (
+            <a href={link}>{pluralize(instances, 'instance')}</a>
+          )}{' '}
+          {!isOfService &&
+            named.map((service) => (
+              <ServiceLink key={service.name} service={service} isBrief={services.length > BRIEF_ABOVE} />
+            ))}
           {services.length > named.length && (
             <a href={link}>and {pluralize(services.length - named.length, 'more service')}</a>
           )}
@@ -113,10 +171,23 @@ function CauseRow({ cause, changes }: { cause: Cause; changes: HealthChanges | u
   );
 }
 
-/** A host takes the median, because some of its checks may have failed for another reason before. */
-function onsetOf({ checks, kind }: Cause, changes: HealthChanges): Onset | undefined {
-  const onsets = sortedOnsets(checks, changes);
-  return onsets[kind === 'host' ? onsets.length >> 1 : 0];
+function SeparationText({
+  elsewhere,
+  failing,
+  failingElsewhere,
+  inside,
+  label,
+  link,
+}: Separation & { readonly link: string }) {
+  const share = (part: number, all: number) => `${numbers.format(part)} of ${numbers.format(all)}`;
+  return (
+    <p class="separation">
+      <a class="title" href={link}>
+        {label}
+      </a>
+      : {share(failing.length, inside)} failing; elsewhere {share(failingElsewhere, elsewhere)}
+    </p>
+  );
 }
 
 /** A row with more services than this shows only their names. */

@@ -2,11 +2,14 @@
 
 import { instanceHealth, isMaintenanceCheck } from '../../shared/model/instance-state.ts';
 import { failureReason, isUnreachable, probedHost } from '../../shared/output-summary.ts';
+import type { Separation } from './diagnosis/separation.ts';
 import { byName } from './format.ts';
 import type { Check, ServiceRow } from './model.ts';
 
 export interface Cause {
-  readonly kind: 'node' | 'host' | 'error';
+  /** `explainCauses` makes those of the kind `label`, which have a `separation`. */
+  readonly kind: 'node' | 'host' | 'error' | 'label';
+  readonly separation?: Separation;
   /** The node, the host, or the error without addresses and IDs. Unique within a kind and status. */
   readonly name: string;
   readonly status: 'critical' | 'warning';
@@ -72,32 +75,50 @@ export function causesOf(
   return [...groups]
     .map(([key, group]): Cause => {
       const [kind, name] = key.split('\n') as [Cause['kind'], string];
-      const [reason, [example]] = [...Map.groupBy(group, reasonOf)].reduce((most, next) =>
-        next[1].length > most[1].length ? next : most,
-      ) as [string, [Check]];
-      const affected =
-        kind === 'node'
-          ? servicesOn(name, services)
-          : [...new Set(group.flatMap(({ service }) => rows.get(service) ?? []))];
-      return {
-        kind,
-        name,
-        status: statusOf(example),
-        services: affected.sort(worstServiceFirst),
-        instances:
-          kind === 'node' ? (instancesByNode(affected).get(name) ?? 0) : new Set(group.map(instanceOf)).size,
-        checks: group,
-        reason,
-        example,
-      };
+      const candidates =
+        kind === 'node' ? services : [...new Set(group.flatMap(({ service }) => rows.get(service) ?? []))];
+      return causeOf(kind, name, group, candidates);
     })
-    .sort(
-      (a, b) =>
-        byName(a.status, b.status) ||
-        outagesOf(b) - outagesOf(a) ||
-        b.instances - a.instances ||
-        byName(a.name, b.name),
-    );
+    .sort(worstCauseFirst);
+}
+
+/** @param services at least the affected ones */
+export function causeOf(
+  kind: Cause['kind'],
+  name: string,
+  checks: readonly Check[],
+  services: readonly ServiceRow[],
+): Cause {
+  const [reason, [example]] = [...Map.groupBy(checks, reasonOf)].reduce((most, next) =>
+    next[1].length > most[1].length ? next : most,
+  ) as [string, [Check]];
+  const names = new Set(checks.map(({ service }) => service));
+  const affected =
+    kind === 'node'
+      ? servicesOn(name, services)
+      : services.filter(
+          (row) => kind === 'label' || [row.name, ...row.sidecars].some((each) => names.has(each)),
+        );
+  return {
+    kind,
+    name,
+    status: statusOf(example),
+    services: affected.sort(worstServiceFirst),
+    instances:
+      kind === 'node' ? (instancesByNode(affected).get(name) ?? 0) : new Set(checks.map(instanceKeyOf)).size,
+    checks,
+    reason,
+    example,
+  };
+}
+
+export function worstCauseFirst(a: Cause, b: Cause): number {
+  return (
+    byName(a.status, b.status) ||
+    outagesOf(b) - outagesOf(a) ||
+    b.instances - a.instances ||
+    byName(a.name, b.name)
+  );
 }
 
 /**
@@ -166,7 +187,7 @@ export function instanceIdOf(serviceId: string): string {
   return serviceId.replace(/-sidecar-proxy$/, '');
 }
 
-function instanceOf({ node, serviceId }: Check): string {
+export function instanceKeyOf({ node, serviceId }: Pick<Check, 'node' | 'serviceId'>): string {
   return `${node}\n${instanceIdOf(serviceId)}`;
 }
 
@@ -191,7 +212,7 @@ function reasonOf({ name, output }: Check): string {
 }
 
 /** The reason without URLs, addresses, IDs and numbers, except the HTTP status. Without one, only the service is known. */
-function errorOf({ node, output, service, serviceId }: Check): string {
+export function errorOf({ node, output, service, serviceId }: Check): string {
   const [, status = '', rest = ''] = /^(\d{3}\b)?(.*)/s.exec(failureReason(output)) ?? [];
   const isId = (word: string) => /\d/.test(word) || word === node || (word === serviceId && word !== service);
   const text = rest

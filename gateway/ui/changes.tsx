@@ -88,8 +88,12 @@ export function ChangeList({ items }: Pick<ChangesProps, 'items'>) {
                   <a class="title" href={link}>
                     {subject}
                   </a>
-                )}{' '}
-                {change} <span class="quiet">{detail}</span>
+                )}
+                {row.rollout && ':'} {change}{' '}
+                <span class="quiet">
+                  {detail}
+                  {row.isFrequent && ' (changes often)'}
+                </span>
               </p>
               <span class="quiet" title={row.Accessor}>
                 {authorOf(row)}
@@ -112,7 +116,9 @@ const BULK_NOUNS: Readonly<Record<string, string>> = { service: 'instance', node
 const MAX_NAMED = 3;
 
 export function describeRow(row: ChangeRow): HistoryDescription {
-  const { bulk, isIncomplete, Kind } = row;
+  const { bulk, isIncomplete, Kind, rollout, Service = '' } = row;
+  if (rollout !== undefined)
+    return { subject: Service, change: rollout, detail: isIncomplete ? '(or more)' : '' };
   const description = describeHistoryEntry(bulk ? { ...row, Count: 1 } : row);
   if (Kind === 'health' && !isMaintenanceEntry(row))
     return { ...description, detail: failureReason(description.detail) };
@@ -137,7 +143,12 @@ function Timestamp({ time }: { time: string }) {
   );
 }
 
-function linkOf({ bulk, Key = '', Kind, Node = '', Service = '', Time }: ChangeRow, href: Scope['href']) {
+function linkOf(
+  { bulk, Key = '', Kind, Node = '', rollout, Service = '', Time }: ChangeRow,
+  href: Scope['href'],
+) {
+  if (rollout !== undefined)
+    return `${href('timeline')}?${new URLSearchParams({ kind: Kind, service: Service, since: Time, until: bulk?.[0]?.Time ?? Time })}`;
   if (bulk !== undefined)
     return `${href('timeline')}?${new URLSearchParams({ kind: Kind, since: bulk.at(-1)?.Time ?? Time, until: Time })}`;
   if (Kind === 'key')

@@ -1,10 +1,11 @@
 /** A chart of the number of failing instances over time, with marks for deliberate changes. */
 
-import { useEffect, useRef, useState } from 'preact/hooks';
-import { pause } from '../../shared/env.ts';
+import { useRef } from 'preact/hooks';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { CallApi } from './api.ts';
 import { describeRow } from './changes.tsx';
+import { NO_ANCHOR, splitRollouts } from './diagnosis/preceding.ts';
+import { describeFields } from './diagnosis/rollouts.ts';
 import { type CurrentFailures, failureSeries, type Step } from './failure-series.ts';
 import { numbers, pluralize, timeOf } from './format.ts';
 import {
@@ -16,6 +17,7 @@ import {
   readChanges,
   withoutRoutineWrites,
 } from './history.ts';
+import { useReadAfterChange } from './read-after-change.ts';
 import { useLive, useScope } from './scope.ts';
 
 /** Minutes by the value of the URL parameter `range`. */
@@ -58,7 +60,10 @@ export function FailureChart({ current }: { current: CurrentFailures }) {
     return `${i === 0 ? `M${x(fromMs)} ` : `H${x(fromMs)}V`}${y}`;
   });
   const marked = withoutRoutineWrites(changes).filter(({ Time }) => Date.parse(Time) >= startMs);
-  const marks = Map.groupBy(groupBulkWrites(marked), ({ Time }) => Math.round(x(Date.parse(Time))));
+  const [rollouts, rest] = splitRollouts(marked, { anchor: NO_ANCHOR, describe: describeFields });
+  const marks = Map.groupBy([...rollouts, ...groupBulkWrites(rest)], ({ Time }) =>
+    Math.round(x(Date.parse(Time))),
+  );
   const notes = [
     series?.problem ?? (widthMs < rangeMs && `no data before ${timeOf(knownMs, endMs)}`),
     changes.length === HISTORY_LIMIT && `no marks before ${timeOf(changes.at(-1)?.Time ?? '', endMs)}`,
@@ -141,7 +146,6 @@ function scaleTop(peak: number): number {
 }
 
 interface Series {
-  readonly rangeMs: number;
   readonly steps: readonly Step[];
   /** Why there are no steps. */
   readonly problem?: string;
@@ -155,39 +159,18 @@ const MARGIN_MS = 60_000;
 /** Reads the history after each change of the state, because undoing an older history would misplace failures. */
 function useSeries(current: CurrentFailures, rangeMs: number): Series | undefined {
   const { call, clock, dc } = useScope();
-  const [series, setSeries] = useState<Series>();
-  const latest = useRef(current);
-  latest.current = current;
-  useEffect(() => {
-    const controller = new AbortController();
-    const { signal } = controller;
-    const follow = async () => {
-      for (
-        let shown: CurrentFailures | undefined;
-        !signal.aborted;
-        await pause(clock, PAUSE_MS, signal, false)
-      ) {
-        const state = latest.current;
-        if (state === shown) continue;
-        try {
-          const { changes, sinceMs } = await readHistory(
-            call,
-            dc,
-            clock.nowMs() - rangeMs - MARGIN_MS,
-            signal,
-          );
-          shown = state;
-          if (sinceMs === undefined) setSeries({ rangeMs, steps: [], problem: 'no history' });
-          else setSeries({ rangeMs, steps: failureSeries(state, changes, sinceMs) });
-        } catch {
-          if (!signal.aborted) setSeries({ rangeMs, steps: [], problem: 'the history could not be read' });
-        }
-      }
-    };
-    void follow();
-    return () => controller.abort();
-  }, [call, clock, dc, rangeMs]);
-  return series?.rangeMs === rangeMs ? series : undefined;
+  const { failure, value } = useReadAfterChange(
+    `${rangeMs}`,
+    current,
+    PAUSE_MS,
+    async (state, signal): Promise<Series> => {
+      const { changes, sinceMs } = await readHistory(call, dc, clock.nowMs() - rangeMs - MARGIN_MS, signal);
+      return sinceMs === undefined
+        ? { steps: [], problem: 'no history' }
+        : { steps: failureSeries(state, changes, sinceMs) };
+    },
+  );
+  return failure === undefined ? value : { steps: [], problem: 'the history could not be read' };
 }
 
 const MAX_PAGES = 5;

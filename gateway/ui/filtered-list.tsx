@@ -78,7 +78,9 @@ export function FilteredList<T>({
           <button
             type="button"
             onClick={() =>
-              narrow(Object.fromEntries(['filter', 'status', ...otherFilters].map((name) => [name, ''])))
+              narrow(
+                Object.fromEntries(['filter', 'status', 'only', ...otherFilters].map((name) => [name, ''])),
+              )
             }
           >
             Clear the filter

@@ -20,6 +20,8 @@ export interface Onset {
 export type CheckName = Pick<Check, 'node' | 'id' | 'service' | 'serviceId'>;
 
 export interface HealthChanges {
+  /** Newest first, after `followMoves`. */
+  readonly entries: readonly HistoryEntry[];
   /** The last change in Unix milliseconds, or undefined if it predates the retained history. */
   ofService(service: ServiceRow): number | undefined;
   ofCheck(check: CheckName): Onset;
@@ -94,15 +96,6 @@ function useOnsetsDuringMoves(
   return { ...changes, ofCheck };
 }
 
-/** The start of the most recent of these failures, if any start is known. */
-export function latestOnsetMs(
-  checks: readonly CheckName[],
-  changes: HealthChanges | undefined,
-): number | undefined {
-  const known = checks.flatMap((check) => changes?.ofCheck(check) ?? []).filter(({ isBefore }) => !isBefore);
-  return known.reduce((latest, { timeMs }) => Math.max(latest, timeMs), 0) || undefined;
-}
-
 /** The checks' onsets, earliest first. An onset that predates the history counts as earliest. */
 export function sortedOnsets(checks: readonly CheckName[], changes: HealthChanges): Onset[] {
   return checks
@@ -114,7 +107,7 @@ export function sortedOnsets(checks: readonly CheckName[], changes: HealthChange
  * @param changes the latest changes, newest first
  * @param older changes of selected services and nodes, newest first
  */
-function healthChanges(
+export function healthChanges(
   changes: readonly HistoryEntry[],
   older: readonly HistoryEntry[],
 ): HealthChanges | undefined {
@@ -122,7 +115,8 @@ function healthChanges(
   if (oldest === undefined) return undefined;
   const latest = new Map<string, HistoryEntry>();
   const known = new Set(changes.map(keyOf));
-  for (const entry of followMoves([...changes, ...older.filter((each) => !known.has(keyOf(each)))])) {
+  const entries = followMoves([...changes, ...older.filter((each) => !known.has(keyOf(each)))]);
+  for (const entry of entries) {
     if (isMoveEntry(entry) && entry.Detail === undefined) continue;
     const { Action, CheckID, Kind, Node, Service, ServiceID } = entry;
     const note = (key: string) => latest.has(key) || latest.set(key, entry);
@@ -134,6 +128,7 @@ function healthChanges(
       note(Service ? `service ${Service}` : `node ${Node}`);
   }
   return {
+    entries,
     ofCheck: ({ node, id, serviceId }) => {
       // A check that never changed has had its status since the instance was registered.
       const entry = latest.get(`check ${node}\n${id}`) ?? latest.get(`instance ${node}\n${serviceId}`);

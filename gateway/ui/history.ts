@@ -25,22 +25,23 @@ export function keyOf({ Action, CheckID, Index, Key, Kind, Node, ServiceID, Sess
   return [Index, Kind, Action, Key, Node, ServiceID, CheckID, Session].join('\n');
 }
 
-/** One change, or the newest change of a bulk write. */
+/** One change, the newest change of a bulk write, or the first of a rollout. */
 export interface ChangeRow extends HistoryEntry {
   /** All changes of the bulk write, newest first. */
   readonly bulk?: readonly HistoryEntry[];
   /** The bulk write may have begun before the oldest change that was read. */
   readonly isIncomplete?: boolean;
+  /** The description of a rollout, whose changes are in `bulk`. */
+  readonly rollout?: string;
+  /** A key that changes all the time. */
+  readonly isFrequent?: boolean;
 }
 
-export interface PrecedingOptions {
-  /** Undefined selects the latest changes. */
-  readonly untilMs: number | undefined;
-  readonly sinceMs?: number;
-  /** The number of rows. */
-  readonly count: number;
-  /** Selects among changes, which it receives newest first. */
-  readonly select: (changes: readonly HistoryEntry[]) => readonly HistoryEntry[];
+export interface DeliberateChanges {
+  /** Newest first. */
+  readonly entries: readonly HistoryEntry[];
+  /** The oldest change that was read, if there are older ones. */
+  readonly cut: HistoryEntry | undefined;
 }
 
 /** History kinds that result from deliberate actions, as opposed to health changes and sessions. */
@@ -48,13 +49,12 @@ export const DELIBERATE_KINDS = ['service', 'node', 'key', 'leader', 'config', '
 const FIRST_PAGE = 200;
 const MAX_OLDER_PAGES = 15;
 
-/** Returns the last deliberate changes up to a time, newest first, or undefined while they load. Reads on past a bulk write. */
-export function usePrecedingChanges({
-  untilMs,
-  sinceMs,
-  count,
-  select,
-}: PrecedingOptions): ChangeRow[] | undefined {
+/** Returns the last deliberate changes up to a time, or undefined while they load. Reads older pages until `isEnough`. */
+export function useDeliberateChanges(
+  sinceMs: number | undefined,
+  untilMs: number | undefined,
+  isEnough: (changes: DeliberateChanges) => boolean,
+): DeliberateChanges | undefined {
   const { call, dc } = useScope();
   const [since, until] = [sinceMs, untilMs].map((ms) => (ms === undefined ? ms : new Date(ms).toISOString()));
   const query = { dc, since, until, kind: DELIBERATE_KINDS, limit: until ? FIRST_PAGE : HISTORY_LIMIT };
@@ -68,12 +68,11 @@ export function usePrecedingChanges({
   const all = [...new Map([newest, ...pages].flat().map((entry) => [keyOf(entry), entry])).values()];
   const last = pages.at(-1) ?? newest;
   const hasMore = last.length === (pages.length === 0 ? query.limit : HISTORY_LIMIT);
-  const rows = groupBulkWrites(
-    select(all.map((entry) => asOf(entry, untilMs))),
-    hasMore ? all.at(-1) : undefined,
-  );
-  const isEnough = rows.length >= count && !rows.slice(0, count).some(({ isIncomplete }) => isIncomplete);
-  const next = hasMore && !isEnough && pages.length < maxPages ? last.at(-1)?.Time : undefined;
+  const changes = {
+    entries: all.map((entry) => asOf(entry, untilMs)),
+    cut: hasMore ? all.at(-1) : undefined,
+  };
+  const next = hasMore && pages.length < maxPages && !isEnough(changes) ? last.at(-1)?.Time : undefined;
   useEffect(() => {
     if (next === undefined) return;
     const controller = new AbortController();
@@ -84,13 +83,17 @@ export function usePrecedingChanges({
       .catch(() => undefined);
     return () => controller.abort();
   }, [call, until, next, pages.length]);
-  return value === undefined && error === undefined ? undefined : rows.slice(0, count);
+  return value === undefined && error === undefined ? undefined : changes;
 }
 
 /** A key written this many times in a minute is assumed to be written by a program. */
 const FREQUENT_WRITE_COUNT = 3;
 /** The same for a minute that includes the failure, in which a person may try several values. */
 const FREQUENT_WRITE_COUNT_AT_FAILURE = 10;
+
+/** The same for the minutes with a write in the hour before a key's last one. */
+const FREQUENT_WRITE_MINUTES = 5;
+const HOUR_MS = 3_600_000;
 
 /** Of a merged entry that continues after `untilMs`, only the first change is known to precede that time. */
 function asOf(entry: HistoryEntry, untilMs = Number.POSITIVE_INFINITY): HistoryEntry {
@@ -104,12 +107,22 @@ const LOGIN_TOKEN = /(?:^|: )token created via (?:OIDC )?login/;
 
 /** Drops sign-ins, sign-outs and frequently written keys such as locks and counters, which would crowd out the rest. */
 export function withoutRoutineWrites(changes: readonly HistoryEntry[]): HistoryEntry[] {
-  const isFrequent = ({ Action, Count = 1 }: HistoryEntry) =>
-    Action !== 'deleted' && Count >= FREQUENT_WRITE_COUNT;
-  const isLogin = ({ Action, Detail = '', Key = '', Kind }: HistoryEntry) =>
-    Kind === 'acl' && Action !== 'changed' && Key.startsWith('token/') && LOGIN_TOKEN.test(Detail);
-  const frequent = new Set(changes.filter(isFrequent).map(objectOf));
+  const frequent = new Set(
+    [...Map.groupBy(changes, objectOf)].flatMap(([object, own]) => (isFrequentlyWritten(own) ? object : [])),
+  );
   return changes.filter((entry) => !isLogin(entry) && !frequent.has(objectOf(entry)));
+}
+
+export function isLogin({ Action, Detail = '', Key = '', Kind }: HistoryEntry): boolean {
+  return Kind === 'acl' && Action !== 'changed' && Key.startsWith('token/') && LOGIN_TOKEN.test(Detail);
+}
+
+/** @param changes of one object, newest first */
+function isFrequentlyWritten(changes: readonly HistoryEntry[]): boolean {
+  const writes = changes.filter(({ Action, Kind }) => Kind === 'key' && Action !== 'deleted');
+  const spanMs =
+    Date.parse(writes[0]?.Time ?? '') - Date.parse(writes[FREQUENT_WRITE_MINUTES - 1]?.Time ?? '');
+  return spanMs <= HOUR_MS || writes.some(({ Count = 1 }) => Count >= FREQUENT_WRITE_COUNT);
 }
 
 /**
@@ -191,6 +204,6 @@ function isClose(newer: HistoryEntry | undefined, older: HistoryEntry | undefine
   );
 }
 
-function newestFirst(a: HistoryEntry, b: HistoryEntry): number {
+export function newestFirst(a: HistoryEntry, b: HistoryEntry): number {
   return Date.parse(b.Time) - Date.parse(a.Time) || b.Index - a.Index;
 }

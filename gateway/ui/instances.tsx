@@ -1,17 +1,20 @@
-/** The list of service instances on the service and node pages. Failing checks are expanded. */
+/** The list of service instances on the service and node pages. Failing checks are expanded, unless the page groups them. */
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { failureReason } from '../../shared/output-summary.ts';
+import { instanceKeyOf } from './causes.ts';
 import { CheckOutput } from './check-output.tsx';
 import { Copy } from './copy.tsx';
+import { findFlapping } from './diagnosis/flapping.ts';
 import { FilteredList } from './filtered-list.tsx';
 import { hostPort, pluralize } from './format.ts';
 import { type AssessedCheck, type Health, isOwnCheck, worstFirst } from './health.ts';
 import { type HealthChanges, type Onset, useHealthChanges } from './health-changes.ts';
-import type { Instance } from './model.ts';
+import type { Check, Instance } from './model.ts';
 import { Facts, Since, StatusIcon, Tags } from './parts.tsx';
 import { Rows } from './rows.tsx';
+import { useNow } from './scope.ts';
 import { SyncBadge, type SyncProblem, useSyncProblems } from './sync-problems.tsx';
 
 export type AssessedInstance = Omit<Instance, 'checks'> & Health;
@@ -19,6 +22,8 @@ export type AssessedInstance = Omit<Instance, 'checks'> & Health;
 export interface InstancesProps {
   readonly instances: readonly AssessedInstance[];
   readonly changes: HealthChanges | undefined;
+  /** The failing checks that the page shows as a cause of several instances. */
+  readonly grouped?: readonly Check[];
   /** Renders an instance's title: its node on the service page, its service on the node page. */
   readonly title: (instance: AssessedInstance) => ComponentChildren;
   readonly note?: (instance: AssessedInstance) => ComponentChildren;
@@ -32,11 +37,18 @@ export function useCheckChanges(checks: readonly AssessedCheck[]): HealthChanges
   );
 }
 
-export function Instances({ instances, changes, title, note }: InstancesProps) {
+export function Instances({ instances, changes, grouped = [], title, note }: InstancesProps) {
+  const flapping = findFlapping(changes?.entries ?? [], useNow());
+  const flappingKeys = new Set(flapping.map(instanceKeyOf));
+  const isFlapping = ({ id, node }: AssessedInstance) =>
+    flappingKeys.has(instanceKeyOf({ node, serviceId: id }));
+  const collapsed = new Set([...grouped, ...flapping].map(({ id, node }) => `${node}\n${id}`));
+  const rank = (instance: AssessedInstance) =>
+    isFlapping(instance) ? { state: 'warning' as const } : instance;
   const syncProblemOf = useSyncProblems();
   return (
     <FilteredList
-      items={instances.toSorted(worstFirst)}
+      items={instances.toSorted((a, b) => worstFirst(rank(a), rank(b)))}
       search={({ id, service, node, address, port, tags, meta }) => ({
         id: [id],
         service: [service],
@@ -55,10 +67,12 @@ export function Instances({ instances, changes, title, note }: InstancesProps) {
               key={`${instance.node} ${instance.id}`}
               instance={instance}
               changes={changes}
+              isCollapsed={({ id, node }) => collapsed.has(`${node}\n${id}`)}
               note={note?.(instance)}
               syncProblem={instance.hasAgent ? syncProblemOf(instance.node) : undefined}
             >
               {title(instance)}
+              {isFlapping(instance) && <span class="kind">flapping</span>}
               {instance.kind !== '' && <span class="kind">{instance.kind}</span>}
             </InstanceRow>
           )}
@@ -72,11 +86,12 @@ interface InstanceRowProps {
   readonly instance: AssessedInstance;
   readonly changes: HealthChanges | undefined;
   readonly syncProblem: SyncProblem | undefined;
+  readonly isCollapsed: (check: Check) => boolean;
   readonly note: ComponentChildren;
   readonly children: ComponentChildren;
 }
 
-function InstanceRow({ instance, changes, syncProblem, note, children }: InstanceRowProps) {
+function InstanceRow({ instance, changes, syncProblem, isCollapsed, note, children }: InstanceRowProps) {
   const [isOpen, setOpen] = useState(false);
   const { address, port, tags, meta, checks, state } = instance;
   const failing = checks.filter((check) => check.state !== 'passing');
@@ -93,7 +108,7 @@ function InstanceRow({ instance, changes, syncProblem, note, children }: Instanc
           <span class="name">{children}</span>
           <Copy text={hostPort(address, port)} />
           {tags.length > 0 ? <Tags tags={tags} /> : <span />}
-          {passing.length + meta.length > 0 ? (
+          {passing.length + meta.length > 0 || failing.some(isCollapsed) ? (
             <button class="plain" type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
               {summary}
             </button>
@@ -108,7 +123,11 @@ function InstanceRow({ instance, changes, syncProblem, note, children }: Instanc
           </div>
         )}
         {note}
-        <Checks checks={isOpen ? [...failing, ...passing] : failing} of={instance.id} changes={changes} />
+        <Checks
+          checks={isOpen ? [...failing, ...passing] : failing.filter((check) => !isCollapsed(check))}
+          of={instance.id}
+          changes={changes}
+        />
         {isOpen && <Facts facts={meta} class="meta" />}
       </div>
     </li>

@@ -153,7 +153,7 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
 }
 
 /** Other errors mean that the token or the cluster has no such data, so the page is complete without it. */
-function isTemporary(error: ApiError): boolean {
+export function isTemporary(error: ApiError): boolean {
   const { status } = error;
   return status === 0 || status === 429 || (status >= 500 && !isEndpointUnsupported(error));
 }

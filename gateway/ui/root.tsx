@@ -118,13 +118,15 @@ export function Root({ root, apiPrefix, env }: RootProps) {
       unsaved,
       href: (section, ...parts) => root + addressPath(address.dc, section, ...parts),
       go,
-      query: new URLSearchParams(place.search),
+      query: new URLSearchParams(`${place.search}&${place.hash.slice(1)}`),
       narrow: (parameters) => {
         const query = new URLSearchParams(location.search);
         for (const [name, value] of Object.entries(parameters))
           if (value === '') query.delete(name);
           else query.set(name, value);
-        history.replaceState(null, '', location.pathname + (query.size > 0 ? `?${query}` : ''));
+        const fragment = new URLSearchParams(location.hash.slice(1));
+        const hash = Object.keys(parameters).some((name) => fragment.has(name)) ? '' : location.hash;
+        history.replaceState(null, '', location.pathname + (query.size > 0 ? `?${query}` : '') + hash);
         setPlace(currentPlace());
       },
       setTitle: (title) => {
@@ -134,7 +136,7 @@ export function Root({ root, apiPrefix, env }: RootProps) {
       confirm: setConfirmation,
       announce: setNotice,
     }),
-    [api, address.dc, go, place.search, root, apiPrefix, env, unsaved],
+    [api, address.dc, go, place.search, place.hash, root, apiPrefix, env, unsaved],
   );
 
   const signOut = () =>
@@ -201,7 +203,7 @@ export function Root({ root, apiPrefix, env }: RootProps) {
 }
 
 function currentPlace() {
-  return { path: location.pathname, search: location.search };
+  return { path: location.pathname, search: location.search, hash: location.hash };
 }
 
 /** Returns the URL if the event is an unmodified click on an internal link. */
@@ -210,5 +212,5 @@ function linkTarget(event: MouseEvent, root: string): string | undefined {
   if (!isPlain || event.defaultPrevented || !(event.target instanceof Element)) return undefined;
   const link = event.target.closest('a');
   if (link === null || link.origin !== location.origin || !link.pathname.startsWith(root)) return undefined;
-  return link.pathname + link.search;
+  return link.pathname + link.search + link.hash;
 }

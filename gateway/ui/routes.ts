@@ -3,7 +3,6 @@
 import type { ComponentType } from 'preact';
 import { onDemand } from './on-demand.tsx';
 import { Cluster } from './pages/cluster.tsx';
-import { InstancesSection } from './pages/instances.tsx';
 import { NodePage } from './pages/node.tsx';
 import { Nodes } from './pages/nodes.tsx';
 import { Overview } from './pages/overview.tsx';
@@ -28,7 +27,7 @@ export interface Route {
 export const ROUTES: readonly Route[] = [
   { section: '', label: 'Overview', page: Overview },
   { section: 'services', label: 'Services', page: Services, item: Service },
-  { section: 'instances', label: 'Instances', page: InstancesSection },
+  { section: 'instances', label: 'Instances', page: onDemand('InstancesSection') },
   { section: 'nodes', label: 'Nodes', page: Nodes, item: NodePage },
   { section: 'kv', label: 'Key/Value', page: onDemand('KeyValue'), hasPanes: true },
   { section: 'sessions', label: 'Sessions', page: onDemand('Sessions') },

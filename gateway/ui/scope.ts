@@ -22,7 +22,7 @@ export interface Scope {
   href(section: string, ...parts: readonly string[]): string;
   /** Navigates to a page. `isReplacing` replaces the current history entry. */
   go(address: string, isReplacing?: boolean): void;
-  /** The URL's query parameters, which hold the page's filters. */
+  /** The parameters in the URL's query and fragment, which hold the page's filters. */
   readonly query: URLSearchParams;
   /**
    * Sets query parameters in the URL, so that they survive reloads and can be shared. '' removes a parameter.

@@ -74,7 +74,6 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
       tokens: {
         management: site.cluster.token,
         deployments: await token('Deployments'),
-        databaseTeam: await token('Database team'),
         platformTeam: await token('Platform team'),
       },
       targets: createTargets('127.20.1', await freePorts(SERVICES.length)),
@@ -95,35 +94,37 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     await eventuallyHolds(async () => {
       expect(await text('.totals > a')).toEqual([
         '2 services down',
-        '13 services degraded',
-        '55 instances critical',
+        '23 services degraded',
+        '87 instances critical',
         '4 instances warning',
       ]);
       expect(await text('.failing .down')).toEqual(['search down, 0 of 12', 'thumbnails down, 0 of 12']);
-      expect((await text('.failing li'))[2]).toBe('payments 3 of 12');
+      expect((await text('.failing li'))[2]).toBe('payments 6 of 12');
       expect(
-        (await text('.causes .main')).map((row) =>
-          row.replace(/from [\d.]+|9\d%/, '…').replace(/ since .*?\)/, ''),
-        ),
+        (await text('.causes .main')).map((row) => row.replace(/9\d%/, '…').replace(/ since .*?\)/, '')),
       ).toEqual([
         '503: disk full 12 instances thumbnails down, 0 of 12',
         'connection refused 12 instances search down, 0 of 12',
-        '503: postgres: too many clients (…) 21 instances payments 3 of 12 orders 5 of 12 ledger 7 of 12',
-        'connection refused on host 127.20.1.40 10 instances mail node-exporter catalog checkout invoices reports shipping tax tracking web',
+        expect.stringMatching(/^connection refused zone=eu-1c: 47 of 47 failing; elsewhere 0 of 97 /),
+        expect.stringMatching(/^connection refused on host 127.20.1.40 10 instances( [\w-]+){10}$/),
+        '500: column "vat_rate" does not exist version=2.14.0: 6 of 6 failing; elsewhere 0 of 6 payments 6 of 12',
         '429: queue is … full 4 instances mail 7 of 12',
       ]);
       const changes = await text('.latest .main');
-      expect(changes[0]).toMatch(/^\d+ instances moved to client1$/);
-      expect(changes).toContain(`${EDITED_KEY} changed Database team`);
+      // The agent joined after the worst failure had begun.
+      expect(changes.slice(0, 2)).toEqual([
+        `${EDITED_KEY} changed Platform team`,
+        'payments: version 2.13.0 → 2.14.0 on 6 instances Deployments',
+      ]);
       expect(changes.join()).not.toMatch(/via login|deregistered/);
       expect(await text('.planned .row')).toEqual([
         expect.stringContaining('node-exporter 2 instances: New disks started by Platform team'),
       ]);
       expect(await page.evaluate(`document.querySelector('.plot title')?.textContent`)).toBe(
-        'From 0 to 55 critical instances',
+        'From 0 to 87 critical instances',
       );
-      expect(await text('.chart')).toEqual([expect.stringMatching(/peak 5\d .* no data before/)]);
-      expect(await text('.plot :is(.scale, .unknown)')).toEqual(['60 30 0']);
+      expect(await text('.chart')).toEqual([expect.stringMatching(/peak 8\d .* no data before/)]);
+      expect(await text('.plot :is(.scale, .unknown)')).toEqual(['100 50 0']);
       expect(await text('.plot i')).not.toEqual([]);
     });
     const PARTS = ['.totals', '.chart', '.failing', '.causes', '.latest'];
@@ -161,8 +162,29 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     );
     await page.press('Overview');
     await page.click('.totals > a:nth-child(3)');
-    await shows('55 of 301 instances');
+    await shows('87 of 301 instances');
     expect((await text('tbody')).join()).not.toContain('http://');
+
+    await page.press('Overview');
+    await page.click('.separation a');
+    const inZone = stage.targets.flatMap(({ definition: { ID, Meta, Name } }) =>
+      Meta.zone === 'eu-1c' && Name !== 'search' ? ID : [],
+    );
+    await page.press(`Critical ${inZone.length}`);
+    await eventuallyHolds(async () => expect((await text('tbody th a')).sort()).toEqual(inZone.sort()));
+    await page.press('Show all');
+    await shows('87 of 301 instances');
+
+    const reason = '500: column "vat_rate" does not exist';
+    for (const list of ['services', 'instances?service=payments', 'timeline?service=payments'])
+      await open(list, reason);
+    await open('services/payments', 'version=2.14.0: 6 of 6 failing');
+    await shows('version 2.13.0 → 2.14.0 on 6 instances');
+    await shows('Lookups are counted since');
+    expect((await text('.row')).filter((row) => row.includes(reason))).toHaveLength(1);
+    const bottom = `document.querySelector('.of-service:has(.consumers)').getBoundingClientRect().bottom`;
+    expect(await page.evaluate(bottom)).toBeLessThanOrEqual(768);
+    await expectAccessible();
   });
 
   test('a real failure comes before maintenance, which shows who started it and why', async () => {
@@ -195,7 +217,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     await expectAccessible();
     await page.press('Maintenance 2');
     await shows('2 of 4 instances');
-    await eventuallyHolds(async () => expect(await text('.rows .title')).toEqual(['db-1', 'db-2']));
+    await eventuallyHolds(async () => expect(await text('.line .title')).toEqual(['db-1', 'db-2']));
     await open('instances/edit/db-1', 'started by Night shift');
     await expectAccessible();
     await open('timeline?service=db', 'maintenance started');
@@ -238,7 +260,7 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     await expectAccessible();
     await page.evaluate(`document.querySelector('.palette form').requestSubmit()`);
     await shows('1 of 4 instances');
-    await eventuallyHolds(async () => expect(await text('.rows .title')).toEqual(['db-3']));
+    await eventuallyHolds(async () => expect(await text('.line .title')).toEqual(['db-3']));
   });
 
   test('unchecked and pending instances are neither healthy nor failing', async () => {
@@ -351,9 +373,12 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
   });
 
   test('an import is one row among the preceding changes, and hides no earlier failure’s start', async () => {
+    // Two services that are down make their failure the worst cause.
+    const names = ['heap', 'stack'];
+    for (const name of names) await register(name, name, '10.4.0.2', ttlCheck(name));
     await put('kv/before-import', '1');
     await importInstances('imported', 1280, 'passing');
-    await fail('db-4', 'out of memory');
+    for (const name of names) await fail(name, `out of memory at ${name.length} GiB`);
     await open('', 'Preceding changes');
     await shows('before-import');
     await shows('started by Night shift');

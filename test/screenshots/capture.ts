@@ -18,15 +18,15 @@ interface Shot {
 }
 
 const SHOTS: readonly Shot[] = [
-  { name: 'now', address: '', shows: ['Preceding changes', 'on host', 'peak'] },
+  { name: 'now', address: '', shows: ['2.14.0 on 6', 'zone=eu-1c', 'on host', 'peak', 'looked up by'] },
   { name: 'services', address: 'services', shows: 'payments' },
-  { name: 'service', address: 'services/payments', shows: 'Changes before the failure' },
+  { name: 'service', address: 'services/payments', shows: ['2.14.0 on 6', 'version=2.14.0', 'Looked up by'] },
   {
     name: 'instances',
-    address: 'instances?columns=team,site,rack',
-    shows: 'payments-9',
+    address: 'instances?columns=team,zone,version',
+    shows: 'catalog-11',
     async act(page) {
-      for (const id of ['ledger-3', 'ledger-4']) await page.click(`[aria-label="Select ${id}"]`);
+      for (const id of ['api-8', 'api-9']) await page.click(`[aria-label="Select ${id}"]`);
     },
   },
   { name: 'instance', address: 'instances/edit/node-exporter-1', shows: 'Full definition' },
@@ -36,10 +36,10 @@ const SHOTS: readonly Shot[] = [
     shows: 'File encoding',
     async act(page) {
       const rows = [
-        'name,id,address,port,tags,meta.team,meta.site,meta.rack',
-        'node-exporter,node-exporter-13,10.20.1.41,9100,http,platform,oslo,03',
-        'node-exporter,node-exporter-14,10.20.1.42,9100,http,platform,bergen,01',
-        'node-exporter,node-exporter-15,10.20.1.43,9100,http,platform,bergen,02',
+        'name,id,address,port,tags,meta.team,meta.zone,meta.rack',
+        'node-exporter,node-exporter-13,10.20.1.41,9100,http,platform,eu-1a,03',
+        'node-exporter,node-exporter-14,10.20.1.42,9100,http,platform,eu-1b,01',
+        'node-exporter,node-exporter-15,10.20.1.43,9100,http,platform,eu-1b,02',
       ];
       await page.type('#cells', rows.join('\n'));
       await page.click('form button:enabled');
@@ -61,7 +61,7 @@ const SHOTS: readonly Shot[] = [
     },
   },
   { name: 'sessions', address: 'sessions', shows: 'nightly invoices' },
-  { name: 'timeline', address: 'timeline', shows: 'instances' },
+  { name: 'timeline', address: 'timeline?until=2026-03-12T02:25:00Z', shows: 'Review or undo' },
   { name: 'cluster', address: 'cluster', shows: 'agent-4' },
   { name: 'access', address: 'acls', shows: 'Database team' },
   {

@@ -50,13 +50,14 @@ export async function startCluster(time: string): Promise<Cluster> {
   });
   const addAgent = (name: string, server: boolean, token = SECRET) =>
     fixture.agent(name, {
-      ...(server && { server, bootstrap_expect: SERVERS, ui_config: { enabled: true } }),
+      ...(server && { server, bootstrap_expect: SERVERS, ui_config: { enabled: true }, undo_window: '24h' }),
       node_id: `${String(fixture.agents.length + 1).repeat(8)}-20aa-4c1d-8e2f-0123456789ab`,
       acl: {
         enabled: true,
         default_policy: 'deny',
         tokens: { agent: token, ...(server && { initial_management: SECRET }) },
       },
+      consumer_report_interval: '1s',
       // Prevent leader changes on a busy machine.
       performance: { raft_multiplier: 10 },
     });

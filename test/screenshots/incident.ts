@@ -13,7 +13,7 @@ import type { Target } from './shop.ts';
 export interface Stage {
   /** A gateway's, so that the instances are floating services. */
   readonly url: string;
-  readonly tokens: Readonly<Record<'management' | 'deployments' | 'databaseTeam' | 'platformTeam', string>>;
+  readonly tokens: Readonly<Record<'management' | 'deployments' | 'platformTeam', string>>;
   readonly targets: readonly Target[];
   /** Sets the cluster's clock to a time of day. Without it, the events follow each other as fast as possible. */
   readonly setTime?: (time: string) => void;
@@ -21,9 +21,15 @@ export interface Stage {
   joinAgent(): Promise<void>;
 }
 
-export const EDITED_KEY = 'config/postgres/max_connections';
+export const EDITED_KEY = 'config/thumbnails/cache_days';
 /** The last byte of the address of the host that dies. */
 const DEAD_HOST = '.40';
+/** Its message starts beyond the 200 characters that lists keep. */
+const SQL_ERROR = JSON.stringify({
+  timestamp: '2026-03-12T02:10:05Z',
+  trace: 'at shop.payments.Rates.load '.repeat(8),
+  message: 'column "vat_rate" does not exist',
+});
 const CONCURRENT_WRITES = 20;
 
 /** Starts and registers the targets, and resolves when all pass. @returns a JWT with which a person can sign in */
@@ -33,7 +39,7 @@ export async function openShop(stage: Stage): Promise<string> {
   const Config = { JWTValidationPubKeys: [await exportSPKI(publicKey)], JWTSupportedAlgs: ['ES256'] };
   await call(stage, 'acl/auth-method', { Name: 'staff', Type: 'jwt', Config });
   await call(stage, 'acl/binding-rule', { AuthMethod: 'staff', BindType: 'service', BindName: 'reports' });
-  await call(stage, `kv/${EDITED_KEY}`, '400', tokens.deployments);
+  await call(stage, `kv/${EDITED_KEY}`, '30', tokens.deployments);
   await Promise.all(targets.map((target) => target.start()));
   await inParallel(targets, CONCURRENT_WRITES, ({ definition }) =>
     call(stage, 'agent/service/register', definition, tokens.deployments),
@@ -65,26 +71,15 @@ export async function playIncident(stage: Stage, jwt: string): Promise<void> {
   for (const target of of('cart', 3)) target.respond(200, 'ok');
   await at('02:04:52');
   for (const [i, target] of of('mail', 4).entries()) target.respond(429, `queue is ${91 + (i % 2)}% full`);
-  await at('02:08:03');
-  for (const { definition } of of('payments'))
-    await call(
-      stage,
-      'agent/service/register',
-      { ...definition, Tags: ['v1.1.0', 'http'] },
-      tokens.deployments,
-    );
-  await at('02:17:40');
-  await call(stage, `kv/${EDITED_KEY}`, '100', tokens.databaseTeam);
-
-  for (const [time, service, count] of [
-    ['02:19:05', 'payments', 9],
-    ['02:21:15', 'orders', 7],
-    ['02:24:30', 'ledger', 5],
-  ] as const) {
-    await at(time);
-    for (const target of of(service, count))
-      target.respond(503, `postgres: too many clients (from ${target.definition.Address})`);
+  for (const [i, target] of of('payments', 6).entries()) {
+    const { definition } = target;
+    await at(`02:1${i}:03`);
+    const upgraded = { ...definition, Meta: { ...definition.Meta, version: '2.14.0' } };
+    await call(stage, 'agent/service/register', upgraded, tokens.deployments);
+    target.respond(500, SQL_ERROR);
   }
+  await at('02:21:40');
+  await call(stage, `kv/${EDITED_KEY}`, '365', tokens.platformTeam);
   await at('02:29:45');
   for (const target of of('thumbnails')) target.respond(503, 'disk full');
   await at('02:32:20');
@@ -100,6 +95,8 @@ export async function playIncident(stage: Stage, jwt: string): Promise<void> {
     const moves = (await call<HistoryEntry[]>(stage, 'history?kind=service&limit=1000')).filter(isMoveEntry);
     return moves.length >= 25 && moves.some(({ Service }) => Service === 'thumbnails');
   }, 'failing instances to move to the new agent');
+  await at('02:38:10');
+  for (const target of targets) if (target.definition.Meta.zone === 'eu-1c') target.stop();
   await at('02:41:30');
   for (const target of targets) if (target.definition.Address.endsWith(DEAD_HOST)) target.stop();
   await checksToAgree(stage);

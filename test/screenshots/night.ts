@@ -1,6 +1,7 @@
 /** The setting of the screenshots around the incident: tokens, keys, locks and the time. */
 
 import { eventually } from '../../shared/testing/eventually.ts';
+import { requestJson } from '../../shared/testing/request.ts';
 import { type Cluster, SECRET } from './cluster.ts';
 import { openShop, playIncident, type Stage } from './incident.ts';
 import type { Target } from './shop.ts';
@@ -85,6 +86,16 @@ const KEYS: Readonly<Record<string, string>> = {
   'features/same-day-delivery': 'off',
 };
 
+/** The services that each caller looks up. */
+const LOOKUPS = {
+  web: ['search', 'thumbnails'],
+  api: ['search', 'payments'],
+  catalog: ['thumbnails'],
+  checkout: ['payments'],
+  orders: ['payments'],
+  payments: ['ledger', 'tax'],
+};
+
 /** Plays the days before the incident and the incident, and leaves the clock at `NOW`. */
 export async function playNight(cluster: Cluster, targets: readonly Target[]): Promise<void> {
   const { get, joinAgent, put, setTime } = cluster;
@@ -93,13 +104,12 @@ export async function playNight(cluster: Cluster, targets: readonly Target[]): P
     const { ID } = (await put('session/create', session, token)) as { ID: string };
     await put(`kv/${key}?acquire=${ID}`, value, token);
   };
-  const { deploy, databaseTeam, checkoutTeam, platformTeam, patroni, jobs } = TOKENS;
+  const { deploy, checkoutTeam, platformTeam, patroni, jobs } = TOKENS;
   const stage: Stage = {
     url: cluster.gatewayUrl,
     tokens: {
       management: SECRET,
       deployments: deploy.SecretID,
-      databaseTeam: databaseTeam.SecretID,
       platformTeam: platformTeam.SecretID,
     },
     targets,
@@ -107,10 +117,15 @@ export async function playNight(cluster: Cluster, targets: readonly Target[]): P
     joinAgent,
   };
 
+  const secrets = new Map<string, string>();
   for (const [Name, Description, Rules] of POLICIES) await put('acl/policy', { Name, Description, Rules });
   for (const { policy, ...token } of Object.values(TOKENS)) {
     const AccessorID = token.SecretID.slice(-8) + token.SecretID.slice(8);
     await put('acl/token', { ...token, AccessorID, Policies: [{ Name: policy }] });
+  }
+  for (const ServiceName of Object.keys(LOOKUPS)) {
+    const token = await put('acl/token', { Description: ServiceName, ServiceIdentities: [{ ServiceName }] });
+    secrets.set(ServiceName, (token as { SecretID: string }).SecretID);
   }
   const jwt = await openShop(stage);
   for (const [key, value] of Object.entries(KEYS)) await put(`kv/${key}`, value, deploy.SecretID);
@@ -149,6 +164,11 @@ export async function playNight(cluster: Cluster, targets: readonly Target[]): P
 
   await playIncident(stage, jwt);
   setTime(NOW);
+  for (const [caller, services] of Object.entries(LOOKUPS))
+    for (const service of services)
+      await requestJson(`${cluster.url}/v1/health/service/${service}?passing`, {
+        token: secrets.get(caller) ?? '',
+      });
   const nodes = await get<unknown[]>('catalog/nodes');
   await eventually(
     async () => (await get<unknown[]>('coordinate/nodes')).length === nodes.length,

@@ -33,8 +33,13 @@ export class Target {
       Name: name,
       Address,
       Port,
-      Tags: [`v${1 + (service % 4)}.${(service * 7) % 23}.${service % 5}`, 'http'],
-      Meta: { team, site: host < HOSTS / 2 ? 'stockholm' : 'oslo', rack: `0${1 + (host % 5)}` },
+      Tags: ['http'],
+      Meta: {
+        team,
+        version: `${2 + (service % 3)}.${(13 + service * 7) % 23}.${service % 5}`,
+        zone: host < 12 ? 'eu-1a' : host < 17 ? 'eu-1c' : 'eu-1b',
+        rack: `0${1 + (host % 5)}`,
+      },
       // No probe times out on a busy machine.
       Check: { HTTP: `http://${Address}:${Port}/health`, Interval: '2s', Timeout: '2m' },
     };

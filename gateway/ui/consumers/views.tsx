@@ -25,7 +25,8 @@ const MAX_ROWS = 50;
 const MAX_DOWN = 12;
 const TIMEOUT_MS = 10_000;
 
-export function ServiceConsumers({ service }: { service: string }) {
+/** @param isBrief collapses the table */
+export function ServiceConsumers({ service, isBrief }: { service: string; isBrief?: boolean }) {
   const state = useConsumers(service);
   const { list } = state;
   return (
@@ -33,7 +34,12 @@ export function ServiceConsumers({ service }: { service: string }) {
       <h2>Consumers</h2>
       {list && <ConsumerGraph service={service} list={list} />}
       {list?.Consumers.length === 0 && <p>No consumer is known.</p>}
-      {list && list.Consumers.length > 0 && <ConsumerTable consumers={list.Consumers} />}
+      {list && list.Consumers.length > 0 && (
+        <details open={!isBrief}>
+          <summary>Addresses and tokens</summary>
+          <ConsumerTable consumers={list.Consumers} />
+        </details>
+      )}
       <Coverage {...state} />
     </section>
   );

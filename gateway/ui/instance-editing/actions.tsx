@@ -1,6 +1,5 @@
 /** The maintenance and deregistration buttons, for one instance or a selection. */
 
-import type { ComponentType } from 'preact';
 import { useState } from 'preact/hooks';
 import {
   deregister,
@@ -9,6 +8,7 @@ import {
   setMaintenance,
 } from '../../../shared/apply/registry.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
+import { RemovalWarning } from '../consumers/views.tsx';
 import { Dialog } from '../dialogs.tsx';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
@@ -23,12 +23,10 @@ interface InstanceActionsProps {
   /** Writable instances, at least one. */
   readonly instances: readonly RegisteredInstance[];
   readonly writer: Writer;
-  /** Passed in, because only some callers need to load it on demand. */
-  readonly RemovalWarning: ComponentType<Pick<InstanceActionsProps, 'instances'>>;
   readonly onDone: (isRemoved: boolean) => void;
 }
 
-export function InstanceActions({ instances, writer, onDone, RemovalWarning }: InstanceActionsProps) {
+export function InstanceActions({ instances, writer, onDone }: InstanceActionsProps) {
   const { confirm } = useScope();
   const withUndo = useUndoOffer();
   const [isAskingReason, setAskingReason] = useState(false);

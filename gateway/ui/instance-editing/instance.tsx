@@ -4,7 +4,6 @@ import { useMemo } from 'preact/hooks';
 import { type RegisteredInstance, readOnlyReason } from '../../../shared/apply/registry.ts';
 import { fileForm, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import { LastChanges } from '../changes.tsx';
-import { RemovalWarning } from '../consumers/views.tsx';
 import { Mistakes } from '../mistakes.tsx';
 import { EmptyState, Loaded, Note, PageHead } from '../parts.tsx';
 import { useScope } from '../scope.ts';
@@ -43,7 +42,6 @@ export function InstancePage({ id, node, isClone }: InstancePageProps) {
             </a>
             <InstanceActions
               instances={[current]}
-              RemovalWarning={RemovalWarning}
               writer={writer}
               onDone={(isRemoved) => (isRemoved ? go(href('instances')) : instances.refresh())}
             />

@@ -4,17 +4,18 @@ import { useMemo, useState } from 'preact/hooks';
 import { instanceKey, type RegisteredInstance, readOnlyReason } from '../../../shared/apply/registry.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import { failureReason } from '../../../shared/output-summary.ts';
+import { SelectionNote, useSelection } from '../diagnosis/selection.tsx';
 import type { Searchable } from '../filter.ts';
 import { FilteredList } from '../filtered-list.tsx';
 import { pluralize } from '../format.ts';
 import { Mistakes } from '../mistakes.tsx';
-import { onDemand } from '../on-demand.tsx';
 import { Loaded, PageHead, StatusBadge, StatusIcon, stateName, Tags } from '../parts.tsx';
 import { IfAllowed, writingAny } from '../permissions.tsx';
 import { useScope } from '../scope.ts';
 import { SyncBadge, useSyncProblems } from '../sync-problems.tsx';
 import { type Column, Table } from '../table.tsx';
-import type { BulkMode } from './bulk-form.tsx';
+import { InstanceActions } from './actions.tsx';
+import { BulkForm, type BulkMode } from './bulk-form.tsx';
 import { addressOf, maintenanceOf, originOf, sortInstances, stateOf, useSorting } from './cells.ts';
 import { weightOf } from './edits.ts';
 import { ExportButtons } from './export-buttons.tsx';
@@ -23,10 +24,6 @@ import { useMaintenanceOnsets } from './maintenance.tsx';
 import { ColumnFilters, matchesColumns, metaKeys, metaValue, shownKeys } from './meta-columns.tsx';
 import { instancePath, useInstances } from './registry.ts';
 import { useWriter, type Writer } from './writer.tsx';
-
-const BulkForm = onDemand('BulkForm', false);
-const InstanceActions = onDemand('InstanceActions', false);
-const RemovalWarning = onDemand('RemovalWarning', false);
 
 export function InstanceList() {
   const { href, query } = useScope();
@@ -39,6 +36,7 @@ export function InstanceList() {
     () => sortInstances(instances.value ?? [], sorting),
     [instances.value, sorting.name, sorting.isDescending],
   );
+  const isSelected = useSelection();
   const service = query.get('service');
   const forService = service ? `?service=${encodeURIComponent(service)}` : '';
   return (
@@ -66,8 +64,13 @@ export function InstanceList() {
           ) : (
             <>
               <ColumnFilters instances={all} keys={keys} />
+              <SelectionNote />
               <FilteredList
-                items={sorted.filter((instance) => matchesColumns(instance, shown, query))}
+                items={sorted.filter(
+                  (instance) =>
+                    matchesColumns(instance, shown, query) &&
+                    isSelected(instance.Node, idOf(instance.Definition), instance.Source === 'floating'),
+                )}
                 search={searchable}
                 status={(instance) => ({
                   state: stateOf(instance),
@@ -251,12 +254,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
                 {each}
               </button>
             ))}
-            <InstanceActions
-              instances={selected}
-              writer={writer}
-              onDone={refresh}
-              RemovalWarning={RemovalWarning}
-            />
+            <InstanceActions instances={selected} writer={writer} onDone={refresh} />
           </>
         )}
       </div>

@@ -1,16 +1,14 @@
 /** The Instances section: the list, and the pages that add, edit, clone and import instances. */
 
+import { InstanceForm } from '../instance-editing/form.tsx';
+import { ImportPage } from '../instance-editing/import.tsx';
+import { InstancePage } from '../instance-editing/instance.tsx';
 import { InstanceList } from '../instance-editing/list.tsx';
 import { useLocalDatacenter } from '../instance-editing/registry.ts';
-import { onDemand } from '../on-demand.tsx';
+import { ScrapeConfigPage } from '../instance-editing/scrape-config.tsx';
 import { EmptyState, Loaded, PageHead } from '../parts.tsx';
 import { useDenial, writingAny } from '../permissions.tsx';
 import { type PageProps, useScope } from '../scope.ts';
-
-const ImportPage = onDemand('ImportPage');
-const InstanceForm = onDemand('InstanceForm');
-const InstancePage = onDemand('InstancePage');
-const ScrapeConfigPage = onDemand('ScrapeConfigPage');
 
 export function InstancesSection({ parts }: PageProps) {
   const { dc, href } = useScope();

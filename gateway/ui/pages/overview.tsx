@@ -3,14 +3,16 @@
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { parseJson } from '../api.ts';
 import { Causes, ServiceLink } from '../cause-rows.tsx';
-import { causesOf, classify, isDown, suspectHosts, worstServiceFirst } from '../causes.ts';
+import { causesOf, classify, instanceKeyOf, isDown, worstServiceFirst } from '../causes.ts';
 import { ChangeList } from '../changes.tsx';
-import { useDeadHosts } from '../dead-hosts.ts';
+import { withoutFlapping } from '../diagnosis/flapping.ts';
+import { type Anchor, anchorOf } from '../diagnosis/preceding.ts';
+import { useDiagnosis } from '../diagnosis/use-diagnosis.ts';
+import { usePrecedingChanges } from '../diagnosis/use-preceding.ts';
 import { FailureChart } from '../failure-chart.tsx';
 import { type CurrentFailures, failingInstances } from '../failure-series.ts';
 import { numbers, pluralize } from '../format.ts';
-import { type HealthChanges, latestOnsetMs, sortedOnsets, useHealthChanges } from '../health-changes.ts';
-import { lastOfEachObject, usePrecedingChanges, withoutRoutineWrites } from '../history.ts';
+import { type HealthChanges, sortedOnsets, useHealthChanges } from '../health-changes.ts';
 import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
 import { SERVER_POLL_MS, usePeers } from '../leader.ts';
 import type { Live } from '../live.ts';
@@ -85,12 +87,15 @@ function Servers() {
   );
 }
 
-function Problems({ checks, isPartial, services }: Checks & { readonly services: readonly ServiceRow[] }) {
-  const current = useMemo(() => ({ ...classify(checks, services), services }), [checks, services]);
-  const { failures, maintenance } = current;
+function Problems({
+  checks,
+  isPartial,
+  services: rows,
+}: Checks & { readonly services: readonly ServiceRow[] }) {
+  const { failures, maintenance } = useMemo(() => classify(checks, rows), [checks, rows]);
   // Only a page's first two watches block, so this one follows the services.
   const warnings = useChecks('warning');
-  const warned = services.map(({ states }) => states.warning).join();
+  const warned = rows.map(({ states }) => states.warning).join();
   useEffect(() => {
     if (warnings.value !== undefined) warnings.refresh();
   }, [warned]);
@@ -98,9 +103,17 @@ function Problems({ checks, isPartial, services }: Checks & { readonly services:
     () => [...failures, ...(warnings.value?.checks ?? [])],
     [failures, warnings.value],
   );
-  const deadHosts = useDeadHosts(useMemo(() => [...suspectHosts(failures, services).keys()], [current]));
-  const causes = useMemo(() => causesOf(problems, services, deadHosts), [problems, deadHosts]);
-  const changes = useHealthChanges(problems, [...causes.flatMap((cause) => cause.checks), ...maintenance]);
+  const worstFirst = useMemo(
+    () => causesOf(problems, rows, new Set()).flatMap((cause) => cause.checks),
+    [problems],
+  );
+  const changes = useHealthChanges(problems, [...worstFirst, ...maintenance]);
+  const diagnosis = useDiagnosis(problems, rows, changes);
+  const { causes, flapping, services } = diagnosis;
+  const current = useMemo(
+    () => ({ failures: withoutFlapping(failures, flapping), flapping, services }),
+    [services],
+  );
   const down = services.filter(isDown).map(({ name }) => name);
   return (
     <div class="overview">
@@ -110,11 +123,11 @@ function Problems({ checks, isPartial, services }: Checks & { readonly services:
       <section class="causes">
         <h2>Causes</h2>
         <Loaded live={warnings}>
-          {() => <Causes causes={causes} changes={changes} isPartial={isPartial} services={services} />}
+          {() => <Causes diagnosis={diagnosis} changes={changes} isPartial={isPartial} />}
         </Loaded>
       </section>
       <div>
-        <LatestChanges onsetMs={latestOnsetMs(failures, changes)} />
+        <LatestChanges anchor={anchorOf(causes, changes, services)} />
         {down.length > 0 && <Dependents down={down} />}
         {maintenance.length > 0 && <Maintenance checks={maintenance} changes={changes} />}
       </div>
@@ -125,6 +138,7 @@ function Problems({ checks, isPartial, services }: Checks & { readonly services:
 function Totals({ current }: { current: CurrentFailures }) {
   const { href } = useScope();
   const { services } = current;
+  const flapping = new Set(current.flapping?.map(instanceKeyOf)).size;
   // The list of instances leaves out the servers' own service.
   const sum = (count: (service: ServiceRow) => number) =>
     services.reduce((total, service) => total + (service.name === 'consul' ? 0 : count(service)), 0);
@@ -157,6 +171,7 @@ function Totals({ current }: { current: CurrentFailures }) {
             'instance',
           )}
         </a>
+        {flapping > 0 && <span>{pluralize(flapping, 'instance')} flapping</span>}
         {small.map(
           ([count, words, status]) =>
             count > 0 && (
@@ -202,17 +217,12 @@ function FailingServices({ services }: { services: readonly ServiceRow[] }) {
 const SHOWN_CHANGES = 6;
 const SHOWN_MAINTENANCE = 12;
 
-/** @param onsetMs the start of the most recent failure, if it is known */
-function LatestChanges({ onsetMs }: { onsetMs: number | undefined }) {
+function LatestChanges({ anchor }: { anchor: Anchor }) {
   const { href } = useScope();
-  const loaded = usePrecedingChanges({
-    untilMs: onsetMs,
-    count: SHOWN_CHANGES,
-    select: (all) => lastOfEachObject(withoutRoutineWrites(all)),
-  });
-  // Each new failure reloads the list. The previous one stays meanwhile, so that the page does not jump.
-  const shown = useRef({ changes: loaded ?? [], untilMs: onsetMs });
-  if (loaded !== undefined) shown.current = { changes: loaded, untilMs: onsetMs };
+  const loaded = usePrecedingChanges({ anchor, count: SHOWN_CHANGES });
+  // A worse cause reloads the list. The previous one stays meanwhile, so that the page does not jump.
+  const shown = useRef({ changes: loaded ?? [], untilMs: anchor.untilMs });
+  if (loaded !== undefined) shown.current = { changes: loaded, untilMs: anchor.untilMs };
   const { changes, untilMs } = shown.current;
   if (changes.length === 0) return null;
   const until = untilMs === undefined ? '' : `?until=${new Date(untilMs).toISOString()}`;

@@ -303,17 +303,28 @@ test('service: lists failing instances first and collapses passing checks', asyn
 
 test('service: outputs of checks with the same name have unique labels', async () => {
   const page = await showPage(<Service parts={['web']} />);
+  let count = 0;
   const instance = (Node: string, ID: string) => ({
     Node: { Node, Address: '10.0.0.1' },
     Service: { ID, Service: 'web' },
-    Checks: [{ Node, CheckID: `of-${ID}`, Name: 'HTTP', ServiceID: ID, Status: 'critical', Output: 'a\nb' }],
+    Checks: [
+      {
+        Node,
+        CheckID: `of-${ID}`,
+        Name: 'HTTP',
+        ServiceID: ID,
+        Status: 'critical',
+        Output: `${'x'.repeat(++count)}\nb`,
+      },
+    ],
   });
   const instances = [instance('n1', 'a'), instance('n1', 'b'), instance('n2', 'a')];
   await page.respond('/v1/health/service/web', instances);
   const labels = page
     .attributes('section.scroll', 'aria-label')
     .filter((label) => label?.startsWith('Output'));
-  expect(new Set(labels).size).toBe(instances.length);
+  // Each appears as a cause and below its instance.
+  expect(new Set(labels).size).toBe(2 * instances.length);
 });
 
 test('service: copied commands are safe from shell injection', async () => {

@@ -5,9 +5,9 @@ import { countStates } from '../../../shared/model/instance-state.ts';
 import { parseJson } from '../api.ts';
 import { LastChanges } from '../changes.tsx';
 import { Copy } from '../copy.tsx';
+import { SelectionNote, useSelection } from '../diagnosis/selection.tsx';
 import { byName, pluralize, shellQuote } from '../format.ts';
 import { healthOf, isOwnCheck, useProduct } from '../health.ts';
-import { latestOnsetMs } from '../health-changes.ts';
 import { useCatalogInstances } from '../instance-editing/registry.ts';
 import { Instances, useCheckChanges } from '../instances.tsx';
 import { LastDay, type LastDayProps } from '../last-day.tsx';
@@ -17,7 +17,7 @@ import { onDemand } from '../on-demand.tsx';
 import { RemovalNote, useOutages } from '../outages.tsx';
 import { EmptyState, HealthBar, Loaded, OtherStates, PageHead } from '../parts.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
-import { ChangesBeforeFailure } from '../service-changes.tsx';
+import { ServiceCauses, useServiceDiagnosis } from '../service-causes.tsx';
 
 const Consumers = onDemand('ServiceConsumers', false);
 
@@ -77,7 +77,7 @@ export function Service({ parts: [name = ''] }: PageProps) {
         }}
       </Loaded>
       {instances.value?.length === 0 && <LastChanges of={{ service: name }} />}
-      {instances.value !== undefined && <Consumers service={name} />}
+      {instances.value?.length === 0 && !mesh.value?.length && <Consumers service={name} />}
     </>
   );
 }
@@ -97,18 +97,22 @@ function ServiceBody({ name, found, floating, mistaken }: ServiceBodyProps) {
   if (floating.size > 0) instances.sort((a, b) => byName(a.id, b.id));
   const checks = instances.flatMap((instance) => instance.checks);
   const changes = useCheckChanges(checks);
-  const failedAtMs = latestOnsetMs(
-    checks.filter(({ state }) => state === 'critical'),
-    changes,
-  );
+  const diagnosis = useServiceDiagnosis({ service: name, instances, changes });
+  const hasProblems = diagnosis.causes.length + diagnosis.flapping.length > 0;
+  const isSelected = useSelection();
   return (
     <>
       <Summary service={name} instances={instances} hasFloating={floating.size > 0} />
-      {failedAtMs !== undefined && (
-        <ChangesBeforeFailure service={name} instances={found} untilMs={failedAtMs} />
+      {hasProblems && (
+        <div class="overview of-service">
+          <ServiceCauses service={name} instances={instances} changes={changes} diagnosis={diagnosis} />
+          <Consumers service={name} isBrief />
+        </div>
       )}
+      <SelectionNote />
       <Instances
-        instances={instances}
+        instances={instances.filter(({ id, node }) => isSelected(node, id, floating.has(`${node}/${id}`)))}
+        grouped={diagnosis.causes.flatMap((cause) => (cause.instances > 1 ? cause.checks : []))}
         changes={changes}
         note={({ node, id }) => (
           <Mistakes of={mistaken.find(({ Node, Definition }) => Node === node && Definition.ID === id)} />
@@ -132,6 +136,7 @@ function ServiceBody({ name, found, floating, mistaken }: ServiceBodyProps) {
         }
       />
       <LastChanges of={{ service: name }} />
+      {!hasProblems && <Consumers service={name} />}
     </>
   );
 }

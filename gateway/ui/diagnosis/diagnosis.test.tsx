@@ -1,0 +1,146 @@
+import { expect, test } from 'vitest';
+import { OUTAGES_PATH } from '../../../shared/outages.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
+import { Overview } from '../pages/overview.tsx';
+import { showPage } from '../testing/show-page.tsx';
+import { pValue } from './exact-test.ts';
+import { findFlapping } from './flapping.ts';
+import { anchorOf, NO_ANCHOR, precedingRows } from './preceding.ts';
+import { describeFields, describeValues, findRuns } from './rollouts.ts';
+import { selectionFragment, useSelection } from './selection.tsx';
+
+const NOW_MS = simulatedEnv(1).clock.nowMs();
+const ago = (seconds, fields) => ({
+  Index: 10_000 - seconds,
+  Time: new Date(NOW_MS - seconds * 1000).toISOString(),
+  Action: 'changed',
+  ...fields,
+});
+const web = (n) => ({ Node: 'n', Service: 'web', ServiceID: `web-${n}` });
+const deploy = (seconds, n, Action = 'changed') =>
+  ago(seconds, { ...web(n), Kind: 'service', Action, Detail: 'Meta' });
+const write = (seconds, Key) => ago(seconds, { Kind: 'key', Key });
+const health = (seconds, n, To) =>
+  ago(seconds, {
+    ...web(n),
+    Kind: 'health',
+    CheckID: `up-${n}`,
+    From: To === 'passing' ? 'critical' : 'passing',
+    To,
+    Detail: 'slow',
+  });
+const flaps = (count) =>
+  Array.from({ length: count }, (_, at) =>
+    health(150 - 20 * at, 2, at % 2 ? 'passing' : 'critical'),
+  ).reverse();
+
+test('the exact test agrees with Fisher’s tea-tasting experiment', () => {
+  const cups = (failingInside) => ({ all: 8, failing: 4, inside: 4, failingInside });
+  expect(70 * pValue([cups(3)])).toBeCloseTo(17);
+  expect(70 ** 2 * pValue([cups(4), cups(3)])).toBeCloseTo(33);
+});
+
+test('a flapping instance is marked, and the overview is the same in both of its states', async () => {
+  const page = await showPage(<Overview />);
+  await page.respond(OUTAGES_PATH, []);
+  const check = (n, Output) => ({
+    ...web(n),
+    ServiceName: 'web',
+    CheckID: `up-${n}`,
+    Status: 'critical',
+    Output,
+  });
+  const views = [];
+  for (const count of [5, 6, 7]) {
+    const critical = [check(1, 'disk full'), check(2, 'slow')].slice(0, 1 + (count % 2));
+    const InstanceStates = { critical: critical.length, passing: 4 - critical.length };
+    await page.respond('/v1/internal/ui/services', [{ Name: 'web', InstanceCount: 4, InstanceStates }]);
+    await page.respond('/v1/health/state/critical', critical);
+    await page.respond('/v1/health/state/warning', []);
+    const history = [...flaps(count), write(200, 'later'), health(300, 1, 'critical'), write(400, 'earlier')];
+    // The second response is for the watches that the onset starts.
+    for (const _ of [1, 2]) await page.respond('/v1/history', history);
+    views.push(page.text());
+  }
+  expect(views[0]).toMatch(
+    /1 instance critical .*1 instance flapping .*web 2 of 4 .*disk full .*web-2 is flapping slow .*earlier/,
+  );
+  expect(views[0]).not.toContain('later');
+  expect(views.slice(1)).toEqual([views[0], views[0]]);
+});
+
+test.each([
+  ['two restarts', flaps(4), 0],
+  ['a check that has settled', flaps(7), 180_000],
+  ['a deregistered instance', [deploy(1, 2, 'deleted'), ...flaps(7)], 0],
+  ['changes of the reason', flaps(7).map((entry) => ({ ...entry, From: 'critical', To: 'critical' })), 0],
+])('flapping excludes %s', (_, history, laterMs) =>
+  expect(findFlapping(history, NOW_MS + laterMs)).toEqual([]),
+);
+
+test('a slow rollout is one row also beyond the anchor, and a busy key comes last', () => {
+  const busy = [110, 170, 230, 290, 350].map((seconds) => write(seconds, 'busy'));
+  const history = [
+    deploy(10, 3),
+    write(50, 'later'),
+    deploy(70, 2),
+    deploy(130, 1),
+    ...busy,
+    write(900, 'limit'),
+  ];
+  const anchor = { ...NO_ANCHOR, untilMs: NOW_MS - 100_000 };
+  const rows = precedingRows(history, { anchor, count: 6, describe: describeFields });
+  expect(rows.map(({ Key, rollout }) => rollout ?? Key)).toEqual([
+    'Meta changed on 3 instances',
+    'limit',
+    'busy',
+  ]);
+});
+
+test('a service that was removed while failing remains the anchor', () => {
+  const entries = [deploy(10, 1, 'deleted'), health(70, 1, 'critical')];
+  expect(anchorOf([], { entries }, [{ name: 'web', outage: { Removal: {} } }]).untilMs).toBe(NOW_MS - 70_000);
+});
+
+test('a rollback is another rollout, and registrations alone are none', () => {
+  const runs = findRuns([deploy(10, 1), deploy(20, 2), deploy(30, 1), deploy(40, 1, 'created')]);
+  expect(runs.map(({ length }) => length)).toEqual([1, 2]);
+});
+
+test('a rollout that replaces instances has their versions of that time', async () => {
+  const instance = (n, version) => ({
+    Source: 'floating',
+    Definition: { ID: `web-${n}`, Tags: [version, `pod${n}`] },
+  });
+  const item = (n, version) => ({ Name: `web-${n}`, Before: { Instance: instance(n, version) } });
+  const [run] = findRuns([
+    deploy(40, 3, 'created'),
+    deploy(30, 1, 'deleted'),
+    deploy(20, 4, 'created'),
+    deploy(10, 2, 'deleted'),
+  ]);
+  const read = async (path, query) => {
+    if (path !== '/v1/undo') return [instance(3, 'v2'), instance(4, 'v3')];
+    return query['max-index'] ? [item(1, 'v1'), item(2, 'v1')] : [item(4, 'v2')];
+  };
+  expect(await describeValues(run, read)).toBe('tag v1 → v2 on 2 instances');
+  expect(await describeValues(run, async () => [])).toBeUndefined();
+});
+
+test('a link selects exactly its instances, whatever their names, and follows a floating one', async () => {
+  const fragment = selectionFragment([
+    { node: 'n1', id: 'a b&c' },
+    { node: '', id: 'n2/x' },
+  ]);
+  const all = [
+    ['n1', 'a b&c', false],
+    ['n2', 'a b&c', false],
+    ['n9', 'n2/x', true],
+    ['n2', 'x', false],
+  ];
+  function Selected() {
+    const isSelected = useSelection();
+    return all.map((each) => isSelected(...each)).join();
+  }
+  expect((await showPage(<Selected />, fragment.slice(1))).text()).toBe('true,false,true,false');
+});

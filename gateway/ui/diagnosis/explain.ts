@@ -1,0 +1,161 @@
+/** Regroups causes by the labels that separate their instances from healthy ones. */
+
+import type { HistoryEntry } from '../../../shared/model/history.ts';
+import {
+  type Cause,
+  causeOf,
+  errorOf,
+  instanceIdOf,
+  instanceKeyOf,
+  isDown,
+  worstCauseFirst,
+} from '../causes.ts';
+import type { Check, ServiceRow } from '../model.ts';
+import { sum } from './exact-test.ts';
+import type { Flapping } from './flapping.ts';
+import type { Label, LabelledInstance } from './labels.ts';
+import { isDeployEntry } from './rollouts.ts';
+import { byLabel, type Evidence, findSeparation, isHost, type Separation } from './separation.ts';
+
+export interface Context {
+  readonly services: readonly ServiceRow[];
+  readonly labelled: readonly LabelledInstance[];
+  /** Of the kinds `health` and `service`, newest first. */
+  readonly history: readonly HistoryEntry[];
+  readonly flapping: readonly Flapping[];
+}
+
+/** These bound the work. Further causes stay as they are. */
+const MAX_ERRORS = 30;
+const MAX_LABELS_PER_ERROR = 4;
+
+type InstancesOf = (check: Pick<Check, 'node' | 'serviceId'>) => readonly LabelledInstance[];
+
+/** The hosts or nodes of one zone become one cause, and one error with two origins becomes two. */
+export function explainCauses(causes: readonly Cause[], context: Context): Cause[] {
+  const { flapping, history, labelled, services } = context;
+  // The checks are more recent than the health in `labelled`.
+  const instancesOf = instanceFinder(labelled.map((instance) => ({ ...instance, isHealthy: false })));
+  const keyOf = ({ id, node }: LabelledInstance) => instanceKeyOf({ node, serviceId: id });
+  const unhealthy = new Set(
+    [...causes.flatMap(({ checks }) => checks), ...flapping].flatMap(instancesOf).map(keyOf),
+  );
+  const healthy = labelled.filter((instance) => instance.isHealthy && !unhealthy.has(keyOf(instance)));
+  const deployed = failuresAfterDeploy(history, instancesOf);
+  const { size: hosts } = new Set(labelled.map(({ host }) => host));
+  const established = new Set<Label>();
+  const evidence: Evidence = {
+    healthy: Map.groupBy(healthy, ({ service }) => service),
+    healthyWith: byLabel(healthy),
+    established,
+    failedAfterDeploy: (instance) => deployed.has(instance),
+  };
+  const pools = Map.groupBy(causes, ({ example, kind, status }) =>
+    [kind === 'node', status, errorOf(example)].join(),
+  );
+  return [...pools.values()]
+    .map((pool) => ({ pool, failing: new Set(pool.flatMap(({ checks }) => checks).flatMap(instancesOf)) }))
+    .sort((a, b) => b.failing.size - a.failing.size)
+    .flatMap(({ failing, pool }, at) => {
+      const explained: Cause[] = [];
+      let rest = pool;
+      while (at < MAX_ERRORS && explained.length < MAX_LABELS_PER_ERROR) {
+        const separation = findSeparation([...failing], evidence);
+        if (separation === undefined) break;
+        if (new Set(separation.failing.map(({ service }) => service)).size > 1)
+          established.add(separation.label);
+        for (const instance of separation.failing) failing.delete(instance);
+        const [cause, ...others] = splitOff(rest, separation, instancesOf, services);
+        explained.push(cause);
+        rest = others;
+      }
+      return [...explained, ...withoutChanceHosts(rest, hosts, labelled.length)];
+    })
+    .sort(worstCauseFirst);
+}
+
+/** A node's check stands for all instances on it. */
+export function instanceFinder(labelled: readonly LabelledInstance[]): InstancesOf {
+  const byNode = Map.groupBy(labelled, ({ node }) => node);
+  const byId = Map.groupBy(labelled, ({ id, node }) => `${node}\n${id}`);
+  return ({ node, serviceId }) => {
+    const id = instanceIdOf(serviceId);
+    return (id === '' ? byNode.get(node) : (byId.get(`${node}\n${id}`) ?? byId.get(`\n${id}`))) ?? [];
+  };
+}
+
+/** @returns the cause of the separated instances, and then the remainders of the others */
+function splitOff(
+  pool: readonly Cause[],
+  separation: Separation,
+  instancesOf: InstancesOf,
+  services: readonly ServiceRow[],
+): [Cause, ...Cause[]] {
+  const inside = new Set(separation.failing);
+  const isInside = (check: Check) => instancesOf(check).some((instance) => inside.has(instance));
+  const isCovered = (check: Check) => isInside(check) && instancesOf(check).every((each) => inside.has(each));
+  const [first, second] = pool.filter(({ checks }) => checks.some(isInside)) as [Cause, ...Cause[]];
+  if (second === undefined && first.kind !== 'error' && isHost(separation.label))
+    return [first, ...pool.filter((cause) => cause !== first)];
+  const checks = pool.flatMap((cause) => cause.checks.filter(isInside));
+  const names = new Set(separation.failing.map(({ service }) => service));
+  const affected = services.filter(({ name }) => names.has(name));
+  const name = `${errorOf(first.example)} ${separation.label}`;
+  return [
+    { ...causeOf('label', name, checks, affected), instances: inside.size, separation },
+    ...pool.flatMap((cause) => {
+      const left = cause.checks.filter((check) => !isCovered(check));
+      if (left.length === cause.checks.length) return cause;
+      return left.length === 0 ? [] : causeOf(cause.kind, cause.name, left, cause.services);
+    }),
+  ];
+}
+
+const MAX_CHANCE_HOSTS = 0.05;
+
+/**
+ * If services fail all over the fleet, some small host fails completely by chance. Its failures join the others.
+ *
+ * @param pool the causes with one error
+ */
+function withoutChanceHosts(pool: readonly Cause[], hosts: number, fleetSize: number): readonly Cause[] {
+  const spread = pool.find(({ kind }) => kind === 'error');
+  if (spread === undefined || fleetSize === 0) return pool;
+  const failures = Map.groupBy(spread.checks, ({ service }) => service);
+  const countOf = ({ name }: ServiceRow) => failures.get(name)?.length ?? 0;
+  const baseRate = sum(spread.services, (row) => (isDown(row) ? 0 : countOf(row))) / fleetSize;
+  const expectedHosts = ({ services }: Cause) =>
+    services.reduce((product, row) => product * Math.max(baseRate, countOf(row) / row.instances), hosts);
+  const merged = pool.filter(
+    (cause) => cause === spread || cause.services.length < 2 || expectedHosts(cause) > MAX_CHANCE_HOSTS,
+  );
+  const services = [...new Set(merged.flatMap((cause) => cause.services))];
+  return [
+    causeOf(
+      'error',
+      spread.name,
+      merged.flatMap(({ checks }) => checks),
+      services,
+    ),
+    ...pool.filter((cause) => !merged.includes(cause)),
+  ];
+}
+
+const SOON_AFTER_DEPLOY_MS = 2 * 60_000;
+
+/** The instances whose last health change closely followed their registration, or a change of their labels. */
+function failuresAfterDeploy(
+  history: readonly HistoryEntry[],
+  instancesOf: InstancesOf,
+): Set<LabelledInstance> {
+  const entries = Map.groupBy(history, ({ Node = '', ServiceID }) =>
+    ServiceID ? instancesOf({ node: Node, serviceId: ServiceID })[0] : undefined,
+  );
+  return new Set(
+    [...entries].flatMap(([instance, own]) => {
+      const [failure, deploy] = [own.find(({ Kind }) => Kind === 'health'), own.find(isDeployEntry)];
+      const delayMs = Date.parse(failure?.Time ?? '') - Date.parse(deploy?.Time ?? '');
+      return instance !== undefined && delayMs >= 0 && delayMs <= SOON_AFTER_DEPLOY_MS ? instance : [];
+    }),
+  );
+}
