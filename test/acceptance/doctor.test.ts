@@ -116,6 +116,8 @@ test('warns about a service that does not fit in a default DNS answer', async ()
   ]);
   expect(await findings('dns-')).toEqual([]);
   expect((await cli(server, 'doctor')).stdout).toContain(`Warning: dns-answer-size: ${Text}\n`);
+  // A service without a healthy instance, which the next token cannot see.
+  await putJson(`${server.url}/v1/agent/service/register`, { Name: 'starting', Check: { TTL: '1h' } });
   const { secret } = await createToken(server.url, RULES);
   await expect
     .poll(() => report(server, secret))
@@ -135,7 +137,7 @@ test('warns about a service that does not fit in a default DNS answer', async ()
   ]);
   await waitForLeader(client);
   expect(await report(client, token)).toMatchObject({
-    Warnings: [NO_BACKUP, NO_UNDO, NO_RESUMPTION],
+    Warnings: [{ Name: 'service-down' }, NO_BACKUP, NO_UNDO, NO_RESUMPTION],
     Unseen: [],
   });
 });
