@@ -1,7 +1,8 @@
 /** Metrics of token resolution. */
 
 import type { Clock } from '../../shared/env.ts';
-import { defineMetric, type Metrics, timePromise } from '../lib/metrics.ts';
+import { defineMetric, timePromise } from '../lib/metric-definitions.ts';
+import type { Metrics } from '../lib/metrics.ts';
 import type { CallerResolver } from './caller-resolver.ts';
 
 const TIME = defineMetric('sample', 'acl.ResolveToken', 'ms', 'Time to resolve a token to its permissions.');

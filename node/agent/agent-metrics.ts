@@ -6,7 +6,8 @@ import { CONSUL_API_VERSION } from '../../shared/model/agent.ts';
 import { onLostLines } from '../../shared/node/log-output.ts';
 import type { Config } from '../config/config.ts';
 import type { GossipPool } from '../gossip/types.ts';
-import { defineMetric, type FamilyDefinition, Metrics, type MetricsFilter } from '../lib/metrics.ts';
+import { defineMetric, type FamilyDefinition } from '../lib/metric-definitions.ts';
+import { Metrics, type MetricsFilter } from '../lib/metrics.ts';
 
 export function createMetrics(settings: Config['telemetry']): Metrics {
   const { dogstatsd, prometheusRetentionMs, statsd, statsite } = settings;

@@ -9,7 +9,7 @@ import { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';
 import { keysNeedingRestart, withReloaded } from '../config/reloadable.ts';
 import type { HttpServer } from '../http/http-server.ts';
-import { metricsDump } from '../lib/metrics.ts';
+import { metricsDump } from '../lib/metric-reports.ts';
 import {
   DRAIN_TAG,
   ISOLATED_TAG,

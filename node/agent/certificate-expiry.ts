@@ -7,7 +7,8 @@ import {
   untilExpiryMs,
   watchCertificates,
 } from '../../shared/node/certificate-expiry.ts';
-import { defineMetric, type Metrics } from '../lib/metrics.ts';
+import { defineMetric } from '../lib/metric-definitions.ts';
+import type { Metrics } from '../lib/metrics.ts';
 
 const EXPIRY = defineMetric(
   'gauge',

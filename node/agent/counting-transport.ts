@@ -1,7 +1,8 @@
 /** A gossip transport wrapper that records traffic metrics under memberlist's names. */
 
 import type { GossipStream, GossipTransport } from '../gossip/transport.ts';
-import { defineMetric, type Metrics } from '../lib/metrics.ts';
+import { defineMetric } from '../lib/metric-definitions.ts';
+import type { Metrics } from '../lib/metrics.ts';
 
 const counter = (name: string, unit: string, help: string) =>
   defineMetric('counter', `memberlist.${name}`, unit, help);

@@ -4,10 +4,10 @@ import {
   bothCounters,
   type Counter,
   defineMetric,
-  type Metrics,
   named,
   withLegacyName,
-} from '../lib/metrics.ts';
+} from '../lib/metric-definitions.ts';
+import type { Metrics } from '../lib/metrics.ts';
 
 export const CACHE_TYPES = [
   'catalog-datacenters',

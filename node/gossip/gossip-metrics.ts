@@ -1,6 +1,7 @@
 /** Metrics of a pool's protocols. Their label `network` is `lan` or `wan`. */
 
-import { defineMetric, type Gauge, type Metrics, type Sample } from '../lib/metrics.ts';
+import { defineMetric, type Gauge, type Sample } from '../lib/metric-definitions.ts';
+import type { Metrics } from '../lib/metrics.ts';
 import type { Swim } from './swim/swim.ts';
 
 export type GossipSamples = Readonly<Record<keyof typeof SAMPLES, Sample>> & { readonly stateSize: Gauge };

@@ -8,10 +8,10 @@ import {
   bothSamples,
   type Counter,
   defineMetric,
-  type Metrics,
   named,
   type Sample,
-} from '../lib/metrics.ts';
+} from '../lib/metric-definitions.ts';
+import type { Metrics } from '../lib/metrics.ts';
 import { catalogServiceNodes, healthServiceNodes } from '../rpc/endpoints.ts';
 import { type ServiceQuery, serviceQueryCounter } from '../rpc/service-query-metrics.ts';
 import { QueryString } from './query-string.ts';

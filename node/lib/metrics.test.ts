@@ -1,6 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { defineCounterFamily, MAX_FAMILY_SERIES, Metrics, metricsDump, named } from './metrics.ts';
+import { defineCounterFamily, named } from './metric-definitions.ts';
+import { metricsDump } from './metric-reports.ts';
+import { MAX_FAMILY_SERIES } from './metric-series.ts';
+import { Metrics } from './metrics.ts';
 import { prometheusText } from './prometheus-text.ts';
 import { counter, gauge, sample } from './testing/metric-definitions.ts';
 

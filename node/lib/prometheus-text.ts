@@ -1,6 +1,8 @@
 /** Renders metrics in the Prometheus text format 0.0.4. */
 
-import type { Labels, Metrics, SeriesTotals } from './metrics.ts';
+import type { Labels } from './metric-definitions.ts';
+import type { SeriesTotals } from './metric-series.ts';
+import type { Metrics } from './metrics.ts';
 
 const QUANTILES = [0.5, 0.9, 0.99];
 

@@ -5,7 +5,8 @@ import { ConsulError, noKnownServers, toConsulError } from '../../shared/errors.
 import { chain, type MaybePromise } from '../../shared/maybe-promise.ts';
 import { ALLOW_ALL_RESOLVER } from '../acl/caller-resolver.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
-import { type Counter, defineMetric, Metrics } from '../lib/metrics.ts';
+import { type Counter, defineMetric } from '../lib/metric-definitions.ts';
+import { Metrics } from '../lib/metrics.ts';
 import { activeTraceparent, traced } from '../lib/telemetry.ts';
 import { type CallOptions, type JsonReply, type ReadOptions, type ReadReply, signalOf } from './backend.ts';
 import type { ClientBackend, ClientBackendOptions } from './client-options.ts';

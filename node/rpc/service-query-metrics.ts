@@ -1,7 +1,8 @@
 /** Counts catalog and health queries by service, for the servers and for the caches in front of them. */
 
 import { LazyList } from '../lib/lazy-list.ts';
-import { defineCounterFamily, type Metrics } from '../lib/metrics.ts';
+import { defineCounterFamily } from '../lib/metric-definitions.ts';
+import type { Metrics } from '../lib/metrics.ts';
 import {
   catalogServiceChanges,
   catalogServiceNodes,

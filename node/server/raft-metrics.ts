@@ -1,7 +1,8 @@
 /** Metrics of the Raft driver's log, replication and snapshots, under Consul's telemetry names. */
 
 import type { Clock } from '../../shared/env.ts';
-import { bothSamples, defineMetric, type Metrics, named, type Sample } from '../lib/metrics.ts';
+import { bothSamples, defineMetric, named, type Sample } from '../lib/metric-definitions.ts';
+import type { Metrics } from '../lib/metrics.ts';
 import type { ReplicationObserver } from '../raft/driver/options.ts';
 import type { NodeId } from '../raft/types.ts';
 

@@ -8,7 +8,7 @@ import {
   noPathToDatacenter,
   toConsulError,
 } from '../../shared/errors.ts';
-import type { Counter } from '../lib/metrics.ts';
+import type { Counter } from '../lib/metric-definitions.ts';
 import { activeTraceparent, traced } from '../lib/telemetry.ts';
 import { type ReadOptions, signalOf } from '../rpc/backend.ts';
 import type { ConnectionPool } from '../rpc/connection-pool.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Counter } from '../lib/metrics.ts';
+import type { Counter } from '../lib/metric-definitions.ts';
 import type { RpcRequest } from '../rpc/messages.ts';
 import type { ReadPath } from './reads/read-path.ts';
 import { createRpcService } from './rpc-service.ts';

@@ -3,7 +3,8 @@
 import { performance } from 'node:perf_hooks';
 import type { Clock } from '../../shared/env.ts';
 import type { GossipPool } from '../gossip/types.ts';
-import { defineMetric, type Gauge, type Metrics, withLegacyName } from '../lib/metrics.ts';
+import { defineMetric, type Gauge, withLegacyName } from '../lib/metric-definitions.ts';
+import type { Metrics } from '../lib/metrics.ts';
 import type { RaftNode } from '../raft/types.ts';
 import { builtInCa } from '../state/authority.ts';
 import { usageCounts } from '../state/instances.ts';

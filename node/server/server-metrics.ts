@@ -5,11 +5,11 @@ import {
   type Counter,
   defineMetric,
   type MetricDefinition,
-  type Metrics,
   named,
   type Sample,
   withLegacyName,
-} from '../lib/metrics.ts';
+} from '../lib/metric-definitions.ts';
+import type { Metrics } from '../lib/metrics.ts';
 import * as endpoints from '../rpc/endpoints.ts';
 import { type CountServiceQuery, serviceQueryCounter } from '../rpc/service-query-metrics.ts';
 import type { AclTable } from '../state/topics.ts';

@@ -1,7 +1,8 @@
 /** Reports how many servers of each other datacenter the WAN pool sees alive. */
 
 import type { GossipPool } from '../gossip/types.ts';
-import { defineMetric, type Gauge, type Metrics } from '../lib/metrics.ts';
+import { defineMetric, type Gauge } from '../lib/metric-definitions.ts';
+import type { Metrics } from '../lib/metrics.ts';
 import { serverMember } from '../rpc/server-members.ts';
 
 const ALIVE = defineMetric(

@@ -7,7 +7,8 @@ import { createCounters } from '../../gateway/counters.ts';
 import { metricFamilies } from '../../gateway/telemetry/metrics.ts';
 import { PROCESS_METRICS } from '../../node/agent/telemetry/process-metrics.ts';
 import { CACHE_TYPES } from '../../node/cache/cache-metrics.ts';
-import { MAX_FAMILY_SERIES, type MetricDefinition } from '../../node/lib/metrics.ts';
+import type { MetricDefinition } from '../../node/lib/metric-definitions.ts';
+import { MAX_FAMILY_SERIES } from '../../node/lib/metric-series.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
@@ -99,7 +100,7 @@ async function agentMetrics(): Promise<MetricDefinition[]> {
       /\bdefine(Metric|CounterFamily)\(/.test(readFileSync(join(ROOT, file), 'utf8')),
   );
   for (const file of files) await import(join(ROOT, file));
-  return [...(await import('../../node/lib/metrics.ts')).definedMetrics];
+  return [...(await import('../../node/lib/metric-definitions.ts')).definedMetrics];
 }
 
 function gatewayFamilies() {

@@ -2,7 +2,7 @@
 
 import { toConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { defineMetric } from '../../lib/metrics.ts';
+import { defineMetric } from '../../lib/metric-definitions.ts';
 import type { Operation, Outcome } from './core.ts';
 
 const blocked = (subject: string, action: string) =>

@@ -6,7 +6,7 @@ import { createResolver, type DnsResolver } from '../../../shared/dns/resolver.t
 import type { Env } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { createRecursor } from '../../../shared/node/dns/recursor.ts';
-import type { Counter, Sample } from '../../lib/metrics.ts';
+import type { Counter, Sample } from '../../lib/metric-definitions.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import { createDnsLookups } from './lookups.ts';
 

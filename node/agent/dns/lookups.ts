@@ -6,7 +6,7 @@ import type { DnsLookups, ServiceLookup } from '../../../shared/dns/lookups.ts';
 import type { Random } from '../../../shared/env.ts';
 import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
 import type { HealthEntry, Node } from '../../../shared/model/catalog.ts';
-import type { Counter } from '../../lib/metrics.ts';
+import type { Counter } from '../../lib/metric-definitions.ts';
 import { executeQuery } from '../../prepared-query/execution.ts';
 import type { Backend, ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';

@@ -10,7 +10,8 @@ import { messageOf } from '../../../shared/errors.ts';
 import { collectLines, type LineBuffer } from '../../../shared/line-buffer.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { Config } from '../../config/config.ts';
-import { defineMetric, type Metrics } from '../../lib/metrics.ts';
+import { defineMetric } from '../../lib/metric-definitions.ts';
+import type { Metrics } from '../../lib/metrics.ts';
 import { createRotation } from './rotation.ts';
 
 const DROPPED = defineMetric(

@@ -1,6 +1,6 @@
 /** Collects metrics between two flushes and writes them in the statsd line protocol, `name:value|type`. */
 
-import type { MetricIdentity } from '../../lib/metrics.ts';
+import type { MetricIdentity } from '../../lib/metric-series.ts';
 
 /** A packet that fits any Ethernet path; statsd servers split it at the line breaks. */
 export const MAX_PACKET_BYTES = 1400;

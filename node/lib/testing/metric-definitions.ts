@@ -1,6 +1,6 @@
 /** Metric definitions for tests. They are not registered, so they stay out of the documentation. */
 
-import type { MetricDefinition, MetricKind } from '../metrics.ts';
+import type { MetricDefinition, MetricKind } from '../metric-definitions.ts';
 
 const made =
   <Kind extends MetricKind>(kind: Kind) =>

@@ -1,6 +1,7 @@
 /** Metrics of the leader's background tasks. */
 
-import { defineMetric, type MetricDefinition, type Metrics } from '../../lib/metrics.ts';
+import { defineMetric, type MetricDefinition } from '../../lib/metric-definitions.ts';
+import type { Metrics } from '../../lib/metrics.ts';
 import type { LeaderContext } from './leader-context.ts';
 
 export const MOVES = defineMetric(

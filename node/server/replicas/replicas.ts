@@ -1,7 +1,7 @@
 /** Connects a server's checkpoints and clock guard to Raft, the RPC port and the metrics. */
 
 import { ConsulError } from '../../../shared/errors.ts';
-import { defineMetric } from '../../lib/metrics.ts';
+import { defineMetric } from '../../lib/metric-definitions.ts';
 import type { RaftNode } from '../../raft/types.ts';
 import type { ConnectionPool } from '../../rpc/connection-pool.ts';
 import { statusReplica } from '../../rpc/endpoints.ts';

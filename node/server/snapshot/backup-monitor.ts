@@ -3,7 +3,7 @@
 import { repeat } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { BackupReport } from '../../../shared/model/backup-report.ts';
-import { defineMetric } from '../../lib/metrics.ts';
+import { defineMetric } from '../../lib/metric-definitions.ts';
 import type { ServerOptions } from '../options.ts';
 import { BackupInventory, DIRECTORY_CHECK_MS } from './backup-inventory.ts';
 

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { timePromise } from '../../lib/metrics.ts';
+import { timePromise } from '../../lib/metric-definitions.ts';
 import { inSteps, type Steps } from '../../lib/steps.ts';
 import type { StateMachine } from '../../raft/types.ts';
 import { Refusal, RolledBack } from '../../state/change.ts';

@@ -2,7 +2,8 @@
 
 import type { Env } from '../../../../shared/env.ts';
 import type { Logger } from '../../../../shared/log.ts';
-import { defineMetric, type Metrics } from '../../../lib/metrics.ts';
+import { defineMetric } from '../../../lib/metric-definitions.ts';
+import type { Metrics } from '../../../lib/metrics.ts';
 import { Reconciler } from '../reconciler.ts';
 import { AgentServices, type AgentServicesOptions } from './agent-services.ts';
 import { containerInstances, type DockerHost } from './container-instances.ts';

@@ -6,7 +6,7 @@ import type { BackupReport } from '../../../../shared/model/backup-report.ts';
 import type { HostBoundService, LinkFinding } from '../../../../shared/model/floating.ts';
 import type { GatewayWarning } from '../../../../shared/model/gateway-warnings.ts';
 import type { ClusterLoad } from '../../../../shared/model/load.ts';
-import type { MetricsReport } from '../../../lib/metrics.ts';
+import type { MetricsReport } from '../../../lib/metric-reports.ts';
 import type { ImporterState } from '../migration/importer-state.ts';
 import type { FailingLookups } from './consumers.ts';
 import type { DnsDebugConfig } from './large-services.ts';
