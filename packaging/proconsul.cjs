@@ -19,9 +19,9 @@ if (word === 'gateway' || basename(calledAs) === 'proconsul-gateway') {
   const program = isSingle ? 'gateway' : join(__dirname, '../dist/gateway/server.js');
   process.argv.splice(1, word === 'gateway' ? 2 : 1, program);
   if (isSingle) process.execArgv = [];
-  import('../dist/gateway/server.js');
+  void import('../dist/gateway/server.js');
 } else {
   // Commands write this path into files, so it must be absolute.
   if (calledAs.includes('/')) process.argv[1] = resolve(calledAs);
-  import('../dist/node/main.js');
+  void import('../dist/node/main.js');
 }

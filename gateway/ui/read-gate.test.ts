@@ -26,9 +26,9 @@ function setUp(isShared = false) {
 test('three reads are sent at a time, beside blocking queries and writes', async () => {
   const { pending, respond, send } = setUp();
   const left = new AbortController();
-  for (const path of 'abcdef') send(path, path === 'd' && { signal: left.signal });
-  send('watch', { query: { index: 1 } });
-  send('write', { method: 'PUT' });
+  for (const path of 'abcdef') void send(path, path === 'd' && { signal: left.signal });
+  void send('watch', { query: { index: 1 } });
+  void send('write', { method: 'PUT' });
   left.abort();
   await respond('a');
   expect(pending()).toEqual(['b', 'c', 'watch', 'write', 'e']);
@@ -36,12 +36,12 @@ test('three reads are sent at a time, beside blocking queries and writes', async
 
 test('without a leader, only stale reads hold a connection', async () => {
   const { clock, pending, probe, send } = setUp();
-  send('list', { withoutLeader: 'stale' });
+  void send('list', { withoutLeader: 'stale' });
   const [load, first] = [send('load', { withoutLeader: 'fail' }), send('export')];
   await probe('""');
   expect([pending(), await load]).toEqual([['list?stale'], 'No cluster leader']);
   await clock.advanceAsync(30_000);
-  send('plan');
+  void send('plan');
   await probe('""');
   expect(await first).toBe('No cluster leader');
   await probe('"10.0.0.1:8300"');
@@ -50,9 +50,9 @@ test('without a leader, only stale reads hold a connection', async () => {
 
 test('with several windows, a read gives its connection to a slow probe once', async () => {
   const { clock, pending, respond, send } = setUp(true);
-  send('a');
+  void send('a');
   for (const expected of [['probe'], ['a', 'probe']]) {
-    send('probe', { isProbe: true });
+    void send('probe', { isProbe: true });
     await clock.advanceAsync(700);
     expect(pending()).toEqual(expected);
     await respond('probe', '"10.0.0.1:8300"');
@@ -63,8 +63,8 @@ test('with several windows, a read gives its connection to a slow probe once', a
 test('with several windows, no read is pending while probes time out', async () => {
   const { clock, pending, probe, send } = setUp(true);
   const timeout = new AbortController();
-  send('a');
-  send('probe', { isProbe: true, signal: timeout.signal });
+  void send('a');
+  void send('probe', { isProbe: true, signal: timeout.signal });
   timeout.abort(new ApiError(0, 'timeout'));
   await clock.advanceAsync(1000);
   expect(pending()).toEqual([]);

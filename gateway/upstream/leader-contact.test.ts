@@ -105,7 +105,7 @@ test("a client agent's 404 without metadata is replaced too", async () => {
 
 test('blocking queries leave a client agent whose server has lost the leader', async () => {
   const { clock, states, reads, send } = await setUp(['c1', 'c2']);
-  send(20, 'stale&index=5');
+  void send(20, 'stale&index=5');
   await clock.advanceAsync(100);
   const waiting = reads.splice(0).filter((name) => name === 'c1');
   expect(waiting).not.toEqual([]);
@@ -116,7 +116,7 @@ test('blocking queries leave a client agent whose server has lost the leader', a
 
 test('blocking queries stay where they are while no agent has a leader', async () => {
   const { clock, states, reads, send, read } = await setUp(['s1', 's2', 'c1']);
-  send(20, 'stale&index=5');
+  void send(20, 'stale&index=5');
   await clock.advanceAsync(100);
   for (const name of states.keys()) states.set(name, 'cut off');
   await clock.advanceAsync(5000);
@@ -126,7 +126,7 @@ test('blocking queries stay where they are while no agent has a leader', async (
 
 test('a follower stays in use if the leader has hung', async () => {
   const { clock, states, reads, send } = await setUp(['s1', 's2']);
-  send(20, 'stale&index=5');
+  void send(20, 'stale&index=5');
   await clock.advanceAsync(100);
   reads.length = 0;
   states.set('s1', 'silent').set('s2', 'cut off');
@@ -136,7 +136,7 @@ test('a follower stays in use if the leader has hung', async () => {
 
 test('on Workers, blocking queries wait at the leader', async () => {
   const { clock, reads, send } = await setUp(['s1', 's2', 's3'], false);
-  send(20, 'stale&index=5');
+  void send(20, 'stale&index=5');
   await clock.advanceAsync(100);
   expect(new Set(reads)).toEqual(new Set(['s1']));
 });

@@ -140,7 +140,7 @@ describe('a follower', () => {
     follower.disk.fillUpAfter(0);
     await three.propose((await three.elected()).node, 'a');
     let isStopped = false;
-    follower.node?.stop().then(() => {
+    void follower.node?.stop().then(() => {
       isStopped = true;
     });
     await three.advance(1000);

@@ -68,7 +68,7 @@ test("a server's metrics start at 0 and follow its writes and snapshots", async 
   for (const consistency of ['default', 'stale', 'consistent'])
     await server.readJson(catalogServiceNodes, query, { ...HERE, consistency, pretty: false });
   await server.read(catalogServiceNodes, query, { ...HERE, consistency: 'default', minIndex: 1, waitMs: 1 });
-  server.readLocal(healthServiceNodes, missing, '');
+  await server.readLocal(healthServiceNodes, missing, '');
   await server.read(
     configEntryGet,
     { kind: 'service-defaults', name: 'web' },

@@ -214,7 +214,7 @@ describe('a response', () => {
     respond = (exchange) =>
       new Promise<void>((resolve) => {
         finish = () => {
-          exchange.send(textResponse(200, 'late'));
+          void exchange.send(textResponse(200, 'late'));
           resolve();
         };
       });

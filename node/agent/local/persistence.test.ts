@@ -437,7 +437,7 @@ describe('writing', () => {
   it('many files concurrently loses none', async () => {
     const files = new DefinitionFiles();
     const names = Array.from({ length: 100 }, (_, i) => `f${i}`);
-    for (const name of names) files.write(join(dataDir, 'd', name), name);
+    for (const name of names) void files.write(join(dataDir, 'd', name), name);
     await files.idle();
     const read = await readFolder(join(dataDir, 'd'));
     expect(read.map((file) => file.content).sort()).toEqual(names.sort());

@@ -86,7 +86,7 @@ async function openFile(
   const stream = new Writable({
     decodeStrings: false,
     write(text: string, _, done) {
-      append(text)
+      void append(text)
         .then(
           () => {
             if (isFailing) log.info('audit log writes have recovered');

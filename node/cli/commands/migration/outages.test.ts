@@ -14,7 +14,7 @@ function connect(respond) {
   const send = ({ method, options, path }) =>
     new Promise((resolve, reject) => {
       options?.signal?.addEventListener('abort', () => reject(options.signal.reason));
-      Promise.resolve(respond(path, method)).then((value) =>
+      void Promise.resolve(respond(path, method)).then((value) =>
         resolve({ status: 200, headers: new Headers(), bytes: Buffer.from(JSON.stringify(value)) }),
       );
     });
