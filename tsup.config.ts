@@ -3,7 +3,7 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { build, defineConfig, type Options } from 'tsup';
 import { NOTICES_FILE } from './node/cli/license-notices.ts';
 import { collectNotices, formatNotices, type Notices } from './packaging/notices.ts';
-import { UI_FILE_TYPES } from './shared/ui-bundle.ts';
+import { UI_FILE_TYPES } from './shared/http/ui-bundle.ts';
 
 mkdirSync('dist', { recursive: true });
 const notices: Notices = new Map();

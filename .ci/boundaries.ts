@@ -96,7 +96,7 @@ const GATEWAY_LAYERS = [
   ['upstream'],
   ['setting-warnings.ts'],
   ['settings.ts', 'rate-limits.ts'],
-  ['http', 'counters.ts', 'gauge.ts', 'in-parallel.ts', 'rate-limiter.ts', 'setting-types.ts'],
+  ['http', 'counters.ts', 'gauge.ts', 'rate-limiter.ts', 'setting-types.ts'],
 ];
 /** The web UI runs in a browser, so it shares no code with the rest of the gateway. */
 const WEB_UI = 'ui';

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { inParallel } from '../gateway/in-parallel.ts';
+import { inParallel } from '../shared/async/in-parallel.ts';
 import { CRASH_DETECTION_META } from '../shared/model/floating.ts';
 
 export interface Instance {

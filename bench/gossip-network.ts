@@ -18,7 +18,7 @@ import { NodeTable } from '../node/gossip/swim/node-table.ts';
 import { Swim } from '../node/gossip/swim/swim.ts';
 import { LAN_TIMERS } from '../node/gossip/types.ts';
 import { randomInt, randomUuid } from '../shared/env.ts';
-import { formatIp } from '../shared/ip.ts';
+import { formatIp } from '../shared/formats/ip.ts';
 import { SeededRandom, SimulatedClock } from '../shared/testing/simulated-env.ts';
 
 const PORT = 8301;

@@ -1,6 +1,6 @@
 /** The gateway's counters. */
 
-import type { MetricFamily } from '../shared/telemetry-export.ts';
+import type { MetricFamily } from '../shared/telemetry/telemetry-export.ts';
 
 /** A counter with one label. Label values come from fixed sets, which bounds its size. */
 export class Counter<Label extends string> extends Map<Label, number> {

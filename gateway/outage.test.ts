@@ -2,9 +2,9 @@
 
 import { describe, expect, test } from 'vitest';
 import { sleep } from '../shared/env.ts';
+import { FINGERPRINT_HEADER } from '../shared/http/permission-epoch.ts';
+import { WRITE_SESSION_PATH } from '../shared/http/request-id.ts';
 import { silentLogger } from '../shared/log.ts';
-import { FINGERPRINT_HEADER } from '../shared/permission-epoch.ts';
-import { WRITE_SESSION_PATH } from '../shared/request-id.ts';
 import { turns } from '../shared/testing/eventually.ts';
 import { simulatedEnv } from '../shared/testing/simulated-env.ts';
 import { createApp } from './app.ts';

@@ -3,9 +3,9 @@
  * global and most requests need no round trip.
  */
 
+import { type RateLimit, TokenBucket } from '../shared/async/token-bucket.ts';
+import { LruCache } from '../shared/collections/lru-cache.ts';
 import type { Clock } from '../shared/env.ts';
-import { LruCache } from '../shared/lru-cache.ts';
-import { type RateLimit, TokenBucket } from '../shared/token-bucket.ts';
 
 /**
  * Counts one request.

@@ -1,7 +1,7 @@
 /** Per-token and per-address rate limits, for HTTP requests and DNS queries. */
 
+import type { RateLimit } from '../shared/async/token-bucket.ts';
 import type { Clock } from '../shared/env.ts';
-import type { RateLimit } from '../shared/token-bucket.ts';
 import { type AddressBlocks, addressKey, addressOf, tokenOf } from './http/caller.ts';
 import type { Exchange } from './http/exchange.ts';
 import { textResponse, type UpstreamResponse } from './http/message.ts';

@@ -2,10 +2,10 @@
 
 import { CallerTable } from '../shared/callers/caller-table.ts';
 import type { Timer } from '../shared/env.ts';
+import type { UiFiles } from '../shared/http/ui-bundle.ts';
 import type { Logger } from '../shared/log.ts';
 import { MAX_BATCH_READS } from '../shared/model/read-batch.ts';
-import type { MetricFamily } from '../shared/telemetry-export.ts';
-import type { UiFiles } from '../shared/ui-bundle.ts';
+import type { MetricFamily } from '../shared/telemetry/telemetry-export.ts';
 import { createDnsResolvers, type DnsResolvers } from './cache/dns-resolvers.ts';
 import type { SharedState } from './cache/store.ts';
 import type { Caller } from './cache/token-validator.ts';

@@ -1,9 +1,9 @@
 /** Parsers for the values of the gateway's settings. */
 
+import type { RateLimit } from '../shared/async/token-bucket.ts';
 import { DNS_SETTINGS, type DnsSettings } from '../shared/dns/config.ts';
-import { DurationSyntaxError, parseDurationMs } from '../shared/durations.ts';
+import { DurationSyntaxError, parseDurationMs } from '../shared/formats/durations.ts';
 import { fromTree, readTree } from '../shared/model/read-tree.ts';
-import type { RateLimit } from '../shared/token-bucket.ts';
 
 /** @returns undefined if the text is invalid */
 export type Parse<T> = (text: string) => T | undefined;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { STALE_PASS_MS } from '../shared/floating-timing.ts';
+import { STALE_PASS_MS } from '../shared/floating/floating-timing.ts';
 import { ALL_SETTINGS, describeSettings, parseSettings } from './settings.ts';
 
 const NODES = { GATEWAY_NODES: 'http://10.0.0.1:8500' };

@@ -4,7 +4,7 @@ import { parseServerAddress } from '../shared/dns/addresses.ts';
 import type { DnsSettings } from '../shared/dns/config.ts';
 import { type LogLevel, parseLogLevel } from '../shared/log.ts';
 import { REPORT_INTERVAL_MS } from '../shared/model/consumers.ts';
-import { otlpEndpoint } from '../shared/otlp-endpoint.ts';
+import { otlpEndpoint } from '../shared/telemetry/otlp-endpoint.ts';
 import { type AddressBlocks, parseBlocks } from './http/caller.ts';
 import {
   duration,

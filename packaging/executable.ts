@@ -6,7 +6,7 @@ import { isBuiltin } from 'node:module';
 import { join } from 'node:path';
 import { build } from 'tsup';
 import { NOTICES_FILE } from '../node/cli/license-notices.ts';
-import { UI_FILE_TYPES } from '../shared/ui-bundle.ts';
+import { UI_FILE_TYPES } from '../shared/http/ui-bundle.ts';
 import { allowLargePages } from './elf.ts';
 import { collectNotices, formatNotices, type Plugin, parseNotices } from './notices.ts';
 

@@ -1,8 +1,8 @@
 /** The gateway inside another program's server: the parts that all runtimes of the library have in common. */
 
 import { realEnv } from '../../shared/env.ts';
+import { assembleUi, type UiFiles } from '../../shared/http/ui-bundle.ts';
 import { createLogger, formatLogLine, isAtLeast, type LogSink } from '../../shared/log.ts';
-import { assembleUi, type UiFiles } from '../../shared/ui-bundle.ts';
 import type { Gateway, GatewayOptions } from '../api.ts';
 import { createApp } from '../app.ts';
 import { createMemoryState } from '../cache/store.ts';

@@ -1,7 +1,7 @@
 /** The runtime for Workers, Bun and Deno, which reach the agents with `fetch`. */
 
 import { getRuntimeKey } from 'hono/adapter';
-import { parseIp } from '../../shared/ip.ts';
+import { parseIp } from '../../shared/formats/ip.ts';
 import type { Runtime } from '../services.ts';
 import { parseSettings, type Variables } from '../settings.ts';
 import { createFetchTransport } from '../upstream/fetch-transport.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
+import { textHash } from '../../shared/collections/text-hash.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { textHash } from '../../shared/text-hash.ts';
 import { EMPTY, headerOf, type UpstreamResponse } from '../http/message.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../upstream/request.ts';
 import { BATCH_SIZE, createCoalescer } from './coalesce.ts';

@@ -7,11 +7,11 @@
  * every caller gets a response within its own wait.
  */
 
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
+import { SlotMap } from '../../shared/collections/slots.ts';
+import { textHash } from '../../shared/collections/text-hash.ts';
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { SlotMap } from '../../shared/slots.ts';
-import { textHash } from '../../shared/text-hash.ts';
 import { discard, headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { withoutQuery } from '../http/target.ts';
 import {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { textHash } from '../../shared/text-hash.ts';
+import { textHash } from '../../shared/collections/text-hash.ts';
 import { fakeRead } from '../testing/fake-read.ts';
 import { internalRead } from '../upstream/request.ts';
 import { conditionalReads, createRetainedResponses } from './conditional-reads.ts';

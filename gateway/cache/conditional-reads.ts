@@ -3,10 +3,10 @@
  * holds. The digest covers the headers and the body, so neither the caller nor the index needs to be compared.
  */
 
-import { compactBytes } from '../../shared/body.ts';
+import { LruCache } from '../../shared/collections/lru-cache.ts';
+import { textHash } from '../../shared/collections/text-hash.ts';
 import type { Timer } from '../../shared/env.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
-import { textHash } from '../../shared/text-hash.ts';
+import { compactBytes } from '../../shared/http/body.ts';
 import { DIGEST_HEADER } from '../../shared/wire/http.ts';
 import {
   type BufferedResponse,

@@ -2,10 +2,10 @@
  * Implements DNS lookups with HTTP reads. A result keeps its object identity while the response is unchanged.
  */
 
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { DEFAULT_DNS_CONFIG, type DnsSettings } from '../../shared/dns/config.ts';
 import type { DnsLookups, PreparedQueryAnswer, ServiceLookup } from '../../shared/dns/lookups.ts';
 import { ConsulError, noPathToDatacenter, notFound } from '../../shared/errors.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
 import type { HealthEntry, Node, ServiceNode } from '../../shared/model/catalog.ts';
 import { type BufferedResponse, isRecord, isSameBody, jsonOf } from '../http/message.ts';
 import { readByName } from './read-by-name.ts';

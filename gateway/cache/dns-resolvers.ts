@@ -1,12 +1,12 @@
 /** The resolvers behind DNS over HTTPS, UDP and TCP: one per ACL token, so that cached answers never cross tokens. */
 
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { DEFAULT_DNS_CONFIG, type DnsConfig } from '../../shared/dns/config.ts';
 import { missingLocalityWarning } from '../../shared/dns/locality.ts';
 import type { Recursor } from '../../shared/dns/recursion.ts';
 import { createResolver, type DnsResolver } from '../../shared/dns/resolver.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
 import { credentials, expectBuffered, jsonOf } from '../http/message.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, internalRead } from '../upstream/request.ts';

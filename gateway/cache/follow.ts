@@ -1,11 +1,11 @@
 /** Watches a read with a blocking-query loop, reports each response and retries failures with backoff. */
 
-import type { Backoff } from '../../shared/backoff.ts';
-import { type Round, runBlockingLoop } from '../../shared/blocking-loop.ts';
-import { collect } from '../../shared/body.ts';
-import { Cancellation } from '../../shared/cancellation.ts';
+import type { Backoff } from '../../shared/async/backoff.ts';
+import { type Round, runBlockingLoop } from '../../shared/async/blocking-loop.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
 import type { Clock, Random } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
+import { collect } from '../../shared/http/body.ts';
 import {
   type BufferedResponse,
   type HeaderList,

@@ -3,9 +3,9 @@
  * a request.
  */
 
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
 import { hashed } from '../http/secrets.ts';
 import type { SharedBuckets } from '../rate-limiter.ts';
 import type { SharedState } from './store.ts';

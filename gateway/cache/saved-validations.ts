@@ -1,7 +1,7 @@
 /** Keeps token validations across restarts, without which a restarted gateway could serve no stored response. */
 
 import type { Clock } from '../../shared/env.ts';
-import type { PermissionEpoch } from '../../shared/permission-epoch.ts';
+import type { PermissionEpoch } from '../../shared/http/permission-epoch.ts';
 import { isRecord, parseJson } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
 import type { SharedState } from './store.ts';

@@ -1,9 +1,9 @@
 /** Stale-if-error: serves the last successful response to a stale read while no agent responds. */
 
-import { concatChunks } from '../../shared/body.ts';
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError, noKnownServers } from '../../shared/errors.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
+import { concatChunks } from '../../shared/http/body.ts';
 import {
   type BufferedResponse,
   headerOf,

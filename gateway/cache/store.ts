@@ -1,6 +1,6 @@
 /** A bounded, expiring key-value store that gateways may share. Correctness never depends on its contents. */
 
-import { LruCache } from '../../shared/lru-cache.ts';
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 export interface SharedState {
   /** Never rejects; an unavailable store reports a miss. */
   get(key: string): Promise<Uint8Array | undefined>;

@@ -1,16 +1,16 @@
 /** Validates tokens for responses that the gateway serves from memory or generates itself. Agents authorize the rest. */
 
+import type { MaybePromise } from '../../shared/async/maybe-promise.ts';
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import type { Clock } from '../../shared/env.ts';
 import { ConsulError, noKnownServers } from '../../shared/errors.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
-import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import {
   FINGERPRINT_HEADER,
   nextEpoch,
   type PermissionEpoch,
   PREFETCH_MS,
   REVALIDATE_MS,
-} from '../../shared/permission-epoch.ts';
+} from '../../shared/http/permission-epoch.ts';
 import { tokenOf } from '../http/caller.ts';
 import {
   credentials,

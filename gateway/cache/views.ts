@@ -1,8 +1,8 @@
 /** Materialized views: serves stale-tolerant reads from memory, with one blocking query keeping each view current. */
 
-import { compactBytes } from '../../shared/body.ts';
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import type { Clock, Random, Timer } from '../../shared/env.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
+import { compactBytes } from '../../shared/http/body.ts';
 import {
   type BufferedResponse,
   type HeaderList,

@@ -1,6 +1,6 @@
 /** Identifies a request's caller for rate limiting: its ACL token and its address behind trusted proxies. */
 
-import { formatIp, parseIp } from '../../shared/ip.ts';
+import { formatIp, parseIp } from '../../shared/formats/ip.ts';
 import { type HeaderList, headerOf } from './message.ts';
 import { queryValue, splitTarget } from './target.ts';
 

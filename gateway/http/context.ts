@@ -1,7 +1,7 @@
 /** Connects Hono's context to the request's exchange. */
 
 import type { Context, ExecutionContext } from 'hono';
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
 import { EXCHANGE, type Exchange, type ExchangeBindings } from './exchange.ts';
 import { responseHeaders } from './headers.ts';
 import { EMPTY, hasNoBody, isBuffered, type UpstreamResponse } from './message.ts';

@@ -1,6 +1,6 @@
 /** The details of a request that a proxy needs and `Request` hides: raw target, raw headers and the peer's address. */
 
-import type { Cancellation } from '../../shared/cancellation.ts';
+import type { Cancellation } from '../../shared/async/cancellation.ts';
 import type { HeaderList, RequestBody, UpstreamResponse } from './message.ts';
 
 export interface Exchange {

@@ -1,6 +1,6 @@
 /** Streamed bodies: which ones never end, and when the others do. */
 
-import type { Cancellation } from '../../shared/cancellation.ts';
+import type { Cancellation } from '../../shared/async/cancellation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { operationFinder } from './find-operation.ts';
 import { GATEWAY_OPERATIONS } from './operations.ts';

@@ -1,6 +1,6 @@
 /** Parses and edits request targets without normalizing them. */
 
-import { endsInId } from '../../shared/id-paths.ts';
+import { endsInId } from '../../shared/http/id-paths.ts';
 export interface Target {
   /** Decoded path, as an agent matches it; undefined when it isn't decodable or would be redirected by the agent. */
   readonly path: string | undefined;

@@ -3,7 +3,7 @@
 import type { Context } from 'hono';
 import { getRuntimeKey } from 'hono/adapter';
 import { basePath, baseRoutePath } from 'hono/route';
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
 import type { Exchange, NodeServer } from './exchange.ts';
 import { hasNoBody, isBuffered, NO_BODY, toHeaders } from './message.ts';
 import { isEndless, onStreamEnd } from './streams.ts';

@@ -4,9 +4,9 @@
  */
 
 import type { Context } from 'hono';
-import { concatChunks } from '../../shared/body.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { badRequest } from '../../shared/errors.ts';
+import { concatChunks } from '../../shared/http/body.ts';
 import type { Logger } from '../../shared/log.ts';
 import { createGauge } from '../gauge.ts';
 import { exchangeOf, respond } from '../http/context.ts';

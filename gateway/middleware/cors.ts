@@ -2,7 +2,7 @@
 
 import type { MiddlewareHandler } from 'hono';
 import { cors as honoCors } from 'hono/cors';
-import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/cross-origin.ts';
+import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/http/cross-origin.ts';
 import type { Logger } from '../../shared/log.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import { EMPTY, headerOf, textResponse, toHeaders } from '../http/message.ts';

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { type RateLimit, TokenBucket } from '../../shared/async/token-bucket.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { type RateLimit, TokenBucket } from '../../shared/token-bucket.ts';
 import { addressKey, addressOf, NO_BLOCKS, parseBlocks, tokenOf } from '../http/caller.ts';
 import { headerOf, isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { createLimiter, type Lease, type SharedBuckets } from '../rate-limiter.ts';

@@ -2,7 +2,7 @@
 
 import { getRuntimeKey } from 'hono/adapter';
 import { type Clock, repeat, type Timer } from '../../shared/env.ts';
-import type { Held } from '../../shared/held-requests.ts';
+import type { Held } from '../../shared/http/held-requests.ts';
 import type { Exchange, NodeServer } from '../http/exchange.ts';
 
 /** Node.js has no event for the start of `server.close()`. */

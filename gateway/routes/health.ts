@@ -2,7 +2,7 @@
 
 import type { Handler } from 'hono';
 import { CERTIFICATE_ERROR_HEADER, TIME_HEADER } from '../../shared/model/gateway-status.ts';
-import type { MetricFamily } from '../../shared/telemetry-export.ts';
+import type { MetricFamily } from '../../shared/telemetry/telemetry-export.ts';
 import type { TokenValidator } from '../cache/token-validator.ts';
 import { tokenOf } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';

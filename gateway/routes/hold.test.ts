@@ -4,7 +4,7 @@ import { serve } from '@hono/node-server';
 import { Hono } from 'hono';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { elapse } from '../../shared/client/testing/fake-server.ts';
-import { HeldRequests, KEEPALIVE_MS, MAX_AGE_MS } from '../../shared/held-requests.ts';
+import { HeldRequests, KEEPALIVE_MS, MAX_AGE_MS } from '../../shared/http/held-requests.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { request } from '../../shared/testing/request.ts';
 import { SimulatedClock, simulatedEnv } from '../../shared/testing/simulated-env.ts';

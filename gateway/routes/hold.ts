@@ -1,14 +1,14 @@
 /** `GET /v1/agent/service/hold/:id`: stays open, and has the instance rechecked when its caller disconnects. */
 
 import type { Context } from 'hono';
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
 import {
   EVENT_STREAM_HEADERS,
   HeldRequests,
   HOLD_PREFIX,
   KEEPALIVE_MS,
   MAX_AGE_MS,
-} from '../../shared/held-requests.ts';
+} from '../../shared/http/held-requests.ts';
 import type { Logger } from '../../shared/log.ts';
 import { exchangeOf, executionContextOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';

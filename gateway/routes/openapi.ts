@@ -1,6 +1,6 @@
 /** The gateway's `/openapi.json`: the agents' operations plus its built-in endpoints. */
 
-import { renderJson } from '../../shared/json.ts';
+import { renderJson } from '../../shared/formats/json.ts';
 import { openApiDocument } from '../../shared/model/api/openapi.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
 import { GATEWAY_OPERATIONS } from '../http/operations.ts';

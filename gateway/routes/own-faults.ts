@@ -2,7 +2,7 @@
 
 import { repeat, type Timer } from '../../shared/env.ts';
 import type { GatewayWarning } from '../../shared/model/gateway-warnings.ts';
-import { recentLosses } from '../../shared/recent-losses.ts';
+import { recentLosses } from '../../shared/telemetry/recent-losses.ts';
 import { readToken } from '../cache/token-validator.ts';
 import { tokenOf } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';

@@ -1,7 +1,7 @@
 import { Hono } from 'hono';
 import { expect, test } from 'vitest';
+import { assembleUi } from '../../shared/http/ui-bundle.ts';
 import { createLogger, silentLogger } from '../../shared/log.ts';
-import { assembleUi } from '../../shared/ui-bundle.ts';
 import { loadUiFiles } from '../adapters/node/ui-assets.ts';
 import { uiRoutes } from './ui.ts';
 

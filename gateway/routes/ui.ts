@@ -2,7 +2,7 @@
 
 import { type Context, Hono } from 'hono';
 import { html } from 'hono/html';
-import { isUnchanged, UI_HEADERS, type UiFiles, withRelativeBase } from '../../shared/ui-bundle.ts';
+import { isUnchanged, UI_HEADERS, type UiFiles, withRelativeBase } from '../../shared/http/ui-bundle.ts';
 import { exchangeOf } from '../http/context.ts';
 import { toHeaders } from '../http/message.ts';
 

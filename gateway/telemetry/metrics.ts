@@ -1,6 +1,6 @@
 /** The gateway's metrics, for `/metrics` and OTLP export. */
 
-import type { MetricFamily } from '../../shared/telemetry-export.ts';
+import type { MetricFamily } from '../../shared/telemetry/telemetry-export.ts';
 import type { Views } from '../cache/views.ts';
 import { type Counters, counterFamilies } from '../counters.ts';
 import type { Gauge } from '../gauge.ts';

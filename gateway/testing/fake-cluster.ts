@@ -1,7 +1,7 @@
 /** State shared by the fake agents: the leader, indexed keys, blocking queries and a small catalog. */
 
-import { parseDurationMs } from '../../shared/durations.ts';
 import type { Clock } from '../../shared/env.ts';
+import { parseDurationMs } from '../../shared/formats/durations.ts';
 
 export interface FakeReply {
   readonly status: number;

@@ -3,7 +3,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import { WRITE_SESSION_PATH } from '../../shared/request-id.ts';
+import { WRITE_SESSION_PATH } from '../../shared/http/request-id.ts';
 import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { LEADER_PROBE_TARGET } from '../upstream/leader-contact.ts';

@@ -1,7 +1,7 @@
 /** Groups failing checks by cause: one node, one host, or one error. */
 
+import { failureReason, isUnreachable, probedHost } from '../../shared/health/output-summary.ts';
 import { instanceHealth, isMaintenanceCheck } from '../../shared/model/instance-state.ts';
-import { failureReason, isUnreachable, probedHost } from '../../shared/output-summary.ts';
 import type { Separation } from './diagnosis/separation.ts';
 import { byName } from './format.ts';
 import type { Check, ServiceRow } from './model.ts';

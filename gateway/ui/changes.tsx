@@ -5,9 +5,9 @@ import {
   type HistoryDescription,
   isMaintenanceEntry,
   isMoveEntry,
-} from '../../shared/history-description.ts';
+} from '../../shared/health/history-description.ts';
+import { failureReason } from '../../shared/health/output-summary.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
-import { failureReason } from '../../shared/output-summary.ts';
 import { pluralize, type Status, timeOf } from './format.ts';
 import { authorOf, type ChangeRow, keyOf, readChanges } from './history.ts';
 import { kvParts } from './kv-key.ts';

@@ -1,6 +1,6 @@
 /** Reconstructs the number of failing instances over time, by undoing the history from the current state. */
 
-import { isMaintenanceEntry, isMoveEntry } from '../../shared/history-description.ts';
+import { isMaintenanceEntry, isMoveEntry } from '../../shared/health/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { instanceIdOf, instancesByNode } from './causes.ts';
 import type { Flapping } from './diagnosis/flapping.ts';

@@ -1,7 +1,7 @@
 /** Finds the last health change of services, nodes and checks in the servers' change history. */
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { isMaintenanceEntry, isMoveEntry } from '../../shared/history-description.ts';
+import { isMaintenanceEntry, isMoveEntry } from '../../shared/health/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { authorOf, followMoves, HISTORY_LIMIT, keyOf, readChanges } from './history.ts';
 import type { Check, ServiceRow } from './model.ts';

@@ -1,7 +1,7 @@
 /** Reads the servers' change history, and condenses the changes that preceded a failure. */
 
 import { useEffect, useState } from 'preact/hooks';
-import { isMoveEntry } from '../../shared/history-description.ts';
+import { isMoveEntry } from '../../shared/health/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { type ApiResponse, parseJson } from './api.ts';
 import { useLive, useScope } from './scope.ts';

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { failureReason } from '../../shared/output-summary.ts';
+import { failureReason } from '../../shared/health/output-summary.ts';
 import { instanceKeyOf } from './causes.ts';
 import { CheckOutput } from './check-output.tsx';
 import { Copy } from './copy.tsx';

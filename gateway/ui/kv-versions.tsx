@@ -1,8 +1,8 @@
 /** The previous values of a key with a diff and Restore, turning versioning on, and a folder's deleted keys. */
 
 import { useMemo, useState } from 'preact/hooks';
+import { parseUint64Json } from '../../shared/formats/uint64-json.ts';
 import type { KvVersion, KvVersions } from '../../shared/model/kv-versions.ts';
-import { parseUint64Json } from '../../shared/uint64-json.ts';
 import { type ApiResponse, parseJson } from './api.ts';
 import { Dialog } from './dialogs.tsx';
 import { Difference } from './difference.tsx';

@@ -1,7 +1,7 @@
 /** A bar that shows a service's failures, maintenance and configuration changes over the last 24 hours. */
 
 import { useState } from 'preact/hooks';
-import { isMaintenanceEntry, isMoveEntry } from '../../shared/history-description.ts';
+import { isMaintenanceEntry, isMoveEntry } from '../../shared/health/history-description.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { compareStates, type InstanceState } from '../../shared/model/instance-state.ts';
 import { span } from './format.ts';

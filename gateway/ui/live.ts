@@ -1,7 +1,7 @@
 /** Keeps a value current with blocking queries or polling, and knows when it is not. Pauses while the tab is hidden. */
 
-import type { Backoff } from '../../shared/backoff.ts';
-import { runBlockingLoop } from '../../shared/blocking-loop.ts';
+import type { Backoff } from '../../shared/async/backoff.ts';
+import { runBlockingLoop } from '../../shared/async/blocking-loop.ts';
 import { isEndpointUnsupported } from '../../shared/callers/busiest.ts';
 import { type Env, pause } from '../../shared/env.ts';
 import { ApiError, type ApiRequest, type ApiResponse, type CallApi, explain, NO_LEADER } from './api.ts';

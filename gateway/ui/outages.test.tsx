@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { OUTAGES_PATH } from '../../shared/outages.ts';
+import { OUTAGES_PATH } from '../../shared/health/outages.ts';
 import { describeMissing } from './missing-servers.tsx';
 import { Overview } from './pages/overview.tsx';
 import { showPage } from './testing/show-page.tsx';

@@ -1,9 +1,9 @@
 /** The services that are down although no check shows it: removed while failing, or pending for too long. */
 
 import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { isCurrent, OUTAGES_PATH } from '../../shared/health/outages.ts';
+import { failureReason } from '../../shared/health/output-summary.ts';
 import type { Outage } from '../../shared/model/ui.ts';
-import { isCurrent, OUTAGES_PATH } from '../../shared/outages.ts';
-import { failureReason } from '../../shared/output-summary.ts';
 import { parseJson } from './api.ts';
 import { byName, timeOf } from './format.ts';
 import { readServices, type ServiceRow } from './model.ts';

@@ -1,9 +1,9 @@
 /** A command palette that searches pages, services, nodes and keys by name, and instances and nodes by address. */
 
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { defaultPort } from '../../shared/catalog/service-ports.ts';
 import { queryText } from '../../shared/client/transport.ts';
 import { idOf } from '../../shared/instances/canonical-definition.ts';
-import { defaultPort } from '../../shared/service-ports.ts';
 import { useHasAcls } from './acl.ts';
 import { ApiError, parseJson } from './api.ts';
 import { bestMatches } from './filter.ts';

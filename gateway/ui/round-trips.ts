@@ -1,6 +1,6 @@
 /** Estimates round-trip times between nodes from their network coordinates. */
 
-import { distanceSeconds } from '../../shared/distance.ts';
+import { distanceSeconds } from '../../shared/catalog/distance.ts';
 import { parseJson } from './api.ts';
 import { readCoordinates } from './model.ts';
 import { useLive, useScope } from './scope.ts';

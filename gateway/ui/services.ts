@@ -1,8 +1,8 @@
 /** Watches the list of services with the states of their instances. */
 
 import { useEffect, useState } from 'preact/hooks';
+import { outputSummary } from '../../shared/health/output-summary.ts';
 import { type AgentProduct, countStates } from '../../shared/model/instance-state.ts';
-import { outputSummary } from '../../shared/output-summary.ts';
 import { parseJson } from './api.ts';
 import { healthOf } from './health.ts';
 import type { Live } from './live.ts';

@@ -1,9 +1,9 @@
 /** A single upstream attempt, with load accounting and health tracking for its agent. */
 
-import { BurstPacer } from '../../shared/burst-pacer.ts';
+import { BurstPacer } from '../../shared/async/burst-pacer.ts';
+import type { TokenBucket } from '../../shared/async/token-bucket.ts';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
-import type { TokenBucket } from '../../shared/token-bucket.ts';
 import type { Counters } from '../counters.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { onStreamEnd } from '../http/streams.ts';

@@ -1,8 +1,8 @@
 /** Treats a new cluster as an outage for the services that its agents have yet to bring from a lost one. */
 
+import { mayHaveName } from '../../shared/collections/name-filter.ts';
 import { type Clock, sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { mayHaveName } from '../../shared/name-filter.ts';
 import { findOperation } from '../http/find-operation.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { splitTarget } from '../http/target.ts';

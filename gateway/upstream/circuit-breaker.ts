@@ -1,6 +1,6 @@
 /** The per-agent circuit breaker, as a pure state machine. */
 
-import { type Backoff, backoffMs } from '../../shared/backoff.ts';
+import { type Backoff, backoffMs } from '../../shared/async/backoff.ts';
 
 /**
  * - `closed`: receives requests, with slow start after a recovery.

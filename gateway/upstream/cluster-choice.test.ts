@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { nameFilter } from '../../shared/collections/name-filter.ts';
 import { silentLogger } from '../../shared/log.ts';
-import { nameFilter } from '../../shared/name-filter.ts';
 import { SimulatedClock } from '../../shared/testing/simulated-env.ts';
 import { createMemoryState } from '../cache/store.ts';
 import { textResponse } from '../http/message.ts';

@@ -1,8 +1,8 @@
 /** A pool of the configured URLs only, for gateways that cannot reach the addresses that agents advertise. */
 
+import { inParallel } from '../../shared/async/in-parallel.ts';
 import type { Clock } from '../../shared/env.ts';
 import { isRecord, jsonOf } from '../http/message.ts';
-import { inParallel } from '../in-parallel.ts';
 import { type Get, type ListedAgent, POOL_PATH, type PoolListing, parsePool } from './pool-listing.ts';
 import { UpstreamError } from './transport.ts';
 

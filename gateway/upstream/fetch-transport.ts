@@ -1,7 +1,7 @@
 /** The transport over `fetch`: Cloudflare Workers and other Web runtimes. */
 
-import { collect } from '../../shared/body.ts';
 import type { Clock } from '../../shared/env.ts';
+import { collect } from '../../shared/http/body.ts';
 import { EMPTY, type RequestBody, toHeaders, type UpstreamResponse } from '../http/message.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
+import { TokenBucket } from '../../shared/async/token-bucket.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { TokenBucket } from '../../shared/token-bucket.ts';
 import { createCounters } from '../counters.ts';
 import { EMPTY, type UpstreamResponse } from '../http/message.ts';
 import type { Attempt } from './attempt.ts';

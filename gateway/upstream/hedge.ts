@@ -3,7 +3,7 @@
  * success wins. An urgent read that is still pending after twice that time goes to the remaining servers too.
  */
 
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
 import { discard, type UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isQuickRead, type Upstream } from './attempt.ts';
 import { LEADER_PROBE_TARGET } from './leader-contact.ts';

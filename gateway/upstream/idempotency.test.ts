@@ -8,7 +8,7 @@ import {
   RESULT_NOT_STORED,
   UNKNOWN_WRITE_SESSION,
   WRITE_SESSION_PATH,
-} from '../../shared/request-id.ts';
+} from '../../shared/http/request-id.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { idempotencyKeys } from './idempotency.ts';

@@ -2,9 +2,9 @@
  * Adds idempotency keys to writes, so that they can be retried on another agent without being applied twice.
  */
 
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
 import {
   EXPIRED_REQUEST_ID,
   formatRequestId,
@@ -14,7 +14,7 @@ import {
   RESULT_NOT_STORED,
   UNKNOWN_WRITE_SESSION,
   WRITE_SESSION_PATH,
-} from '../../shared/request-id.ts';
+} from '../../shared/http/request-id.ts';
 import {
   credentials,
   headerOf,

@@ -3,7 +3,7 @@
  * serving its last state to stale reads, and so does a client agent that forwards to it.
  */
 
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
 import { type Clock, repeat, type Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { discard, headerOf, jsonOf, type UpstreamResponse } from '../http/message.ts';

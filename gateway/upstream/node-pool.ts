@@ -1,8 +1,8 @@
 /** Tracks the agents and their health, and selects one for each request. Uses no clock or I/O. */
 
+import { Slots } from '../../shared/collections/slots.ts';
 import type { Random } from '../../shared/env.ts';
-import { byRendezvous } from '../../shared/rendezvous.ts';
-import { Slots } from '../../shared/slots.ts';
+import { byRendezvous } from '../../shared/floating/rendezvous.ts';
 import {
   admits,
   type Circuit,

@@ -1,8 +1,8 @@
 /** Fetches pool membership from Proconsul's pool endpoint, or from standard endpoints on Consul. */
 
+import { inParallel } from '../../shared/async/in-parallel.ts';
 import { CLUSTER_HEADER, type ClusterReport, parseReport } from '../../shared/cluster-identity.ts';
 import { type HeaderList, headerOf, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
-import { inParallel } from '../in-parallel.ts';
 import { UpstreamError } from './transport.ts';
 
 export interface ListedAgent {

@@ -3,7 +3,7 @@
  * clock or I/O.
  */
 
-import { GATEWAY_HEADER } from '../../shared/request-id.ts';
+import { GATEWAY_HEADER } from '../../shared/http/request-id.ts';
 import { derivedHeaders } from '../http/headers.ts';
 import type { HeaderList } from '../http/message.ts';
 

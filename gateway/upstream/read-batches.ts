@@ -3,10 +3,10 @@
  * All reads must have the same headers.
  */
 
-import { collect } from '../../shared/body.ts';
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
 import { type Clock, sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
+import { collect } from '../../shared/http/body.ts';
 import {
   BATCH_PATH,
   type BatchResult,

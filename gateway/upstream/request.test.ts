@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { textHash } from '../../shared/collections/text-hash.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
-import { textHash } from '../../shared/text-hash.ts';
 import { internalRead, kindOf as kind, withWait } from './request.ts';
 
 test.each([

@@ -1,12 +1,12 @@
 /** Classifies upstream requests for routing, retries and caching. */
 
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
+import { LruCache } from '../../shared/collections/lru-cache.ts';
+import { textHash } from '../../shared/collections/text-hash.ts';
 import { nameIn, type Subject } from '../../shared/consumers/lookup.ts';
-import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
+import { DurationSyntaxError, parseDurationMs } from '../../shared/formats/durations.ts';
 import type { Idempotency, Operation } from '../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
-import { textHash } from '../../shared/text-hash.ts';
 import { findOperation } from '../http/find-operation.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { queryValue, splitTarget, withoutQuery, withQuery } from '../http/target.ts';

@@ -3,7 +3,7 @@
  * up the retry budget, and other requests would queue behind them in the gateway and at the next agent.
  */
 
-import { type RateLimit, TokenBucket } from '../../shared/token-bucket.ts';
+import { type RateLimit, TokenBucket } from '../../shared/async/token-bucket.ts';
 import type { Upstream } from './attempt.ts';
 import { LEADER_PROBE_TARGET } from './leader-contact.ts';
 import type { PoolNode } from './node-pool.ts';

@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { Cancellation } from '../../shared/cancellation.ts';
+import { Cancellation } from '../../shared/async/cancellation.ts';
+import { TokenBucket } from '../../shared/async/token-bucket.ts';
+import { UNKNOWN_WRITE_SESSION } from '../../shared/http/request-id.ts';
 import { silentLogger } from '../../shared/log.ts';
-import { UNKNOWN_WRITE_SESSION } from '../../shared/request-id.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { TokenBucket } from '../../shared/token-bucket.ts';
 import { type Counters, createCounters } from '../counters.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { parseSettings } from '../settings.ts';

@@ -1,9 +1,9 @@
 /** Selects an agent for a request and retries on others until the deadline. */
 
-import { type Backoff, backoffMs } from '../../shared/backoff.ts';
+import { type Backoff, backoffMs } from '../../shared/async/backoff.ts';
 import { sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { UNKNOWN_WRITE_SESSION } from '../../shared/request-id.ts';
+import { UNKNOWN_WRITE_SESSION } from '../../shared/http/request-id.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isBlockingQuery, type Upstream } from './attempt.ts';
 import { isUsable, type NodePool, type PoolNode } from './node-pool.ts';

@@ -7,7 +7,7 @@ import {
   storedCluster,
 } from '../../shared/cluster-identity.ts';
 import type { Clock } from '../../shared/env.ts';
-import { REVALIDATE_MS } from '../../shared/permission-epoch.ts';
+import { REVALIDATE_MS } from '../../shared/http/permission-epoch.ts';
 import { isRecord, parseJson } from '../http/message.ts';
 import type { ListedAgent } from './pool-listing.ts';
 

@@ -1,7 +1,7 @@
 /** The transport interface: sends one request to one agent, without routing or retries. */
 
 import { IGNORED, LOOKUP_HEADER } from '../../shared/consumers/header.ts';
-import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
+import { REQUEST_ID_HEADER } from '../../shared/http/request-id.ts';
 import { type HeaderList, headerOf, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 
 export interface UpstreamRequest {

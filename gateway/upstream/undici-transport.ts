@@ -2,7 +2,7 @@
 
 import { Readable } from 'node:stream';
 import { buildConnector, type Dispatcher, type Pool } from 'undici';
-import { concatChunks } from '../../shared/body.ts';
+import { concatChunks } from '../../shared/http/body.ts';
 import { EMPTY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { AgentPools, type AgentPoolsOptions } from './agent-pools.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';

@@ -1,10 +1,10 @@
 /** Creates the state that all upstream requests share: the pool, its poller, the counters and the retry budget. */
 
+import { TokenBucket } from '../../shared/async/token-bucket.ts';
 import { RELAYED } from '../../shared/consumers/header.ts';
 import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import { type Env, randomUuid, type Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
-import { TokenBucket } from '../../shared/token-bucket.ts';
 import { createCounters } from '../counters.ts';
 import type { Upstream } from './attempt.ts';
 import { AwaitedServices } from './awaited-services.ts';

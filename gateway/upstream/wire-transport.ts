@@ -1,11 +1,11 @@
 /** The multiplexed transport: one connection per agent, with plain HTTP as the fallback. */
 
 import { Agent, type buildConnector, upgrade } from 'undici';
-import { collect } from '../../shared/body.ts';
+import { Slots } from '../../shared/collections/slots.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
-import { Slots } from '../../shared/slots.ts';
+import { collect } from '../../shared/http/body.ts';
+import { REQUEST_ID_HEADER } from '../../shared/http/request-id.ts';
 import { Connection, MAX_STREAMS } from '../../shared/wire/connection.ts';
 import type { WireError } from '../../shared/wire/frames.ts';
 import {

@@ -4,7 +4,7 @@
  */
 
 import { hash } from 'node:crypto';
-import { LruCache } from '../../shared/lru-cache.ts';
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import type { AclPolicy, AclRole, AclToken } from '../../shared/model/acl.ts';
 import { type Authorizer, createAuthorizer, type DefaultPolicy } from './authorizer.ts';
 import type { Caller } from './caller.ts';

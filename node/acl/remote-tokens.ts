@@ -1,10 +1,10 @@
 /** Resolves tokens that remote servers store, revalidates them while in use, and applies `down_policy` in outages. */
 
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { type Clock, sleep } from '../../shared/env.ts';
 import { type ConsulError, toConsulError } from '../../shared/errors.ts';
+import { PREFETCH_MS, REVALIDATE_MS } from '../../shared/http/permission-epoch.ts';
 import type { Logger } from '../../shared/log.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
-import { PREFETCH_MS, REVALIDATE_MS } from '../../shared/permission-epoch.ts';
 import type { Metrics } from '../lib/metrics.ts';
 import { createAuthorizer, type DefaultPolicy } from './authorizer.ts';
 import type { AuthorizerCache, ResolvedToken } from './authorizer-cache.ts';

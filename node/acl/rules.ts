@@ -1,7 +1,7 @@
 /** Parses policy rules from HCL or JSON. */
 
 import { messageOf, refused } from '../../shared/errors.ts';
-import { HclError, parseHcl } from '../../shared/hcl.ts';
+import { HclError, parseHcl } from '../../shared/formats/hcl.ts';
 import type { Tree, TreeValue } from '../../shared/model/read-tree.ts';
 
 /** Each access level includes the preceding ones. Only keys distinguish `list` from `read`. */

@@ -1,9 +1,9 @@
 /** Tracks the permission epoch of each token that reads from an agent's response cache. */
 
+import { catchMaybe, chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import type { Clock } from '../../shared/env.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
-import { catchMaybe, chain, type MaybePromise } from '../../shared/maybe-promise.ts';
-import { nextEpoch, type PermissionEpoch } from '../../shared/permission-epoch.ts';
+import { nextEpoch, type PermissionEpoch } from '../../shared/http/permission-epoch.ts';
 import { TRUSTED } from './caller.ts';
 import type { CallerResolver } from './caller-resolver.ts';
 

@@ -2,7 +2,7 @@
 
 import type { Env } from '../../shared/env.ts';
 import { ConsulError, messageOf, refused } from '../../shared/errors.ts';
-import { joinHostPort } from '../../shared/go-errors.ts';
+import { joinHostPort } from '../../shared/formats/go-errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { BUILD_DATE, CONSUL_API_VERSION } from '../../shared/model/agent.ts';
 import type { Config } from '../config/config.ts';

@@ -5,10 +5,10 @@
 
 import { generateKeyPair, X509Certificate } from 'node:crypto';
 import { promisify } from 'node:util';
-import { type Backoff, backoffMs } from '../../shared/backoff.ts';
+import { type Backoff, backoffMs } from '../../shared/async/backoff.ts';
 import { type Env, pause, sleep } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { joinHostPort } from '../../shared/go-errors.ts';
+import { joinHostPort } from '../../shared/formats/go-errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Config } from '../config/config.ts';
 import { readDiscovery } from '../config/discovery.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { mayHaveName, nameFilter } from '../../shared/name-filter.ts';
+import { mayHaveName, nameFilter } from '../../shared/collections/name-filter.ts';
 import { buildConfig } from '../config/config.ts';
 import { parseFlags } from '../config/flags.ts';
 import { AGENT_FLAGS, loadConfig } from '../config/load.ts';

@@ -1,9 +1,9 @@
 /** The agent's gossip tags: Consul's standard ones, plus Proconsul-specific ones that the API hides. */
 
-import { formatDurationMs } from '../../shared/durations.ts';
-import { joinHostPort } from '../../shared/go-errors.ts';
+import { EVERY_NAME } from '../../shared/collections/name-filter.ts';
+import { formatDurationMs } from '../../shared/formats/durations.ts';
+import { joinHostPort } from '../../shared/formats/go-errors.ts';
 import { CONSUL_API_VERSION } from '../../shared/model/agent.ts';
-import { EVERY_NAME } from '../../shared/name-filter.ts';
 import { SUPPORTED_LEVEL } from '../../shared/wire/protocol-level.ts';
 import type { Config } from '../config/config.ts';
 import type { GossipPool } from '../gossip/types.ts';

@@ -1,7 +1,7 @@
 /** Gossip keys of the WAN pool and of each datacenter's LAN pool. A client agent reaches them through a server. */
 
-import { badBase64At } from '../../shared/base64.ts';
 import { listErrors, refused, toConsulError } from '../../shared/errors.ts';
+import { badBase64At } from '../../shared/formats/base64.ts';
 import type { Backend } from '../rpc/backend.ts';
 import {
   catalogListDatacenters,

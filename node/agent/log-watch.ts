@@ -2,7 +2,7 @@
 
 import { type Clock, repeat, type Timer } from '../../shared/env.ts';
 import { totalLostLines } from '../../shared/node/log-output.ts';
-import { recentLosses } from '../../shared/recent-losses.ts';
+import { recentLosses } from '../../shared/telemetry/recent-losses.ts';
 import type { GossipPool } from '../gossip/types.ts';
 import { LOST_LINES_TAG } from '../rpc/server-members.ts';
 import { setTag } from './gossip-tags.ts';

@@ -3,9 +3,9 @@
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { formatDurationMs } from '../../shared/durations.ts';
 import { type Clock, repeat } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { formatDurationMs } from '../../shared/formats/durations.ts';
 import type { Logger } from '../../shared/log.ts';
 
 /** The same file name and format as Consul's. */

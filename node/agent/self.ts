@@ -2,7 +2,7 @@
 
 import { isIPv6 } from 'node:net';
 import os from 'node:os';
-import { formatDurationMs } from '../../shared/durations.ts';
+import { formatDurationMs } from '../../shared/formats/durations.ts';
 import { CONSUL_API_VERSION, type Member } from '../../shared/model/agent.ts';
 import { isTree } from '../../shared/model/read-tree.ts';
 import { type Config, namedSettings } from '../config/config.ts';

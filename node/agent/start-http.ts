@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
-import { otlpEndpoint } from '../../shared/otlp-endpoint.ts';
+import { otlpEndpoint } from '../../shared/telemetry/otlp-endpoint.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { UI_FILE_TYPES } from '../../shared/http/ui-bundle.ts';
 import { createLogger, silentLogger } from '../../shared/log.ts';
-import { UI_FILE_TYPES } from '../../shared/ui-bundle.ts';
 import { loadUiAssets } from './ui-assets.ts';
 
 let folder: string;

@@ -3,9 +3,9 @@
 import { readFileSync, statSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { missingUi, type UiFiles } from '../../shared/http/ui-bundle.ts';
 import type { Logger } from '../../shared/log.ts';
 import { readUiFiles } from '../../shared/node/ui-files.ts';
-import { missingUi, type UiFiles } from '../../shared/ui-bundle.ts';
 import type { UiAsset } from '../http/options.ts';
 
 /** Bundle locations for a built program and for a run from source. */

@@ -1,9 +1,9 @@
 /** The agent's response cache. Entries can be refreshed in the background by one blocking query each. */
 
+import { chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import { type Env, until } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
-import { chain, type MaybePromise } from '../../shared/maybe-promise.ts';
 import { type Blocking, follow } from '../lib/follow.ts';
 import type { Metrics } from '../lib/metrics.ts';
 import { valueSize } from '../lib/value-size.ts';

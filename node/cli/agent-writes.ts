@@ -2,7 +2,7 @@
 
 import { text as readText } from 'node:stream/consumers';
 import type { Query } from '../../shared/client/transport.ts';
-import { WARNING_HEADER } from '../../shared/warning-header.ts';
+import { WARNING_HEADER } from '../../shared/http/warning-header.ts';
 import { type ApiClient, responseError } from './api-client.ts';
 import { ownNode } from './client-command.ts';
 import { type CliIo, text } from './command.ts';

@@ -20,7 +20,7 @@ import {
 import { ConnectionError } from '../../shared/client/watch.ts';
 import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { dialError, isDialError, systemText, transportError } from '../../shared/go-errors.ts';
+import { dialError, isDialError, systemText, transportError } from '../../shared/formats/go-errors.ts';
 import { readPemFile } from '../../shared/node/text-file.ts';
 import type { FlagValue } from '../config/flags.ts';
 import { parseBool } from '../lib/parse-bool.ts';

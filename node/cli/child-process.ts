@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { startError } from '../../shared/go-errors.ts';
+import { startError } from '../../shared/formats/go-errors.ts';
 import { userShell } from '../agent/process-group.ts';
 import type { CliIo } from './command.ts';
 

@@ -1,8 +1,8 @@
 /** Declarative commands: help text, typed flags and a handler. */
 
-import { parseDurationMs } from '../../shared/durations.ts';
 import type { Clock } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { parseDurationMs } from '../../shared/formats/durations.ts';
 import type { Uint64 } from '../../shared/model/schema.ts';
 import type { FlagSpec, FlagValue, ParsedFlags } from '../config/flags.ts';
 

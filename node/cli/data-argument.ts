@@ -2,12 +2,12 @@
 
 import { constants } from 'node:buffer';
 import { createReadStream } from 'node:fs';
-import { badBase64At } from '../../shared/base64.ts';
-import { systemText } from '../../shared/go-errors.ts';
-import { JsonBatches } from '../../shared/json-batches.ts';
-import { parseJsonFile } from '../../shared/json-file.ts';
+import { badBase64At } from '../../shared/formats/base64.ts';
+import { systemText } from '../../shared/formats/go-errors.ts';
+import { JsonBatches } from '../../shared/formats/json-batches.ts';
+import { parseJsonFile } from '../../shared/formats/json-file.ts';
+import { EncodingError } from '../../shared/formats/text-encoding.ts';
 import { decodeText, readTextFile } from '../../shared/node/text-file.ts';
-import { EncodingError } from '../../shared/text-encoding.ts';
 import { type CliIo, withErrorPrefix } from './command.ts';
 
 /** @throws Error `Failed to read file: open x: no such file or directory`, `Failed to read stdin: …` */

@@ -1,6 +1,6 @@
 /** Writes many items in transactions, so that a rejected item does not stop the others. */
 
-import { renderJson } from '../../shared/json.ts';
+import { renderJson } from '../../shared/formats/json.ts';
 import type { TxnError } from '../../shared/model/txn.ts';
 import type { ApiClient } from './api-client.ts';
 

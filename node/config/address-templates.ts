@@ -8,7 +8,7 @@
 
 import { isIPv4 } from 'node:net';
 import { messageOf } from '../../shared/errors.ts';
-import { formatIp, parseIp } from '../../shared/ip.ts';
+import { formatIp, parseIp } from '../../shared/formats/ip.ts';
 import { SchemaError } from '../../shared/model/read-tree.ts';
 import { type Interfaces, inNetworks } from './addresses.ts';
 

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
-import { parseIp } from '../../shared/ip.ts';
+import { parseIp } from '../../shared/formats/ip.ts';
 import { SchemaError } from '../../shared/model/read-tree.ts';
 
 /** The interfaces that are up, as returned by `os.networkInterfaces()`. */

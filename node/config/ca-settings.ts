@@ -1,7 +1,7 @@
 /** Parses the built-in CA's configuration, from `connect.ca_config` or the API. */
 
-import { NS_PER_MS, parseDurationMs } from '../../shared/durations.ts';
 import { refused } from '../../shared/errors.ts';
+import { NS_PER_MS, parseDurationMs } from '../../shared/formats/durations.ts';
 
 export interface KeyAlgorithm {
   readonly type: string;

@@ -1,7 +1,7 @@
 /** Configuration errors: Consul's message plus source locations. */
 
-import { GoJsonError } from '../../shared/go-json-parse.ts';
-import { HclError, keyOffset, lineColumn } from '../../shared/hcl.ts';
+import { GoJsonError } from '../../shared/formats/go-json-parse.ts';
+import { HclError, keyOffset, lineColumn } from '../../shared/formats/hcl.ts';
 import { SchemaError } from '../../shared/model/read-tree.ts';
 
 export interface ConfigLocation {

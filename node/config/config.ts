@@ -4,9 +4,10 @@ import { statSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
-import { formatDurationMs } from '../../shared/durations.ts';
+import { metadataProblem } from '../../shared/catalog/metadata.ts';
+import { weightsProblem } from '../../shared/catalog/weights.ts';
 import { listErrors, messageOf } from '../../shared/errors.ts';
-import { metadataProblem } from '../../shared/metadata.ts';
+import { formatDurationMs } from '../../shared/formats/durations.ts';
 import type { ServiceDefinition } from '../../shared/model/definitions.ts';
 import {
   fromTree,
@@ -19,7 +20,6 @@ import {
   valueIn,
 } from '../../shared/model/read-tree.ts';
 import type { Schema, Static } from '../../shared/model/schema.ts';
-import { weightsProblem } from '../../shared/weights.ts';
 import { defaultInterface, detectAdvertiseAddress } from './addresses.ts';
 import { withLocations } from './config-error.ts';
 import type { LoadedConfig } from './load.ts';

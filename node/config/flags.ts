@@ -3,7 +3,7 @@
  * first positional argument.
  */
 
-import { parseDurationNs } from '../../shared/durations.ts';
+import { parseDurationNs } from '../../shared/formats/durations.ts';
 import { parseBool } from '../lib/parse-bool.ts';
 
 export interface FlagSpec {

@@ -3,12 +3,12 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { listErrors } from '../../shared/errors.ts';
-import { parseHcl } from '../../shared/hcl.ts';
-import { parseJsonFile, withoutComments } from '../../shared/json-file.ts';
+import { parseHcl } from '../../shared/formats/hcl.ts';
+import { parseJsonFile, withoutComments } from '../../shared/formats/json-file.ts';
+import { EncodingError } from '../../shared/formats/text-encoding.ts';
 import { mergeTrees, readTree, SchemaError, setIn, type Tree } from '../../shared/model/read-tree.ts';
 import { isList, isMap, type Schema } from '../../shared/model/schema.ts';
 import { readTextFile } from '../../shared/node/text-file.ts';
-import { EncodingError } from '../../shared/text-encoding.ts';
 import { ConfigError, type ConfigSource, withLocations } from './config-error.ts';
 import type { FlagSpec, FlagValue, ParsedFlags } from './flags.ts';
 import type { SettingNotes } from './setting-kinds.ts';

@@ -1,7 +1,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { formatDurationMs, formatDurationNs } from '../../shared/durations.ts';
+import { formatDurationMs, formatDurationNs } from '../../shared/formats/durations.ts';
 import { type Leaf, leavesOf } from '../../shared/model/read-tree.ts';
 import { isList, isMap, type Schema } from '../../shared/model/schema.ts';
 import { withSlashes } from '../../shared/testing/platform.ts';

@@ -6,9 +6,9 @@
  */
 
 import { isIP } from 'node:net';
+import { metadataProblem } from '../../shared/catalog/metadata.ts';
 import { parseServerAddress } from '../../shared/dns/addresses.ts';
 import { DNS_SETTINGS } from '../../shared/dns/config.ts';
-import { metadataProblem } from '../../shared/metadata.ts';
 import { AutopilotSettings, DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
 import { REPORT_INTERVAL_MS } from '../../shared/model/consumers.ts';
 import { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';

@@ -3,8 +3,8 @@
 import { isIP } from 'node:net';
 import { type Env, shuffle, sleep } from '../../shared/env.ts';
 import { listErrors, messageOf } from '../../shared/errors.ts';
-import { joinHostPort } from '../../shared/go-errors.ts';
-import { parseIp } from '../../shared/ip.ts';
+import { joinHostPort } from '../../shared/formats/go-errors.ts';
+import { parseIp } from '../../shared/formats/ip.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
 import type { Metrics } from '../lib/metrics.ts';

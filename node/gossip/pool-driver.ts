@@ -1,6 +1,6 @@
 /** Drives a pool's SWIM and Serf cores: feeds them packets and timers, and executes their effects. */
 
-import { distanceSeconds } from '../../shared/distance.ts';
+import { distanceSeconds } from '../../shared/catalog/distance.ts';
 import type { Env, Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import { COMPOUND_PART_BYTES } from './codec/compound.ts';

@@ -4,7 +4,7 @@ import { type FileHandle, mkdir, open, readFile, rename, stat, writeFile } from 
 import { dirname } from 'node:path';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { joinHostPort } from '../../shared/go-errors.ts';
+import { joinHostPort } from '../../shared/formats/go-errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { GossipSamples } from './gossip-metrics.ts';
 import {

@@ -2,7 +2,7 @@
 
 import type { Clock, Env } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { joinHostPort } from '../../shared/go-errors.ts';
+import { joinHostPort } from '../../shared/formats/go-errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import {
   decodeMessage,

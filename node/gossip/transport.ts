@@ -4,8 +4,8 @@ import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { connect, createServer, isIP, type Server, type Socket } from 'node:net';
 import type { Clock } from '../../shared/env.ts';
-import { dialError, dialTimeout, joinHostPort, listenError } from '../../shared/go-errors.ts';
-import { plainAddress } from '../../shared/ip.ts';
+import { dialError, dialTimeout, joinHostPort, listenError } from '../../shared/formats/go-errors.ts';
+import { plainAddress } from '../../shared/formats/ip.ts';
 import { bindTcp } from '../../shared/node/bind-tcp.ts';
 import { listenAddress } from '../../shared/node/dual-stack.ts';
 

@@ -1,6 +1,6 @@
 /** Configured HTTP access restrictions and response headers. */
 
-import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/cross-origin.ts';
+import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/http/cross-origin.ts';
 import { inNetworks } from '../config/addresses.ts';
 import { findHeader, type Incoming } from './message.ts';
 import type { HttpConfig } from './options.ts';

@@ -1,12 +1,12 @@
 /** The agent interface that the HTTP routes depend on. Tests use a fake. */
 
+import type { PlacementIndexes } from '../../shared/http/placement-headers.ts';
 import type { LogLevel, LogRecord } from '../../shared/log.ts';
 import type { AgentSelf, Member } from '../../shared/model/agent.ts';
 import type { CheckStatus, HealthCheck, Service } from '../../shared/model/catalog.ts';
 import type { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import type { NewUserEvent, UserEvent } from '../../shared/model/user-event.ts';
-import type { PlacementIndexes } from '../../shared/placement-headers.ts';
 import type { Caller } from '../acl/caller.ts';
 import type { CallOptions } from '../rpc/backend.ts';
 import type { KeyringArgs, KeyringResult } from '../rpc/endpoints.ts';

@@ -1,7 +1,7 @@
 /** Authorizes the requests that the agent handles locally. See `permissions.ts`. */
 
+import { REQUEST_ID_HEADER } from '../../shared/http/request-id.ts';
 import { UNIQUE_CHECKS_HEADER } from '../../shared/model/ambiguous-writes.ts';
-import { REQUEST_ID_HEADER } from '../../shared/request-id.ts';
 import { AclFilter, authorizationError, type Caller, type RequiredPermission } from '../acl/caller.ts';
 import type { AgentCaller } from './agent-api.ts';
 import { HTTP_PERMISSIONS, type WithPart } from './permissions.ts';

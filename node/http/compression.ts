@@ -6,8 +6,8 @@
 import { pipeline } from 'node:stream';
 import { promisify } from 'node:util';
 import { createGzip, gzip, gzipSync } from 'node:zlib';
-import { compactBytes } from '../../shared/body.ts';
-import type { MaybePromise } from '../../shared/maybe-promise.ts';
+import type { MaybePromise } from '../../shared/async/maybe-promise.ts';
+import { compactBytes } from '../../shared/http/body.ts';
 import { bodyFrom, ChunkedBody, chunksOf, type JsonBody } from '../rpc/chunked-body.ts';
 
 /** Compressing smaller bodies costs more than it saves. */

@@ -3,9 +3,9 @@
 import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import { CLUSTER_HEADER, WRONG_CLUSTER_STATUS } from '../../shared/cluster-identity.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
-import { HeldRequests } from '../../shared/held-requests.ts';
-import { endsInId } from '../../shared/id-paths.ts';
-import { plainAddress } from '../../shared/ip.ts';
+import { plainAddress } from '../../shared/formats/ip.ts';
+import { HeldRequests } from '../../shared/http/held-requests.ts';
+import { endsInId } from '../../shared/http/id-paths.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
 import { traced } from '../lib/telemetry.ts';
 import { type AccessRules, accessRules } from './access.ts';

@@ -1,8 +1,8 @@
 import { request as httpRequest } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { collect } from '../../shared/body.ts';
 import { realEnv } from '../../shared/env.ts';
+import { collect } from '../../shared/http/body.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { Connection } from '../../shared/wire/connection.ts';
 import { FrameWriter, KIND, MAX_BODY_BYTES, WINDOW_BYTES } from '../../shared/wire/frames.ts';

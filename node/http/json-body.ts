@@ -1,10 +1,10 @@
 /** Decodes JSON request bodies, including files that were sent as saved: with a BOM, in UTF-16 or with comments. */
 
 import { isUtf8 } from 'node:buffer';
-import { GoJsonError } from '../../shared/go-json-parse.ts';
-import { withoutComments } from '../../shared/json-file.ts';
+import { GoJsonError } from '../../shared/formats/go-json-parse.ts';
+import { withoutComments } from '../../shared/formats/json-file.ts';
+import { decodeText, EncodingError } from '../../shared/formats/text-encoding.ts';
 import type { Schema } from '../../shared/model/schema.ts';
-import { decodeText, EncodingError } from '../../shared/text-encoding.ts';
 import { readJson } from '../lib/go-json.ts';
 
 const JOINED_LINES_HINT =

@@ -3,7 +3,7 @@
 import { LOOKUP_HEADER, RELAYED } from '../../shared/consumers/header.ts';
 import { type Client, nameIn } from '../../shared/consumers/lookup.ts';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
-import { plainAddress } from '../../shared/ip.ts';
+import { plainAddress } from '../../shared/formats/ip.ts';
 import { MAX_FIELD_LENGTH, MAX_REPORTED } from '../../shared/model/consumers.ts';
 import type { HttpRequest } from './request.ts';
 import type { Route } from './router.ts';

@@ -3,7 +3,7 @@
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import type { ReadableStream as NodeReadableStream } from 'node:stream/web';
-import type { Body } from '../../shared/body.ts';
+import type { Body } from '../../shared/http/body.ts';
 import { MAX_BODY_BYTES, violation, type WireError } from '../../shared/wire/frames.ts';
 import { headText, parseHeaders } from '../../shared/wire/http.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';

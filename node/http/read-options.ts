@@ -3,8 +3,8 @@
  * messages.
  */
 
-import { DurationSyntaxError, parseDurationMs } from '../../shared/durations.ts';
 import { badRequest } from '../../shared/errors.ts';
+import { DurationSyntaxError, parseDurationMs } from '../../shared/formats/durations.ts';
 import type { ReadOptions } from '../rpc/backend.ts';
 import type { HttpRequest } from './request.ts';
 

@@ -3,7 +3,7 @@
  */
 
 import { ConsulError } from '../../shared/errors.ts';
-import { renderJson } from '../../shared/json.ts';
+import { renderJson } from '../../shared/formats/json.ts';
 import { emptyJson } from '../lib/go-json.ts';
 import type { JsonReply, ReadMeta, ReadReply } from '../rpc/backend.ts';
 import { discardBody } from '../rpc/chunked-body.ts';

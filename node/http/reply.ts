@@ -3,9 +3,9 @@
  * complete.
  */
 
-import { NS_PER_MS } from '../../shared/durations.ts';
 import { ConsulError, clientMessage, toConsulError } from '../../shared/errors.ts';
-import { renderJson } from '../../shared/json.ts';
+import { NS_PER_MS } from '../../shared/formats/durations.ts';
+import { renderJson } from '../../shared/formats/json.ts';
 import { ANONYMOUS_SECRET } from '../../shared/model/acl.ts';
 import type { ReadMeta } from '../rpc/backend.ts';
 import type { JsonBody } from '../rpc/chunked-body.ts';

@@ -1,7 +1,7 @@
 /** Request logging with tokens redacted. */
 
-import { formatDurationMs } from '../../shared/durations.ts';
-import { plainAddress } from '../../shared/ip.ts';
+import { formatDurationMs } from '../../shared/formats/durations.ts';
+import { plainAddress } from '../../shared/formats/ip.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Incoming } from './message.ts';
 import { maskTokens } from './query-string.ts';

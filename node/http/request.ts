@@ -1,8 +1,8 @@
 /** The request object passed to routes. The query and headers are parsed lazily. */
 
 import { badRequest, ConsulError } from '../../shared/errors.ts';
-import type { HeldRequests } from '../../shared/held-requests.ts';
-import { plainAddress } from '../../shared/ip.ts';
+import { plainAddress } from '../../shared/formats/ip.ts';
+import type { HeldRequests } from '../../shared/http/held-requests.ts';
 import type { TokenEpochs } from '../acl/token-epochs.ts';
 import type { AgentCache } from '../cache/agent-cache.ts';
 import type { JsonReply, Requester } from '../rpc/backend.ts';

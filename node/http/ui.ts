@@ -1,6 +1,6 @@
 /** The root page and the files of the web UI. */
 
-import { isUnchanged, UI_HEADERS, withRelativeBase } from '../../shared/ui-bundle.ts';
+import { isUnchanged, UI_HEADERS, withRelativeBase } from '../../shared/http/ui-bundle.ts';
 import { findHeader, type Incoming } from './message.ts';
 import type { HttpConfig } from './options.ts';
 import { NOT_FOUND, type Reply, textReply } from './reply.ts';

@@ -1,6 +1,6 @@
 /** `translate_wan_addrs`: substitutes WAN addresses in responses from other datacenters. */
 
-import { isEmptyJson, renderJson } from '../../shared/json.ts';
+import { isEmptyJson, renderJson } from '../../shared/formats/json.ts';
 import type { Backend, JsonReply, ReadOptions } from '../rpc/backend.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';
 import type { HttpConfig } from './options.ts';

@@ -1,7 +1,7 @@
 /** An agent's watch of an RPC read. */
 
-import type { Backoff } from '../../shared/backoff.ts';
-import { runBlockingLoop } from '../../shared/blocking-loop.ts';
+import type { Backoff } from '../../shared/async/backoff.ts';
+import { runBlockingLoop } from '../../shared/async/blocking-loop.ts';
 import type { Env } from '../../shared/env.ts';
 
 /** The parameters of a blocking query. */

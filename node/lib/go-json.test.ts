@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { GoJsonError, parseFirstJson } from '../../shared/go-json-parse.ts';
+import { GoJsonError, parseFirstJson } from '../../shared/formats/go-json-parse.ts';
 import {
   bool,
   durationMs,

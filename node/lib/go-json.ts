@@ -4,16 +4,21 @@
  * zero value are omitted.
  */
 
-import { badBase64At } from '../../shared/base64.ts';
-import { DurationSyntaxError, formatDurationNs, NS_PER_MS, parseDurationNs } from '../../shared/durations.ts';
+import { badBase64At } from '../../shared/formats/base64.ts';
+import {
+  DurationSyntaxError,
+  formatDurationNs,
+  NS_PER_MS,
+  parseDurationNs,
+} from '../../shared/formats/durations.ts';
 import {
   GoJsonError,
   type JsonNode,
   JsonNumber,
   MAX_DEPTH,
   parseFirstJson,
-} from '../../shared/go-json-parse.ts';
-import { isEmptyJson } from '../../shared/json.ts';
+} from '../../shared/formats/go-json-parse.ts';
+import { isEmptyJson } from '../../shared/formats/json.ts';
 import { keyOf } from '../../shared/model/read-tree.ts';
 import {
   isList,
@@ -25,7 +30,7 @@ import {
   type Uint64,
 } from '../../shared/model/schema.ts';
 
-export { GoJsonError } from '../../shared/go-json-parse.ts';
+export { GoJsonError } from '../../shared/formats/go-json-parse.ts';
 
 /**
  * Decoder state. Go continues after a type error or unknown field and reports the first one, `failure`, at

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { renderJson } from '../../shared/json.ts';
+import { renderJson } from '../../shared/formats/json.ts';
 import { renderInParts } from './json-parts.ts';
 
 const text = (value: unknown, pretty: boolean) =>

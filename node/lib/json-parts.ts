@@ -1,6 +1,6 @@
 /** Renders large JSON values in chunks. */
 
-import { renderJson } from '../../shared/json.ts';
+import { renderJson } from '../../shared/formats/json.ts';
 import { LazyList, materialize, type Sliceable } from './lazy-list.ts';
 
 /** The number of list elements or object properties in the first chunk. */

@@ -3,8 +3,8 @@
  * none.
  */
 
+import { chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
 import { type Random, shuffle } from '../../shared/env.ts';
-import { chain, type MaybePromise } from '../../shared/maybe-promise.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import type { QueryFailover, QueryMatches } from '../../shared/model/prepared-query.ts';
 import type { ReadEndpoint } from '../rpc/endpoint.ts';

@@ -2,7 +2,7 @@
 
 import { dirname, resolve } from 'node:path';
 import { messageOf } from '../../shared/errors.ts';
-import { shellWord } from '../../shared/shell-word.ts';
+import { shellWord } from '../../shared/formats/shell-word.ts';
 
 /** The state machine failed on a committed entry. The server must stop, because skipping it would corrupt the state. */
 export class BadEntryError extends Error {

@@ -3,7 +3,7 @@
  */
 
 import { messageOf } from '../../shared/errors.ts';
-import { parseJsonFile } from '../../shared/json-file.ts';
+import { parseJsonFile } from '../../shared/formats/json-file.ts';
 import type { Logger } from '../../shared/log.ts';
 import { decodeText } from '../../shared/node/text-file.ts';
 import { asNodeId } from './core/entry.ts';

@@ -1,6 +1,6 @@
 /** How HTTP, DNS and the agent reach the servers, whether they are in this process or across the network. */
 
-import type { MaybePromise } from '../../shared/maybe-promise.ts';
+import type { MaybePromise } from '../../shared/async/maybe-promise.ts';
 import type { JsonBody } from './chunked-body.ts';
 import type { ReadEndpoint, WriteEndpoint } from './endpoint.ts';
 
@@ -12,7 +12,7 @@ export interface CallOptions {
   /** ACL token secret; '' means anonymous. */
   readonly token: string;
   readonly signal?: AbortSignal | undefined;
-  /** The idempotency key of a write that may be retried; see `shared/request-id.ts`. */
+  /** The idempotency key of a write that may be retried; see `shared/http/request-id.ts`. */
   readonly requestId?: string | undefined;
   /**
    * The caller repeats a write that is interrupted, so the agent may abandon it as soon as another server reaches the

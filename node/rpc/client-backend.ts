@@ -1,8 +1,8 @@
 /** A client agent's backend, which sends every request to a server discovered through gossip. */
 
+import { chain, type MaybePromise } from '../../shared/async/maybe-promise.ts';
 import { randomInt, sleep, type Timer } from '../../shared/env.ts';
 import { ConsulError, noKnownServers, toConsulError } from '../../shared/errors.ts';
-import { chain, type MaybePromise } from '../../shared/maybe-promise.ts';
 import { ALLOW_ALL_RESOLVER } from '../acl/caller-resolver.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
 import { type Counter, defineMetric } from '../lib/metric-definitions.ts';

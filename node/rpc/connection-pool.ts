@@ -1,9 +1,9 @@
 /** The RPC client, with one multiplexed connection per peer. */
 
-import { type Body, collect } from '../../shared/body.ts';
 import type { Env } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { dialError, splitHostPort, systemText } from '../../shared/go-errors.ts';
+import { dialError, splitHostPort, systemText } from '../../shared/formats/go-errors.ts';
+import { type Body, collect } from '../../shared/http/body.ts';
 import { Connection, type Hello } from '../../shared/wire/connection.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 import { levelOfCall, upgradeRequired } from './call-level.ts';

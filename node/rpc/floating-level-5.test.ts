@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { awaitedGatewayOf, notCurrentOutput } from '../../shared/awaited-gateway.ts';
+import { awaitedGatewayOf, notCurrentOutput } from '../../shared/floating/awaited-gateway.ts';
 import { levelOfValue } from './call-level.ts';
 import { resultForLevel, upgradedResult } from './floating-level-5.ts';
 import { TaskResult } from './floating-messages.ts';

@@ -3,9 +3,9 @@
  * so the leader's messages travel in the response to a long poll.
  */
 
-import { NS_PER_MS } from '../../shared/durations.ts';
-import { PORT_TIMEOUT_MS } from '../../shared/floating-timing.ts';
-import { joinHostPort } from '../../shared/go-errors.ts';
+import { PORT_TIMEOUT_MS } from '../../shared/floating/floating-timing.ts';
+import { NS_PER_MS } from '../../shared/formats/durations.ts';
+import { joinHostPort } from '../../shared/formats/go-errors.ts';
 import type { CheckStatus } from '../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../shared/model/definitions.ts';
 import { FloatingCheck } from '../../shared/model/floating.ts';

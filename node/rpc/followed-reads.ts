@@ -3,8 +3,8 @@
  * memory while that query is healthy.
  */
 
+import type { MaybePromise } from '../../shared/async/maybe-promise.ts';
 import type { Env } from '../../shared/env.ts';
-import type { MaybePromise } from '../../shared/maybe-promise.ts';
 import type { TokenEpochs } from '../acl/token-epochs.ts';
 import { AgentCache } from '../cache/agent-cache.ts';
 import type { Backend, ReadReply } from './backend.ts';

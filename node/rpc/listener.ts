@@ -1,9 +1,9 @@
 /** A server's RPC listener and its per-address connection limit. */
 
+import { LruCache } from '../../shared/collections/lru-cache.ts';
 import type { Clock, Env } from '../../shared/env.ts';
-import { plainAddress } from '../../shared/ip.ts';
+import { plainAddress } from '../../shared/formats/ip.ts';
 import type { Logger } from '../../shared/log.ts';
-import { LruCache } from '../../shared/lru-cache.ts';
 import { Connection, type Hello, type Service } from '../../shared/wire/connection.ts';
 import {
   type AcceptedSocket,

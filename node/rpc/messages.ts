@@ -29,7 +29,7 @@ export interface RpcRequest {
   readonly isForwarded: boolean;
   /** W3C trace context; undefined unless a span is recorded. */
   readonly traceparent: string | undefined;
-  /** The idempotency key of a write; see `shared/request-id.ts`. */
+  /** The idempotency key of a write; see `shared/http/request-id.ts`. */
   readonly requestId?: string | undefined;
   /** Set on an interruptible write. Servers before 0.5.0 ignore it, and do not forward it. */
   readonly writer?: Writer | undefined;

@@ -1,7 +1,7 @@
 /** A reloadable, optional limit on the rate of RPCs. */
 
+import { TokenBucket } from '../../shared/async/token-bucket.ts';
 import type { Clock } from '../../shared/env.ts';
-import { TokenBucket } from '../../shared/token-bucket.ts';
 
 export interface RateLimit {
   /** The sustained rate. 0 or less means unlimited. */

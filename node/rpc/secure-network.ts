@@ -5,7 +5,7 @@
 
 import type { ConnectionOptions, PeerCertificate, TLSSocket, TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
-import { joinHostPort } from '../../shared/go-errors.ts';
+import { joinHostPort } from '../../shared/formats/go-errors.ts';
 import { loadTls } from '../../shared/node/builtin-tls.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 import type { RpcTlsProfile } from '../tls/agent-tls.ts';

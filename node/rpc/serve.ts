@@ -1,10 +1,10 @@
 /** Serves endpoint calls and snapshot transfers on the RPC port. */
 
-import { type Body, collect } from '../../shared/body.ts';
 import { BULK_BYTES, CallerTable, type LaneKind, RPC_PEER } from '../../shared/callers/caller-table.ts';
 import type { Ticket } from '../../shared/callers/lane.ts';
 import type { Clock } from '../../shared/env.ts';
 import { asRemoteError, badRequest, ConsulError, toConsulError } from '../../shared/errors.ts';
+import { type Body, collect } from '../../shared/http/body.ts';
 import type { Service } from '../../shared/wire/connection.ts';
 import type { Stream, StreamListener } from '../../shared/wire/stream.ts';
 import type { Requester } from './backend.ts';

@@ -1,6 +1,6 @@
 /** Identifies servers and their RPC addresses from gossip member tags. */
 
-import { joinHostPort } from '../../shared/go-errors.ts';
+import { joinHostPort } from '../../shared/formats/go-errors.ts';
 import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
 
 /**

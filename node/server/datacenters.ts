@@ -1,6 +1,6 @@
 /** Lists servers by datacenter: the local ones from the LAN pool and remote ones from the WAN pool. */
 
-import { distanceSeconds } from '../../shared/distance.ts';
+import { distanceSeconds } from '../../shared/catalog/distance.ts';
 import { type Env, randomInt } from '../../shared/env.ts';
 import type { GossipPool } from '../gossip/types.ts';
 import type { PoolMember, ServerMember } from '../rpc/server-members.ts';

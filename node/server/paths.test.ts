@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ConsulError } from '../../shared/errors.ts';
-import { EXPIRED_REQUEST_ID } from '../../shared/request-id.ts';
+import { EXPIRED_REQUEST_ID } from '../../shared/http/request-id.ts';
 import { expectSync } from '../../shared/testing/expect-sync.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { Metrics } from '../lib/metrics.ts';

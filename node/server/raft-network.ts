@@ -5,8 +5,8 @@
 
 import { formatIdentity } from '../../shared/cluster-identity.ts';
 import type { Env } from '../../shared/env.ts';
-import { joinHostPort, splitHostPort } from '../../shared/go-errors.ts';
-import { ipText, parseIp } from '../../shared/ip.ts';
+import { joinHostPort, splitHostPort } from '../../shared/formats/go-errors.ts';
+import { ipText, parseIp } from '../../shared/formats/ip.ts';
 import { Connection, type Hello, type Service } from '../../shared/wire/connection.ts';
 import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';
 import { duplicateIdText } from '../raft/driver/errors.ts';

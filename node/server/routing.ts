@@ -1,6 +1,6 @@
 /** Routes requests to the leader or to another datacenter, and retries them where that is safe. */
 
-import { BurstPacer } from '../../shared/burst-pacer.ts';
+import { BurstPacer } from '../../shared/async/burst-pacer.ts';
 import type { Env } from '../../shared/env.ts';
 import {
   type ConsulError,

@@ -1,12 +1,12 @@
 /** The server: `ServerCore` with its RPC listener, connected to the gossip pools. */
 
 import { join } from 'node:path';
+import { chain } from '../../shared/async/maybe-promise.ts';
 import { CallerTable } from '../../shared/callers/caller-table.ts';
 import { sleep } from '../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
-import { joinHostPort } from '../../shared/go-errors.ts';
+import { joinHostPort } from '../../shared/formats/go-errors.ts';
 import { silentLogger } from '../../shared/log.ts';
-import { chain } from '../../shared/maybe-promise.ts';
 import type { BackupReport } from '../../shared/model/backup-report.ts';
 import type { Service } from '../../shared/wire/connection.ts';
 import { BASE_LEVEL } from '../../shared/wire/protocol-level.ts';

@@ -1,6 +1,6 @@
 /** Sections `consul` and `raft` of `info`, in Consul's keys and spelling. */
 
-import { formatDurationMs } from '../../shared/durations.ts';
+import { formatDurationMs } from '../../shared/formats/durations.ts';
 import type { RaftPeer, RaftStatus } from '../raft/types.ts';
 import type { StatsSection } from './options.ts';
 

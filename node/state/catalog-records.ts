@@ -1,6 +1,7 @@
 /** Converts registrations to stored records: deep copies with all fields present, in wire order. */
 
-import { isEmptyJson } from '../../shared/json.ts';
+import { defaultPort } from '../../shared/catalog/service-ports.ts';
+import { isEmptyJson } from '../../shared/formats/json.ts';
 import type {
   HealthCheck,
   HealthCheckDefinition,
@@ -11,7 +12,6 @@ import type {
 } from '../../shared/model/catalog.ts';
 import { EMPTY_PROXY, Locality, ServicePort, ServiceProxy } from '../../shared/model/catalog.ts';
 import { listOf } from '../../shared/model/schema.ts';
-import { defaultPort } from '../../shared/service-ports.ts';
 import { intern, internBySchema, internDeep, internMap, internStrings, isSameData } from './interning.ts';
 
 export type ServiceRegistration = NonNullable<RegisterRequest['Service']>;

@@ -1,6 +1,6 @@
 /** Applies the `register` and `deregister` commands to nodes, services and checks. */
 
-import { metadataProblem } from '../../shared/metadata.ts';
+import { metadataProblem } from '../../shared/catalog/metadata.ts';
 import type { DeregisterRequest, Node, RegisterRequest } from '../../shared/model/catalog.ts';
 import type { Steps } from '../lib/steps.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';

@@ -3,10 +3,10 @@
  * sessions.
  */
 
+import { withLeadingReason } from '../../shared/health/output-summary.ts';
+import { isNewReason } from '../../shared/health/reason-key.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import { explainsFailures, isMaintenanceCheck } from '../../shared/model/instance-state.ts';
-import { withLeadingReason } from '../../shared/output-summary.ts';
-import { isNewReason } from '../../shared/reason-key.ts';
 import type { Steps } from '../lib/steps.ts';
 import { compoundKey, keysUnder, nameKey } from './byte-text.ts';
 import type { CheckRegistration } from './catalog-records.ts';

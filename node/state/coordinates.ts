@@ -1,6 +1,6 @@
 /** Stores the network coordinates of nodes and sorts results by distance. */
 
-import { distanceSeconds } from '../../shared/distance.ts';
+import { distanceSeconds } from '../../shared/catalog/distance.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
 import { mapInChunks, type Steps, sorted } from '../lib/steps.ts';
 import { nameKey } from './byte-text.ts';

@@ -1,13 +1,13 @@
 /** Lists catalog instances with their definitions, which servers know in full only for floating services. */
 
-import { parseDurationNs } from '../../shared/durations.ts';
+import { parseDurationNs } from '../../shared/formats/durations.ts';
+import { outputSummary } from '../../shared/health/output-summary.ts';
 import { mistakesOf } from '../../shared/instances/mistakes.ts';
 import { healthSummary, storedDefinition } from '../../shared/instances/stored-definition.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../shared/model/definitions.ts';
 import type { InstanceDefinition } from '../../shared/model/instance-definition.ts';
 import { instanceHealth } from '../../shared/model/instance-state.ts';
-import { outputSummary } from '../../shared/output-summary.ts';
 import { mapInChunks, type Steps } from '../lib/steps.ts';
 import { nameKey } from './byte-text.ts';
 import { SERF_HEALTH } from './checks.ts';

@@ -1,8 +1,8 @@
 /** Interns repeated strings, and copies others so that they do not retain a decoded command. */
 
-import { isEmptyJson } from '../../shared/json.ts';
+import { textHash } from '../../shared/collections/text-hash.ts';
+import { isEmptyJson } from '../../shared/formats/json.ts';
 import { isList, isMap, isOmitted, isPlainObject, isStruct, type Schema } from '../../shared/model/schema.ts';
-import { textHash } from '../../shared/text-hash.ts';
 import { emptyJson } from '../lib/go-json.ts';
 import { byteText } from './byte-text.ts';
 

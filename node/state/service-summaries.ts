@@ -1,9 +1,9 @@
 /** Per-service summaries for the UI's service list. */
 
+import { outputSummary } from '../../shared/health/output-summary.ts';
 import type { HealthCheck, HealthEntry, Service } from '../../shared/model/catalog.ts';
 import { type InstanceState, instanceHealth } from '../../shared/model/instance-state.ts';
 import type { ServiceSummary } from '../../shared/model/ui.ts';
-import { outputSummary } from '../../shared/output-summary.ts';
 import type { Sliceable } from '../lib/lazy-list.ts';
 import { type Steps, sorted } from '../lib/steps.ts';
 

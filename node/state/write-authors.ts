@@ -4,8 +4,8 @@
  * not replicated, so it must never decide whether a command is applied.
  */
 
-import { LruCache } from '../../shared/lru-cache.ts';
-import type { RequestId } from '../../shared/request-id.ts';
+import { LruCache } from '../../shared/collections/lru-cache.ts';
+import type { RequestId } from '../../shared/http/request-id.ts';
 import type { WriteSession } from './records.ts';
 
 export interface WriteAuthor {

@@ -7,7 +7,7 @@
  * can use up, settle or evict the owner's keys.
  */
 
-import type { RequestId } from '../../shared/request-id.ts';
+import type { RequestId } from '../../shared/http/request-id.ts';
 import { AUTO_INT64, createPackr } from '../lib/packr.ts';
 import { clusterLevel } from './cluster-level.ts';
 import type { StoredWriteResult, WriteSession, WriteWindow } from './records.ts';

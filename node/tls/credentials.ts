@@ -4,7 +4,7 @@ import type { X509Certificate } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../shared/errors.ts';
-import { systemText } from '../../shared/go-errors.ts';
+import { systemText } from '../../shared/formats/go-errors.ts';
 import { loadTls } from '../../shared/node/builtin-tls.ts';
 import { certificatesIn } from '../../shared/node/certificate-expiry.ts';
 import { readPemFile } from '../../shared/node/text-file.ts';

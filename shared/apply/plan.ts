@@ -1,6 +1,6 @@
 /** Validates declared services and computes the changes that make the registry match them. */
 
-import { formatDurationNs } from '../durations.ts';
+import { formatDurationNs } from '../formats/durations.ts';
 import {
   changedFields,
   identifiedChecks,

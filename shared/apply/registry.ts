@@ -1,11 +1,11 @@
 /** Reads and changes service instances over the HTTP API, for the CLI and the web UI. */
 
+import { isNomadId } from '../catalog/nomad.ts';
 import { messageOf, serviceModified } from '../errors.ts';
+import { ASSIGNED_NODE_HEADER } from '../http/placement-headers.ts';
 import { DOCKER_OWNER, identifiedChecks, idOf, ownerOf } from '../instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';
-import { isNomadId } from '../nomad.ts';
-import { ASSIGNED_NODE_HEADER } from '../placement-headers.ts';
 
 export interface RegistryRequest {
   readonly method: 'GET' | 'POST' | 'PUT';

@@ -1,12 +1,12 @@
 /** The flat view of a service that a CSV row and the UI's form share. */
 
-import { formatDurationNs, parseDurationNs } from '../durations.ts';
+import { metadataProblem } from '../catalog/metadata.ts';
+import { defaultPort, MAX_PORT } from '../catalog/service-ports.ts';
+import { formatDurationNs, parseDurationNs } from '../formats/durations.ts';
 import { EXPECTED_ADDRESS, isHost } from '../instances/address.ts';
 import { identifiedChecks, idOf, withOwner } from '../instances/canonical-definition.ts';
 import { quoted } from '../instances/passwords.ts';
-import { metadataProblem } from '../metadata.ts';
 import type { CheckDefinition, ServiceDefinition } from '../model/definitions.ts';
-import { defaultPort, MAX_PORT } from '../service-ports.ts';
 
 export const COLUMNS = [
   'name',

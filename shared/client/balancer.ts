@@ -1,6 +1,6 @@
 /** Smooth weighted round-robin over a service's healthy instances, with passive ejection. */
 
-import { type Backoff, backoffMs } from '../backoff.ts';
+import { type Backoff, backoffMs } from '../async/backoff.ts';
 
 export type Outcome = 'success' | 'server-error' | 'no-response';
 

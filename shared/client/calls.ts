@@ -1,7 +1,7 @@
 /** The request primitives on which all client methods are built. */
 
 import type { Env } from '../env.ts';
-import { renderJson } from '../json.ts';
+import { renderJson } from '../formats/json.ts';
 import type { BackoffOptions } from './pacing.ts';
 import {
   type Answer,

@@ -1,9 +1,9 @@
 /** Consumes a gateway's change stream, resuming after disconnects without yielding duplicates. */
 
-import { changedAt } from '../changed-at.ts';
+import { changedAt } from '../catalog/changed-at.ts';
 import { pause } from '../env.ts';
-import { renderJson } from '../json.ts';
-import { parseUint64Json } from '../uint64-json.ts';
+import { renderJson } from '../formats/json.ts';
+import { parseUint64Json } from '../formats/uint64-json.ts';
 import type { Calls } from './calls.ts';
 import { createBackoff } from './pacing.ts';
 import { readEvents, type ServerSentEvent } from './server-sent-events.ts';

@@ -3,7 +3,7 @@
 /// <reference lib="es2022" preserve="true" />
 
 import { realEnv } from '../env.ts';
-import { renderJson } from '../json.ts';
+import { renderJson } from '../formats/json.ts';
 import type { ServiceRegistration, TxnOperation } from '../model/requests.ts';
 import type { TxnAnswer } from '../model/txn.ts';
 import type { EventEntry } from '../model/user-event.ts';

@@ -1,6 +1,6 @@
 /** `client.config`: a validated object that follows the keys under one or more prefixes. */
 
-import { renderJson } from '../json.ts';
+import { renderJson } from '../formats/json.ts';
 import type { KvEntry } from '../model/kv.ts';
 import type { TxnAnswer } from '../model/txn.ts';
 import { type Calls, errorReporter } from './calls.ts';

@@ -1,6 +1,6 @@
 /** Keeps a request open for a registered instance, so that the registry notices at once when the process dies. */
 
-import { backoffMs } from '../backoff.ts';
+import { backoffMs } from '../async/backoff.ts';
 import { pause } from '../env.ts';
 import { type Calls, pathSegment } from './calls.ts';
 import { IDLE_TIMEOUT_MS } from './changes.ts';

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { LOCK_FLAGS } from '../lock-flags.ts';
+import { LOCK_FLAGS } from '../catalog/lock-flags.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { createClient } from './client.ts';
 import { elapse, fakeServer } from './testing/fake-server.ts';

@@ -1,7 +1,7 @@
 /** Distributed locks and leader election, with the key format of Consul's Go client. */
 
+import { LOCK_FLAGS } from '../catalog/lock-flags.ts';
 import { type Clock, pause, sleep, type Timer } from '../env.ts';
-import { LOCK_FLAGS } from '../lock-flags.ts';
 import type { KvEntry } from '../model/kv.ts';
 import { type Calls, errorReporter } from './calls.ts';
 import { isTimeout } from './errors.ts';

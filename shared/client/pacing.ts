@@ -1,8 +1,8 @@
 /** The backoff of retries and the rate limit of blocking queries. */
 
-import { type Backoff, backoffMs } from '../backoff.ts';
+import { type Backoff, backoffMs } from '../async/backoff.ts';
+import { TokenBucket } from '../async/token-bucket.ts';
 import { type Env, pause } from '../env.ts';
-import { TokenBucket } from '../token-bucket.ts';
 import { requirePositive } from './resource.ts';
 
 /**

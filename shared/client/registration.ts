@@ -1,6 +1,6 @@
 /** Keeps a service instance registered and healthy with TTL heartbeats. */
 
-import { backoffMs } from '../backoff.ts';
+import { backoffMs } from '../async/backoff.ts';
 import { UNCOUNTED } from '../consumers/header.ts';
 import { type Clock, pause, randomUuid } from '../env.ts';
 import type { HealthCheck, HealthEntry, Node } from '../model/catalog.ts';

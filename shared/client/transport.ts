@@ -1,8 +1,8 @@
 /** The client's HTTP layer: URLs, timeouts, failover, response metadata and errors. */
 
 import type { Clock } from '../env.ts';
-import { JsonBatches, LONG_JSON_BYTES } from '../json-batches.ts';
-import { parseUint64Json } from '../uint64-json.ts';
+import { JsonBatches, LONG_JSON_BYTES } from '../formats/json-batches.ts';
+import { parseUint64Json } from '../formats/uint64-json.ts';
 import { isTimeout, isUnsent, RegistryUnavailableError, shareIdentity } from './errors.ts';
 import { abortable, withTimeout } from './resource.ts';
 

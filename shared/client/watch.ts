@@ -1,8 +1,8 @@
 /** Turns repeated blocking queries into an async generator. */
 
-import { blockingLoop } from '../blocking-loop.ts';
+import { blockingLoop } from '../async/blocking-loop.ts';
 import type { Env } from '../env.ts';
-import { renderJson } from '../json.ts';
+import { renderJson } from '../formats/json.ts';
 import { type BackoffOptions, backoffOf, rateLimiter } from './pacing.ts';
 import { type Answer, type ReadOptions, RequestError } from './transport.ts';
 

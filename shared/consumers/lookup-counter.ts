@@ -1,8 +1,8 @@
 /** Counts the lookups that enter an agent, a gateway or one of their threads. */
 
+import { textHash } from '../collections/text-hash.ts';
 import type { Clock, Timer } from '../env.ts';
 import { MAX_FIELD_LENGTH } from '../model/consumers.ts';
-import { textHash } from '../text-hash.ts';
 import type { Client, Subject } from './lookup.ts';
 import { makeRoom } from './steady-table.ts';
 

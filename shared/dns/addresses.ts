@@ -1,6 +1,6 @@
 /** Address formats used in DNS: hex labels, reverse names and recursor addresses. */
 
-import { formatIp, parseIp, parseIpv4 } from '../ip.ts';
+import { formatIp, parseIp, parseIpv4 } from '../formats/ip.ts';
 
 /** Encodes bytes as lower-case hex. */
 export function hexOf(bytes: Uint8Array): string {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { formatIp, parseIp } from '../ip.ts';
+import { formatIp, parseIp } from '../formats/ip.ts';
 import { addressOfReverseName, parseServerAddress } from './addresses.ts';
 import { DEFAULT_DNS_CONFIG, serviceTtlSeconds } from './config.ts';
 

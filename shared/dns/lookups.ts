@@ -1,6 +1,6 @@
 /** The DNS resolver's interface to the catalog. Agents implement it directly, gateways over HTTP. */
 
-import { catchMaybe, type MaybePromise } from '../maybe-promise.ts';
+import { catchMaybe, type MaybePromise } from '../async/maybe-promise.ts';
 import type { HealthEntry, Node } from '../model/catalog.ts';
 
 export interface ServiceLookup {

@@ -1,7 +1,7 @@
 /** Answers node queries with address, CNAME and metadata TXT records. */
 
-import { parseIp } from '../ip.ts';
-import { chain, isPromise, type MaybePromise } from '../maybe-promise.ts';
+import { chain, isPromise, type MaybePromise } from '../async/maybe-promise.ts';
+import { parseIp } from '../formats/ip.ts';
 import type { Node } from '../model/catalog.ts';
 import { ttlSeconds } from './config.ts';
 import type { ResourceRecord } from './message.ts';

@@ -1,6 +1,6 @@
 /** Record data in presentation form (RFC 1035 §5, RFC 3597), as JSON answers and tests show it. */
 
-import { formatIp } from '../ip.ts';
+import { formatIp } from '../formats/ip.ts';
 import { hexOf } from './addresses.ts';
 import type { ResourceRecord } from './message.ts';
 import { presentName } from './name.ts';

@@ -1,8 +1,8 @@
 /** The context shared by all resolver lookups, and the cache of rendered records. */
 
+import type { MaybePromise } from '../async/maybe-promise.ts';
 import type { Env } from '../env.ts';
 import type { Logger } from '../log.ts';
-import type { MaybePromise } from '../maybe-promise.ts';
 import type { Node } from '../model/catalog.ts';
 import type { DnsConfig } from './config.ts';
 import type { DnsLookups } from './lookups.ts';

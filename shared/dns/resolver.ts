@@ -1,11 +1,11 @@
 /** The DNS resolver: parses a query, performs the lookup and encodes the reply. */
 
+import { chain, isPromise, type MaybePromise } from '../async/maybe-promise.ts';
+import { LruCache } from '../collections/lru-cache.ts';
 import type { Subject } from '../consumers/lookup.ts';
 import type { Env } from '../env.ts';
-import { formatIp } from '../ip.ts';
+import { formatIp } from '../formats/ip.ts';
 import type { Logger } from '../log.ts';
-import { LruCache } from '../lru-cache.ts';
-import { chain, isPromise, type MaybePromise } from '../maybe-promise.ts';
 import type { DnsConfig } from './config.ts';
 import type { ClientSubnet } from './edns.ts';
 import { isLocalityAware } from './locality.ts';

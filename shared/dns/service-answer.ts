@@ -1,9 +1,9 @@
 /** Answers service and prepared-query lookups with address, SRV and CNAME records. */
 
-import { DurationSyntaxError, parseDurationMs } from '../durations.ts';
+import { chain, chainAll, type MaybePromise } from '../async/maybe-promise.ts';
 import type { Random } from '../env.ts';
-import { plainAddress } from '../ip.ts';
-import { chain, chainAll, type MaybePromise } from '../maybe-promise.ts';
+import { DurationSyntaxError, parseDurationMs } from '../formats/durations.ts';
+import { plainAddress } from '../formats/ip.ts';
 import type { HealthEntry } from '../model/catalog.ts';
 import { serviceTtlSeconds, ttlSeconds } from './config.ts';
 import { isHealthy } from './health.ts';

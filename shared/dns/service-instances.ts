@@ -1,7 +1,7 @@
 /** Renders a service's records once per lookup result and samples them for each query. */
 
 import { type Random, randomInt } from '../env.ts';
-import { parseIp } from '../ip.ts';
+import { parseIp } from '../formats/ip.ts';
 import type { HealthEntry } from '../model/catalog.ts';
 import { hexOf } from './addresses.ts';
 import type { DnsConfig } from './config.ts';

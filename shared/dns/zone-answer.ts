@@ -1,7 +1,7 @@
 /** Answers SOA, NS, `.addr.` and reverse queries. */
 
+import { chain, chainAll, type MaybePromise } from '../async/maybe-promise.ts';
 import { shuffle } from '../env.ts';
-import { chain, chainAll, type MaybePromise } from '../maybe-promise.ts';
 import type { HealthEntry } from '../model/catalog.ts';
 import { bytesOfHex } from './addresses.ts';
 import { ttlSeconds } from './config.ts';

@@ -1,8 +1,8 @@
 /** Dispatches in-zone queries to their lookup, trims the result and resolves CNAME targets. */
 
+import { chain, type MaybePromise } from '../async/maybe-promise.ts';
 import type { Subject } from '../consumers/lookup.ts';
 import { type ConsulError, toConsulError } from '../errors.ts';
-import { chain, type MaybePromise } from '../maybe-promise.ts';
 import { recoverUnlessDelegated } from './lookups.ts';
 import type { ResourceRecord } from './message.ts';
 import type { MessageWriter } from './message-writer.ts';

@@ -1,6 +1,6 @@
 /** Recognizes host names, IP addresses and `host:port`. */
 
-import { parseIp } from '../ip.ts';
+import { parseIp } from '../formats/ip.ts';
 
 export const EXPECTED_ADDRESS = 'a host name or IP address without a port';
 

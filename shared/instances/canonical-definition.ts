@@ -1,7 +1,8 @@
 /** The canonical form of a service definition, in which equivalent registrations are equal. */
 
-import { formatDurationNs } from '../durations.ts';
-import { isEmptyJson } from '../json.ts';
+import { defaultPort } from '../catalog/service-ports.ts';
+import { formatDurationNs } from '../formats/durations.ts';
+import { isEmptyJson } from '../formats/json.ts';
 import { EMPTY_PROXY, ServiceProxy } from '../model/catalog.ts';
 import { CheckDefinition, checksOf, ServiceDefinition } from '../model/definitions.ts';
 import { keyOf, type TreeValue } from '../model/read-tree.ts';
@@ -14,7 +15,6 @@ import {
   pickSchemaFields,
   type Schema,
 } from '../model/schema.ts';
-import { defaultPort } from '../service-ports.ts';
 
 /** The Meta key that records which `apply -owner` manages a service. */
 export const OWNER_KEY = 'proconsul-owner';

@@ -3,10 +3,10 @@
  * the web UI, `doctor` and `apply` all use them.
  */
 
-import { NS_PER_MS } from '../durations.ts';
+import { MAX_PORT } from '../catalog/service-ports.ts';
+import { NS_PER_MS } from '../formats/durations.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import type { Mistake } from '../model/instance-definition.ts';
-import { MAX_PORT } from '../service-ports.ts';
 import { EXPECTED_ADDRESS, isHost } from './address.ts';
 import { quoted } from './passwords.ts';
 

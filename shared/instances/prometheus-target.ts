@@ -1,6 +1,6 @@
 /** How a Prometheus target and its labels are stored in a service instance, and read back. */
 
-import { MAX_PAIRS, metadataProblem } from '../metadata.ts';
+import { MAX_PAIRS, metadataProblem } from '../catalog/metadata.ts';
 import { OWNER_KEY } from './canonical-definition.ts';
 
 /** The Meta key for a target that address and port do not reproduce, such as a URL that an exporter probes. */

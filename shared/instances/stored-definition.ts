@@ -1,7 +1,7 @@
 /** Recovers an instance's definition from what servers and agents store. */
 
-import { NS_PER_MS } from '../durations.ts';
-import { isEmptyJson } from '../json.ts';
+import { NS_PER_MS } from '../formats/durations.ts';
+import { isEmptyJson } from '../formats/json.ts';
 import type { HealthCheck, Service } from '../model/catalog.ts';
 import { CheckDefinition, type ServiceDefinition } from '../model/definitions.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';

@@ -1,9 +1,9 @@
 /** The rules that a definition from a file, form or container label must meet before it is registered. */
 
-import { metadataProblem } from '../metadata.ts';
+import { metadataProblem } from '../catalog/metadata.ts';
+import { portsProblem } from '../catalog/service-ports.ts';
+import { weightsProblem } from '../catalog/weights.ts';
 import { checksOf, type ServiceDefinition } from '../model/definitions.ts';
-import { portsProblem } from '../service-ports.ts';
-import { weightsProblem } from '../weights.ts';
 import { idOf } from './canonical-definition.ts';
 import { RULES } from './mistakes.ts';
 

@@ -12,8 +12,8 @@
  * has the field.
  */
 
-import { DurationSyntaxError, formatDurationNs, NS_PER_MS, parseDurationNs } from '../durations.ts';
 import { messageOf } from '../errors.ts';
+import { DurationSyntaxError, formatDurationNs, NS_PER_MS, parseDurationNs } from '../formats/durations.ts';
 import {
   isList,
   isMap,

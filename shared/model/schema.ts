@@ -9,7 +9,7 @@
  * ```
  */
 
-import { isEmptyJson } from '../json.ts';
+import { isEmptyJson } from '../formats/json.ts';
 import type { ProtocolLevel } from '../wire/protocol-level.ts';
 
 /** An unsigned 64-bit number: a plain number while it is a safe integer, a bigint above. */

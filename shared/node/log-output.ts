@@ -1,7 +1,7 @@
 /** Writes log lines to a stream that may fail or stall. That never stops the process; the lost lines are counted. */
 
 import type { Writable } from 'node:stream';
-import type { LineStream } from '../line-buffer.ts';
+import type { LineStream } from '../telemetry/line-buffer.ts';
 
 /** Limit on the output that a pipe's reader has not taken yet. */
 export const MAX_BACKLOG_BYTES = 16 * 1024 * 1024;

@@ -2,13 +2,13 @@
 
 import { messageOf } from '../errors.ts';
 import type { Logger } from '../log.ts';
-import { otlpEndpoint, type Signal } from '../otlp-endpoint.ts';
+import { otlpEndpoint, type Signal } from '../telemetry/otlp-endpoint.ts';
 import {
   type MetricFamily,
   protocolOf,
   registerMetricsExport,
   registerTraceExport,
-} from '../telemetry-export.ts';
+} from '../telemetry/telemetry-export.ts';
 import { trustSystem } from './system-trust.ts';
 
 type Flush = () => Promise<void>;

@@ -1,7 +1,7 @@
 /** The reader for every text file that users write or edit. */
 
 import { readFileSync } from 'node:fs';
-import { decodeText } from '../text-encoding.ts';
+import { decodeText } from '../formats/text-encoding.ts';
 
 export { decodeText };
 

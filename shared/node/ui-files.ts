@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { getAsset, isSea } from 'node:sea';
-import { assembleUi, type UiFiles } from '../ui-bundle.ts';
+import { assembleUi, type UiFiles } from '../http/ui-bundle.ts';
 
 /**
  * @param root the UI's URL path, with leading and trailing slashes

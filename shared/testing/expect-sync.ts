@@ -1,4 +1,4 @@
-import type { MaybePromise } from '../maybe-promise.ts';
+import type { MaybePromise } from '../async/maybe-promise.ts';
 
 /**
  * Returns a value that must be available synchronously.

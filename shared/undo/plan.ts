@@ -1,10 +1,10 @@
 /** Reads the previous values of the selected writes, and decides which can be restored. For the CLI and the web UI. */
 
 import { type Send, statusOf, unmanagedReason } from '../apply/registry.ts';
+import { parseUint64Json } from '../formats/uint64-json.ts';
 import type { NodeWithServiceList, Service } from '../model/catalog.ts';
 import type { HistoryEntry } from '../model/history.ts';
 import type { UndoItem, UndoStatus, UndoValue } from '../model/undo.ts';
-import { parseUint64Json } from '../uint64-json.ts';
 import { type Neighbors, withNeighbors } from './neighbors.ts';
 import { historyKey, type ObjectName, parseKinds } from './selection.ts';
 import { definitionOf } from './values.ts';

@@ -2,15 +2,15 @@
 
 import { type BulkFailure, type BulkOptions, writeAll } from '../apply/bulk.ts';
 import { readInstances, register, type Send, setMaintenance, statusOf } from '../apply/registry.ts';
+import { batches, MAX_TXN_OPERATIONS } from '../catalog/transaction-batches.ts';
 import { prefixPath } from '../client/kv.ts';
 import { ConsulError, messageOf, SERVICE_MODIFIED } from '../errors.ts';
+import { renderJson } from '../formats/json.ts';
 import { idOf } from '../instances/canonical-definition.ts';
-import { renderJson } from '../json.ts';
 import type { Node as CatalogNode, HealthEntry, NodeWithServiceList } from '../model/catalog.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';
 import type { KvEntry } from '../model/kv.ts';
 import { UNDO_KINDS } from '../model/undo.ts';
-import { batches, MAX_TXN_OPERATIONS } from '../transaction-batches.ts';
 import { otherHostText, readJson, type UndoStep } from './plan.ts';
 import { checksToRestore, hasOtherHost } from './values.ts';
 

@@ -1,8 +1,8 @@
 /** Compares an object's values, ignoring indexes and health. */
 
+import { isEmptyJson } from '../formats/json.ts';
 import { canonical, identifiedChecks } from '../instances/canonical-definition.ts';
 import { storedDefinition } from '../instances/stored-definition.ts';
-import { isEmptyJson } from '../json.ts';
 import type { HealthCheck, HealthEntry, Node } from '../model/catalog.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import { isMaintenanceCheck } from '../model/instance-state.ts';

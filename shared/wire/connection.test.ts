@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import { collect } from '../body.ts';
+import { collect } from '../http/body.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { Connection, type ConnectionOptions, type Hello, MAX_STREAMS, type Service } from './connection.ts';
 import { FrameWriter, KIND, MAX_BODY_BYTES, RESET, WINDOW_BYTES, type WireError } from './frames.ts';

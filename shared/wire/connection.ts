@@ -1,8 +1,8 @@
 /** A multiplexed connection: handshake, admission, streams, messages and keepalive. */
 
-import type { Body } from '../body.ts';
+import { SlotMap } from '../collections/slots.ts';
 import type { Clock, Timer } from '../env.ts';
-import { SlotMap } from '../slots.ts';
+import type { Body } from '../http/body.ts';
 import {
   FrameReader,
   FrameWriter,

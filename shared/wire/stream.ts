@@ -1,6 +1,6 @@
 /** One request and its response on a multiplexed connection, on either side. */
 
-import type { Body } from '../body.ts';
+import type { Body } from '../http/body.ts';
 import {
   type FrameWriter,
   type HeadPart,

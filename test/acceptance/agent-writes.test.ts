@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LocalCluster, startCluster } from '../../launch/local-cluster.ts';
 import { CURRENT, type Member } from '../../launch/member.ts';
-import { byRendezvous } from '../../shared/rendezvous.ts';
+import { byRendezvous } from '../../shared/floating/rendezvous.ts';
 import { releaseBuild } from '../releases.ts';
 
 const cluster = new LocalCluster();

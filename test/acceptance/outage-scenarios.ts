@@ -9,8 +9,8 @@ import {
 import { leaderRecorded } from '../../node/server/endpoints/history.ts';
 import { Harness } from '../../node/server/testing/harness.ts';
 import { check, deregistration, registration, service } from '../../node/server/testing/samples.ts';
+import { isCurrent } from '../../shared/health/outages.ts';
 import { INSTANCE_STATES, instanceHealth } from '../../shared/model/instance-state.ts';
-import { isCurrent } from '../../shared/outages.ts';
 import { pick } from '../sim/reachability/faults.ts';
 
 const NAMES = Array.from({ length: 12 }, (_, n) => `s${n}`);

@@ -1,6 +1,6 @@
 /** A script for the Compose test: creates 10,000 keys and 1,000 checked targets through the gateway, then deletes them. */
 
-import { inParallel } from '../../gateway/in-parallel.ts';
+import { inParallel } from '../../shared/async/in-parallel.ts';
 
 const range = (length: number) => [...Array(length).keys()];
 

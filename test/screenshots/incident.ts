@@ -1,8 +1,8 @@
 /** The incident that the screenshots show and `incident-ui.test.ts` asserts, played against real HTTP checks. */
 
 import { exportSPKI, generateKeyPair, SignJWT } from 'jose';
-import { inParallel } from '../../gateway/in-parallel.ts';
-import { isMoveEntry } from '../../shared/history-description.ts';
+import { inParallel } from '../../shared/async/in-parallel.ts';
+import { isMoveEntry } from '../../shared/health/history-description.ts';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import { isMaintenanceCheck } from '../../shared/model/instance-state.ts';

@@ -2,9 +2,9 @@
 
 import { createWriteStream, type WriteStream } from 'node:fs';
 import type { Clock } from '../../../shared/env.ts';
-import { collectLines, type LineStream } from '../../../shared/line-buffer.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { countLostLines, logOutput } from '../../../shared/node/log-output.ts';
+import { collectLines, type LineStream } from '../../../shared/telemetry/line-buffer.ts';
 import type { LineSink } from '../../middleware/access-log.ts';
 
 const ERROR_INTERVAL_MS = 60_000;

@@ -1,7 +1,7 @@
 /** Loads `gateway.env`, a file of NAME=VALUE lines, without a shell. */
 
 import { messageOf } from '../../../shared/errors.ts';
-import { lineColumn } from '../../../shared/hcl.ts';
+import { lineColumn } from '../../../shared/formats/hcl.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
 import { configFilePath, SettingsError } from '../../settings.ts';
 

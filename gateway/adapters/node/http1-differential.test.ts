@@ -7,7 +7,7 @@ import { buffer, text } from 'node:stream/consumers';
 import * as fc from 'fast-check';
 import { Hono } from 'hono';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { inOrder } from '../../../shared/http-pipelining.ts';
+import { inOrder } from '../../../shared/http/http-pipelining.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { exchangeOf, respond, routingPath } from '../../http/context.ts';
 import { textResponse } from '../../http/message.ts';

@@ -1,7 +1,7 @@
 /** Passes one request of the HTTP/1.1 fast path to the app, and writes the response to the socket. */
 
 import type { Socket } from 'node:net';
-import { Cancellation } from '../../../shared/cancellation.ts';
+import { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Clock } from '../../../shared/env.ts';
 import type { FastExchange, Http1Parts } from '../../../shared/node/http1/fast-path.ts';
 import { LAST_CHUNK, ResponseBuffer, writePart } from '../../../shared/node/http1/framing.ts';

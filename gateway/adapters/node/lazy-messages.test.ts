@@ -1,7 +1,7 @@
 /** Compares the lazy `Request` and `Response` with native ones, and pins their documented limits. */
 
 import { describe, expect, test } from 'vitest';
-import { Cancellation } from '../../../shared/cancellation.ts';
+import { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { toHeaders } from '../../http/message.ts';
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';

@@ -6,7 +6,7 @@ import https from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../shared/env.ts';
-import { inOrder } from '../../../shared/http-pipelining.ts';
+import { inOrder } from '../../../shared/http/http-pipelining.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import type { Fetch } from '../../http/exchange.ts';

@@ -8,7 +8,7 @@ import { constants, type Http2ServerRequest, type Http2ServerResponse } from 'no
 import type { Socket } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
-import { Cancellation } from '../../../shared/cancellation.ts';
+import { Cancellation } from '../../../shared/async/cancellation.ts';
 import { EXCHANGE, type Exchange, type ExchangeBindings, type Fetch } from '../../http/exchange.ts';
 import { type HeaderList, NO_BODY, type UpstreamResponse } from '../../http/message.ts';
 import { isEndless } from '../../http/streams.ts';

@@ -4,11 +4,11 @@
  */
 
 import cluster, { type Worker } from 'node:cluster';
+import { type RateLimit, TokenBucket } from '../../../shared/async/token-bucket.ts';
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { type Clock, sleep } from '../../../shared/env.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
-import type { MetricFamily } from '../../../shared/telemetry-export.ts';
-import { type RateLimit, TokenBucket } from '../../../shared/token-bucket.ts';
+import type { MetricFamily } from '../../../shared/telemetry/telemetry-export.ts';
 import type { Lease, SharedBuckets } from '../../rate-limiter.ts';
 import type { GatewaySettings } from '../../settings.ts';
 

@@ -4,7 +4,7 @@ import cluster from 'node:cluster';
 import { hostname } from 'node:os';
 import { type Env, realEnv, sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { joinHostPort } from '../../../shared/go-errors.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import {
   type CertificateSource,

@@ -1,9 +1,9 @@
 /** Loads the web UI bundle from disk or from the single executable. */
 
 import { fileURLToPath } from 'node:url';
+import { missingUi, type UiFiles } from '../../../shared/http/ui-bundle.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { readUiFiles } from '../../../shared/node/ui-files.ts';
-import { missingUi, type UiFiles } from '../../../shared/ui-bundle.ts';
 
 /** Bundle locations when running from a build and from source. */
 const FOLDERS = ['../ui/', '../../../dist/ui/'].map((path) => new URL(path, import.meta.url));

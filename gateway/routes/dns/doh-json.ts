@@ -14,7 +14,7 @@ import { type Name, nameFromPresentation, presentName } from '../../../shared/dn
 import { presentData } from '../../../shared/dns/presentation.ts';
 import { encodeQuery } from '../../../shared/dns/query.ts';
 import { parseRecordType, TYPE_A } from '../../../shared/dns/record-types.ts';
-import { formatIp, parseIp } from '../../../shared/ip.ts';
+import { formatIp, parseIp } from '../../../shared/formats/ip.ts';
 import { DohError } from './doh-error.ts';
 
 /** HTTP has no UDP payload size, so advertise the value that resolvers commonly use. */

@@ -3,10 +3,11 @@
  * selection from the per-service views of service discovery.
  */
 
-import { collect, concatChunks } from '../../../shared/body.ts';
+import { inParallel } from '../../../shared/async/in-parallel.ts';
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { type Clock, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
+import { collect, concatChunks } from '../../../shared/http/body.ts';
 import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
 import type { NodeInfo } from '../../../shared/model/ui.ts';
 import { CATALOG_DUMP_PATH } from '../../cache/cache-key.ts';
@@ -18,7 +19,6 @@ import {
   jsonOf,
   type UpstreamResponse,
 } from '../../http/message.ts';
-import { inParallel } from '../../in-parallel.ts';
 import type { PoolPoller } from '../../upstream/pool-poller.ts';
 import { type Dispatch, internalRead } from '../../upstream/request.ts';
 import {

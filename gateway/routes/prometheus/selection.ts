@@ -1,6 +1,6 @@
 /** Parameters, service selection and all-or-nothing responses of the Prometheus routes. */
 
-import type { Cancellation } from '../../../shared/cancellation.ts';
+import type { Cancellation } from '../../../shared/async/cancellation.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import {
   type BufferedResponse,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Cancellation } from '../../../shared/cancellation.ts';
+import { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { createServiceDiscovery } from './service-discovery.ts';

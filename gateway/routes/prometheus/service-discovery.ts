@@ -3,13 +3,13 @@
  * service.
  */
 
-import { renderJson } from '../../../shared/json.ts';
+import { inParallel } from '../../../shared/async/in-parallel.ts';
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
+import { renderJson } from '../../../shared/formats/json.ts';
 import { type Logger, silentLogger } from '../../../shared/log.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { readByName } from '../../cache/read-by-name.ts';
 import { parseJson } from '../../http/message.ts';
-import { inParallel } from '../../in-parallel.ts';
 import {
   CONCURRENCY,
   catalogRoute,

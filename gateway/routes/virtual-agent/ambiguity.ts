@@ -3,7 +3,8 @@
  * undefined to let it proceed, possibly with a warning.
  */
 
-import { joinHostPort } from '../../../shared/go-errors.ts';
+import { inParallel } from '../../../shared/async/in-parallel.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import {
   ambiguityText,
   type Explanation,
@@ -13,7 +14,6 @@ import {
 import type { AmbiguityKind } from '../../../shared/model/gateway-warnings.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
-import { inParallel } from '../../in-parallel.ts';
 import type { Dispatch } from '../../upstream/request.ts';
 import { nameOf } from './agents.ts';
 import { described } from './holder-descriptions.ts';

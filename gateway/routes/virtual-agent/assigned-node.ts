@@ -1,6 +1,6 @@
 /** Limits a request with `X-Proconsul-Assigned-Node` to one instance among those that share its ID. */
 
-import { ASSIGNED_NODE_HEADER } from '../../../shared/placement-headers.ts';
+import { ASSIGNED_NODE_HEADER } from '../../../shared/http/placement-headers.ts';
 import { headerOf, textResponse } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolRequest } from '../../upstream/request.ts';

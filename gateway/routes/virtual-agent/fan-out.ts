@@ -1,6 +1,6 @@
 /** Fans requests out to all agents: merges listings and broadcasts commands. */
 
-import { RESTART_HEADER } from '../../../shared/restart-header.ts';
+import { RESTART_HEADER } from '../../../shared/http/restart-header.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import {
   headerOf,

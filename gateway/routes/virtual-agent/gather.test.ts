@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/placement-headers.ts';
+import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/http/placement-headers.ts';
 import { textOf, textResponse } from '../../http/message.ts';
 import { internalRead } from '../../upstream/request.ts';
 import { mergeHealth } from './fan-out.ts';

@@ -1,8 +1,8 @@
 /** Collects one response from each agent, such that a moving service is in exactly one of their lists. */
 
-import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/placement-headers.ts';
+import { inParallel } from '../../../shared/async/in-parallel.ts';
+import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/http/placement-headers.ts';
 import { headerOf, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
-import { inParallel } from '../../in-parallel.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
 import { LOCAL_TIMEOUT_MS, type SendToAgent } from './agents.ts';

@@ -1,8 +1,8 @@
 /** Finds the instance behind each holder of an ID, for Consul and for servers before 0.6.0, which do not report it. */
 
+import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { isRecord, jsonOf } from '../../http/message.ts';
-import { inParallel } from '../../in-parallel.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import { agentEntry, internalRequest, LOCAL_TIMEOUT_MS, type OwnedKind } from './agents.ts';
 import { type Holder, instanceOf, type OwnerResult } from './owner-lookup.ts';

@@ -3,8 +3,8 @@
  * re-encoding.
  */
 
-import { withoutComments } from '../../../shared/json-file.ts';
-import { decodeText } from '../../../shared/text-encoding.ts';
+import { withoutComments } from '../../../shared/formats/json-file.ts';
+import { decodeText } from '../../../shared/formats/text-encoding.ts';
 import { parseJson } from '../../http/message.ts';
 
 const decoder = new TextDecoder();

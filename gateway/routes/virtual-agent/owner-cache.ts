@@ -1,7 +1,7 @@
 /** Caches the agent of each service and check ID, so that a heartbeat costs one request. */
 
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock } from '../../../shared/env.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { OwnedKind } from './agents.ts';
 

@@ -1,10 +1,10 @@
 /** Finds the agents that own a service or check ID, with one server read for any pool size. */
 
+import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
 import type { HeldInstance } from '../../../shared/model/floating.ts';
-import { byRendezvous } from '../../../shared/rendezvous.ts';
 import { isRecord, jsonOf, type UpstreamResponse } from '../../http/message.ts';
-import { inParallel } from '../../in-parallel.ts';
 import type { Upstream } from '../../upstream/attempt.ts';
 import { fanOutWidth } from '../../upstream/connection-limits.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';

@@ -2,7 +2,7 @@
 
 import { type Clock, until } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
-import { RELAY_TIMEOUT_MS } from '../../../shared/floating-timing.ts';
+import { RELAY_TIMEOUT_MS } from '../../../shared/floating/floating-timing.ts';
 import { errorText, headerOf, type UpstreamResponse } from '../../http/message.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolPoller } from '../../upstream/pool-poller.ts';

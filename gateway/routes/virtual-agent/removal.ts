@@ -1,8 +1,8 @@
 /** Deregisters a service or check wherever it is. */
 
-import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
+import { inParallel } from '../../../shared/async/in-parallel.ts';
+import { isNomadId, unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { EMPTY, textResponse, type UpstreamResponse } from '../../http/message.ts';
-import { inParallel } from '../../in-parallel.ts';
 import { guardSharedId } from './ambiguity.ts';
 import { retryOperation } from './retry.ts';
 import {

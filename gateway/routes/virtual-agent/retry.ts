@@ -1,6 +1,6 @@
 /** Retries a whole operation of the virtual agent, so that each attempt looks up the owner again. */
 
-import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
+import { type Backoff, backoffMs } from '../../../shared/async/backoff.ts';
 import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { NOT_PLACED } from '../../../shared/model/floating.ts';

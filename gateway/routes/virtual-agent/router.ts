@@ -1,11 +1,11 @@
 /** The state and steps that registrations, removals and other calls by ID share. */
 
+import { inParallel } from '../../../shared/async/in-parallel.ts';
 import type { Random } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
-import { byRendezvous } from '../../../shared/rendezvous.ts';
+import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
-import { inParallel } from '../../in-parallel.ts';
 import { fanOutWidth } from '../../upstream/connection-limits.ts';
 import { canOwn, type PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolPoller } from '../../upstream/pool-poller.ts';

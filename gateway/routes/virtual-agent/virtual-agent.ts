@@ -1,9 +1,9 @@
 /** Presents all agents as one: routes each `/v1/agent/*` request as the operation table declares. */
 
 import type { Random } from '../../../shared/env.ts';
+import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import type { Routing } from '../../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
-import { warningHeaders } from '../../../shared/warning-header.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { splitTarget } from '../../http/target.ts';

@@ -2,8 +2,8 @@
 
 import type { Clock, Random, Timer } from '../../../shared/env.ts';
 import { badRequest } from '../../../shared/errors.ts';
-import { EVENT_STREAM_HEADERS, KEEPALIVE_MS } from '../../../shared/held-requests.ts';
-import { PREFETCH_MS } from '../../../shared/permission-epoch.ts';
+import { EVENT_STREAM_HEADERS, KEEPALIVE_MS } from '../../../shared/http/held-requests.ts';
+import { PREFETCH_MS } from '../../../shared/http/permission-epoch.ts';
 import { credentialHash } from '../../cache/cache-key.ts';
 import { inBatches } from '../../cache/coalesce.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';

@@ -1,7 +1,7 @@
 /** A topic's current state and recent changes, from which clients can resume. */
 
-import { changedAt } from '../../../shared/changed-at.ts';
-import { renderJson } from '../../../shared/json.ts';
+import { changedAt } from '../../../shared/catalog/changed-at.ts';
+import { renderJson } from '../../../shared/formats/json.ts';
 import type { Update } from './topics.ts';
 
 /** The changes derived from one upstream response. */

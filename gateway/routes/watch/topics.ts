@@ -1,7 +1,7 @@
 /** Parses a watch query into topics and their upstream reads. */
 
 import { badRequest } from '../../../shared/errors.ts';
-import { parseUint64Json } from '../../../shared/uint64-json.ts';
+import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import { isRecord } from '../../http/message.ts';
 import { splitTarget } from '../../http/target.ts';
 

@@ -1,8 +1,8 @@
 /** Recognizes flapping checks, and gives the overview a state that does not change with them. */
 
-import { isMaintenanceEntry } from '../../../shared/history-description.ts';
+import { isMaintenanceEntry } from '../../../shared/health/history-description.ts';
+import { failureReason } from '../../../shared/health/output-summary.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
-import { failureReason } from '../../../shared/output-summary.ts';
 import { instanceKeyOf } from '../causes.ts';
 import type { Check, ServiceRow } from '../model.ts';
 

@@ -1,9 +1,9 @@
 /** The values in the columns of the instance list, and the order that they give. */
 
+import { defaultPort } from '../../../shared/catalog/service-ports.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { compareStates, type InstanceState } from '../../../shared/model/instance-state.ts';
-import { defaultPort } from '../../../shared/service-ports.ts';
 import { byName, hostPort } from '../format.ts';
 import { checkStatus } from '../parts.tsx';
 import { useScope } from '../scope.ts';

@@ -1,9 +1,9 @@
 /** Derives definitions and rows for cloning, merging and bulk edits. */
 
 import { COLUMNS, type Row } from '../../../shared/apply/row.ts';
+import { MAX_WEIGHT } from '../../../shared/catalog/weights.ts';
 import { withOwner } from '../../../shared/instances/canonical-definition.ts';
 import { checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { MAX_WEIGHT } from '../../../shared/weights.ts';
 import { hostPort } from '../format.ts';
 
 /** A clone has no owner, who would prune it, and none of the original's check IDs or its sidecar port. */

@@ -2,8 +2,8 @@
 
 import { useMemo, useState } from 'preact/hooks';
 import { instanceKey, type RegisteredInstance, readOnlyReason } from '../../../shared/apply/registry.ts';
+import { failureReason } from '../../../shared/health/output-summary.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
-import { failureReason } from '../../../shared/output-summary.ts';
 import { SelectionNote, useSelection } from '../diagnosis/selection.tsx';
 import type { Searchable } from '../filter.ts';
 import { FilteredList } from '../filtered-list.tsx';

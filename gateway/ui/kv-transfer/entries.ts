@@ -2,9 +2,9 @@
 
 import { declaredEncoding, MAX_ENTRIES, TOO_MANY } from '../../../shared/apply/input.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { withoutComments } from '../../../shared/json-file.ts';
+import { withoutComments } from '../../../shared/formats/json-file.ts';
+import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
-import { parseUint64Json } from '../../../shared/uint64-json.ts';
 import { keyProblem } from '../kv-key.ts';
 import { base64FromBytes, bytesFromBase64, flagsProblem } from '../kv-value.ts';
 

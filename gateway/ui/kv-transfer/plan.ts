@@ -1,8 +1,8 @@
 /** Compares imported keys with the stored ones, and plans writes that overwrite only what the preview showed. */
 
 import type { Plan, ServiceStep } from '../../../shared/apply/plan.ts';
+import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
-import { parseUint64Json } from '../../../shared/uint64-json.ts';
 import { ApiError, type CallApi } from '../api.ts';
 import { byteSize } from '../format.ts';
 import { keyPath } from '../kv-key.ts';

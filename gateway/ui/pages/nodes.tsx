@@ -1,8 +1,8 @@
 /** The node list, sorted by health, with round-trip times to the leader. */
 
 import { useMemo } from 'preact/hooks';
+import { failureReason } from '../../../shared/health/output-summary.ts';
 import type { AgentProduct } from '../../../shared/model/instance-state.ts';
-import { failureReason } from '../../../shared/output-summary.ts';
 import { parseJson } from '../api.ts';
 import { Copy } from '../copy.tsx';
 import { FilteredList } from '../filtered-list.tsx';

@@ -1,7 +1,7 @@
 /** All services, worst first. */
 
 import { useMemo } from 'preact/hooks';
-import { failureReason } from '../../../shared/output-summary.ts';
+import { failureReason } from '../../../shared/health/output-summary.ts';
 import { isDown, outageName, worstServiceFirst } from '../causes.ts';
 import { FilteredList } from '../filtered-list.tsx';
 import { byUrgency } from '../health.ts';

@@ -1,6 +1,6 @@
 /** The timeline of recent changes and their authors. The query is stored in the URL. */
 
-import { isMoveEntry } from '../../../shared/history-description.ts';
+import { isMoveEntry } from '../../../shared/health/history-description.ts';
 import type { HistoryEntry, HistoryKind } from '../../../shared/model/history.ts';
 import { Changes } from '../changes.tsx';
 import { FilteredList } from '../filtered-list.tsx';

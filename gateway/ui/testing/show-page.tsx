@@ -4,7 +4,7 @@ import { Window } from 'happy-dom';
 import { type ComponentChildren, render } from 'preact';
 import { useState } from 'preact/hooks';
 import { act } from 'preact/test-utils';
-import { OUTAGES_PATH } from '../../../shared/outages.ts';
+import { OUTAGES_PATH } from '../../../shared/health/outages.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { addressPath } from '../address.ts';
 import type { ApiRequest, ApiResponse } from '../api.ts';

@@ -1,6 +1,6 @@
 /** Links a history entry to its values and its undo plan. */
 
-import { describeHistoryEntry, isMoveEntry } from '../../../shared/history-description.ts';
+import { describeHistoryEntry, isMoveEntry } from '../../../shared/health/history-description.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import type { ChangeRow } from '../history.ts';
 import { useScope } from '../scope.ts';

@@ -2,7 +2,7 @@
 
 import type { ClientHttp2Session, IncomingHttpHeaders, IncomingHttpStatusHeader } from 'node:http2';
 import { messageOf } from '../../../shared/errors.ts';
-import { splitHostPort } from '../../../shared/go-errors.ts';
+import { splitHostPort } from '../../../shared/formats/go-errors.ts';
 import type { DialSettings } from './dial.ts';
 import { decodeHealthResponse, encodeHealthRequest } from './health-message.ts';
 import { openSession } from './http2-session.ts';

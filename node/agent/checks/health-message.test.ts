@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { splitHostPort } from '../../../shared/go-errors.ts';
+import { splitHostPort } from '../../../shared/formats/go-errors.ts';
 import { decodeHealthResponse, encodeHealthRequest } from './health-message.ts';
 
 const bytes = (hex: string) => Uint8Array.from(Buffer.from(hex.replaceAll(' ', ''), 'hex'));

@@ -4,7 +4,7 @@ import { createServer as createHttpsServer } from 'node:https';
 import { BlockList, createServer, type Server, type Socket } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { pause } from '../../../shared/env.ts';
-import { dialError } from '../../../shared/go-errors.ts';
+import { dialError } from '../../../shared/formats/go-errors.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { SimulatedClock } from '../../../shared/testing/simulated-env.ts';

@@ -4,10 +4,14 @@
  * docs/internals/floating-services.md has the state diagram.
  */
 
-import { backoffMs } from '../../../shared/backoff.ts';
-import { NS_PER_MS } from '../../../shared/durations.ts';
+import { backoffMs } from '../../../shared/async/backoff.ts';
 import { type Clock, pause } from '../../../shared/env.ts';
-import { CONCURRENCY_TEST_MS, MAX_CONCURRENCY_TESTS, SETTLE_MS } from '../../../shared/floating-timing.ts';
+import {
+  CONCURRENCY_TEST_MS,
+  MAX_CONCURRENCY_TESTS,
+  SETTLE_MS,
+} from '../../../shared/floating/floating-timing.ts';
+import { NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { MIN_INTERVAL_MS, timeoutMsOf } from './kinds.ts';
 import type { CheckConnection } from './types.ts';

@@ -4,7 +4,7 @@ import type { BlockList } from 'node:net';
 import { constants, gunzipSync } from 'node:zlib';
 import type { Clock } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { dialError, isDialError, transportError } from '../../../shared/go-errors.ts';
+import { dialError, isDialError, transportError } from '../../../shared/formats/go-errors.ts';
 import { publicUrl } from '../../../shared/instances/redaction.ts';
 import { fromByteText } from '../../state/byte-text.ts';
 import { addressOf } from './check-url.ts';

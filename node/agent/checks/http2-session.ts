@@ -1,7 +1,7 @@
 /** Opens the per-probe HTTP/2 connection of gRPC and H2PING checks. */
 
 import type { ClientHttp2Session } from 'node:http2';
-import { dialError, isDialError, joinHostPort, transportError } from '../../../shared/go-errors.ts';
+import { dialError, isDialError, joinHostPort, transportError } from '../../../shared/formats/go-errors.ts';
 import { loadHttp2 } from '../../lib/builtin-http.ts';
 import { type DialTarget, dial } from './dial.ts';
 import { EofError } from './interruption.ts';

@@ -1,9 +1,9 @@
 /** Check kinds: how a definition selects one, how each is probed, and definition validation. */
 
 import type { BlockList } from 'node:net';
-import { NS_PER_MS } from '../../../shared/durations.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { badRequest } from '../../../shared/errors.ts';
+import { NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { TlsSettings } from './dial.ts';
 import { dockerCheck } from './docker-check.ts';

@@ -3,9 +3,9 @@
  * results.
  */
 
-import { formatDurationMs, NS_PER_MS } from '../../../shared/durations.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { formatDurationMs, NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';

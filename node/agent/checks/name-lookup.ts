@@ -5,8 +5,8 @@
 
 import dns, { type LookupAddress } from 'node:dns';
 import { isIP } from 'node:net';
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock } from '../../../shared/env.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
 import { lookUpDirectly } from './direct-lookup.ts';
 
 /** libuv gives lookups half of its four threads. */

@@ -1,7 +1,11 @@
 /** Decides how a check is repeated while its instance restarts, until it passes. Uses no clock or I/O. */
 
-import { NS_PER_MS } from '../../../shared/durations.ts';
-import { RECOVERY_PAUSE_MS, RECOVERY_WINDOW_MS, SUCCESS_SERIES_MS } from '../../../shared/floating-timing.ts';
+import {
+  RECOVERY_PAUSE_MS,
+  RECOVERY_WINDOW_MS,
+  SUCCESS_SERIES_MS,
+} from '../../../shared/floating/floating-timing.ts';
+import { NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { Counters } from './thresholds.ts';
 

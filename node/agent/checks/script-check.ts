@@ -1,9 +1,9 @@
 /** Script checks: a command whose exit code is the status: 0 passing, 1 warning, anything else critical. */
 
 import type { ChildProcess } from 'node:child_process';
-import { formatDurationMs } from '../../../shared/durations.ts';
 import type { Clock } from '../../../shared/env.ts';
-import { startError } from '../../../shared/go-errors.ts';
+import { formatDurationMs } from '../../../shared/formats/durations.ts';
+import { startError } from '../../../shared/formats/go-errors.ts';
 import { killGroup, spawnGroup } from '../process-group.ts';
 import { OutputBuffer } from './output-buffer.ts';
 import { startTimeLimit } from './time-limit.ts';

@@ -9,7 +9,7 @@ import {
   isDialError,
   splitHostPort,
   transportError,
-} from '../../../shared/go-errors.ts';
+} from '../../../shared/formats/go-errors.ts';
 import { type DialSettings, dial } from './dial.ts';
 import { closeGracefully } from './graceful-close.ts';
 import { markIfInterrupted } from './interruption.ts';

@@ -4,7 +4,7 @@ import { createSocket } from 'node:dgram';
 import type { LookupAddress } from 'node:dns';
 import type { BlockList } from 'node:net';
 import type { Clock } from '../../../shared/env.ts';
-import { dialError, splitHostPort } from '../../../shared/go-errors.ts';
+import { dialError, splitHostPort } from '../../../shared/formats/go-errors.ts';
 import { lookUp } from './name-lookup.ts';
 import { startTimeLimit } from './time-limit.ts';
 import { type CheckProbe, type CheckResult, critical, passing } from './types.ts';

@@ -4,7 +4,7 @@ import { createSign } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { parseJsonFile } from '../../../shared/json-file.ts';
+import { parseJsonFile } from '../../../shared/formats/json-file.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
 import {
   at,

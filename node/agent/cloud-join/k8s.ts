@@ -1,6 +1,6 @@
 /** Kubernetes provider: discovers ready pods by label and field selectors. */
 
-import { joinHostPort } from '../../../shared/go-errors.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import { at, type FindAgents, fetchAllPages, fetchJson, listAt, textAt } from './cloud-api.ts';
 import { clusterFrom } from './kubeconfig.ts';
 import { PluginCredentials } from './kubeconfig-plugin.ts';

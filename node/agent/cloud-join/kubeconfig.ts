@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { CORE_SCHEMA, loadAll, mergeTag } from 'js-yaml';
-import { joinHostPort } from '../../../shared/go-errors.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
 import type { OutboundRequest } from '../../lib/http-client.ts';
 import { at, listAt, textAt } from './cloud-api.ts';

@@ -5,10 +5,10 @@ import { decodeMessage, type ResourceRecord } from '../../../shared/dns/message.
 import { type Name, nameFromText } from '../../../shared/dns/name.ts';
 import { encodeQuery } from '../../../shared/dns/query.ts';
 import { CLASS_IN, TYPE_A, TYPE_AAAA, TYPE_PTR } from '../../../shared/dns/record-types.ts';
-import { parseDurationMs } from '../../../shared/durations.ts';
 import { sleep } from '../../../shared/env.ts';
-import { joinHostPort } from '../../../shared/go-errors.ts';
-import { formatIp } from '../../../shared/ip.ts';
+import { parseDurationMs } from '../../../shared/formats/durations.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
+import { formatIp } from '../../../shared/formats/ip.ts';
 import type { FindAgents } from './cloud-api.ts';
 
 const GROUP = { address: '224.0.0.251', port: 5353 };

@@ -1,7 +1,7 @@
 /** SRV provider: discovers agents in the DNS records of `_SERVICE._PROTO.DOMAIN` (RFC 2782). */
 
 import { Resolver } from 'node:dns/promises';
-import { joinHostPort } from '../../../shared/go-errors.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import type { FindAgents } from './cloud-api.ts';
 
 const RESOLVER_OPTIONS = { timeout: 5000, tries: 2 };

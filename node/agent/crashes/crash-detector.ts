@@ -1,7 +1,7 @@
 /** Drives a `PortWatch` for each instance that uses crash detection: runs its timer and probes, and updates its checks. */
 
-import { isLoopbackHost } from '../../../shared/cross-origin.ts';
 import type { Timer } from '../../../shared/env.ts';
+import { isLoopbackHost } from '../../../shared/http/cross-origin.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_DETECTION_META } from '../../../shared/model/floating.ts';

@@ -5,7 +5,7 @@
  * docs/internals/floating-services.md has the state diagram.
  */
 
-import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
+import { type Backoff, backoffMs } from '../../../shared/async/backoff.ts';
 import {
   CONFIRM_PAUSE_MS,
   HINT_DELAYS_MS,
@@ -13,7 +13,7 @@ import {
   STALE_BURST_MS,
   STALE_HOLD_MS,
   STALE_PASS_MS,
-} from '../../../shared/floating-timing.ts';
+} from '../../../shared/floating/floating-timing.ts';
 import type { Verdict } from '../../rpc/floating-messages.ts';
 import type { CheckResult } from '../checks/types.ts';
 

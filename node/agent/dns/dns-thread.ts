@@ -1,13 +1,13 @@
 /** A worker that serves DNS over UDP and calls the main thread only on a cache miss. */
 
 import { parentPort, workerData } from 'node:worker_threads';
+import { catchMaybe } from '../../../shared/async/maybe-promise.ts';
 import { CallerTable } from '../../../shared/callers/caller-table.ts';
 import { fairDns } from '../../../shared/callers/fair-dns.ts';
 import { LookupCounter } from '../../../shared/consumers/lookup-counter.ts';
 import type { DnsResolver } from '../../../shared/dns/resolver.ts';
 import { realEnv, repeat } from '../../../shared/env.ts';
 import { createLogger, isAtLeast } from '../../../shared/log.ts';
-import { catchMaybe } from '../../../shared/maybe-promise.ts';
 import { DEFAULT_DNS_SERVER_LIMITS } from '../../../shared/node/dns/dns-server.ts';
 import { listenUdp } from '../../../shared/node/dns/udp-listener.ts';
 import { CacheValidityView } from '../../cache/cache-validity.ts';

@@ -2,9 +2,9 @@
  * Implements the resolver's lookups on the agent's backend: synchronously on a server, by RPC on a client.
  */
 
+import { chain, type MaybePromise } from '../../../shared/async/maybe-promise.ts';
 import type { DnsLookups, ServiceLookup } from '../../../shared/dns/lookups.ts';
 import type { Random } from '../../../shared/env.ts';
-import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
 import type { HealthEntry, Node } from '../../../shared/model/catalog.ts';
 import type { Counter } from '../../lib/metric-definitions.ts';
 import { executeQuery } from '../../prepared-query/execution.ts';

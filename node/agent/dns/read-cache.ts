@@ -1,9 +1,9 @@
 /** A DNS worker's cache of state reads. Misses and invalidated entries are fetched from the main thread. */
 
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { DelegatedQuery } from '../../../shared/dns/lookups.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
 import type { CacheValidityView, ValidityCheck } from '../../cache/cache-validity.ts';
 import type { Backend, ReadMeta, ReadOptions, ReadReply } from '../../rpc/backend.ts';
 import type { ReadEndpoint } from '../../rpc/endpoint.ts';

@@ -1,8 +1,8 @@
 /** Applies a placement to the agent's local state and running checks. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { awaitedGatewayOf } from '../../../shared/awaited-gateway.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { awaitedGatewayOf } from '../../../shared/floating/awaited-gateway.ts';
 import { upgradedCheck } from '../../../shared/instances/stored-definition.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';

@@ -1,7 +1,7 @@
 /** Drives `OpinionRequests`: selects the failures that need a second opinion, and applies the leader's verdicts. */
 
-import { NS_PER_MS } from '../../../shared/durations.ts';
 import type { Timer } from '../../../shared/env.ts';
+import { NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_LEVEL, isWorse, type OpinionRequest, type Verdict } from '../../rpc/floating-messages.ts';

@@ -1,9 +1,13 @@
 /** Applies each heartbeat once, on the assigned agent, also if it is relayed or its check is moving. */
 
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { sleep } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
-import { HANDOVER_ATTEMPTS, HANDOVER_PAUSE_MS, RELEASE_MS } from '../../../shared/floating-timing.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
+import {
+  HANDOVER_ATTEMPTS,
+  HANDOVER_PAUSE_MS,
+  RELEASE_MS,
+} from '../../../shared/floating/floating-timing.ts';
 import { floatingHeartbeat } from '../../rpc/endpoints.ts';
 import {
   CRASH_LEVEL,

@@ -2,7 +2,7 @@
 
 import type { Timer } from '../../../shared/env.ts';
 import { type ConsulError, messageOf } from '../../../shared/errors.ts';
-import { ISOLATED_AFTER_MS } from '../../../shared/floating-timing.ts';
+import { ISOLATED_AFTER_MS } from '../../../shared/floating/floating-timing.ts';
 import type { HealthOptions } from './health-options.ts';
 import type { Contact } from './opinion-requests.ts';
 

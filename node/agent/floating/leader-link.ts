@@ -1,6 +1,6 @@
 /** Keeps one long poll open at the leader, and replaces it whenever this agent has messages to send. */
 
-import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
+import { type Backoff, backoffMs } from '../../../shared/async/backoff.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
 import { type ConsulError, type ErrorCode, toConsulError } from '../../../shared/errors.ts';
 import { resultForLevel } from '../../rpc/floating-level-5.ts';

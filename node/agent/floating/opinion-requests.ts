@@ -3,8 +3,8 @@
  * service may be removed. Uses no clock or I/O.
  */
 
-import { formatDurationMs } from '../../../shared/durations.ts';
-import { SECOND_OPINION_MS, VERDICT_MS } from '../../../shared/floating-timing.ts';
+import { SECOND_OPINION_MS, VERDICT_MS } from '../../../shared/floating/floating-timing.ts';
+import { formatDurationMs } from '../../../shared/formats/durations.ts';
 import {
   type HeartbeatPath,
   MAX_BATCH,

@@ -1,9 +1,9 @@
 /** Keeps the floating services of a lost cluster running, and offers them to the cluster that replaced it. */
 
+import { nameFilter } from '../../../shared/collections/name-filter.ts';
 import { type Env, repeat, type Timer } from '../../../shared/env.ts';
 import { messageOf, SERVICE_MODIFIED } from '../../../shared/errors.ts';
 import type { FloatingPart } from '../../../shared/model/floating.ts';
-import { nameFilter } from '../../../shared/name-filter.ts';
 import { isDenied } from '../anti-entropy/messages.ts';
 import {
   applyPlacement,

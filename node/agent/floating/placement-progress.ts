@@ -1,7 +1,7 @@
 /** Tracks how current an agent's placements are, so that a gateway can merge the lists of several agents consistently. */
 
 import { type Clock, until } from '../../../shared/env.ts';
-import type { PlacementIndexes } from '../../../shared/placement-headers.ts';
+import type { PlacementIndexes } from '../../../shared/http/placement-headers.ts';
 
 /** An agent that has not learned of a move by then is cut off, and must not delay further lists. */
 const MOVE_MAX_AGE_MS = 10_000;

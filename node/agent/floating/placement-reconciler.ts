@@ -2,7 +2,7 @@
 
 import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError, SERVICE_MODIFIED, serviceModified, toConsulError } from '../../../shared/errors.ts';
-import { BURST_DEBOUNCE_MS } from '../../../shared/floating-timing.ts';
+import { BURST_DEBOUNCE_MS } from '../../../shared/floating/floating-timing.ts';
 import type { Logger } from '../../../shared/log.ts';
 import {
   AGENT_NOT_ALIVE,

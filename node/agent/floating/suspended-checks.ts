@@ -4,7 +4,7 @@
  */
 
 import type { Timer } from '../../../shared/env.ts';
-import { RESTART_PATH_MS } from '../../../shared/floating-timing.ts';
+import { RESTART_PATH_MS } from '../../../shared/floating/floating-timing.ts';
 import type { HeartbeatPath, Verdict } from '../../rpc/floating-messages.ts';
 import { recoveryPauseMs } from '../checks/quick-runs.ts';
 import type { SuspendedStatus } from '../checks/types.ts';

@@ -1,7 +1,7 @@
 /** Announces the agent's cluster in gossip, and makes a client agent look for the servers that replace lost ones. */
 
 import { type Env, repeat, shuffle } from '../../../shared/env.ts';
-import { joinHostPort } from '../../../shared/go-errors.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import type { GossipPool } from '../../gossip/types.ts';
 import { ClientCluster } from '../../rpc/identity/client-cluster.ts';
 import type { OwnCluster } from '../../rpc/identity/own-cluster.ts';

@@ -3,10 +3,10 @@
  */
 
 import { type ConsulError, notFound } from '../../../shared/errors.ts';
+import { isNewReason } from '../../../shared/health/reason-key.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition, DefinitionSource } from '../../../shared/model/definitions.ts';
 import type { PlacementTotals } from '../../../shared/model/floating.ts';
-import { isNewReason } from '../../../shared/reason-key.ts';
 import { isSameService } from '../anti-entropy/same.ts';
 import type { CheckResult } from '../checks/types.ts';
 

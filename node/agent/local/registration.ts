@@ -2,7 +2,8 @@
 
 import { createHash } from 'node:crypto';
 import { isIPv4, isIPv6 } from 'node:net';
-import { formatDurationNs } from '../../../shared/durations.ts';
+import { defaultPort } from '../../../shared/catalog/service-ports.ts';
+import { formatDurationNs } from '../../../shared/formats/durations.ts';
 import {
   BLANK_CHECK,
   EMPTY_PROXY,
@@ -13,7 +14,6 @@ import {
   type ServiceProxy,
 } from '../../../shared/model/catalog.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { defaultPort } from '../../../shared/service-ports.ts';
 import { checkKind } from '../checks/kinds.ts';
 
 const NEW_CHECK: HealthCheck = { ...BLANK_CHECK, ...NO_INDEXES };

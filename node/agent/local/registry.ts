@@ -1,7 +1,7 @@
 /** Applies each change to local services and checks to memory, the check runner and the persisted files. */
 
-import { formatDurationMs, NS_PER_MS } from '../../../shared/durations.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { formatDurationMs, NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { DefinitionSource } from '../../../shared/model/definitions.ts';
 import { explainsFailures } from '../../../shared/model/instance-state.ts';

@@ -1,8 +1,8 @@
 /** Deregisters services whose checks have been critical for longer than `DeregisterCriticalServiceAfter`. */
 
-import { NS_PER_MS } from '../../../shared/durations.ts';
 import { type Env, repeat, type Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { deregisterAfterMs, REAP_INTERVAL_MS, type ReapCandidate, servicesToReap } from '../checks/reaper.ts';
 import type { LocalState } from './local-state.ts';

@@ -1,12 +1,12 @@
 /** Validates service definitions in Consul's order and with its messages. */
 
 import { isIPv4, isIPv6 } from 'node:net';
+import { metadataProblem } from '../../../shared/catalog/metadata.ts';
+import { portsProblem } from '../../../shared/catalog/service-ports.ts';
+import { weightsProblem } from '../../../shared/catalog/weights.ts';
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
-import { metadataProblem } from '../../../shared/metadata.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_DETECTION_META } from '../../../shared/model/floating.ts';
-import { portsProblem } from '../../../shared/service-ports.ts';
-import { weightsProblem } from '../../../shared/weights.ts';
 import { assertValidCheck } from '../checks/kinds.ts';
 
 const ANY_ADDRESSES: ReadonlySet<string> = new Set(['0.0.0.0', '::', '[::]']);

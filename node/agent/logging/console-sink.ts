@@ -1,6 +1,5 @@
 /** Console logging, buffered until the banner has been printed. */
 
-import type { LineStream } from '../../../shared/line-buffer.ts';
 import {
   formatLogJson,
   formatLogLine,
@@ -10,6 +9,7 @@ import {
   type LogSink,
 } from '../../../shared/log.ts';
 import { countLostLines, MAX_BACKLOG_BYTES } from '../../../shared/node/log-output.ts';
+import type { LineStream } from '../../../shared/telemetry/line-buffer.ts';
 
 /** Limit on buffered records. Later ones are dropped. */
 const MAX_HELD = 2048;

@@ -9,9 +9,9 @@
 import { existsSync, renameSync } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { textHash } from '../../../shared/collections/text-hash.ts';
 import type { Env } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { textHash } from '../../../shared/text-hash.ts';
 import { runToCompletion } from '../../lib/steps.ts';
 import type { Configuration } from '../../raft/core/configuration.ts';
 import { asIndex, type LogEntry } from '../../raft/core/entry.ts';

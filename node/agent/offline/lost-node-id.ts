@@ -1,7 +1,7 @@
 /** Explains what a server must do whose `node-id` file is missing or invalid, while its Raft data remains. */
 
 import { join } from 'node:path';
-import { shellWord } from '../../../shared/shell-word.ts';
+import { shellWord } from '../../../shared/formats/shell-word.ts';
 import { inspectRaft } from '../../raft/inspect.ts';
 import type { RaftPeer } from '../../raft/types.ts';
 import { createNodeDisk } from '../../raft/wal/node-disk.ts';

@@ -1,8 +1,8 @@
 /** `config`: manages centralized config entries. */
 
-import { parseHcl } from '../../../shared/hcl.ts';
-import { renderJson } from '../../../shared/json.ts';
-import { isJsonObject } from '../../../shared/json-file.ts';
+import { parseHcl } from '../../../shared/formats/hcl.ts';
+import { renderJson } from '../../../shared/formats/json.ts';
+import { isJsonObject } from '../../../shared/formats/json-file.ts';
 import { isTree, type Tree } from '../../../shared/model/read-tree.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, type CliIo, type CommandGroup, text, uint, withErrorPrefix } from '../command.ts';

@@ -8,7 +8,7 @@ import {
   failureText,
   LOOKUPS_NOT_CALLS,
 } from '../../../shared/consumers/describe.ts';
-import { renderJson } from '../../../shared/json.ts';
+import { renderJson } from '../../../shared/formats/json.ts';
 import type { ConsumerList } from '../../../shared/model/consumers.ts';
 import { clientCommand } from '../client-command.ts';
 import { text } from '../command.ts';

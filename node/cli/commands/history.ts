@@ -1,9 +1,9 @@
 /** `history`: lists recent changes and their authors. */
 
 import { ConnectionError } from '../../../shared/client/watch.ts';
-import { formatDurationMs } from '../../../shared/durations.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { describeHistoryEntry } from '../../../shared/history-description.ts';
+import { formatDurationMs } from '../../../shared/formats/durations.ts';
+import { describeHistoryEntry } from '../../../shared/health/history-description.ts';
 import { HISTORY_KINDS, type HistoryEntry } from '../../../shared/model/history.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, int, list, text } from '../command.ts';

@@ -5,7 +5,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
-import { joinHostPort, systemText } from '../../../shared/go-errors.ts';
+import { joinHostPort, systemText } from '../../../shared/formats/go-errors.ts';
 import { readPemFile } from '../../../shared/node/text-file.ts';
 import { makeFolder } from '../../agent/data-dir.ts';
 import type { CertifiedKey } from '../../tls/credentials.ts';

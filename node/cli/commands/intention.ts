@@ -2,7 +2,7 @@
 
 import { RequestError } from '../../../shared/client/transport.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { parseJsonFile } from '../../../shared/json-file.ts';
+import { parseJsonFile } from '../../../shared/formats/json-file.ts';
 import type { ApiClient } from '../api-client.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, type CommandGroup, pairs, withErrorPrefix } from '../command.ts';

@@ -1,7 +1,7 @@
 /** `members`: lists the members of a gossip pool. */
 
 import { messageOf } from '../../../shared/errors.ts';
-import { joinHostPort } from '../../../shared/go-errors.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import type { Member } from '../../../shared/model/agent.ts';
 import { clientCommand } from '../client-command.ts';
 import { bool, text } from '../command.ts';

@@ -1,6 +1,6 @@
 /** `reload`: makes the agent reload its configuration files. */
 
-import { RESTART_HEADER } from '../../../shared/restart-header.ts';
+import { RESTART_HEADER } from '../../../shared/http/restart-header.ts';
 import { clientCommand } from '../client-command.ts';
 
 export const command = clientCommand({

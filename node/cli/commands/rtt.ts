@@ -1,6 +1,6 @@
 /** `rtt`: the round trip between two nodes, estimated from their network coordinates. */
 
-import { distanceSeconds } from '../../../shared/distance.ts';
+import { distanceSeconds } from '../../../shared/catalog/distance.ts';
 import type { Coordinate } from '../../../shared/model/coordinate.ts';
 import type { ApiClient } from '../api-client.ts';
 import { clientCommand } from '../client-command.ts';

@@ -1,6 +1,6 @@
 /** `services`: registrations with the local agent. */
 
-import { withoutComments } from '../../../shared/json-file.ts';
+import { withoutComments } from '../../../shared/formats/json-file.ts';
 import type { ServiceAddress } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { fromTree } from '../../../shared/model/read-tree.ts';

@@ -1,7 +1,7 @@
 /** `snapshot inspect`: verifies a snapshot file and summarizes its contents. */
 
 import { messageOf } from '../../../shared/errors.ts';
-import { systemText } from '../../../shared/go-errors.ts';
+import { systemText } from '../../../shared/formats/go-errors.ts';
 import type { SnapshotContents } from '../../agent/offline/snapshot-file.ts';
 import { bool, command as defineCommand, int, text } from '../command.ts';
 import { spacedTable } from '../table.ts';

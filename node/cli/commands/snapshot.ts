@@ -2,7 +2,7 @@
 
 import { open, rename, rm } from 'node:fs/promises';
 import { join, parse } from 'node:path';
-import { systemText } from '../../../shared/go-errors.ts';
+import { systemText } from '../../../shared/formats/go-errors.ts';
 import type { ApiClient } from '../api-client.ts';
 import { clientCommand } from '../client-command.ts';
 import { type CommandGroup, command as defineCommand, text, withErrorPrefix } from '../command.ts';

@@ -1,7 +1,7 @@
 /** `tls`: creates a CA and agent certificates in the current directory. */
 
 import { existsSync, writeFileSync } from 'node:fs';
-import { systemText } from '../../../shared/go-errors.ts';
+import { systemText } from '../../../shared/formats/go-errors.ts';
 import { readPemFile } from '../../../shared/node/text-file.ts';
 import type { CertifiedKey } from '../../tls/credentials.ts';
 import {

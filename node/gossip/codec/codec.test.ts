@@ -1,8 +1,8 @@
 /** Bounds and edge cases of the codec. */
 
 import { describe, expect, it } from 'vitest';
-import { joinHostPort } from '../../../shared/go-errors.ts';
-import { ipText, parseIp } from '../../../shared/ip.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
+import { ipText, parseIp } from '../../../shared/formats/ip.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { KEY_ERROR, Keyring } from '../keyring.ts';
 import { decodeCompound, encodeCompound } from './compound.ts';

@@ -1,6 +1,6 @@
 /** Join and leave intents, ordered by Lamport time. */
 
-import { LruCache } from '../../../shared/lru-cache.ts';
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { encodeSerfMessage, type JoinIntent, type LeaveIntent } from '../codec/serf-messages.ts';
 import { erase, log, queueBroadcast, report, type SerfContext } from './context.ts';
 import { isPlausible, LamportClock } from './lamport-clock.ts';

@@ -1,8 +1,8 @@
 /** Serf's member table. Unlike SWIM's node table, it retains departed members and tracks leave intents. */
 
-import { parseDurationMs } from '../../../shared/durations.ts';
 import { type Random, randomInt } from '../../../shared/env.ts';
-import { ipText } from '../../../shared/ip.ts';
+import { parseDurationMs } from '../../../shared/formats/durations.ts';
+import { ipText } from '../../../shared/formats/ip.ts';
 import { OWN_VERSIONS, type Versions } from '../codec/messages.ts';
 import { decodeTags, type Tags } from '../codec/serf-messages.ts';
 import type { NodeSnapshot } from '../swim/context.ts';

@@ -1,7 +1,7 @@
 /** Serf queries: requests broadcast by gossip, with responses sent directly to the originator. */
 
 import { randomInt } from '../../../shared/env.ts';
-import { ipText } from '../../../shared/ip.ts';
+import { ipText } from '../../../shared/formats/ip.ts';
 import { compilePattern, PatternError } from '../../lib/filter/pattern.ts';
 import {
   conflictResponse,

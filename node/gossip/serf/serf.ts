@@ -1,8 +1,8 @@
 /** The serf layer: member status, intents, user events, queries and coordinates on top of the membership core; a synchronous state machine. */
 
 import type { Random } from '../../../shared/env.ts';
-import { joinHostPort } from '../../../shared/go-errors.ts';
-import { ipText } from '../../../shared/ip.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
+import { ipText } from '../../../shared/formats/ip.ts';
 import type { Coordinate } from '../../../shared/model/coordinate.ts';
 import { DeadlineQueue } from '../../lib/deadline-queue.ts';
 import { coordinatePayload, decodeSerfMessage, serfState } from '../codec/serf-messages.ts';

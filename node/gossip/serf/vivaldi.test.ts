@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { distanceSeconds } from '../../../shared/distance.ts';
+import { distanceSeconds } from '../../../shared/catalog/distance.ts';
 import type { Coordinate } from '../../../shared/model/coordinate.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { CoordinateClient, isValidCoordinate, originCoordinate } from './vivaldi.ts';

@@ -1,6 +1,6 @@
 /** Network coordinates (Vivaldi with height, adjustment and gravity, as Serf computes them): positions whose distance estimates round-trip time. */
 
-import { distanceSeconds, unadjustedSeconds } from '../../../shared/distance.ts';
+import { distanceSeconds, unadjustedSeconds } from '../../../shared/catalog/distance.ts';
 import type { Random } from '../../../shared/env.ts';
 import type { Coordinate } from '../../../shared/model/coordinate.ts';
 

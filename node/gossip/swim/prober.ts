@@ -1,6 +1,6 @@
 /** The failure detector: one node at a time is pinged directly, then through others and over TCP, before it is suspected. */
 
-import { ipText } from '../../../shared/ip.ts';
+import { ipText } from '../../../shared/formats/ip.ts';
 import { type Ack, encodeMessage, type IndirectPing, type Ping } from '../codec/messages.ts';
 import { log, type SwimContext, snapshotOf } from './context.ts';
 import { isDeadOrLeft, type SwimNode } from './node-table.ts';

@@ -1,7 +1,7 @@
 /** SWIM state transitions for alive, suspect and dead messages, including refutation. */
 
-import { joinHostPort } from '../../../shared/go-errors.ts';
-import { ipText } from '../../../shared/ip.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
+import { ipText } from '../../../shared/formats/ip.ts';
 import {
   type Alive,
   type Dead,

@@ -4,7 +4,7 @@
  */
 
 import type { Random } from '../../../shared/env.ts';
-import { ipText } from '../../../shared/ip.ts';
+import { ipText } from '../../../shared/formats/ip.ts';
 import { DeadlineQueue } from '../../lib/deadline-queue.ts';
 import { COMPOUND_HEADER_BYTES, MAX_COMPOUND_PARTS } from '../codec/compound.ts';
 import type { Dead, Ping, PushNodeState, SwimMessage, Versions } from '../codec/messages.ts';

@@ -5,7 +5,7 @@
  * `leave`, `nodes`, `score`. Lines that begin with `#` are comments. `advance` prints the time of each effect.
  */
 
-import { parseIp } from '../../../shared/ip.ts';
+import { parseIp } from '../../../shared/formats/ip.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import type { PushNodeState, RemoteState } from '../codec/messages.ts';
 import { decodeMessage, OWN_VERSIONS, type SwimMessage } from '../codec/messages.ts';

@@ -1,7 +1,8 @@
 /** `/v1/acl/*` routes for tokens, policies and roles. All return 401 while ACLs are disabled. */
 
+import { catchMaybe } from '../../../shared/async/maybe-promise.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
-import { catchMaybe } from '../../../shared/maybe-promise.ts';
+import { FINGERPRINT_HEADER } from '../../../shared/http/permission-epoch.ts';
 import {
   AclPolicyRequest,
   AclRoleRequest,
@@ -10,7 +11,6 @@ import {
   BootstrapRequest,
 } from '../../../shared/model/acl.ts';
 import { ACL_OPERATIONS } from '../../../shared/model/api/acl-operations.ts';
-import { FINGERPRINT_HEADER } from '../../../shared/permission-epoch.ts';
 import type { Caller } from '../../acl/caller.ts';
 import { syntheticPolicies } from '../../acl/identities.ts';
 import { emptyJson } from '../../lib/go-json.ts';

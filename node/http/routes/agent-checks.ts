@@ -1,11 +1,11 @@
 /** `/v1/agent/checks`, `/v1/agent/check/*`: the agent's own checks. */
 
+import { unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { badRequest } from '../../../shared/errors.ts';
-import { requireAddressable } from '../../../shared/id-paths.ts';
+import { requireAddressable } from '../../../shared/http/id-paths.ts';
 import { checkMistakes } from '../../../shared/instances/mistakes.ts';
 import { type CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import { CheckRegistration, CheckUpdate } from '../../../shared/model/definitions.ts';
-import { unknownNomadId } from '../../../shared/nomad.ts';
 import { compileFilter } from '../../lib/filter/apply.ts';
 import { agentCheck, sortedByKey } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permitWrite } from '../authorize.ts';

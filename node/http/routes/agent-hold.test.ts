@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { KEEPALIVE_MS, MAX_AGE_MS } from '../../../shared/held-requests.ts';
+import { KEEPALIVE_MS, MAX_AGE_MS } from '../../../shared/http/held-requests.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { canSharePorts } from '../../threads.ts';
 import { localService, send, startTestServer } from '../testing/test-server.ts';

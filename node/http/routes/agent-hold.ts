@@ -1,7 +1,7 @@
 /** `GET /v1/agent/service/hold/:id`: stays open, and rechecks the service when its caller disconnects. */
 
 import { ConsulError } from '../../../shared/errors.ts';
-import { EVENT_STREAM_HEADERS, HOLD_PREFIX } from '../../../shared/held-requests.ts';
+import { EVENT_STREAM_HEADERS, HOLD_PREFIX } from '../../../shared/http/held-requests.ts';
 import { permit } from '../authorize.ts';
 import type { Reply, StreamReply, StreamSink } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';

@@ -1,16 +1,16 @@
 /** `/v1/agent/services`, `/v1/agent/service/*`: the agent's own services. */
 
 import { hash } from 'node:crypto';
+import { isNomadId, unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { until } from '../../../shared/env.ts';
 import { badRequest, messageOf, notFound, toConsulError } from '../../../shared/errors.ts';
-import { requireAddressable } from '../../../shared/id-paths.ts';
+import { renderJson } from '../../../shared/formats/json.ts';
+import { requireAddressable } from '../../../shared/http/id-paths.ts';
+import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import { mistakesOf } from '../../../shared/instances/mistakes.ts';
-import { renderJson } from '../../../shared/json.ts';
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
-import { isNomadId, unknownNomadId } from '../../../shared/nomad.ts';
-import { warningHeaders } from '../../../shared/warning-header.ts';
 import { AclFilter } from '../../acl/caller.ts';
 import { compileFilter } from '../../lib/filter/apply.ts';
 import { catalogServiceNodes } from '../../rpc/endpoints.ts';

@@ -1,9 +1,9 @@
 /** `/v1/agent/*` routes for agent status and control. Services, checks and health have their own files. */
 
 import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
+import { RESTART_HEADER } from '../../../shared/http/restart-header.ts';
 import { type AgentSelf, BUILD_DATE, CONSUL_API_VERSION, Member } from '../../../shared/model/agent.ts';
 import type { AGENT_OPERATIONS } from '../../../shared/model/api/agent-operations.ts';
-import { RESTART_HEADER } from '../../../shared/restart-header.ts';
 import { applyFilter } from '../../lib/filter/apply.ts';
 import { memberJson, sortedByKey, sortedDeep } from '../agent-json.ts';
 import { agentCaller, filterByAcl } from '../authorize.ts';

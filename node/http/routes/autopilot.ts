@@ -1,7 +1,7 @@
 /** `/v1/operator/autopilot/*`: configuration and server health. */
 
-import { formatDurationMs, formatDurationNs } from '../../../shared/durations.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
+import { formatDurationMs, formatDurationNs } from '../../../shared/formats/durations.ts';
 import {
   type AutopilotConfig,
   AutopilotServer,

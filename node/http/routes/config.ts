@@ -1,7 +1,7 @@
 /** `/v1/config`. */
 
 import { badRequest, notFound } from '../../../shared/errors.ts';
-import { requireAddressable } from '../../../shared/id-paths.ts';
+import { requireAddressable } from '../../../shared/http/id-paths.ts';
 import { isConfigEntryKind } from '../../../shared/model/config-entry.ts';
 import { configEntryApply, configEntryGet, configEntryList } from '../../rpc/endpoints.ts';
 import { decodeConfigEntry } from '../config-entry-body.ts';

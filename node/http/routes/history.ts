@@ -1,7 +1,7 @@
 /** `/v1/history`. */
 
-import { parseDurationMs } from '../../../shared/durations.ts';
 import { badRequest } from '../../../shared/errors.ts';
+import { parseDurationMs } from '../../../shared/formats/durations.ts';
 import { HISTORY_KINDS, type HistoryQuery, isHistoryKind } from '../../../shared/model/history.ts';
 import { parseRfc3339 } from '../../lib/rfc-3339.ts';
 import { historyList } from '../../rpc/endpoints.ts';

@@ -1,7 +1,7 @@
 /** Routes for gateways, the web UI and tooling: `/v1/internal/*` and `/openapi.json`. */
 
 import { CLUSTER_HEADER } from '../../../shared/cluster-identity.ts';
-import { renderJson } from '../../../shared/json.ts';
+import { renderJson } from '../../../shared/formats/json.ts';
 import { openApiDocument } from '../../../shared/model/api/openapi.ts';
 import { type INTERNAL_OPERATIONS, OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { GatewayStatus } from '../../../shared/model/gateway-status.ts';

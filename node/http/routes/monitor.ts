@@ -1,7 +1,7 @@
 /** `GET /v1/agent/monitor` and `/v1/agent/metrics/stream`: streaming logs and metrics. */
 
 import { badRequest } from '../../../shared/errors.ts';
-import { renderJson } from '../../../shared/json.ts';
+import { renderJson } from '../../../shared/formats/json.ts';
 import { formatLogJson, formatLogLine, parseLogLevel } from '../../../shared/log.ts';
 import type { StreamReply, StreamSink } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';

@@ -1,7 +1,7 @@
 /** `/v1/operator/*`, `/v1/status/*` and other operator routes. */
 
-import { NS_PER_MS } from '../../../shared/durations.ts';
 import { badRequest } from '../../../shared/errors.ts';
+import { NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { OPERATOR_OPERATIONS } from '../../../shared/model/api/operator-operations.ts';
 import {
   operatorLoad,

@@ -3,11 +3,11 @@
 import { isIP } from 'node:net';
 import { unescape as unescapeQuery } from 'node:querystring';
 import { badRequest, ConsulError, INDEX_IS_STALE, messageOf, refused } from '../../../shared/errors.ts';
-import { plainAddress } from '../../../shared/ip.ts';
+import { plainAddress } from '../../../shared/formats/ip.ts';
+import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/http/placement-headers.ts';
+import { GATEWAY_HEADER, REQUEST_ID_HEADER } from '../../../shared/http/request-id.ts';
+import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import type { Schema, Uint64 } from '../../../shared/model/schema.ts';
-import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/placement-headers.ts';
-import { GATEWAY_HEADER, REQUEST_ID_HEADER } from '../../../shared/request-id.ts';
-import { warningHeaders } from '../../../shared/warning-header.ts';
 import { asUint64, GoJsonError } from '../../lib/go-json.ts';
 import { parseBool } from '../../lib/parse-bool.ts';
 import type { CallOptions } from '../../rpc/backend.ts';

@@ -1,7 +1,7 @@
 /** `/v1/query` and everything below it. */
 
 import { ConsulError, refused } from '../../../shared/errors.ts';
-import { isEmptyJson, renderJson } from '../../../shared/json.ts';
+import { isEmptyJson, renderJson } from '../../../shared/formats/json.ts';
 import { PreparedQueryDefinition } from '../../../shared/model/prepared-query.ts';
 import { entryAsStored } from '../../lib/as-stored.ts';
 import { emptyJson } from '../../lib/go-json.ts';

@@ -1,8 +1,8 @@
 /** Idempotency keys: each eligible write forwards its request ID, and one call opens a write session. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { formatRequestId, parseRequestId } from '../../../shared/http/request-id.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
-import { formatRequestId, parseRequestId } from '../../../shared/request-id.ts';
 import { send, startTestServer, type TestServer } from '../testing/test-server.ts';
 
 let server: TestServer;

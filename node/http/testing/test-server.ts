@@ -2,7 +2,7 @@
 
 import { request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { noPathToDatacenter, notFound, refused } from '../../../shared/errors.ts';
-import { isEmptyJson, renderJson } from '../../../shared/json.ts';
+import { isEmptyJson, renderJson } from '../../../shared/formats/json.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import type { AgentSelf } from '../../../shared/model/agent.ts';
 import {

@@ -6,8 +6,8 @@
 import type { Duplex, Readable } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
 import { MessageChannel, type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { type Body, concatChunks } from '../../../shared/body.ts';
 import { realEnv, repeat } from '../../../shared/env.ts';
+import { type Body, concatChunks } from '../../../shared/http/body.ts';
 import { keepTickShape } from '../../../shared/node/v8-tuning.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import { MAX_BODY_BYTES } from '../../../shared/wire/frames.ts';

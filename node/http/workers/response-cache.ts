@@ -1,7 +1,7 @@
 /** A worker thread's response cache, which avoids a round trip to the main thread while an entry is valid. */
 
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock } from '../../../shared/env.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
 import type { CacheValidityView, ValidityCheck } from '../../cache/cache-validity.ts';
 import type { CacheHits } from './messages.ts';
 

@@ -1,7 +1,7 @@
 /** Deduplicates response bodies in a worker, so that many clients share one copy. */
 
 import { crc32 } from 'node:zlib';
-import { LruCache } from '../../../shared/lru-cache.ts';
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 
 /** Smaller bodies are written together with their headers. */
 const SHARED_FROM_BYTES = 4096;

@@ -2,7 +2,7 @@
 
 import { type Clock, realEnv } from '../../../shared/env.ts';
 import { refused } from '../../../shared/errors.ts';
-import { isEmptyJson } from '../../../shared/json.ts';
+import { isEmptyJson } from '../../../shared/formats/json.ts';
 import { isList, isMap, isStruct, type Schema } from '../../../shared/model/schema.ts';
 import type { Sliceable } from '../lazy-list.ts';
 import { parseBool } from '../parse-bool.ts';

@@ -2,8 +2,8 @@
  * Pending `RaftNode` requests: proposals, membership changes, leadership transfers and linearizable reads.
  */
 
+import { SlotMap } from '../../../shared/collections/slots.ts';
 import { ConsulError, refused } from '../../../shared/errors.ts';
-import { SlotMap } from '../../../shared/slots.ts';
 import type { RaftCore } from '../core/core.ts';
 import { asIndex } from '../core/entry.ts';
 import type { Outcome } from '../core/input.ts';

@@ -7,7 +7,7 @@ import {
   relationOf,
   succession,
 } from '../../../shared/cluster-identity.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Hello } from '../../../shared/wire/connection.ts';
 import { type PoolMember, serverMember } from '../server-members.ts';
 import { identitiesOf, OwnCluster } from './own-cluster.ts';

@@ -8,7 +8,7 @@ import {
   parseStoredCluster,
   storedCluster,
 } from '../../../shared/cluster-identity.ts';
-import { parseJsonFile } from '../../../shared/json-file.ts';
+import { parseJsonFile } from '../../../shared/formats/json-file.ts';
 
 export interface IdentityRecord extends KnownCluster {
   /** A server's identity after a recovery that no leader has committed yet. */

@@ -7,7 +7,7 @@ import {
   parseIdentity,
   relationOf,
 } from '../../../shared/cluster-identity.ts';
-import { textHash } from '../../../shared/text-hash.ts';
+import { textHash } from '../../../shared/collections/text-hash.ts';
 import type { PoolMember } from '../server-members.ts';
 import { identitiesOf, OwnCluster } from './own-cluster.ts';
 

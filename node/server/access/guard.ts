@@ -1,6 +1,6 @@
 /** Authorizes every request that this server handles, using the permissions table. */
 
-import type { Cancellation } from '../../../shared/cancellation.ts';
+import type { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { authorizationError, type Caller, type RequiredPermission } from '../../acl/caller.ts';
 import { type CallerResolver, createCallerResolver } from '../../acl/caller-resolver.ts';

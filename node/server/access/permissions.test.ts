@@ -3,7 +3,7 @@
  */
 
 import { describe, expect, test } from 'vitest';
-import { renderJson } from '../../../shared/json.ts';
+import { renderJson } from '../../../shared/formats/json.ts';
 import { AclTokenRequest } from '../../../shared/model/acl.ts';
 import { TxnOp } from '../../../shared/model/txn.ts';
 import { expectSync } from '../../../shared/testing/expect-sync.ts';

@@ -3,10 +3,10 @@
  * queries.
  */
 
-import { Cancellation } from '../../../shared/cancellation.ts';
+import { Cancellation } from '../../../shared/async/cancellation.ts';
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { ConsulError, noClusterLeader } from '../../../shared/errors.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
 import { ANONYMOUS_SECRET } from '../../../shared/model/acl.ts';
 import { type AuthorizerCache, type ResolvedToken, resolvedToken } from '../../acl/authorizer-cache.ts';
 import type { Caller } from '../../acl/caller.ts';

@@ -1,7 +1,7 @@
 /** `ACL.Token*`, with Consul's error messages and validation order. */
 
-import { formatDurationMs, formatDurationNs, NS_PER_MS } from '../../../shared/durations.ts';
 import { notFound, refused } from '../../../shared/errors.ts';
+import { formatDurationMs, formatDurationNs, NS_PER_MS } from '../../../shared/formats/durations.ts';
 import { type AclToken, type AclTokenRequest, ANONYMOUS_ACCESSOR } from '../../../shared/model/acl.ts';
 import { tokenHash } from '../../acl/content-hash.ts';
 import {

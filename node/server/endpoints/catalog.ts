@@ -1,5 +1,6 @@
 /** `Catalog.*`: nodes, services and their registration. */
 
+import { portsProblem } from '../../../shared/catalog/service-ports.ts';
 import { refused } from '../../../shared/errors.ts';
 import {
   type DeregisterRequest,
@@ -9,7 +10,6 @@ import {
   ServiceNode,
 } from '../../../shared/model/catalog.ts';
 import type { CheckReport } from '../../../shared/model/check-report.ts';
-import { portsProblem } from '../../../shared/service-ports.ts';
 import { applyFilter, compileFilter } from '../../lib/filter/apply.ts';
 import type { Steps } from '../../lib/steps.ts';
 import {

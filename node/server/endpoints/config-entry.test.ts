@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { renderJson } from '../../../shared/json.ts';
+import { renderJson } from '../../../shared/formats/json.ts';
 import type { ConfigEntryDefinition } from '../../../shared/model/config-entry.ts';
 import {
   catalogGatewayServices,

@@ -1,8 +1,8 @@
 /** `PreparedQuery.*`. */
 
-import { DurationSyntaxError, parseDurationNs } from '../../../shared/durations.ts';
+import { metadataProblem } from '../../../shared/catalog/metadata.ts';
 import { INDEX_IS_STALE, notFound, refused } from '../../../shared/errors.ts';
-import { metadataProblem } from '../../../shared/metadata.ts';
+import { DurationSyntaxError, parseDurationNs } from '../../../shared/formats/durations.ts';
 import type { PreparedQuery, PreparedQueryDefinition } from '../../../shared/model/prepared-query.ts';
 import {
   preparedQueryApply,

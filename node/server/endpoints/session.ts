@@ -1,12 +1,12 @@
 /** `Session.*`, except renewal, which only resets a timer on the leader. */
 
+import { refused } from '../../../shared/errors.ts';
 import {
   DurationSyntaxError,
   formatDurationMs,
   NS_PER_MS,
   parseDurationNs,
-} from '../../../shared/durations.ts';
-import { refused } from '../../../shared/errors.ts';
+} from '../../../shared/formats/durations.ts';
 import { runToCompletion, type Steps } from '../../lib/steps.ts';
 import type { SessionCreateArgs } from '../../rpc/endpoints.ts';
 import {

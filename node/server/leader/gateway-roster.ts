@@ -1,8 +1,8 @@
 /** Notices gateways that stop reporting without a shutdown, for `doctor`. */
 
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { badRequest, messageOf } from '../../../shared/errors.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
 import {
   type GatewayStatus,
   gatewayNameOf,

@@ -1,8 +1,8 @@
 /** Keeps Raft's configuration in step with the servers that gossip shows. Used by the leader only. */
 
-import { NS_PER_MS } from '../../../shared/durations.ts';
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { refused, toConsulError } from '../../../shared/errors.ts';
+import { NS_PER_MS } from '../../../shared/formats/durations.ts';
 import { SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { quorumOf } from '../../raft/core/configuration.ts';
 import { duplicateIdText } from '../../raft/driver/errors.ts';

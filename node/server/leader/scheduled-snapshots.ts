@@ -3,7 +3,7 @@
  * them.
  */
 
-import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
+import { type Backoff, backoffMs } from '../../../shared/async/backoff.ts';
 import { sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { type BackupInventory, DIRECTORY_CHECK_MS } from '../snapshot/backup-inventory.ts';

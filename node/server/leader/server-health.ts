@@ -1,7 +1,7 @@
 /** Autopilot's server health, based on gossip status, last contact and log lag. Runs only on the leader. */
 
-import { NS_PER_MS } from '../../../shared/durations.ts';
 import { repeat, type Timer } from '../../../shared/env.ts';
+import { NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { ServerHealth, ServerHealthReport } from '../../../shared/model/autopilot.ts';
 import type { NodeId, RaftPeer, RaftStatus } from '../../raft/types.ts';
 import { memberOfPeer, type ServerMember } from '../../rpc/server-members.ts';

@@ -1,9 +1,9 @@
 /** Expires sessions that are not renewed. Runs only on the leader; a new leader resets every TTL. */
 
-import { type Backoff, backoffMs } from '../../../shared/backoff.ts';
-import { DurationSyntaxError, NS_PER_MS, parseDurationNs } from '../../../shared/durations.ts';
+import { type Backoff, backoffMs } from '../../../shared/async/backoff.ts';
 import type { Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
+import { DurationSyntaxError, NS_PER_MS, parseDurationNs } from '../../../shared/formats/durations.ts';
 import type { Session } from '../../../shared/model/session.ts';
 import { sessionGet } from '../../rpc/endpoints.ts';
 import { sessionEnded } from '../endpoints/session.ts';

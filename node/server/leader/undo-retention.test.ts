@@ -1,7 +1,7 @@
 /** Which previous values are kept, and for how long. */
 
 import { expect, test } from 'vitest';
-import { SEMAPHORE_FLAGS } from '../../../shared/lock-flags.ts';
+import { SEMAPHORE_FLAGS } from '../../../shared/catalog/lock-flags.ts';
 import { runToCompletion } from '../../lib/steps.ts';
 import {
   catalogDeregister,

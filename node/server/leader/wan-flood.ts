@@ -2,7 +2,7 @@
 
 import type { Env, Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
-import { joinHostPort } from '../../../shared/go-errors.ts';
+import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { GossipMember, GossipPool } from '../../gossip/types.ts';
 import { serverMember } from '../../rpc/server-members.ts';

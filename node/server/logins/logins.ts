@@ -1,14 +1,14 @@
 /** Stores auth methods and exchanges valid credentials for ACL tokens. Runs on the leader. */
 
 import { hash } from 'node:crypto';
-import { formatDurationNs, parseDurationNs } from '../../../shared/durations.ts';
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { type Env, randomUuid } from '../../../shared/env.ts';
 import { badRequest, ConsulError, messageOf, permissionDenied, refused } from '../../../shared/errors.ts';
+import { formatDurationNs, parseDurationNs } from '../../../shared/formats/durations.ts';
+import { UNKNOWN_WRITE_SESSION } from '../../../shared/http/request-id.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
 import { type AclToken, AuthMethod, type AuthMethodRequest } from '../../../shared/model/acl.ts';
 import { pickSchemaFields } from '../../../shared/model/schema.ts';
-import { UNKNOWN_WRITE_SESSION } from '../../../shared/request-id.ts';
 import { upgradeRequired } from '../../rpc/call-level.ts';
 import { nameKey } from '../../state/byte-text.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';

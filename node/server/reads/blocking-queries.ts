@@ -1,6 +1,6 @@
 /** Tracks waiting blocking queries. Each settles once: with a result, an error, a timeout or an abort. */
 
-import type { Cancellation } from '../../../shared/cancellation.ts';
+import type { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { CachedResult } from './cached-result.ts';

@@ -1,7 +1,7 @@
 /** A query result with its rendered JSON bodies, shared by identical requests. */
 
-import { compactBytes } from '../../../shared/body.ts';
-import { isEmptyJson } from '../../../shared/json.ts';
+import { isEmptyJson } from '../../../shared/formats/json.ts';
+import { compactBytes } from '../../../shared/http/body.ts';
 import { type RenderedPart, renderInParts } from '../../lib/json-parts.ts';
 import { LazyList, materialize } from '../../lib/lazy-list.ts';
 import { runToCompletion, type Steps } from '../../lib/steps.ts';

@@ -3,8 +3,8 @@
  * ones.
  */
 
+import type { MaybePromise } from '../../../shared/async/maybe-promise.ts';
 import { refused } from '../../../shared/errors.ts';
-import type { MaybePromise } from '../../../shared/maybe-promise.ts';
 import { isSteps, runToCompletion, type Steps } from '../../lib/steps.ts';
 import { type AclView, filterResult } from '../../rpc/access.ts';
 import { Refusal } from '../../state/change.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Cancellation } from '../../../shared/cancellation.ts';
+import { Cancellation } from '../../../shared/async/cancellation.ts';
 import { refused } from '../../../shared/errors.ts';
 import { expectSync } from '../../../shared/testing/expect-sync.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';

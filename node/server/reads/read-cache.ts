@@ -3,10 +3,10 @@
  * coalesces identical blocking queries, so that each change is evaluated and rendered once for all waiters.
  */
 
+import { chain, type MaybePromise } from '../../../shared/async/maybe-promise.ts';
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock, Env, Timer } from '../../../shared/env.ts';
 import { ConsulError, toConsulError } from '../../../shared/errors.ts';
-import { LruCache } from '../../../shared/lru-cache.ts';
-import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
 import type { CacheValidity } from '../../cache/cache-validity.ts';
 import { materialize } from '../../lib/lazy-list.ts';
 import type { AclView } from '../../rpc/access.ts';

@@ -1,9 +1,9 @@
 /** Routes a read to the local state, the leader or another datacenter, according to its consistency mode. */
 
+import { chain, type MaybePromise } from '../../../shared/async/maybe-promise.ts';
 import type { Env } from '../../../shared/env.ts';
 import { badRequest, ConsulError } from '../../../shared/errors.ts';
-import { isEmptyJson, renderJson } from '../../../shared/json.ts';
-import { chain, type MaybePromise } from '../../../shared/maybe-promise.ts';
+import { isEmptyJson, renderJson } from '../../../shared/formats/json.ts';
 import { TRUSTED } from '../../acl/caller.ts';
 import type { RaftNode } from '../../raft/types.ts';
 import {

@@ -1,6 +1,6 @@
 /** Refuses a write that its agent has given up on, so that it cannot arrive late and overwrite a newer one. */
 
-import { LruCache } from '../../../shared/lru-cache.ts';
+import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Writer } from '../../rpc/messages.ts';
 import { unreachable } from '../../rpc/rpc-errors.ts';
 

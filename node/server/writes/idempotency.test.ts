@@ -12,7 +12,7 @@ import {
   RESULT_NOT_STORED,
   type RequestId,
   UNKNOWN_WRITE_SESSION,
-} from '../../../shared/request-id.ts';
+} from '../../../shared/http/request-id.ts';
 import type { LogIndex, Term } from '../../raft/types.ts';
 import { kvApply, kvGet, writeSessionOpen } from '../../rpc/endpoints.ts';
 import { Store } from '../../state/store.ts';

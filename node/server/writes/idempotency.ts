@@ -16,7 +16,7 @@ import {
   RESULT_NOT_STORED,
   type RequestId,
   UNKNOWN_WRITE_SESSION,
-} from '../../../shared/request-id.ts';
+} from '../../../shared/http/request-id.ts';
 import type { Caller } from '../../acl/caller.ts';
 import type { Steps } from '../../lib/steps.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';

@@ -6,7 +6,7 @@ import {
   REQUEST_ID_MISMATCH,
   RESULT_NOT_STORED,
   UNKNOWN_WRITE_SESSION,
-} from '../../../shared/request-id.ts';
+} from '../../../shared/http/request-id.ts';
 import { createAuthorizer } from '../../acl/authorizer.ts';
 import { TRUSTED } from '../../acl/caller.ts';
 import { parseRules } from '../../acl/rules.ts';

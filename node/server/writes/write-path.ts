@@ -2,7 +2,7 @@
 
 import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError, messageOf } from '../../../shared/errors.ts';
-import { IN_DATACENTER, UNKNOWN_WRITE_SESSION } from '../../../shared/request-id.ts';
+import { IN_DATACENTER, UNKNOWN_WRITE_SESSION } from '../../../shared/http/request-id.ts';
 import type { Caller } from '../../acl/caller.ts';
 import { timePromise } from '../../lib/metric-definitions.ts';
 import { traced } from '../../lib/telemetry.ts';

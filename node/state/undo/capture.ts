@@ -1,7 +1,7 @@
 /** Decides which writes keep a previous value. Each function runs before the write changes the state. */
 
+import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../shared/catalog/lock-flags.ts';
 import type { StoredService } from '../../../shared/instances/stored-definition.ts';
-import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../shared/lock-flags.ts';
 import type { AclPolicy, AclRole } from '../../../shared/model/acl.ts';
 import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
 import type { FloatingPart } from '../../../shared/model/floating.ts';

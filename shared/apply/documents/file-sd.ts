@@ -1,10 +1,10 @@
 /** Reads Prometheus `file_sd` groups. Prometheus accepts any text as a target, and so does this reader. */
 
+import { MAX_PORT } from '../../catalog/service-ports.ts';
 import { hostAndPort, isHost, isIp } from '../../instances/address.ts';
 import { quoted } from '../../instances/passwords.ts';
 import { ADDRESS_LABEL, storedLabels, targetText } from '../../instances/prometheus-target.ts';
 import type { ServiceDefinition } from '../../model/definitions.ts';
-import { MAX_PORT } from '../../service-ports.ts';
 import { nameOfFile } from '../input.ts';
 import { idPart } from '../row.ts';
 import { targetId } from '../scrape-target.ts';

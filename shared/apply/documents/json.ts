@@ -1,7 +1,7 @@
 /** Parses JSON with comments. `JSON.parse` would hide repeated names, positions and the spelling of numbers. */
 
-import { GoJsonError, parseJsonText } from '../../go-json-parse.ts';
-import { withoutComments } from '../../json-file.ts';
+import { GoJsonError, parseJsonText } from '../../formats/go-json-parse.ts';
+import { withoutComments } from '../../formats/json-file.ts';
 import {
   collection,
   DocumentError,

@@ -1,6 +1,6 @@
 /** Reads keys from a `keys` section, where nested maps become paths, and from the output of `kv export`. */
 
-import { badBase64At } from '../../base64.ts';
+import { badBase64At } from '../../formats/base64.ts';
 import { quoted } from '../../instances/passwords.ts';
 import { type DocumentFile, type Entry, locationOf, problemAt } from './entry.ts';
 import { isCollection, type Node } from './node.ts';

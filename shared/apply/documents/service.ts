@@ -1,7 +1,7 @@
 /** Decodes a service definition against its schema, which is closed: nothing in the file is dropped or guessed. */
 
-import { parseDurationNs } from '../../durations.ts';
 import { messageOf } from '../../errors.ts';
+import { parseDurationNs } from '../../formats/durations.ts';
 import { quoted } from '../../instances/passwords.ts';
 import { ServiceDefinition } from '../../model/definitions.ts';
 import { fromTree, keyOf, type Tree, type TreeValue } from '../../model/read-tree.ts';

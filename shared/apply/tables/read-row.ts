@@ -1,9 +1,9 @@
 /** Converts the cells of one row to the fields of a service. */
 
+import { shellWord } from '../../formats/shell-word.ts';
 import { halfWidth, hostAndPort } from '../../instances/address.ts';
 import { hidePasswords, quoted } from '../../instances/passwords.ts';
 import { PROBE_TARGET_KEY, targetText } from '../../instances/prometheus-target.ts';
-import { shellWord } from '../../shell-word.ts';
 import { isSection } from '../lines/format.ts';
 import { COLUMNS, EMPTY_ROW, parsePort, type Row } from '../row.ts';
 import { cellText, FORMULA_ERROR, firstCell, type TableRow, uncalculatedCell } from './cells.ts';

@@ -1,8 +1,8 @@
 /** Explains what is wrong or uncertain about a table's columns, and works out the flags of `apply` that settle it. */
 
+import { shellWord } from '../../formats/shell-word.ts';
 import { isHost } from '../../instances/address.ts';
 import { quoted } from '../../instances/passwords.ts';
-import { shellWord } from '../../shell-word.ts';
 import { nameOfFile } from '../input.ts';
 import { firstCell, type Table, uncalculatedCell } from './cells.ts';
 import { isTotal, looksLikeAddress, looksLikeHost, looksLikeUrl, mostly } from './content.ts';

@@ -1,7 +1,7 @@
 /** DNS test support: an in-memory `DnsLookups` and helpers to query a resolver. */
 
 import { noPathToDatacenter } from '../../errors.ts';
-import { parseIp } from '../../ip.ts';
+import { parseIp } from '../../formats/ip.ts';
 import type {
   HealthCheck,
   HealthEntry,

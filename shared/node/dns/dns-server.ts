@@ -3,7 +3,7 @@
 import type { QueryHandler } from '../../callers/fair-dns.ts';
 import type { Env } from '../../env.ts';
 import { ConsulError } from '../../errors.ts';
-import { joinHostPort, listenError } from '../../go-errors.ts';
+import { joinHostPort, listenError } from '../../formats/go-errors.ts';
 import type { Logger } from '../../log.ts';
 import { listenTcp, type TcpLimits } from './tcp-listener.ts';
 import { listenUdp, type UdpLimits, type UdpListener } from './udp-listener.ts';

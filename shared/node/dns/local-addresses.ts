@@ -3,7 +3,7 @@
 import { createReadStream } from 'node:fs';
 import { endianness, networkInterfaces } from 'node:os';
 import { text } from 'node:stream/consumers';
-import { formatIp } from '../../ip.ts';
+import { formatIp } from '../../formats/ip.ts';
 
 /** A router's routing table can take hundreds of megabytes. */
 const MAX_TABLE_BYTES = 4 << 20;

@@ -3,7 +3,7 @@
 import net from 'node:net';
 import type { DnsResolver } from '../../dns/resolver.ts';
 import type { Env, Timer } from '../../env.ts';
-import { plainAddress } from '../../ip.ts';
+import { plainAddress } from '../../formats/ip.ts';
 import type { Logger } from '../../log.ts';
 import { bindTcp } from '../bind-tcp.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';

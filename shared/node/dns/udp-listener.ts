@@ -6,7 +6,7 @@ import { isIP } from 'node:net';
 import type { QueryHandler } from '../../callers/fair-dns.ts';
 import type { DnsResolver } from '../../dns/resolver.ts';
 import type { Clock } from '../../env.ts';
-import { parseIp, plainAddress } from '../../ip.ts';
+import { parseIp, plainAddress } from '../../formats/ip.ts';
 import type { Logger } from '../../log.ts';
 import { listenAddress, wildcardFamilies } from '../dual-stack.ts';
 import { AddressSockets } from './address-sockets.ts';

@@ -6,7 +6,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { Agent, request } from 'undici';
-import { inParallel } from '../../../gateway/in-parallel.ts';
+import { inParallel } from '../../../shared/async/in-parallel.ts';
 
 /** Twice the default, which halves the load and leaves time on a busy machine. */
 const TTL_MS = 30_000;

@@ -6,11 +6,11 @@ import {
   critical,
   passing,
 } from '../../../node/agent/checks/types.ts';
-import { NS_PER_MS } from '../../../shared/durations.ts';
 import { type Clock, type Random, sleep } from '../../../shared/env.ts';
+import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
+import { NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_DETECTION_META } from '../../../shared/model/floating.ts';
-import { byRendezvous } from '../../../shared/rendezvous.ts';
 import { CLIENTS } from '../secured/cluster.ts';
 import { HttpServer } from './http-server.ts';
 

@@ -1,7 +1,7 @@
 /** The model of idempotency keys: a key returns its first response to the same request, and nothing to any other. */
 
 import * as fc from 'fast-check';
-import { REQUEST_ID_HEADER } from '../../../shared/request-id.ts';
+import { REQUEST_ID_HEADER } from '../../../shared/http/request-id.ts';
 import type { HttpResponseText } from '../world/gateways.ts';
 import { CLIENTS, type SecuredCluster } from './cluster.ts';
 

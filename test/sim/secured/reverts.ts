@@ -112,6 +112,6 @@ export const REVERTS: readonly Revert[] = [
     name: 'nomad-unprotected',
     caughtBy: /^status of deregister\S* _nomad/,
     skip: 1,
-    edits: [edit('shared/nomad.ts', "id.startsWith('_nomad-')", 'false')],
+    edits: [edit('shared/catalog/nomad.ts', "id.startsWith('_nomad-')", 'false')],
   },
 ];

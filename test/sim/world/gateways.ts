@@ -16,7 +16,7 @@ import {
 import { createServices } from '../../../gateway/services.ts';
 import { parseSettings } from '../../../gateway/settings.ts';
 import { UpstreamError } from '../../../gateway/upstream/transport.ts';
-import { Cancellation } from '../../../shared/cancellation.ts';
+import { Cancellation } from '../../../shared/async/cancellation.ts';
 import { endProcess, logOf, type SimulationContext } from './agents.ts';
 import type { Host } from './host.ts';
 import { HTTP_PORT } from './http.ts';

@@ -1,8 +1,8 @@
 /** Reads the `SERVICE_*` labels and variables of one container port, with Registrator's names. */
 
-import { parseDurationNs } from '../../../../shared/durations.ts';
-import { joinHostPort } from '../../../../shared/go-errors.ts';
-import { metadataProblem } from '../../../../shared/metadata.ts';
+import { metadataProblem } from '../../../../shared/catalog/metadata.ts';
+import { parseDurationNs } from '../../../../shared/formats/durations.ts';
+import { joinHostPort } from '../../../../shared/formats/go-errors.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import { parseBool } from '../../../lib/parse-bool.ts';
 import { type Container, LABEL_PREFIX } from './container.ts';

@@ -1,6 +1,6 @@
 /** `acl explain`: shows the rule that allows or denies a permission, and the rule needed to grant it. */
 
-import { renderJson } from '../../../../shared/json.ts';
+import { renderJson } from '../../../../shared/formats/json.ts';
 import type { AuthorizationExplanation } from '../../../../shared/model/acl.ts';
 import { clientCommand } from '../../client-command.ts';
 import { text } from '../../command.ts';

@@ -1,7 +1,7 @@
 /** Lookup, formatting and deletion shared by the commands for all ACL object types. */
 
 import { RequestError } from '../../../../shared/client/transport.ts';
-import { renderJson } from '../../../../shared/json.ts';
+import { renderJson } from '../../../../shared/formats/json.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { type ClientCall, clientCommand } from '../../client-command.ts';
 import { bool, type Call, type Command, type Flag, type Flags, withErrorPrefix } from '../../command.ts';

@@ -1,7 +1,7 @@
 /** `acl policy`: named sets of rules. */
 
 import { ConsulError } from '../../../../shared/errors.ts';
-import { isJsonObject, withoutComments } from '../../../../shared/json-file.ts';
+import { isJsonObject, withoutComments } from '../../../../shared/formats/json-file.ts';
 import { unknownResources } from '../../../acl/rules.ts';
 import { clientCommand } from '../../client-command.ts';
 import {

@@ -1,7 +1,7 @@
 /** The flags that attach templated policies to tokens, roles and binding rules. */
 
-import { parseHcl } from '../../../../shared/hcl.ts';
-import { isJsonObject, parseJsonFile } from '../../../../shared/json-file.ts';
+import { parseHcl } from '../../../../shared/formats/hcl.ts';
+import { isJsonObject, parseJsonFile } from '../../../../shared/formats/json-file.ts';
 import type { TemplatedPolicy, TemplateVariables } from '../../../../shared/model/acl.ts';
 import { isPlainObject } from '../../../../shared/model/schema.ts';
 import { type Call, type CliIo, list, text } from '../../command.ts';

@@ -1,6 +1,6 @@
 /** `acl templated-policy`: shows the built-in policy templates. */
 
-import { renderJson } from '../../../../shared/json.ts';
+import { renderJson } from '../../../../shared/formats/json.ts';
 import type { AclPolicy, PolicyTemplate } from '../../../../shared/model/acl.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup, text, UsageError } from '../../command.ts';

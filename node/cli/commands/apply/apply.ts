@@ -15,7 +15,7 @@ import { registeredOf } from '../../../../shared/apply/registered.ts';
 import { type RegisteredInstance, readInstances, statusOf } from '../../../../shared/apply/registry.ts';
 import { removalWarnings } from '../../../../shared/consumers/describe.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { requireAddressable } from '../../../../shared/id-paths.ts';
+import { requireAddressable } from '../../../../shared/http/id-paths.ts';
 import { ownerOf } from '../../../../shared/instances/canonical-definition.ts';
 import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import { validateApiService, validateTaggedAddresses } from '../../../agent/local/service-validation.ts';

@@ -28,9 +28,9 @@ import {
   type TableOptions,
 } from '../../../../shared/apply/tables/options.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { systemText } from '../../../../shared/go-errors.ts';
+import { systemText } from '../../../../shared/formats/go-errors.ts';
+import { shellWord } from '../../../../shared/formats/shell-word.ts';
 import { decodeText } from '../../../../shared/node/text-file.ts';
-import { shellWord } from '../../../../shared/shell-word.ts';
 
 export interface InputOptions extends TableOptions {
   /** Of the files without a byte order mark. Default: UTF-8. */

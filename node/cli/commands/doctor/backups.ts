@@ -1,6 +1,6 @@
 /** The age of the newest backup, and the warnings about a missing or old one and about undo. */
 
-import { formatDurationMs } from '../../../../shared/durations.ts';
+import { formatDurationMs } from '../../../../shared/formats/durations.ts';
 import { type ClusterFacts, gauge } from './facts.ts';
 
 /** Allows for the time that saving takes. `ProconsulBackupOld` uses the same bound. */

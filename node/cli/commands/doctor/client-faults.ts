@@ -1,6 +1,6 @@
 /** The findings about faults that clients suffer while the servers are healthy. */
 
-import { awaitedGatewayOf } from '../../../../shared/awaited-gateway.ts';
+import { awaitedGatewayOf } from '../../../../shared/floating/awaited-gateway.ts';
 import type { HealthCheck } from '../../../../shared/model/catalog.ts';
 import type { GatewayWarning } from '../../../../shared/model/gateway-warnings.ts';
 import type { ApiClient } from '../../api-client.ts';

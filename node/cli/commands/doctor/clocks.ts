@@ -1,8 +1,8 @@
 /** Collects the clocks of agents and gateways, and names those that differ from the majority. */
 
 import { isEndpointUnsupported } from '../../../../shared/callers/busiest.ts';
-import { formatDurationMs } from '../../../../shared/durations.ts';
 import type { Clock } from '../../../../shared/env.ts';
+import { formatDurationMs } from '../../../../shared/formats/durations.ts';
 import { CLOCKS_PATH, type ClockList } from '../../../../shared/model/clocks.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { printable } from '../../table.ts';

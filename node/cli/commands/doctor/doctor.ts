@@ -2,7 +2,7 @@
 
 import { RequestError } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { renderJson } from '../../../../shared/json.ts';
+import { renderJson } from '../../../../shared/formats/json.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
 import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
 import { bool, type CliIo, command as defineCommand, text } from '../../command.ts';

@@ -2,8 +2,8 @@
 
 import { isEndpointUnsupported } from '../../../../shared/callers/busiest.ts';
 import { ageText } from '../../../../shared/consumers/describe.ts';
+import { isCurrent, OUTAGES_PATH } from '../../../../shared/health/outages.ts';
 import type { Outage } from '../../../../shared/model/ui.ts';
-import { isCurrent, OUTAGES_PATH } from '../../../../shared/outages.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { printable } from '../../table.ts';
 

@@ -2,7 +2,7 @@
 
 import { posix } from 'node:path';
 import { messageOf } from '../../../../shared/errors.ts';
-import { withoutComments } from '../../../../shared/json-file.ts';
+import { withoutComments } from '../../../../shared/formats/json-file.ts';
 import { listOf, type Static, struct, text, uint64 } from '../../../../shared/model/schema.ts';
 import { readJson } from '../../../lib/go-json.ts';
 import { clientCommand } from '../../client-command.ts';

@@ -2,9 +2,9 @@
 
 import { prefixPath } from '../../../../shared/client/kv.ts';
 import { type Query, textOf } from '../../../../shared/client/transport.ts';
-import { JsonBatches } from '../../../../shared/json-batches.ts';
+import { JsonBatches } from '../../../../shared/formats/json-batches.ts';
+import { parseUint64Json } from '../../../../shared/formats/uint64-json.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
-import { parseUint64Json } from '../../../../shared/uint64-json.ts';
 import { type ApiClient, readChunks } from '../../api-client.ts';
 
 /**

@@ -3,8 +3,8 @@
  * contend for the same lock.
  */
 
-import type { Backoff } from '../../../../shared/backoff.ts';
-import { runBlockingLoop } from '../../../../shared/blocking-loop.ts';
+import type { Backoff } from '../../../../shared/async/backoff.ts';
+import { runBlockingLoop } from '../../../../shared/async/blocking-loop.ts';
 import { prefixPath, readEntries } from '../../../../shared/client/kv.ts';
 import { type Answer, type ReadOptions, RequestError } from '../../../../shared/client/transport.ts';
 import { pause } from '../../../../shared/env.ts';

@@ -1,6 +1,6 @@
 /** An exclusive lock: a key acquired with a session. */
 
-import { LOCK_FLAGS } from '../../../../shared/lock-flags.ts';
+import { LOCK_FLAGS } from '../../../../shared/catalog/lock-flags.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { withErrorPrefix } from '../../command.ts';

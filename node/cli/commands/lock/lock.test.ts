@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../../shared/lock-flags.ts';
+import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../../shared/catalog/lock-flags.ts';
 import { isPosix } from '../../../../shared/testing/platform.ts';
 import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
 import { type FakeAgent, startFakeAgent } from '../../testing/fake-agent.ts';

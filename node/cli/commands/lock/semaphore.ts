@@ -3,8 +3,8 @@
  * holders and is updated by compare-and-set.
  */
 
+import { SEMAPHORE_FLAGS } from '../../../../shared/catalog/lock-flags.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { SEMAPHORE_FLAGS } from '../../../../shared/lock-flags.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { withErrorPrefix } from '../../command.ts';

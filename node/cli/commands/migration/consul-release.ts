@@ -3,7 +3,7 @@
  * know, and would then advertise a service without its check.
  */
 
-import { isEmptyJson } from '../../../../shared/json.ts';
+import { isEmptyJson } from '../../../../shared/formats/json.ts';
 import { isPlainObject } from '../../../../shared/model/schema.ts';
 
 /** The oldest release from which machines move. It knows every field that `ADDED_IN` does not list. */

@@ -1,7 +1,7 @@
 /** Normalizes the importable data of a cluster into a version-independent form. */
 
-import { isEmptyJson, renderJson } from '../../../../shared/json.ts';
-import { LruCache } from '../../../../shared/lru-cache.ts';
+import { LruCache } from '../../../../shared/collections/lru-cache.ts';
+import { isEmptyJson, renderJson } from '../../../../shared/formats/json.ts';
 import {
   AclPolicyRequest,
   AclRoleRequest,

@@ -1,6 +1,6 @@
 /** `diff`: compares the client-visible state of two clusters. */
 
-import { renderJson } from '../../../../shared/json.ts';
+import { renderJson } from '../../../../shared/formats/json.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import { isPlainObject } from '../../../../shared/model/schema.ts';
 import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';

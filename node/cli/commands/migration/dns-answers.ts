@@ -8,7 +8,7 @@ import { presentData } from '../../../../shared/dns/presentation.ts';
 import { encodeQuery } from '../../../../shared/dns/query.ts';
 import { recordTypeName, TYPE_A, TYPE_AAAA, TYPE_SRV } from '../../../../shared/dns/record-types.ts';
 import { realEnv } from '../../../../shared/env.ts';
-import { joinHostPort } from '../../../../shared/go-errors.ts';
+import { joinHostPort } from '../../../../shared/formats/go-errors.ts';
 import { silentLogger } from '../../../../shared/log.ts';
 import { createRecursor } from '../../../../shared/node/dns/recursor.ts';
 import type { ApiClient } from '../../api-client.ts';

@@ -1,6 +1,6 @@
 /** Plans the copy of one destination's intentions. Its config entry may also hold intentions of the target's own. */
 
-import { renderJson } from '../../../../shared/json.ts';
+import { renderJson } from '../../../../shared/formats/json.ts';
 import { byPrecedence, INTENTIONS_KIND } from '../../../../shared/model/intention.ts';
 import type { LedgerEntry } from '../../../../shared/model/migration.ts';
 import { type Fields, type Item, list } from './contents.ts';

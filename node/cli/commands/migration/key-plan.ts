@@ -6,7 +6,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../../shared/lock-flags.ts';
+import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../../shared/catalog/lock-flags.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import { type Home, homeOf, type KeyHome, type LedgerEntry } from '../../../../shared/model/migration.ts';
 import type { Ledger } from './ledger.ts';

@@ -1,5 +1,6 @@
 /** The migration state in the new cluster, and its ledger of the objects that `import` has copied. */
 
+import { batches } from '../../../../shared/catalog/transaction-batches.ts';
 import { RequestError } from '../../../../shared/client/transport.ts';
 import {
   type LedgerEntry,
@@ -10,7 +11,6 @@ import {
   NO_MIGRATION,
 } from '../../../../shared/model/migration.ts';
 import type { Input } from '../../../../shared/model/schema.ts';
-import { batches } from '../../../../shared/transaction-batches.ts';
 import { UPGRADE_REQUIRED } from '../../../../shared/wire/protocol-level.ts';
 import type { ApiClient } from '../../api-client.ts';
 

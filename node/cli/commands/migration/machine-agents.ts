@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { RequestError } from '../../../../shared/client/transport.ts';
-import { joinHostPort } from '../../../../shared/go-errors.ts';
+import { joinHostPort } from '../../../../shared/formats/go-errors.ts';
 import { isInUse } from '../../../agent/data-dir-lock.ts';
 import type { TtlState } from '../../../agent/local/persisted-form.ts';
 import type { ApiClient } from '../../api-client.ts';

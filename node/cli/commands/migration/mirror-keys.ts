@@ -1,9 +1,9 @@
 /** One pass of the key mirror: copies what has changed, and completes or cancels the move of a prefix. */
 
+import { batches } from '../../../../shared/catalog/transaction-batches.ts';
 import { readEntries, valueBytes } from '../../../../shared/client/kv.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import { homeOf } from '../../../../shared/model/migration.ts';
-import { batches } from '../../../../shared/transaction-batches.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { CHANGED, transact } from '../../transactions.ts';
 import type { Fields } from './contents.ts';

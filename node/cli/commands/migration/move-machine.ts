@@ -7,7 +7,7 @@
  */
 
 import { messageOf } from '../../../../shared/errors.ts';
-import { joinHostPort } from '../../../../shared/go-errors.ts';
+import { joinHostPort } from '../../../../shared/formats/go-errors.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { withErrorPrefix } from '../../command.ts';
 import { changesOf } from './changes.ts';

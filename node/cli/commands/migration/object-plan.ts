@@ -3,7 +3,7 @@
  * plan depends only on the two clusters and the ledger, so it does not matter which changes the importer has seen.
  */
 
-import { renderJson } from '../../../../shared/json.ts';
+import { renderJson } from '../../../../shared/formats/json.ts';
 import type { LedgerEntry } from '../../../../shared/model/migration.ts';
 import type { Change } from './changes.ts';
 import { type Contents, type Item, type Items, itemsOf, type Kind } from './contents.ts';

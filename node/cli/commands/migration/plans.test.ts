@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../../shared/lock-flags.ts';
+import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../../shared/catalog/lock-flags.ts';
 import { ANONYMOUS_ACCESSOR } from '../../../../shared/model/acl.ts';
 import { planCopies } from './catalog-plan.ts';
 import { cancelled, completed, requested } from './homes.ts';

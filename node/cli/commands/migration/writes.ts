@@ -1,9 +1,9 @@
 /** Writes changes to the target cluster. A rejected change is reported and does not stop the others. */
 
+import { batches, MAX_TXN_OPERATIONS } from '../../../../shared/catalog/transaction-batches.ts';
 import { valueBytes } from '../../../../shared/client/kv.ts';
 import { RequestError } from '../../../../shared/client/transport.ts';
 import { isPlainObject, type Uint64 } from '../../../../shared/model/schema.ts';
-import { batches, MAX_TXN_OPERATIONS } from '../../../../shared/transaction-batches.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { CHANGED, reasonOf, transact } from '../../transactions.ts';
 import type { Change } from './changes.ts';

@@ -1,6 +1,6 @@
 /** The output of `operator raft recover -drop-from`. */
 
-import { shellWord } from '../../../../shared/shell-word.ts';
+import { shellWord } from '../../../../shared/formats/shell-word.ts';
 import type { TruncationOutcome } from '../../../agent/offline/log-truncation.ts';
 import { printable, table } from '../../table.ts';
 

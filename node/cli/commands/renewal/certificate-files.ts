@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { systemText } from '../../../../shared/go-errors.ts';
+import { systemText } from '../../../../shared/formats/go-errors.ts';
 import { readPemFile } from '../../../../shared/node/text-file.ts';
 import { certificatesIn } from '../../../tls/credentials.ts';
 import { readNamedFile } from '../../data-argument.ts';

@@ -1,10 +1,14 @@
 /** The catalog node that holds one Kubernetes cluster's instances. It is written only while the lock is held. */
 
+import {
+  batches,
+  MAX_TXN_LENGTH,
+  MAX_TXN_OPERATIONS,
+} from '../../../../shared/catalog/transaction-batches.ts';
 import { pathSegment } from '../../../../shared/client/calls.ts';
 import { withTimeout } from '../../../../shared/client/resource.ts';
 import { OWNER_KEY } from '../../../../shared/instances/canonical-definition.ts';
 import type { HealthCheck, NodeWithServiceList, Service } from '../../../../shared/model/catalog.ts';
-import { batches, MAX_TXN_LENGTH, MAX_TXN_OPERATIONS } from '../../../../shared/transaction-batches.ts';
 import { isSameCheck, isSameService } from '../../../agent/anti-entropy/same.ts';
 import type { Entry, Refusals, Target, Write } from '../../../agent/sources/reconciler.ts';
 import type { ApiClient } from '../../api-client.ts';

@@ -1,8 +1,8 @@
 /** Derives catalog instances from Kubernetes objects, with the annotations, names and IDs of consul-k8s. */
 
 import { hash } from 'node:crypto';
+import { MAX_PAIRS, metadataProblem } from '../../../../shared/catalog/metadata.ts';
 import { OWNER_KEY } from '../../../../shared/instances/canonical-definition.ts';
-import { MAX_PAIRS, metadataProblem } from '../../../../shared/metadata.ts';
 import {
   BLANK_CHECK,
   BLANK_SERVICE,

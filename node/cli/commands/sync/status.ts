@@ -2,7 +2,7 @@
 
 import { once } from 'node:events';
 import type { Server } from 'node:http';
-import { listenError, splitHostPort } from '../../../../shared/go-errors.ts';
+import { listenError, splitHostPort } from '../../../../shared/formats/go-errors.ts';
 import { bindTcp } from '../../../../shared/node/bind-tcp.ts';
 import { createServer } from '../../../lib/builtin-http.ts';
 import { Metrics } from '../../../lib/metrics.ts';

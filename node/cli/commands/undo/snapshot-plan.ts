@@ -2,6 +2,7 @@
 
 import { statSync } from 'node:fs';
 import { CATALOG_DEFINITIONS_PATH, idKey, type Send } from '../../../../shared/apply/registry.ts';
+import { batches, MAX_TXN_OPERATIONS } from '../../../../shared/catalog/transaction-batches.ts';
 import { decodeJsonResponse } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { AclPolicy, AclRole } from '../../../../shared/model/acl.ts';
@@ -11,7 +12,6 @@ import type { KvEntry } from '../../../../shared/model/kv.ts';
 import type { PreparedQuery } from '../../../../shared/model/prepared-query.ts';
 import type { TxnOutcome } from '../../../../shared/model/txn.ts';
 import type { UndoValue } from '../../../../shared/model/undo.ts';
-import { batches, MAX_TXN_OPERATIONS } from '../../../../shared/transaction-batches.ts';
 import { withNeighbors } from '../../../../shared/undo/neighbors.ts';
 import {
   planOf,

@@ -1,10 +1,10 @@
 /** Parses, validates and runs the `watches` of an agent's configuration against the agent's own API. */
 
 import type { Dispatcher } from 'undici';
-import { parseDurationMs } from '../../../../shared/durations.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { joinHostPort } from '../../../../shared/go-errors.ts';
-import { renderJson } from '../../../../shared/json.ts';
+import { parseDurationMs } from '../../../../shared/formats/durations.ts';
+import { joinHostPort } from '../../../../shared/formats/go-errors.ts';
+import { renderJson } from '../../../../shared/formats/json.ts';
 import type { Logger } from '../../../../shared/log.ts';
 import { isTree, type Tree, type TreeValue } from '../../../../shared/model/read-tree.ts';
 import { trustSystem } from '../../../../shared/node/system-trust.ts';

@@ -1,11 +1,11 @@
 /** Streams watch results from blocking queries with retries, and runs handler programs. */
 
-import type { Backoff } from '../../../../shared/backoff.ts';
-import { blockingLoop } from '../../../../shared/blocking-loop.ts';
+import type { Backoff } from '../../../../shared/async/backoff.ts';
+import { blockingLoop } from '../../../../shared/async/blocking-loop.ts';
 import { decodeJsonResponse, type RawResponse } from '../../../../shared/client/transport.ts';
-import { formatDurationMs } from '../../../../shared/durations.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { renderJson } from '../../../../shared/json.ts';
+import { formatDurationMs } from '../../../../shared/formats/durations.ts';
+import { renderJson } from '../../../../shared/formats/json.ts';
 import type { Logger } from '../../../../shared/log.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { type ChildSpec, startChild } from '../../child-process.ts';

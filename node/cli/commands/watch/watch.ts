@@ -1,6 +1,6 @@
 /** `watch`: shows a view of the data once, or runs a command whenever it changes. */
 
-import { renderJson } from '../../../../shared/json.ts';
+import { renderJson } from '../../../../shared/formats/json.ts';
 import { clientCommand, ownNode } from '../../client-command.ts';
 import { bool, list, text, UsageError, withErrorPrefix } from '../../command.ts';
 import { stderrLog } from '../../stderr-log.ts';

@@ -1,8 +1,8 @@
 /** Names the services that a lookup may have come from, by its token and its address. */
 
-import { isLoopbackHost } from '../../../../shared/cross-origin.ts';
 import type { Clock } from '../../../../shared/env.ts';
-import { plainAddress } from '../../../../shared/ip.ts';
+import { plainAddress } from '../../../../shared/formats/ip.ts';
+import { isLoopbackHost } from '../../../../shared/http/cross-origin.ts';
 import type { Callers, ReportedLookup } from '../../../../shared/model/consumers.ts';
 import type { Steps } from '../../../lib/steps.ts';
 import { linked, ROLES, tokenByAccessor } from '../../../state/acl.ts';

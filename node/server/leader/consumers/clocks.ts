@@ -1,6 +1,6 @@
 /** Tracks the wall clocks in the reports of agents and gateways, for `doctor`. The leader's own plays no part. */
 
-import { LruCache } from '../../../../shared/lru-cache.ts';
+import { LruCache } from '../../../../shared/collections/lru-cache.ts';
 import type { ClockList } from '../../../../shared/model/clocks.ts';
 import type { ConsumerReport } from '../../../../shared/model/consumers.ts';
 import { gatewayNameOf } from '../../../../shared/model/gateway-status.ts';

@@ -4,7 +4,7 @@ import { COUNTING_OFF } from '../../../../shared/consumers/describe.ts';
 import { STEADY_MS } from '../../../../shared/consumers/lookup-counter.ts';
 import { makeRoom } from '../../../../shared/consumers/steady-table.ts';
 import { badRequest, permissionDenied } from '../../../../shared/errors.ts';
-import { plainAddress } from '../../../../shared/ip.ts';
+import { plainAddress } from '../../../../shared/formats/ip.ts';
 import type { ClockList } from '../../../../shared/model/clocks.ts';
 import { type ConsumerList, type ConsumerReport, MAX_REPORTED } from '../../../../shared/model/consumers.ts';
 import { STATUS_INTERVAL_MS } from '../../../../shared/model/gateway-status.ts';

@@ -2,7 +2,7 @@
 
 import { busiest } from '../../../../shared/callers/busiest.ts';
 import { DNS_CALLER } from '../../../../shared/callers/caller-table.ts';
-import { LruCache } from '../../../../shared/lru-cache.ts';
+import { LruCache } from '../../../../shared/collections/lru-cache.ts';
 import type { ConsumerReport } from '../../../../shared/model/consumers.ts';
 import type { ClusterLoad, Usage } from '../../../../shared/model/load.ts';
 import type { AclFilter } from '../../../acl/caller.ts';

@@ -1,7 +1,7 @@
 /** Tracks which agents and gateways report their lookups, so that a list of consumers can name its gaps. */
 
+import { LruCache } from '../../../../shared/collections/lru-cache.ts';
 import { someOf } from '../../../../shared/consumers/describe.ts';
-import { LruCache } from '../../../../shared/lru-cache.ts';
 import type { ConsumerReport } from '../../../../shared/model/consumers.ts';
 import { gatewayNameOf } from '../../../../shared/model/gateway-status.ts';
 import type { AclFilter } from '../../../acl/caller.ts';

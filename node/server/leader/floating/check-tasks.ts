@@ -1,7 +1,7 @@
 /** Finds a floating check, and turns its definition into a task for an agent. Pure. */
 
-import { NS_PER_MS } from '../../../../shared/durations.ts';
-import { SECOND_OPINION_MS } from '../../../../shared/floating-timing.ts';
+import { SECOND_OPINION_MS } from '../../../../shared/floating/floating-timing.ts';
+import { NS_PER_MS } from '../../../../shared/formats/durations.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import type { FloatingCheck } from '../../../../shared/model/floating.ts';
 import { portCheck, type Task } from '../../../rpc/floating-messages.ts';

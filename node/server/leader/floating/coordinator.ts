@@ -2,7 +2,7 @@
 
 import { repeat } from '../../../../shared/env.ts';
 import { refused, toConsulError } from '../../../../shared/errors.ts';
-import { LEADER_TICK_MS } from '../../../../shared/floating-timing.ts';
+import { LEADER_TICK_MS } from '../../../../shared/floating/floating-timing.ts';
 import { LINK_FINDING_TEXTS, type LinkFinding } from '../../../../shared/model/floating.ts';
 import {
   type ExchangeRequest,

@@ -1,6 +1,6 @@
 /** Tells an agent's broken link from a target that fails at random, before the agent is blamed or loses a service. */
 
-import { NS_PER_MS } from '../../../../shared/durations.ts';
+import { NS_PER_MS } from '../../../../shared/formats/durations.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import type { FloatingCheck } from '../../../../shared/model/floating.ts';
 import { isWorse, type Observation } from '../../../rpc/floating-messages.ts';

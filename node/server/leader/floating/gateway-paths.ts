@@ -1,6 +1,6 @@
 /** Tracks the gateways' reports, to tell whether heartbeats had a path to their agent. Uses no clock or I/O. */
 
-import { LruCache } from '../../../../shared/lru-cache.ts';
+import { LruCache } from '../../../../shared/collections/lru-cache.ts';
 import type { GatewayReport, HeartbeatPath } from '../../../rpc/floating-messages.ts';
 
 const MAX_GATEWAYS = 10_000;

@@ -1,9 +1,9 @@
 /** Ranks the agents that can run a floating service: as a witness, after a failure, and for balance. Pure. */
 
-import { isLoopbackHost } from '../../../../shared/cross-origin.ts';
+import { byRendezvous } from '../../../../shared/floating/rendezvous.ts';
+import { isLoopbackHost } from '../../../../shared/http/cross-origin.ts';
 import { probesLocalhost } from '../../../../shared/instances/local-checks.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
-import { byRendezvous } from '../../../../shared/rendezvous.ts';
 import type { GossipMember } from '../../../gossip/types.ts';
 import { CRASH_LEVEL } from '../../../rpc/floating-messages.ts';
 import {

@@ -1,6 +1,6 @@
 /** Tracks the agents that appear to have a broken link, from evidence that expires. Uses no clock or I/O. */
 
-import { ISOLATION_REPORT_MS, MIN_ISOLATION_MS } from '../../../../shared/floating-timing.ts';
+import { ISOLATION_REPORT_MS, MIN_ISOLATION_MS } from '../../../../shared/floating/floating-timing.ts';
 import type { LinkFinding } from '../../../../shared/model/floating.ts';
 
 /** Outlasts two rebalancing scans, which renew the evidence against an agent that has lost its services. */

@@ -1,7 +1,7 @@
 /** Moves a service between two live agents without changing its health or losing a heartbeat. */
 
 import { toConsulError } from '../../../../shared/errors.ts';
-import { SECOND_OPINION_MS } from '../../../../shared/floating-timing.ts';
+import { SECOND_OPINION_MS } from '../../../../shared/floating/floating-timing.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import type { FloatingCheck, FloatingMove } from '../../../../shared/model/floating.ts';
 import { floatingAssign } from '../../../rpc/endpoints.ts';

@@ -1,7 +1,7 @@
 /** Delivers the leader's tasks and verdicts to agents through their long polls, and collects the results. */
 
 import { type Env, randomUuid, type Timer } from '../../../../shared/env.ts';
-import { REPOLL_MS } from '../../../../shared/floating-timing.ts';
+import { REPOLL_MS } from '../../../../shared/floating/floating-timing.ts';
 import { upgradedResult } from '../../../rpc/floating-level-5.ts';
 import {
   type ExchangeRequest,

@@ -1,7 +1,7 @@
 /** Limits how often disagreements may move one service, so that a flapping instance stays in place. Pure. */
 
-import { type Backoff, backoffMs } from '../../../../shared/backoff.ts';
-import { LruCache } from '../../../../shared/lru-cache.ts';
+import { type Backoff, backoffMs } from '../../../../shared/async/backoff.ts';
+import { LruCache } from '../../../../shared/collections/lru-cache.ts';
 
 const BACKOFF: Backoff = { initialMs: 15_000, maxMs: 32 * 60_000 };
 /** A service that was quiet for this long after its backoff starts over. */

@@ -1,7 +1,7 @@
 /** Gets a second opinion on each request of an agent, and acts on the verdict. */
 
 import { sleep, type Timer } from '../../../../shared/env.ts';
-import { RECONNECT_MS, SECOND_OPINION_MS } from '../../../../shared/floating-timing.ts';
+import { RECONNECT_MS, SECOND_OPINION_MS } from '../../../../shared/floating/floating-timing.ts';
 import type { HeartbeatPath, OpinionRequest, Verdict } from '../../../rpc/floating-messages.ts';
 import { nameKey } from '../../../state/byte-text.ts';
 import { OPINIONS } from '../leader-metrics.ts';

@@ -1,7 +1,7 @@
 /** Passes a request to a floating service's agent for a gateway that cannot reach it. */
 
 import { ConsulError, refused } from '../../../../shared/errors.ts';
-import { SECOND_OPINION_MS } from '../../../../shared/floating-timing.ts';
+import { SECOND_OPINION_MS } from '../../../../shared/floating/floating-timing.ts';
 import { clipped, type RelayedHeartbeat, type RelayedRecheck } from '../../../rpc/floating-messages.ts';
 import { nameKey } from '../../../state/byte-text.ts';
 import { findCheck, hasTtl } from './check-tasks.ts';

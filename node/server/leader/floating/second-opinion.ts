@@ -1,6 +1,6 @@
 /** Decides one request: which witnesses probe the check, and what their results mean. Uses no clock or I/O. */
 
-import { MAX_WITNESSES, REPOLL_MS, SECOND_OPINION_MS } from '../../../../shared/floating-timing.ts';
+import { MAX_WITNESSES, REPOLL_MS, SECOND_OPINION_MS } from '../../../../shared/floating/floating-timing.ts';
 import {
   isWorse,
   type Observation,

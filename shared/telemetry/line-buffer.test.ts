@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { collectLines } from './line-buffer.ts';
-import { simulatedEnv } from './testing/simulated-env.ts';
 
 function setUp() {
   const { clock } = simulatedEnv(1);

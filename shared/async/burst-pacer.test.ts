@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { BurstPacer } from './burst-pacer.ts';
-import { simulatedEnv } from './testing/simulated-env.ts';
 
 test('a burst runs in order and in batches, and later work runs at once', () => {
   const { clock } = simulatedEnv(1);

@@ -1,6 +1,6 @@
 /** Sends spans and metrics to an OpenTelemetry collector. Loads the SDK on demand. */
 
-import { realEnv, sleep } from './env.ts';
+import { realEnv, sleep } from '../env.ts';
 import type { Signal } from './otlp-endpoint.ts';
 
 /** The maximum time for which an unresponsive collector can delay shutdown. */

@@ -1,7 +1,7 @@
 /** Describes a history entry in human-readable form. */
 
-import type { HistoryEntry } from './model/history.ts';
-import { isMaintenanceCheck } from './model/instance-state.ts';
+import type { HistoryEntry } from '../model/history.ts';
+import { isMaintenanceCheck } from '../model/instance-state.ts';
 
 export interface HistoryDescription {
   /** The name of the changed object. */

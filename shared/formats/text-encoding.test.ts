@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SAVED_FORMS } from './testing/saved-forms.ts';
+import { SAVED_FORMS } from '../testing/saved-forms.ts';
 import { decodeText } from './text-encoding.ts';
 
 test.each(SAVED_FORMS)('decodes %s', (_, save) => {

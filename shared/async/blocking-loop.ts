@@ -1,7 +1,7 @@
 /** The loop of blocking queries that every watch runs: in agents, gateways, the client, the CLI and the web UI. */
 
+import { type Env, pause } from '../env.ts';
 import { type Backoff, backoffMs } from './backoff.ts';
-import { type Env, pause } from './env.ts';
 
 /** The outcome of a successful query. */
 export interface Round<Index, Item = never> {

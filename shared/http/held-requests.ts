@@ -1,6 +1,6 @@
 /** The held requests of one gateway or agent. Their callers' disconnection is the first sign of a crash. */
 
-import type { Env, Timer } from './env.ts';
+import type { Env, Timer } from '../env.ts';
 
 export const HOLD_PREFIX = '/v1/agent/service/hold/';
 

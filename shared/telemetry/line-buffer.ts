@@ -1,6 +1,6 @@
 /** Batches log lines. Under backpressure, it drops lines and counts them. */
 
-import type { Clock, Timer } from './env.ts';
+import type { Clock, Timer } from '../env.ts';
 
 /** The buffer is flushed immediately at this size. */
 const FLUSH_CHARACTERS = 64 * 1024;

@@ -1,6 +1,6 @@
 /** The check output that names the gateway which an expired TTL check waits for. */
 
-import { formatDurationMs } from './durations.ts';
+import { formatDurationMs } from '../formats/durations.ts';
 
 const AWAITED = /^This status is not current: .* (?:any gateway|the gateway (\S+))\. The check waits/;
 

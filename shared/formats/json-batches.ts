@@ -1,6 +1,6 @@
 /** Cuts a JSON array into shorter ones, because V8 cannot hold a string of more than 512 MiB. */
 
-import { concatChunks } from './body.ts';
+import { concatChunks } from '../http/body.ts';
 
 const BATCH_BYTES = 4 * 1024 * 1024;
 /** A text of this size is better parsed in batches. */

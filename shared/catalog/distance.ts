@@ -1,6 +1,6 @@
 /** Round-trip time estimates from Vivaldi network coordinates. */
 
-import type { Coordinate } from './model/coordinate.ts';
+import type { Coordinate } from '../model/coordinate.ts';
 
 /**
  * The estimated round-trip time between two nodes. Adjustments are ignored if they would make it negative.

@@ -1,6 +1,6 @@
 /** Reads the servers' list of outages, for `doctor` and the web UI. */
 
-import type { Outage } from './model/ui.ts';
+import type { Outage } from '../model/ui.ts';
 
 export const OUTAGES_PATH = '/v1/internal/ui/outages';
 

@@ -1,6 +1,6 @@
 /** Decides for how long `doctor` reports lost log lines. */
 
-import type { Clock } from './env.ts';
+import type { Clock } from '../env.ts';
 
 const RECENT_MS = 300_000;
 

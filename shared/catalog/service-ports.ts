@@ -1,6 +1,6 @@
 /** Validation and defaults for services with multiple ports. */
 
-import type { ServicePort } from './model/catalog.ts';
+import type { ServicePort } from '../model/catalog.ts';
 
 export const MAX_PORT = 65_535;
 

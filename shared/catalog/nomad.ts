@@ -1,6 +1,6 @@
 /** Protects the services and checks that Nomad clients register at their own agents from callers of the gateway. */
 
-import { type ConsulError, notFound } from './errors.ts';
+import { type ConsulError, notFound } from '../errors.ts';
 
 /** A Nomad client deregisters every ID with this prefix that its agent lists and that it does not know. */
 export function isNomadId(id: string): boolean {

@@ -1,6 +1,6 @@
 /** Request paths that end in a user-chosen ID. */
 
-import { badRequest } from './errors.ts';
+import { badRequest } from '../errors.ts';
 
 const PREFIXES = [
   'agent/service/(?!/*register$)',

@@ -1,6 +1,6 @@
 /** Validates a service's DNS weights. */
 
-import type { Weights } from './model/catalog.ts';
+import type { Weights } from '../model/catalog.ts';
 
 export const MAX_WEIGHT = 65_535;
 

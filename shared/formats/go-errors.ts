@@ -2,7 +2,7 @@
  * Formats system and network errors like Go's standard library, because Consul users match on those messages.
  */
 
-import { messageOf } from './errors.ts';
+import { messageOf } from '../errors.ts';
 
 const SYSTEM_TEXTS: Readonly<Record<string, string>> = {
   EADDRINUSE: 'address already in use',

@@ -1,8 +1,8 @@
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { eventually } from '../testing/eventually.ts';
 import { registerMetricsExport } from './telemetry-export.ts';
-import { eventually } from './testing/eventually.ts';
 
 interface Sent {
   readonly path: string | undefined;

@@ -1,6 +1,6 @@
 /** Spreads the work on thousands of blocking queries that one event interrupts, so that other requests pass in between. */
 
-import type { Clock } from './env.ts';
+import type { Clock } from '../env.ts';
 
 const BATCH_SIZE = 100;
 const PAUSE_MS = 8;
