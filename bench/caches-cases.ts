@@ -149,7 +149,7 @@ export const CASES: readonly Case[] = [
     via: 'server',
     workload: addressSweeps,
     off: patch(
-      'node/state/dump-queries.ts',
+      'node/state/catalog/dump-queries.ts',
       "const name = address === '' ? undefined : namesByAddress(tables).get(address);",
       `let name;
         for (const { service } of tables.instances.values())

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
 import { DEFAULT_CONFIG } from '../config/testing/default-config.ts';
 import type { SigningRequest } from '../rpc/endpoints.ts';
-import { storeCa } from '../state/authority.ts';
+import { storeCa } from '../state/cluster/authority.ts';
 import { Store } from '../state/store.ts';
 import { newBuiltInCa } from '../tls/authority.ts';
 import { signAgent } from './agent-certificates.ts';

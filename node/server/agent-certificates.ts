@@ -5,7 +5,7 @@ import type { Clock } from '../../shared/env.ts';
 import { badRequest, messageOf, refused } from '../../shared/errors.ts';
 import type { Config } from '../config/config.ts';
 import type { SignedAgent, SigningRequest } from '../rpc/endpoints.ts';
-import { builtInCa, trustDomain } from '../state/authority.ts';
+import { builtInCa, trustDomain } from '../state/cluster/authority.ts';
 import type { Tables } from '../state/tables.ts';
 import type { RpcTlsProfile } from '../tls/agent-tls.ts';
 import { BACKDATE_MS } from '../tls/validity.ts';

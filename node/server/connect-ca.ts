@@ -7,7 +7,7 @@ import type { CaConfigurationUpdate, CertificateAuthority, SignedLeaf } from '..
 import { isTree } from '../../shared/model/read-tree.ts';
 import { caSettings, leafTtlOf, requireValidTtls, rootTtlOf } from '../config/ca-settings.ts';
 import { connectCaConfigure, connectCaSign } from '../rpc/endpoints.ts';
-import { builtInCa } from '../state/authority.ts';
+import { builtInCa } from '../state/cluster/authority.ts';
 import type { Tables } from '../state/tables.ts';
 import { extended, needsExtension } from '../tls/validity.ts';
 import type { ClockGuard } from './clock-guard.ts';

@@ -8,7 +8,7 @@ import type { NodeId, Term } from '../raft/types.ts';
 import { ConnectionPool } from '../rpc/connection-pool.ts';
 import type { RpcRequest } from '../rpc/messages.ts';
 import { Store } from '../state/store.ts';
-import { recordWrite } from '../state/write-sessions.ts';
+import { recordWrite } from '../state/writes/write-sessions.ts';
 import { Datacenters } from './datacenters.ts';
 import type { AnyReadHandler, AnyWriteHandler } from './handlers.ts';
 import { Leadership } from './leader/leadership.ts';

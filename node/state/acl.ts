@@ -9,12 +9,12 @@ import type {
   BindingRule,
 } from '../../shared/model/acl.ts';
 import { inSteps, type Steps } from '../lib/steps.ts';
-import { compoundKey, exactKey, keysUnder, nameKey } from './byte-text.ts';
 import { BULK_THRESHOLD, type Change, Refusal } from './change.ts';
-import { clusterLevel } from './cluster-level.ts';
-import { firstLineOf, ownerOf, record, userOf } from './history.ts';
-import { intern, internDeep } from './interning.ts';
-import type { OrderedMap } from './ordered-map.ts';
+import { clusterLevel } from './cluster/cluster-level.ts';
+import { compoundKey, exactKey, keysUnder, nameKey } from './collections/byte-text.ts';
+import { intern, internDeep } from './collections/interning.ts';
+import type { OrderedMap } from './collections/ordered-map.ts';
+import { firstLineOf, ownerOf, record, userOf } from './history/history.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';
 import { type AclTable, topic } from './topics.ts';

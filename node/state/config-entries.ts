@@ -5,10 +5,10 @@ import type { ConfigEntry, ConfigEntryDefinition } from '../../shared/model/conf
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { Uint64 } from '../../shared/model/schema.ts';
 import { asUint64 } from '../lib/go-json.ts';
-import { compoundKey, exactKey, keysUnder, nameKey } from './byte-text.ts';
 import type { Change } from './change.ts';
-import { record } from './history.ts';
-import { intern, internDeep } from './interning.ts';
+import { compoundKey, exactKey, keysUnder, nameKey } from './collections/byte-text.ts';
+import { intern, internDeep } from './collections/interning.ts';
+import { record } from './history/history.ts';
 import { type QueryResult, resultFrom } from './query-result.ts';
 import { raiseTable } from './table-indexes.ts';
 import type { Tables } from './tables.ts';

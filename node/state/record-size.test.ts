@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { OrderedMap, transact } from './ordered-map.ts';
+import { OrderedMap, transact } from './collections/ordered-map.ts';
 import { recordSize } from './record-size.ts';
 
 test('the byte count of a map equals the sum of its entries after writes, range deletes, forks and rollbacks', () => {

@@ -2,13 +2,13 @@
 
 import type { Steps } from '../lib/steps.ts';
 import type { Change } from './change.ts';
-import { transact } from './ordered-map.ts';
-import { Restore } from './restore.ts';
-import { readSnapshot, snapshotChunks } from './snapshot.ts';
+import { transact } from './collections/ordered-map.ts';
+import { Restore } from './snapshots/restore.ts';
+import { readSnapshot, snapshotChunks } from './snapshots/snapshot.ts';
 import { indexOffset, restoredIndex } from './table-indexes.ts';
 import { snapshotOf, Tables } from './tables.ts';
 import { WatchRegistry } from './watch-registry.ts';
-import { WriteAuthors } from './write-authors.ts';
+import { WriteAuthors } from './writes/write-authors.ts';
 
 /** A point-in-time view of the state. Call `release` when done. */
 export interface StoreSnapshot {

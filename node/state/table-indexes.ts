@@ -1,6 +1,6 @@
 /** The last-change index per table, service and node, from which `X-Consul-Index` is derived. */
 
-import { nameKey } from './byte-text.ts';
+import { nameKey } from './collections/byte-text.ts';
 import type { Tables } from './tables.ts';
 import { type AclTable, type Topic, topic } from './topics.ts';
 

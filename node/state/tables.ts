@@ -9,7 +9,7 @@ import type { CertificateAuthority } from '../../shared/model/connect.ts';
 import type { PlacementTotals } from '../../shared/model/floating.ts';
 import type { KvVersioning } from '../../shared/model/kv-versions.ts';
 import type { Migration } from '../../shared/model/migration.ts';
-import { OrderedMap } from './ordered-map.ts';
+import { OrderedMap } from './collections/ordered-map.ts';
 import {
   catalogSize,
   indexEntrySize,

@@ -1,6 +1,6 @@
 /** Watch topics. Every `Topic` is created in this file. */
 
-import { byteText, nameKey } from './byte-text.ts';
+import { byteText, nameKey } from './collections/byte-text.ts';
 
 /** Names a watchable part of the state, such as `service:web`, `kv:prefix/` or `nodes`. */
 export type Topic = string;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { byteText, keysFrom } from './byte-text.ts';
-import { OrderedMap } from './ordered-map.ts';
+import { byteText, keysFrom } from './collections/byte-text.ts';
+import { OrderedMap } from './collections/ordered-map.ts';
 import { topic } from './topics.ts';
 import { type ChangeKind, WatchRegistry } from './watch-registry.ts';
 

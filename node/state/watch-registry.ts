@@ -1,7 +1,7 @@
 /** Indexes watchers by topic, so that a change visits only the affected ones. */
 
-import { keysFrom } from './byte-text.ts';
-import type { KeyRange, MapSnapshot } from './ordered-map.ts';
+import { keysFrom } from './collections/byte-text.ts';
+import type { KeyRange, MapSnapshot } from './collections/ordered-map.ts';
 import { KV_KEY_PREFIX, KV_TREE_PREFIX, type Topic } from './topics.ts';
 
 /**

@@ -4,7 +4,7 @@ import { exportSPKI, generateKeyPair, SignJWT } from 'jose';
 import { expect, test } from 'vitest';
 import { LocalCluster } from '../../launch/local-cluster.ts';
 import { CURRENT } from '../../launch/member.ts';
-import { levelOfSnapshot } from '../../node/state/snapshot.ts';
+import { levelOfSnapshot } from '../../node/state/snapshots/snapshot.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { releaseBuild } from '../releases.ts';
 import { stateOf } from './server-state.ts';

@@ -10,7 +10,7 @@ import { createClient } from 'proconsul/client';
 import { expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../launch/local-cluster.ts';
 import { CURRENT } from '../../launch/member.ts';
-import { levelOfSnapshot } from '../../node/state/snapshot.ts';
+import { levelOfSnapshot } from '../../node/state/snapshots/snapshot.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
 import { documentedCommands } from '../e2e/documented-commands.ts';
 import { releaseBuild } from '../releases.ts';

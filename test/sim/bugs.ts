@@ -351,7 +351,7 @@ export const BUGS: readonly Bug[] = [
     within: 5,
     edits: [
       {
-        file: 'node/state/kv.ts',
+        file: 'node/state/kv/kv.ts',
         find: "if (existing.session !== holder.ID && existing.session !== '') return false;",
         replace: '',
       },
@@ -365,7 +365,7 @@ export const BUGS: readonly Bug[] = [
     within: 5,
     edits: [
       {
-        file: 'node/state/kv.ts',
+        file: 'node/state/kv/kv.ts',
         find: 'if ((existing?.modifyIndex ?? 0) !== modifyIndex) return false;',
         replace: '',
       },
@@ -379,7 +379,7 @@ export const BUGS: readonly Bug[] = [
     within: 10,
     edits: [
       {
-        file: 'node/state/kv.ts',
+        file: 'node/state/kv/kv.ts',
         find: '    addTombstone(change, bytes);\n  }\n}',
         replace: '  }\n}',
       },
@@ -393,7 +393,7 @@ export const BUGS: readonly Bug[] = [
     within: 10,
     edits: [
       {
-        file: 'node/state/kv-rows.ts',
+        file: 'node/state/kv/kv-rows.ts',
         find: "    lockIndex,\n    session: session === ''",
         replace: "    lockIndex: 0,\n    session: session === ''",
       },

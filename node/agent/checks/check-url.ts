@@ -4,7 +4,7 @@
  */
 
 import { domainToASCII } from 'node:url';
-import { fromByteText } from '../../state/byte-text.ts';
+import { fromByteText } from '../../state/collections/byte-text.ts';
 
 /** Every part is a binary string, because a `Location` header need not be UTF-8. */
 export interface CheckUrl {

@@ -6,7 +6,7 @@ import type { Clock } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { dialError, isDialError, transportError } from '../../../shared/formats/go-errors.ts';
 import { publicUrl } from '../../../shared/instances/redaction.ts';
-import { fromByteText } from '../../state/byte-text.ts';
+import { fromByteText } from '../../state/collections/byte-text.ts';
 import { addressOf } from './check-url.ts';
 import type { TlsSettings } from './dial.ts';
 import { exchange } from './http-exchange.ts';

@@ -1,7 +1,7 @@
 /** The requests of an HTTP check: the configured one and those that follow redirects, built as by Go's client. */
 
 import { domainToASCII } from 'node:url';
-import { byteText } from '../../state/byte-text.ts';
+import { byteText } from '../../state/collections/byte-text.ts';
 import { addressOf, type CheckUrl, isValidHost, parseUrl, resolveUrl } from './check-url.ts';
 import { INVALID_FIELD_BYTE, type ResponseHead, trimmed } from './http1-response.ts';
 

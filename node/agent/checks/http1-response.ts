@@ -4,7 +4,7 @@
  * parser in a listener or proxy.
  */
 
-import { fromByteText } from '../../state/byte-text.ts';
+import { fromByteText } from '../../state/collections/byte-text.ts';
 import { EofError } from './interruption.ts';
 
 /** All text is in binary strings. */

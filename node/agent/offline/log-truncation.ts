@@ -30,7 +30,7 @@ import { Wal } from '../../raft/wal/wal.ts';
 import { encodeRecord, type IdentityRecord } from '../../rpc/identity/identity-store.ts';
 import { decodeCommand } from '../../server/writes/commands.ts';
 import { createStateMachine } from '../../server/writes/fsm.ts';
-import { clusterIdentity } from '../../state/cluster-identity.ts';
+import { clusterIdentity } from '../../state/cluster/cluster-identity.ts';
 import { Store } from '../../state/store.ts';
 import { lockDataDir } from '../data-dir-lock.ts';
 import { asidePath, identityFile } from '../identity/identity-file.ts';

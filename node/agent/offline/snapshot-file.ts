@@ -4,8 +4,8 @@ import { open } from 'node:fs/promises';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ObjectSelectors } from '../../../shared/undo/selection.ts';
 import { type ArchiveMeta, readArchive } from '../../server/snapshot/archive-reader.ts';
-import { SnapshotReader, trialLoaderOf } from '../../state/snapshot.ts';
-import { SnapshotStats } from '../../state/snapshot-stats.ts';
+import { SnapshotReader, trialLoaderOf } from '../../state/snapshots/snapshot.ts';
+import { SnapshotStats } from '../../state/snapshots/snapshot-stats.ts';
 import type { Tables } from '../../state/tables.ts';
 import { selectedObjects } from '../../state/undo/objects.ts';
 

@@ -9,7 +9,7 @@ import type { RaftPeer } from '../../raft/types.ts';
 import { createNodeDisk } from '../../raft/wal/node-disk.ts';
 import { decodeCommand } from '../../server/writes/commands.ts';
 import { knownCommand } from '../../server/writes/fsm.ts';
-import { SnapshotStats } from '../../state/snapshot-stats.ts';
+import { SnapshotStats } from '../../state/snapshots/snapshot-stats.ts';
 import { isInUse } from '../data-dir-lock.ts';
 import { checkAgentFiles, type DirectoryEntry, listFiles } from './agent-files.ts';
 import { lostNodeIdRemedy } from './lost-node-id.ts';

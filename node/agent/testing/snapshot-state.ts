@@ -1,8 +1,8 @@
 /** For tests: the state in a snapshot, with the given keys. */
 
-import { storeKey } from '../../state/kv.ts';
-import { packBytes } from '../../state/packed-bytes.ts';
-import { snapshotChunks } from '../../state/snapshot.ts';
+import { storeKey } from '../../state/kv/kv.ts';
+import { packBytes } from '../../state/kv/packed-bytes.ts';
+import { snapshotChunks } from '../../state/snapshots/snapshot.ts';
 import { Tables } from '../../state/tables.ts';
 
 /** Each key has a value of 1,000 bytes. */

@@ -2,12 +2,12 @@
 
 import type { PreparedQuery } from '../../../shared/model/prepared-query.ts';
 import type { PermissionContext } from '../../rpc/required-permissions.ts';
-import { compoundKey, nameKey } from '../../state/byte-text.ts';
-import { changesNode } from '../../state/catalog-writes.ts';
+import { changesNode } from '../../state/catalog/catalog-writes.ts';
 import { Refusal } from '../../state/change.ts';
-import { otherCheckOwner, placedPart, restatesPlacement } from '../../state/floating-records.ts';
-import { resolveQuery } from '../../state/prepared-queries.ts';
-import { actsForOwner } from '../../state/session-owners.ts';
+import { compoundKey, nameKey } from '../../state/collections/byte-text.ts';
+import { otherCheckOwner, placedPart, restatesPlacement } from '../../state/floating/floating-records.ts';
+import { resolveQuery } from '../../state/prepared-queries/prepared-queries.ts';
+import { actsForOwner } from '../../state/sessions/session-owners.ts';
 import type { Tables } from '../../state/tables.ts';
 
 export function factsOf(tables: Tables, enableKeyListPolicy: boolean): PermissionContext {

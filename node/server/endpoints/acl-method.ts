@@ -18,8 +18,8 @@ import {
   aclOidcMethodList,
 } from '../../rpc/endpoints.ts';
 import { bindingRule, rulesOfMethod, tokenBySecret } from '../../state/acl.ts';
-import { nameKey } from '../../state/byte-text.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
+import { clusterLevel } from '../../state/cluster/cluster-level.ts';
+import { nameKey } from '../../state/collections/byte-text.ts';
 import { resultFrom } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';

@@ -7,7 +7,7 @@ import {
 } from '../../../shared/model/autopilot.ts';
 import type { Uint64 } from '../../../shared/model/schema.ts';
 import { operatorAutopilotGet, operatorAutopilotSet } from '../../rpc/endpoints.ts';
-import { autopilotConfig, setAutopilotConfig } from '../../state/autopilot.ts';
+import { autopilotConfig, setAutopilotConfig } from '../../state/cluster/autopilot.ts';
 import { logCommand } from '../writes/commands.ts';
 import { readFromTables, writeByCommand } from './define.ts';
 

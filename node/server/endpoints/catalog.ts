@@ -24,10 +24,10 @@ import {
   catalogServiceNodes,
   type ServiceArgs,
 } from '../../rpc/endpoints.ts';
-import { listNodes, listServices, nodeServices, serviceNodes } from '../../state/catalog-queries.ts';
-import { withoutEmptyFields } from '../../state/catalog-records.ts';
-import { deregister, isBulkChange, isBulkRemoval, register } from '../../state/catalog-writes.ts';
-import { isBulkReport, reportChecks } from '../../state/check-reports.ts';
+import { listNodes, listServices, nodeServices, serviceNodes } from '../../state/catalog/catalog-queries.ts';
+import { withoutEmptyFields } from '../../state/catalog/catalog-records.ts';
+import { deregister, isBulkChange, isBulkRemoval, register } from '../../state/catalog/catalog-writes.ts';
+import { isBulkReport, reportChecks } from '../../state/catalog/check-reports.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../writes/commands.ts';

@@ -18,14 +18,14 @@ import {
   internalGatewayServiceDump,
   internalGatewayServiceSummary,
 } from '../../rpc/endpoints.ts';
+import { gatewayInstances, gatewayServices } from '../../state/catalog/gateway-queries.ts';
+import { summarizeServices } from '../../state/catalog/service-summaries.ts';
 import {
   configEntriesOfKind,
   configEntry,
   deleteConfigEntry,
   setConfigEntry,
 } from '../../state/config-entries.ts';
-import { gatewayInstances, gatewayServices } from '../../state/gateway-queries.ts';
-import { summarizeServices } from '../../state/service-summaries.ts';
 import { type Command, logCommand } from '../writes/commands.ts';
 import { aggregated, readFromTables, writeByCommand } from './define.ts';
 

@@ -12,7 +12,7 @@ import {
   pruneRoots,
   type RootRotation,
   rotateRoot,
-} from '../../state/authority.ts';
+} from '../../state/cluster/authority.ts';
 import { configEntry } from '../../state/config-entries.ts';
 import { logCommand } from '../writes/commands.ts';
 import { readFromTables } from './define.ts';

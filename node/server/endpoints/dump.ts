@@ -15,11 +15,11 @@ import {
   internalServiceSummary,
   operatorUsage,
 } from '../../rpc/endpoints.ts';
-import { nodeDump, nodeInfo, serviceAtAddress, serviceDump } from '../../state/dump-queries.ts';
-import { usageCounts } from '../../state/instances.ts';
-import { outages } from '../../state/outages.ts';
+import { nodeDump, nodeInfo, serviceAtAddress, serviceDump } from '../../state/catalog/dump-queries.ts';
+import { usageCounts } from '../../state/catalog/instances.ts';
+import { outages } from '../../state/catalog/outages.ts';
+import { summarizeServices } from '../../state/catalog/service-summaries.ts';
 import type { QueryResult } from '../../state/query-result.ts';
-import { summarizeServices } from '../../state/service-summaries.ts';
 import type { Tables } from '../../state/tables.ts';
 import { aggregated, readFromTables } from './define.ts';
 

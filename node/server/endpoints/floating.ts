@@ -28,28 +28,28 @@ import {
   floatingRegister,
   floatingResults,
 } from '../../rpc/endpoints.ts';
-import { aliasedInstances } from '../../state/aliased-instances.ts';
-import { keysUnder, nameKey } from '../../state/byte-text.ts';
-import { isBulkCheckChange } from '../../state/catalog-writes.ts';
+import { isBulkCheckChange } from '../../state/catalog/catalog-writes.ts';
+import { CRITICAL } from '../../state/catalog/checks.ts';
+import { instanceDefinitions } from '../../state/catalog/instance-definitions.ts';
+import { nodeInventory } from '../../state/catalog/node-inventory.ts';
 import { BULK_THRESHOLD } from '../../state/change.ts';
-import { CRITICAL } from '../../state/checks.ts';
+import { keysUnder, nameKey } from '../../state/collections/byte-text.ts';
+import { aliasedInstances } from '../../state/floating/aliased-instances.ts';
 import {
   assignFloating,
   changeFloatingChecks,
   deregisterFloating,
   registerFloating,
   storeResults,
-} from '../../state/floating.ts';
+} from '../../state/floating/floating.ts';
 import {
   floatingPlaces,
   holders,
   placedOn,
   placedServices,
   placementChanges,
-} from '../../state/floating-records.ts';
-import { hostBoundServices } from '../../state/host-bound.ts';
-import { instanceDefinitions } from '../../state/instance-definitions.ts';
-import { nodeInventory } from '../../state/node-inventory.ts';
+} from '../../state/floating/floating-records.ts';
+import { hostBoundServices } from '../../state/floating/host-bound.ts';
 import type { Tables } from '../../state/tables.ts';
 import { logCommand } from '../writes/commands.ts';
 import { checkNodeId, namedService } from './catalog.ts';

@@ -10,14 +10,14 @@ import {
   healthServiceChecks,
   healthServiceNodes,
 } from '../../rpc/endpoints.ts';
-import { exposingGateways } from '../../state/gateway-queries.ts';
+import { exposingGateways } from '../../state/catalog/gateway-queries.ts';
 import {
   checksInState,
   isPassing,
   nodeChecks,
   serviceChecks,
   serviceHealth,
-} from '../../state/health-queries.ts';
+} from '../../state/catalog/health-queries.ts';
 import type { QueryResult } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { changesOf, filteredAndSorted, readFromTables } from './define.ts';

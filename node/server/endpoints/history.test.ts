@@ -21,7 +21,7 @@ import {
   sessionCreate,
   sessionDestroy,
 } from '../../rpc/endpoints.ts';
-import { recentChanges } from '../../state/history-queries.ts';
+import { recentChanges } from '../../state/history/history-queries.ts';
 import { Harness, readHandler, streamOf } from '../testing/harness.ts';
 import {
   check,

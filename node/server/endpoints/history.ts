@@ -2,8 +2,8 @@
 
 import { type HistoryQuery, MAX_HISTORY_SCAN } from '../../../shared/model/history.ts';
 import { historyList } from '../../rpc/endpoints.ts';
-import { record, recordLeader } from '../../state/history.ts';
-import { recentChanges } from '../../state/history-queries.ts';
+import { record, recordLeader } from '../../state/history/history.ts';
+import { recentChanges } from '../../state/history/history-queries.ts';
 import { topic } from '../../state/topics.ts';
 import { logCommand } from '../writes/commands.ts';
 import { aggregated, readFromTables } from './define.ts';

@@ -17,18 +17,18 @@ import {
   kvVersionsGet,
   kvVersionsPurge,
 } from '../../rpc/endpoints.ts';
-import { byteText, fromByteText, keysFrom } from '../../state/byte-text.ts';
 import { BULK_THRESHOLD, BULK_TOUCH_THRESHOLD } from '../../state/change.ts';
-import { setKey } from '../../state/kv.ts';
+import { byteText, fromByteText, keysFrom } from '../../state/collections/byte-text.ts';
+import type { KeyRange } from '../../state/collections/ordered-map.ts';
+import { setKey } from '../../state/kv/kv.ts';
 import {
   disableVersioning,
   enableProblem,
   enableVersioning,
   purgeVersions,
   versioningOf,
-} from '../../state/kv-versions.ts';
-import type { KeyRange } from '../../state/ordered-map.ts';
-import { packedToBase64 } from '../../state/packed-bytes.ts';
+} from '../../state/kv/kv-versions.ts';
+import { packedToBase64 } from '../../state/kv/packed-bytes.ts';
 import { type QueryResult, resultFrom } from '../../state/query-result.ts';
 import { kvVersionsSize } from '../../state/record-size.ts';
 import { tableIndex } from '../../state/table-indexes.ts';

@@ -13,9 +13,9 @@ import {
   setKey,
   setKeyIfUnchanged,
   unlockKey,
-} from '../../state/kv.ts';
-import { entriesUnder, heldKeys, keyEntry, keysStarting } from '../../state/kv-queries.ts';
-import { packBytes } from '../../state/packed-bytes.ts';
+} from '../../state/kv/kv.ts';
+import { entriesUnder, heldKeys, keyEntry, keysStarting } from '../../state/kv/kv-queries.ts';
+import { packBytes } from '../../state/kv/packed-bytes.ts';
 import { logCommand } from '../writes/commands.ts';
 import { aggregated, readFromTables, writeByCommand } from './define.ts';
 

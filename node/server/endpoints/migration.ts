@@ -8,12 +8,12 @@ import {
   type MigrationUpdate,
 } from '../../../shared/model/migration.ts';
 import { migrationGet, migrationLedger, migrationUpdate } from '../../rpc/endpoints.ts';
-import { byteText, fromByteText } from '../../state/byte-text.ts';
 import { type Change, Refusal, RolledBack } from '../../state/change.ts';
-import { MIGRATION_KEY, migrationOf } from '../../state/key-homes.ts';
-import { copyKey, hasLockDelay } from '../../state/kv.ts';
-import { ALL } from '../../state/ordered-map.ts';
-import { packBytes } from '../../state/packed-bytes.ts';
+import { byteText, fromByteText } from '../../state/collections/byte-text.ts';
+import { ALL } from '../../state/collections/ordered-map.ts';
+import { MIGRATION_KEY, migrationOf } from '../../state/kv/key-homes.ts';
+import { copyKey, hasLockDelay } from '../../state/kv/kv.ts';
+import { packBytes } from '../../state/kv/packed-bytes.ts';
 import { resultFrom } from '../../state/query-result.ts';
 import { raiseTable } from '../../state/table-indexes.ts';
 import { topic } from '../../state/topics.ts';

@@ -21,8 +21,8 @@ import {
   resolveQuery,
   sessionProblem,
   setQuery,
-} from '../../state/prepared-queries.ts';
-import { queryMatches } from '../../state/query-matches.ts';
+} from '../../state/prepared-queries/prepared-queries.ts';
+import { queryMatches } from '../../state/prepared-queries/query-matches.ts';
 import { resultFrom } from '../../state/query-result.ts';
 import type { Tables } from '../../state/tables.ts';
 import { topic } from '../../state/topics.ts';

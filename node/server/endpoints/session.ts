@@ -16,13 +16,13 @@ import {
   sessionList,
   sessionNodeSessions,
 } from '../../rpc/endpoints.ts';
-import { compoundKey, nameKey } from '../../state/byte-text.ts';
+import { CRITICAL, PASSING, SERF_HEALTH, updateSessionChecks } from '../../state/catalog/checks.ts';
 import { type Change, prefixed } from '../../state/change.ts';
-import { CRITICAL, PASSING, SERF_HEALTH, updateSessionChecks } from '../../state/checks.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
+import { clusterLevel } from '../../state/cluster/cluster-level.ts';
+import { compoundKey, nameKey } from '../../state/collections/byte-text.ts';
 import type { SessionOwner } from '../../state/records.ts';
-import { sessionOwner } from '../../state/session-owners.ts';
-import type { NewSession } from '../../state/sessions.ts';
+import { sessionOwner } from '../../state/sessions/session-owners.ts';
+import type { NewSession } from '../../state/sessions/sessions.ts';
 import {
   allSessions,
   CLUSTER,
@@ -32,7 +32,7 @@ import {
   isBulkInvalidation,
   sessionById,
   sessionsOfNode,
-} from '../../state/sessions.ts';
+} from '../../state/sessions/sessions.ts';
 import type { Tables } from '../../state/tables.ts';
 import type { HandlerContext } from '../handlers.ts';
 import { logCommand } from '../writes/commands.ts';

@@ -12,7 +12,7 @@ import {
   txnApply,
   txnRead,
 } from '../../rpc/endpoints.ts';
-import { setKey } from '../../state/kv.ts';
+import { setKey } from '../../state/kv/kv.ts';
 import { Harness } from '../testing/harness.ts';
 import {
   check,

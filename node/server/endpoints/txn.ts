@@ -3,9 +3,9 @@
 import { ConsulError } from '../../../shared/errors.ts';
 import type { TxnError, TxnKvOp, TxnOp, TxnOutcome } from '../../../shared/model/txn.ts';
 import { txnApply, txnRead } from '../../rpc/endpoints.ts';
-import { hasLockDelay } from '../../state/kv.ts';
+import { hasLockDelay } from '../../state/kv/kv.ts';
 import type { Tables } from '../../state/tables.ts';
-import { applyTransaction, isBulkTransaction, lockProblem, readTransaction } from '../../state/txn.ts';
+import { applyTransaction, isBulkTransaction, lockProblem, readTransaction } from '../../state/writes/txn.ts';
 import { logCommand } from '../writes/commands.ts';
 import { checkNodeId, namedService } from './catalog.ts';
 import { readFromTables, writeByCommand } from './define.ts';

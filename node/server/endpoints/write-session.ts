@@ -1,7 +1,7 @@
 /** `WriteSession.Open`: creates the session that scopes a client's idempotency keys. */
 
 import { writeSessionOpen } from '../../rpc/endpoints.ts';
-import { IDLE_MS, openWriteSession } from '../../state/write-sessions.ts';
+import { IDLE_MS, openWriteSession } from '../../state/writes/write-sessions.ts';
 import { type Stamp, storeCommand } from '../writes/commands.ts';
 import { writeByCommand } from './define.ts';
 

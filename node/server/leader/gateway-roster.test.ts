@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { raiseClusterLevel } from '../../state/cluster-level.ts';
+import { raiseClusterLevel } from '../../state/cluster/cluster-level.ts';
 import { Harness } from '../testing/harness.ts';
 import { fakeLeaderContext } from '../testing/leader-context.ts';
 import { Consumers } from './consumers/consumers.ts';

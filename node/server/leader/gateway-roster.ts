@@ -15,7 +15,7 @@ import {
   MAX_GATEWAYS,
   rosterEntry,
   storeRosterEntry,
-} from '../../state/gateway-roster.ts';
+} from '../../state/cluster/gateway-roster.ts';
 import type { RosterEntry } from '../../state/records.ts';
 import { UUID } from '../endpoints/free-id.ts';
 import { logCommand } from '../writes/commands.ts';

@@ -2,8 +2,8 @@
 
 import type { ClusterIdentity } from '../../../shared/cluster-identity.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { clusterIdentity, storeIdentity } from '../../state/cluster-identity.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
+import { clusterIdentity, storeIdentity } from '../../state/cluster/cluster-identity.ts';
+import { clusterLevel } from '../../state/cluster/cluster-level.ts';
 import { topic } from '../../state/topics.ts';
 import { logCommand } from '../writes/commands.ts';
 import type { LeaderContext } from './leader-context.ts';

@@ -1,8 +1,8 @@
 /** Corrects the dates of tokens that got a TTL while this leader's clock was behind, so that they do not expire early. */
 
 import type { AclToken } from '../../../shared/model/acl.ts';
-import { clusterIdentity } from '../../state/cluster-identity.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
+import { clusterIdentity } from '../../state/cluster/cluster-identity.ts';
+import { clusterLevel } from '../../state/cluster/cluster-level.ts';
 import { LATEST_MS } from '../endpoints/acl-token.ts';
 import { type TokenDates, tokensRedated } from '../writes/acl-commands.ts';
 import type { LeaderContext } from './leader-context.ts';

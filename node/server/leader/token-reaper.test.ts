@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
-import { storeIdentity } from '../../state/cluster-identity.ts';
-import { raiseClusterLevel } from '../../state/cluster-level.ts';
+import { storeIdentity } from '../../state/cluster/cluster-identity.ts';
+import { raiseClusterLevel } from '../../state/cluster/cluster-level.ts';
 import { Harness } from '../testing/harness.ts';
 import { fakeLeaderContext } from '../testing/leader-context.ts';
 import { setObjects } from '../writes/acl-commands.ts';

@@ -4,7 +4,7 @@ import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
 import type { AclToken } from '../../../shared/model/acl.ts';
 import { expiredTokens, hasExpired } from '../../state/acl.ts';
-import { ALL } from '../../state/ordered-map.ts';
+import { ALL } from '../../state/collections/ordered-map.ts';
 import { deleteObjects } from '../writes/acl-commands.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { TokenDateCorrector } from './token-dates.ts';

@@ -2,7 +2,7 @@
 
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { toConsulError } from '../../../shared/errors.ts';
-import { reapTombstones } from '../../state/kv.ts';
+import { reapTombstones } from '../../state/kv/kv.ts';
 import { logCommand } from '../writes/commands.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { REAP_TIME, startTiming } from './leader-metrics.ts';

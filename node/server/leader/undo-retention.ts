@@ -6,9 +6,9 @@
 import { repeat, type Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { type Steps, sorted } from '../../lib/steps.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
-import { isSameData } from '../../state/interning.ts';
-import { ALL, type MapSnapshot } from '../../state/ordered-map.ts';
+import { clusterLevel } from '../../state/cluster/cluster-level.ts';
+import { isSameData } from '../../state/collections/interning.ts';
+import { ALL, type MapSnapshot } from '../../state/collections/ordered-map.ts';
 import { type Revision, writtenIndex } from '../../state/undo/records.ts';
 import { type RevisionId, undoState } from '../../state/undo/revisions.ts';
 import { undoConfigured, undoDropped } from '../endpoints/undo.ts';

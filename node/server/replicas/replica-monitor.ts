@@ -5,7 +5,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { quorumOf } from '../../raft/core/configuration.ts';
 import type { NodeId, RaftPeer } from '../../raft/types.ts';
 import type { ReplicaReport } from '../../rpc/replica-report.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
+import { clusterLevel } from '../../state/cluster/cluster-level.ts';
 import type { LeaderContext } from '../leader/leader-context.ts';
 import { type Checkpoints, checkpointCompared, checkpointTaken, type Verdict } from './checkpoints.ts';
 

@@ -8,7 +8,7 @@ import { statusReplica } from '../../rpc/endpoints.ts';
 import { requestOf } from '../../rpc/messages.ts';
 import type { ReplicaReport } from '../../rpc/replica-report.ts';
 import { VERSION_TAG } from '../../rpc/server-members.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
+import { clusterLevel } from '../../state/cluster/cluster-level.ts';
 import type { Store } from '../../state/store.ts';
 import { ClockGuard } from '../clock-guard.ts';
 import type { ServerOptions } from '../options.ts';

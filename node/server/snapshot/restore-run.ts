@@ -5,7 +5,7 @@ import { deflateRaw } from 'node:zlib';
 import { type Env, randomUuid } from '../../../shared/env.ts';
 import { ConsulError, refused, toConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
-import { levelOfSnapshot } from '../../state/snapshot.ts';
+import { levelOfSnapshot } from '../../state/snapshots/snapshot.ts';
 import type { LevelGate } from '../level-gate.ts';
 import { type Command, isRefused } from '../writes/commands.ts';
 import { abortRestore, beginRestore, finishRestore, restorePiece } from '../writes/restore-commands.ts';

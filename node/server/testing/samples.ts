@@ -13,7 +13,7 @@ import type {
   SessionCreateArgs,
 } from '../../rpc/endpoints.ts';
 import { NO_MODIFIERS } from '../../rpc/endpoints.ts';
-import type { CheckRegistration, ServiceRegistration } from '../../state/catalog-records.ts';
+import type { CheckRegistration, ServiceRegistration } from '../../state/catalog/catalog-records.ts';
 
 export function registration(node: string, rest: Partial<RegisterRequest> = {}): RegisterRequest {
   return {

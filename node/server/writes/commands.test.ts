@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { raiseClusterLevel } from '../../state/cluster-level.ts';
+import { raiseClusterLevel } from '../../state/cluster/cluster-level.ts';
 import { Store } from '../../state/store.ts';
 import { encodeCommand } from './commands.ts';
 import { createStateMachine } from './fsm.ts';

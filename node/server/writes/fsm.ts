@@ -6,7 +6,7 @@ import { timePromise } from '../../lib/metric-definitions.ts';
 import { inSteps, type Steps } from '../../lib/steps.ts';
 import type { StateMachine } from '../../raft/types.ts';
 import { Refusal, RolledBack } from '../../state/change.ts';
-import { clusterLevel, UnsupportedLevel } from '../../state/cluster-level.ts';
+import { clusterLevel, UnsupportedLevel } from '../../state/cluster/cluster-level.ts';
 import type { Store } from '../../state/store.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { CA_COMMANDS } from '../endpoints/connect.ts';

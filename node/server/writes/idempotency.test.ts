@@ -22,7 +22,7 @@ import {
   MAX_RESULT_BYTES,
   MAX_SESSION_BYTES,
   MAX_WRITE_SESSIONS,
-} from '../../state/write-sessions.ts';
+} from '../../state/writes/write-sessions.ts';
 import { opened } from '../endpoints/write-session.ts';
 import { Harness, streamOf } from '../testing/harness.ts';
 import { kvWrite, txnKv } from '../testing/samples.ts';

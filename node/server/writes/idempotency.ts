@@ -19,7 +19,7 @@ import {
 } from '../../../shared/http/request-id.ts';
 import type { Caller } from '../../acl/caller.ts';
 import type { Steps } from '../../lib/steps.ts';
-import { clusterLevel } from '../../state/cluster-level.ts';
+import { clusterLevel } from '../../state/cluster/cluster-level.ts';
 import type { StoredWriteResult } from '../../state/records.ts';
 import type { Store } from '../../state/store.ts';
 import {
@@ -30,7 +30,7 @@ import {
   storedWrites,
   unpackResult,
   type WriteLookup,
-} from '../../state/write-sessions.ts';
+} from '../../state/writes/write-sessions.ts';
 import type { Command, Stamp } from './commands.ts';
 import { boundArguments, mayBeFiltered, replayedResult, storedPart } from './replay-rules.ts';
 

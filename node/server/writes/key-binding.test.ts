@@ -18,7 +18,7 @@ import {
   writeSessionOpen,
 } from '../../rpc/endpoints.ts';
 import { packRequest, requestOf, unpackRequest } from '../../rpc/messages.ts';
-import { MAX_REMEMBERED_WRITES } from '../../state/write-sessions.ts';
+import { MAX_REMEMBERED_WRITES } from '../../state/writes/write-sessions.ts';
 import { WRITE_HANDLERS } from '../endpoints/all.ts';
 import { Harness } from '../testing/harness.ts';
 import { floatingCheck, floatingPart, kvWrite, registration, service, txnKv } from '../testing/samples.ts';

@@ -14,9 +14,9 @@ import {
   txnApply,
 } from '../../rpc/endpoints.ts';
 import { deleteAclObject } from '../../state/acl.ts';
-import { deregister, register } from '../../state/catalog-writes.ts';
+import { deregister, register } from '../../state/catalog/catalog-writes.ts';
 import type { Change } from '../../state/change.ts';
-import { invalidateSession } from '../../state/sessions.ts';
+import { invalidateSession } from '../../state/sessions/sessions.ts';
 import { Harness, readHandler } from '../testing/harness.ts';
 import {
   check,

@@ -1,7 +1,7 @@
 /** The log commands that restore a user's snapshot. */
 
 import type { Steps } from '../../lib/steps.ts';
-import { record } from '../../state/history.ts';
+import { record } from '../../state/history/history.ts';
 import { type Stamp, storeCommand } from './commands.ts';
 
 /** Discards any restore in progress. `id` is a UUID chosen by the leader. */

@@ -4,8 +4,8 @@ import type { UndoItem, UndoQuery, UndoStatus } from '../../../shared/model/undo
 import { hasOtherHost, isRestored } from '../../../shared/undo/values.ts';
 import type { Steps } from '../../lib/steps.ts';
 import { valueSize } from '../../lib/value-size.ts';
-import { nameKey } from '../byte-text.ts';
-import { ALL } from '../ordered-map.ts';
+import { nameKey } from '../collections/byte-text.ts';
+import { ALL } from '../collections/ordered-map.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
 import { tableTopics } from '../table-indexes.ts';
 import type { Tables } from '../tables.ts';

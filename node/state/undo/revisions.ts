@@ -7,11 +7,11 @@
 
 import type { Steps } from '../../lib/steps.ts';
 import { valueSize } from '../../lib/value-size.ts';
-import { byteText, keysFrom } from '../byte-text.ts';
 import type { Change } from '../change.ts';
-import { authorOf } from '../history.ts';
-import { intern, internDeep } from '../interning.ts';
-import type { KeyRange } from '../ordered-map.ts';
+import { byteText, keysFrom } from '../collections/byte-text.ts';
+import { intern, internDeep } from '../collections/interning.ts';
+import type { KeyRange } from '../collections/ordered-map.ts';
+import { authorOf } from '../history/history.ts';
 import { kvSize } from '../record-size.ts';
 import { raiseTable, tableIndex } from '../table-indexes.ts';
 import type { Tables } from '../tables.ts';

@@ -1,9 +1,9 @@
 /** The snapshot rows of previous values: one per revision. */
 
 import type { Uint64 } from '../../../shared/model/schema.ts';
-import { fromByteText } from '../byte-text.ts';
-import { intern, internDeep } from '../interning.ts';
-import { packBytes, unpackBytes } from '../packed-bytes.ts';
+import { fromByteText } from '../collections/byte-text.ts';
+import { intern, internDeep } from '../collections/interning.ts';
+import { packBytes, unpackBytes } from '../kv/packed-bytes.ts';
 import type { Tables } from '../tables.ts';
 import type { PreviousValue, Revision } from './records.ts';
 

@@ -36,7 +36,7 @@ export const BUGS: readonly IdentityBug[] = [
     'restore-takes-the-identity',
     'wrong-join',
     /a wrong join is refused/,
-    'node/state/restore.ts',
+    'node/state/snapshots/restore.ts',
     'keepIdentity(tables, restored);',
     '',
   ),

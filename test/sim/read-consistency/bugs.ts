@@ -158,7 +158,7 @@ export const BUGS: readonly ReadBug[] = [
     ['node/agent/dns/lookups.ts', 'nodesByAddress.set(nodes,', 'nodesByAddress.set(options,'],
   ),
   simulated('service-index-not-rebuilt', 'service addresses', / dns \S+\.arpa/, [
-    'node/state/dump-queries.ts',
+    'node/state/catalog/dump-queries.ts',
     'if (known?.index === index) return',
     'if (known !== undefined) return',
   ]),

@@ -127,7 +127,7 @@ export const HIT_COUNTERS: readonly HitCounter[] = [
     'nodesByAddress.has(nodes)',
   ]),
   counter('service addresses', 'Reverse DNS indexes', 'simulator', [
-    'node/state/dump-queries.ts',
+    'node/state/catalog/dump-queries.ts',
     'if (known?.index === index) return',
     'known?.index === index',
   ]),

@@ -5,7 +5,7 @@ import { withoutQuery } from '../../../gateway/http/target.ts';
 import { createChanges } from '../../../gateway/routes/watch/changes.ts';
 import { parseTopics, updateOf } from '../../../gateway/routes/watch/topics.ts';
 import type { Dispatch } from '../../../gateway/upstream/request.ts';
-import { MAX_CHANGES, MIN_INSTANCES } from '../../../node/state/instance-changes.ts';
+import { MAX_CHANGES, MIN_INSTANCES } from '../../../node/state/catalog/instance-changes.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { SecuredCluster } from './cluster.ts';
 

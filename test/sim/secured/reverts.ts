@@ -106,7 +106,9 @@ export const REVERTS: readonly Revert[] = [
     name: 'ownerless-write-sessions',
     caughtBy: /^(use-up|settle) of a \w+ key/,
     skip: 0,
-    edits: [edit('node/state/write-sessions.ts', 'if (isOwner(owner, by)) return true;', 'return true;')],
+    edits: [
+      edit('node/state/writes/write-sessions.ts', 'if (isOwner(owner, by)) return true;', 'return true;'),
+    ],
   },
   {
     name: 'nomad-unprotected',

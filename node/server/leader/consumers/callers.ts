@@ -6,8 +6,8 @@ import { isLoopbackHost } from '../../../../shared/http/cross-origin.ts';
 import type { Callers, ReportedLookup } from '../../../../shared/model/consumers.ts';
 import type { Steps } from '../../../lib/steps.ts';
 import { linked, ROLES, tokenByAccessor } from '../../../state/acl.ts';
-import { nameKey } from '../../../state/byte-text.ts';
-import { ALL } from '../../../state/ordered-map.ts';
+import { nameKey } from '../../../state/collections/byte-text.ts';
+import { ALL } from '../../../state/collections/ordered-map.ts';
 import { tableIndex } from '../../../state/table-indexes.ts';
 import type { Tables } from '../../../state/tables.ts';
 

@@ -11,7 +11,7 @@ import { STATUS_INTERVAL_MS } from '../../../../shared/model/gateway-status.ts';
 import type { ClusterLoad } from '../../../../shared/model/load.ts';
 import { AclFilter, type Caller } from '../../../acl/caller.ts';
 import type { Steps } from '../../../lib/steps.ts';
-import { keysUnder, nameKey } from '../../../state/byte-text.ts';
+import { keysUnder, nameKey } from '../../../state/collections/byte-text.ts';
 import { snapshotOf, type Tables } from '../../../state/tables.ts';
 import { executedQuery } from '../../access/facts.ts';
 import { TimeSlicer } from '../../reads/time-slicer.ts';

@@ -11,7 +11,7 @@ import type {
 } from '../../../../shared/model/consumers.ts';
 import type { AclFilter } from '../../../acl/caller.ts';
 import { type Steps, sorted } from '../../../lib/steps.ts';
-import { isPassing, serviceHealth } from '../../../state/health-queries.ts';
+import { isPassing, serviceHealth } from '../../../state/catalog/health-queries.ts';
 import type { Tables } from '../../../state/tables.ts';
 import { findMonitors } from './monitors.ts';
 import { CURRENT_INTERVALS } from './reporters.ts';

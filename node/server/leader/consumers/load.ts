@@ -8,7 +8,7 @@ import type { ClusterLoad, Usage } from '../../../../shared/model/load.ts';
 import type { AclFilter } from '../../../acl/caller.ts';
 import { type Steps, sorted } from '../../../lib/steps.ts';
 import { tokenByAccessor } from '../../../state/acl.ts';
-import { largestPrefixes } from '../../../state/kv-prefixes.ts';
+import { largestPrefixes } from '../../../state/kv/kv-prefixes.ts';
 import { snapshotOf } from '../../../state/tables.ts';
 import type { LeaderContext } from '../leader-context.ts';
 import { addressOnNode } from './callers.ts';

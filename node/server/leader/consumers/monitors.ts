@@ -2,7 +2,7 @@
 
 import type { ReportedLookup } from '../../../../shared/model/consumers.ts';
 import type { Steps } from '../../../lib/steps.ts';
-import { ALL } from '../../../state/ordered-map.ts';
+import { ALL } from '../../../state/collections/ordered-map.ts';
 import type { Tables } from '../../../state/tables.ts';
 
 const MIN_SHARE = 0.8;

@@ -1,6 +1,6 @@
 /** Walks over the placements and picks the services to move in each second. Uses no clock or I/O. */
 
-import { nameKey } from '../../../state/byte-text.ts';
+import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
 import { betterHosts, type Host } from './hosts.ts';

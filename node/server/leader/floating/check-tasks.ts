@@ -5,7 +5,7 @@ import { NS_PER_MS } from '../../../../shared/formats/durations.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import type { FloatingCheck } from '../../../../shared/model/floating.ts';
 import { portCheck, type Task } from '../../../rpc/floating-messages.ts';
-import { nameKey } from '../../../state/byte-text.ts';
+import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
 

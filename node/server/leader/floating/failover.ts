@@ -4,7 +4,7 @@ import type { Timer } from '../../../../shared/env.ts';
 import type { FloatingMove, FloatingPlace } from '../../../../shared/model/floating.ts';
 import type { GossipMember } from '../../../gossip/types.ts';
 import { floatingAssign, floatingList } from '../../../rpc/endpoints.ts';
-import { nameKey } from '../../../state/byte-text.ts';
+import { nameKey } from '../../../state/collections/byte-text.ts';
 import { MAX_MOVES } from '../../endpoints/floating.ts';
 import type { LeaderContext } from '../leader-context.ts';
 import { hostsOf, isHost, successors } from './hosts.ts';

@@ -1,6 +1,6 @@
 /** The leader's view of the agents that can run floating services, and of the services that must stay on theirs. */
 
-import { nameKey } from '../../../state/byte-text.ts';
+import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { LeaderContext } from '../leader-context.ts';
 import { type Host, hostsOf } from './hosts.ts';

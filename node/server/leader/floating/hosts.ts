@@ -13,9 +13,9 @@ import {
   memberLevel,
   SCRIPTS_TAG,
 } from '../../../rpc/server-members.ts';
-import { nameKey } from '../../../state/byte-text.ts';
-import { passes } from '../../../state/checks.ts';
-import { clusterLevel } from '../../../state/cluster-level.ts';
+import { passes } from '../../../state/catalog/checks.ts';
+import { clusterLevel } from '../../../state/cluster/cluster-level.ts';
+import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
 import { localAliasOf } from './pins.ts';

@@ -11,7 +11,7 @@ import {
   type TaskResult,
   type Verdict,
 } from '../../../rpc/floating-messages.ts';
-import { nameKey } from '../../../state/byte-text.ts';
+import { nameKey } from '../../../state/collections/byte-text.ts';
 import { notLeader } from '../leadership.ts';
 
 /** An idle poll lasts between this and twice this. Keepalives on the connection detect a dead peer sooner. */

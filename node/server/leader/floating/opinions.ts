@@ -3,7 +3,7 @@
 import { sleep, type Timer } from '../../../../shared/env.ts';
 import { RECONNECT_MS, SECOND_OPINION_MS } from '../../../../shared/floating/floating-timing.ts';
 import type { HeartbeatPath, OpinionRequest, Verdict } from '../../../rpc/floating-messages.ts';
-import { nameKey } from '../../../state/byte-text.ts';
+import { nameKey } from '../../../state/collections/byte-text.ts';
 import { OPINIONS } from '../leader-metrics.ts';
 import type { Balancer } from './balancer.ts';
 import {

@@ -1,8 +1,8 @@
 /** Finds the services that something else ties to their node. Uses no clock or I/O. */
 
-import { nameKey } from '../../../state/byte-text.ts';
+import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
-import { sessionsOfCheck } from '../../../state/sessions.ts';
+import { sessionsOfCheck } from '../../../state/sessions/sessions.ts';
 import type { Tables } from '../../../state/tables.ts';
 
 /** An alias check finds its target by node, and a session that names a node ends when its check leaves that node. */

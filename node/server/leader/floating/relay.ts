@@ -3,7 +3,7 @@
 import { ConsulError, refused } from '../../../../shared/errors.ts';
 import { SECOND_OPINION_MS } from '../../../../shared/floating/floating-timing.ts';
 import { clipped, type RelayedHeartbeat, type RelayedRecheck } from '../../../rpc/floating-messages.ts';
-import { nameKey } from '../../../state/byte-text.ts';
+import { nameKey } from '../../../state/collections/byte-text.ts';
 import { findCheck, hasTtl } from './check-tasks.ts';
 import type { LiveMover } from './live-mover.ts';
 import type { FloatingParts } from './parts.ts';

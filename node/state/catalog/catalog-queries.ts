@@ -1,0 +1,248 @@
+/** Reads of the catalog: nodes, service names, instances. Results are in Consul's wire form and order. */
+
+import type { Node, Service, ServiceNode } from '../../../shared/model/catalog.ts';
+import type { Steps } from '../../lib/steps.ts';
+import { keysUnder, nameKey } from '../collections/byte-text.ts';
+import { ALL } from '../collections/ordered-map.ts';
+import { type QueryResult, resultFrom } from '../query-result.ts';
+import type { InstanceRecord, NodeRecord } from '../records.ts';
+import {
+  extinctionIndex,
+  nodeIndex,
+  nodeRemovalIndex,
+  serviceIndex,
+  tableIndex,
+  tableTopics,
+} from '../table-indexes.ts';
+import type { Tables } from '../tables.ts';
+import { type Topic, topic } from '../topics.ts';
+import { instancesOn } from './instances.ts';
+
+export type NodeMeta = Readonly<Record<string, string>>;
+
+/** 'connect': proxies and native instances for the service. */
+export type ServiceKind = 'service' | 'connect';
+
+/** Lists the nodes matching `nodeMeta`, ordered by name. */
+export function* listNodes(tables: Tables, nodeMeta: NodeMeta): Steps<QueryResult<Node[]>> {
+  const value: Node[] = [];
+  yield* tables.nodes.scanInSteps(ALL, ({ node }) => {
+    if (hasMeta(node, nodeMeta)) value.push(node);
+  });
+  return resultFrom(['nodes', 'services'], [topic.nodes], value, 8 * value.length);
+}
+
+/**
+ * Lists service names with the union of their instances' tags.
+ *
+ * @param nodeMeta includes only instances on matching nodes
+ * @param matches includes only instances that satisfy this predicate
+ */
+export function* listServices(
+  tables: Tables,
+  nodeMeta: NodeMeta,
+  matches?: (instance: ServiceNode) => boolean,
+): Steps<QueryResult<Record<string, string[]>>> {
+  if (Object.keys(nodeMeta).length === 0 && matches === undefined) {
+    const names = allNames(tables);
+    return resultFrom(['services'], [topic.services], Object.fromEntries(names), 200 * names.size);
+  }
+  const names = Object.fromEntries(yield* namesOnNodes(tables, nodeMeta, matches));
+  return resultFrom(['nodes', 'services'], [topic.nodes, topic.services], names);
+}
+
+function allNames(tables: Tables): Map<string, string[]> {
+  const names = new Map<string, string[]>();
+  for (const { name, tag } of tables.serviceTags.values()) {
+    if (tag === undefined) names.set(name, []);
+    else names.get(name)?.push(tag);
+  }
+  return names;
+}
+
+function* namesOnNodes(
+  tables: Tables,
+  nodeMeta: NodeMeta,
+  matches: (instance: ServiceNode) => boolean = () => true,
+): Steps<Map<string, string[]>> {
+  const names = new Map<string, Set<string>>();
+  yield* tables.instances.scanInSteps(ALL, ({ nodeKey, service }) => {
+    const node = nodeOf(tables, nodeKey);
+    if (!hasMeta(node.node, nodeMeta) || !matches(flatService(node.node, service))) return;
+    const tags = names.get(service.Service) ?? new Set();
+    for (const tag of service.Tags ?? []) tags.add(tag);
+    names.set(service.Service, tags);
+  });
+  return new Map([...names].map(([name, tags]) => [name, [...tags]]));
+}
+
+/**
+ * Lists a service's instances that have all the tags, flattened with their nodes and ordered by node and
+ * service ID.
+ */
+export function* serviceNodes(
+  tables: Tables,
+  service: string,
+  kind: ServiceKind,
+  tags: readonly string[],
+  nodeMeta: NodeMeta,
+): Steps<QueryResult<ServiceNode[]>> {
+  const value = yield* instancesOf(tables, service, kind, tags, nodeMeta, ({ node }, instance) =>
+    flatService(node, instance.service),
+  );
+  return {
+    value,
+    indexOf: instancesIndex(service, kind, 'catalog'),
+    topics: [kind === 'service' ? topic.service(service) : instancesTopic(service, kind)],
+    indexTopics: instancesIndexTopics(tables, service, kind),
+    weightBytes: 320 * value.length,
+  };
+}
+
+/**
+ * Maps the instances matching a service query, ordered by node and service ID. Connect queries ignore tags.
+ */
+export function* instancesOf<T>(
+  tables: Tables,
+  service: string,
+  kind: ServiceKind,
+  tags: readonly string[],
+  nodeMeta: NodeMeta,
+  make: (node: NodeRecord, instance: InstanceRecord) => T,
+): Steps<T[]> {
+  const table = kind === 'connect' ? tables.instancesByConnect : tables.instancesByName;
+  const wanted = kind === 'service' ? tags.map((tag) => tag.toLowerCase()) : [];
+  const made: T[] = [];
+  yield* table.scanInSteps(keysUnder(nameKey(service)), (instance) => {
+    if (wanted.length > 0 && !hasTags(instance.service, wanted)) return;
+    const node = nodeOf(tables, instance.nodeKey);
+    if (hasMeta(node.node, nodeMeta)) made.push(make(node, instance));
+  });
+  return made;
+}
+
+export function nodeOf(tables: Tables, nodeKey: string): NodeRecord {
+  const node = tables.nodes.get(nodeKey);
+  if (node === undefined) throw new Error('state: an instance without its node');
+  return node;
+}
+
+/** The topic for changes to the result of `instancesOf`, including checks. */
+export function instancesTopic(service: string, kind: ServiceKind): Topic {
+  return kind === 'service' ? topic.serviceHealth(service) : topic.connect(service);
+}
+
+/**
+ * The index of a service query: the service's own index, or without instances the last extinction index of
+ * any service, or failing that the index of the queried tables.
+ */
+export function instancesIndex(
+  service: string,
+  kind: ServiceKind,
+  view: 'catalog' | 'health',
+): (tables: Tables) => number {
+  // A Connect query can span several services. The table indexes are an upper bound for all of them.
+  if (kind !== 'service') return (now) => tableIndex(now, 'nodes', 'services', 'checks');
+  return (now) =>
+    serviceIndex(now, service) ??
+    extinctionIndex(now) ??
+    (view === 'catalog'
+      ? tableIndex(now, 'nodes', 'services')
+      : tableIndex(now, 'nodes', 'services', 'checks'));
+}
+
+/** The topics that can raise `instancesIndex`. */
+export function instancesIndexTopics(tables: Tables, service: string, kind: ServiceKind): Topic[] {
+  const isOwn = kind === 'service' && serviceIndex(tables, service) !== undefined;
+  return isOwn ? [topic.serviceHealth(service)] : tableTopics('nodes', 'services', 'checks');
+}
+
+/** A node with its services; null when it is unknown. */
+export function nodeServices(tables: Tables, nameOrId: string): QueryResult<NodeWithServices | null> {
+  const record = nodeByNameOrIdPrefix(tables, nameOrId);
+  const value =
+    record === undefined
+      ? null
+      : { Node: record.node, Services: instancesOn(tables, record.key).map(({ service }) => service) };
+  return {
+    value,
+    indexOf: (now) => {
+      // An ID prefix may later match an older node, so a per-node index could go backwards.
+      const isByName = record === undefined ? !isIdPrefix(nameOrId) : record.key === nameKey(nameOrId);
+      const own = record === undefined ? nodeRemovalIndex(now) : nodeIndex(now, record.key);
+      return (isByName ? own : undefined) ?? tableIndex(now, 'nodes', 'services');
+    },
+    topics: nodeTopics(nameOrId, record),
+    indexTopics: tableTopics('nodes', 'services'),
+  };
+}
+
+export interface NodeWithServices {
+  readonly Node: Node;
+  readonly Services: Service[];
+}
+
+/** Finds a node by name, or else by unique ID prefix. */
+export function nodeByNameOrIdPrefix(tables: Tables, nameOrId: string): NodeRecord | undefined {
+  const byName = tables.nodes.get(nameKey(nameOrId));
+  if (byName !== undefined || !isIdPrefix(nameOrId)) return byName;
+  const found: NodeRecord[] = [];
+  tables.nodesById.scanPrefix(nameOrId.toLowerCase(), (record) => {
+    found.push(record);
+    return found.length < 2;
+  });
+  return found.length === 1 ? found[0] : undefined;
+}
+
+/** A lookup by ID prefix watches all nodes, since any of them can change the match. */
+function nodeTopics(nameOrId: string, record: NodeRecord | undefined): Topic[] {
+  const isByName = record !== undefined && record.key === nameKey(nameOrId);
+  const topics = [topic.node(record?.node.Node ?? nameOrId)];
+  if (record !== undefined && !isByName) topics.push(topic.node(nameOrId));
+  if (!isByName && isIdPrefix(nameOrId)) topics.push(topic.nodes);
+  return topics;
+}
+
+function isIdPrefix(text: string): boolean {
+  return text.length >= 2 && text.length <= 36 && /^[0-9a-fA-F-]+$/.test(text);
+}
+
+export function hasMeta(node: Pick<Node, 'Meta'>, wanted: NodeMeta): boolean {
+  for (const key in wanted) {
+    if (node.Meta === null || !Object.hasOwn(node.Meta, key) || node.Meta[key] !== wanted[key]) return false;
+  }
+  return true;
+}
+
+function hasTags(service: Service, wantedLowerCase: readonly string[]): boolean {
+  const tags = (service.Tags ?? []).map((tag) => tag.toLowerCase());
+  return wantedLowerCase.every((tag) => tags.includes(tag));
+}
+
+function flatService(node: Node, service: Service): ServiceNode {
+  return {
+    ID: node.ID,
+    Node: node.Node,
+    Address: node.Address,
+    Datacenter: node.Datacenter,
+    TaggedAddresses: node.TaggedAddresses,
+    NodeMeta: node.Meta,
+    ServiceKind: service.Kind ?? '',
+    ServiceID: service.ID,
+    ServiceName: service.Service,
+    ServiceTags: service.Tags ?? [],
+    ServiceAddress: service.Address,
+    ...(service.TaggedAddresses === undefined ? {} : { ServiceTaggedAddresses: service.TaggedAddresses }),
+    ServiceWeights: service.Weights,
+    ServiceMeta: service.Meta ?? {},
+    ServicePort: service.Port ?? 0,
+    ...(service.Ports === undefined ? {} : { ServicePorts: service.Ports }),
+    ServiceSocketPath: service.SocketPath ?? '',
+    ServiceEnableTagOverride: service.EnableTagOverride,
+    ServiceProxy: service.Proxy,
+    ServiceConnect: service.Connect,
+    ServiceLocality: service.Locality ?? null,
+    CreateIndex: service.CreateIndex,
+    ModifyIndex: service.ModifyIndex,
+  };
+}

@@ -1,0 +1,109 @@
+/** Applies an agent's report of check results, which changes nothing but the status and output of existing checks. */
+
+import { type HealthCheck, NO_INDEXES } from '../../../shared/model/catalog.ts';
+import type { CheckReport, CheckReportOutcome } from '../../../shared/model/check-report.ts';
+import { isMaintenanceCheck } from '../../../shared/model/instance-state.ts';
+import type { Steps } from '../../lib/steps.ts';
+import { BULK_THRESHOLD, type Change } from '../change.ts';
+import { compoundKey, nameKey } from '../collections/byte-text.ts';
+import { isSameData } from '../collections/interning.ts';
+import { placedHere } from '../floating/floating-records.ts';
+import type { InstanceRecord } from '../records.ts';
+import type { Tables } from '../tables.ts';
+import {
+  type CheckRegistration,
+  checkRecord,
+  type ServiceRegistration,
+  serviceRecord,
+} from './catalog-records.ts';
+import { isBulkCheckChange } from './catalog-writes.ts';
+import { CRITICAL, ensureCheck, PASSING } from './checks.ts';
+
+type Result = Pick<HealthCheck, 'Status' | 'Output'>;
+
+const NOT_APPLIED: CheckReportOutcome = { IsInSync: false, StandIn: null };
+
+/**
+ * Updates the reported checks that the catalog has for the same node and service. If it lacks some of an instance's
+ * checks, another one shows their worst result, so that the instance is never healthier than at its agent.
+ */
+export function* reportChecks(change: Change, report: CheckReport): Steps<CheckReportOutcome> {
+  const { tables } = change;
+  const nodeKey = nameKey(report.Node);
+  const instance = report.Service === null ? undefined : reportedInstance(tables, nodeKey, report.Service);
+  if (report.Service !== null && instance === undefined) return NOT_APPLIED;
+  const results = new Map<HealthCheck, Result>();
+  const missing: CheckRegistration[] = [];
+  let isInSync = report.Service === null || (instance !== undefined && hasService(instance, report.Service));
+  for (const check of report.Checks) {
+    const held = tables.checks.get(compoundKey(nodeKey, nameKey(check.CheckID)));
+    if (held === undefined || held.ServiceID !== (instance?.service.ID ?? '')) {
+      missing.push(check);
+      continue;
+    }
+    const wanted = checkRecord(check, instance?.service, held.Node, held);
+    const result = { Status: wanted.Status, Output: wanted.Output };
+    results.set(held, result);
+    isInSync &&= isSameData({ ...held, ...result, ServiceTags: wanted.ServiceTags }, wanted);
+  }
+  const standIn = missing.length === 0 ? undefined : standInOf(instance, results);
+  const shown = standIn && worstResult(results.get(standIn), missing);
+  if (standIn !== undefined && shown !== undefined) results.set(standIn, shown);
+  for (const [held, result] of results) {
+    yield* ensureCheck(change, { ...held, ...result });
+    yield;
+  }
+  return {
+    IsInSync: isInSync && missing.length === 0,
+    StandIn: standIn === undefined || shown === undefined ? null : { CheckID: standIn.CheckID, ...shown },
+  };
+}
+
+/** Whether the report affects enough records to need incremental apply. */
+export function isBulkReport(tables: Tables, { Checks, Node, Service }: CheckReport): boolean {
+  const nodeKey = nameKey(Node);
+  const held = (Service && reportedInstance(tables, nodeKey, Service)?.checks) ?? [];
+  return (
+    Checks.length > BULK_THRESHOLD ||
+    (Service === null ? Checks : held).some((check) => isBulkCheckChange(tables, nodeKey, check, true))
+  );
+}
+
+/**
+ * The name must match too, because the agent has authorized its callers for that name only. A floating service takes
+ * only updates that are fenced by its placement.
+ */
+function reportedInstance(
+  tables: Tables,
+  nodeKey: string,
+  { ID, Service }: ServiceRegistration,
+): InstanceRecord | undefined {
+  const instance = tables.instances.get(compoundKey(nodeKey, nameKey(ID)));
+  return instance?.service.Service === Service && placedHere(tables, nodeKey, ID) === undefined
+    ? instance
+    : undefined;
+}
+
+function hasService({ service }: InstanceRecord, reported: ServiceRegistration): boolean {
+  const { Tags } = service.EnableTagOverride ? service : reported;
+  return isSameData(serviceRecord({ ...reported, Tags }, NO_INDEXES), { ...service, ...NO_INDEXES });
+}
+
+/** Prefers a check that the agent still has, so that it can deregister the others. */
+function standInOf(
+  instance: InstanceRecord | undefined,
+  reported: ReadonlyMap<HealthCheck, Result>,
+): HealthCheck | undefined {
+  const candidates = instance?.checks.filter((check) => !isMaintenanceCheck(check)) ?? [];
+  return candidates.find((check) => reported.has(check)) ?? candidates[0];
+}
+
+/** The stand-in's own result wins a tie. */
+function worstResult(own: Result | undefined, missing: readonly CheckRegistration[]): Result | undefined {
+  const results = missing.map(({ CheckID, Notes, Output, Status }) => ({
+    Status: Status || CRITICAL,
+    Output: `Result of check ${JSON.stringify(CheckID)}, which the agent cannot register: ${Output || Notes || 'no output'}`,
+  }));
+  const rank = ({ Status }: Result): number => (Status === PASSING ? 0 : Status === 'warning' ? 1 : 2);
+  return (own === undefined ? results : [own, ...results]).toSorted((a, b) => rank(b) - rank(a))[0];
+}

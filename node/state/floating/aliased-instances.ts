@@ -1,0 +1,48 @@
+/** Finds the target of a floating service's alias check, on whichever node it is. */
+
+import type { AliasedInstance } from '../../../shared/model/floating.ts';
+import { SERF_HEALTH } from '../catalog/checks.ts';
+import { compoundKey, keysUnder, nameKey } from '../collections/byte-text.ts';
+import { type QueryResult, resultFrom } from '../query-result.ts';
+import type { Tables } from '../tables.ts';
+import { topic } from '../topics.ts';
+import { placedPart } from './floating-records.ts';
+
+/**
+ * A floating service takes precedence over agents' own. Only a placed check names the target, so that an agent's token
+ * cannot read other services this way.
+ *
+ * @returns up to two instances; null if the check is not placed on the node, or while the target awaits a new node
+ */
+export function aliasedInstances(
+  tables: Tables,
+  alias: { readonly node: string; readonly service: string; readonly check: string },
+): QueryResult<AliasedInstance[] | null> {
+  const own = placedPart(tables, alias.node, alias.service)?.checks.find(
+    ({ check }) => check.CheckID === alias.check,
+  );
+  const id = own?.definition?.AliasNode ? '' : (own?.definition?.AliasService ?? '');
+  const placed = tables.floatingByService.get(nameKey(id));
+  const nodeKeys = placed ? [nameKey(placed.node)] : tables.nodesByServiceId.values(keysUnder(nameKey(id)));
+  const records = nodeKeys
+    .slice(0, 2)
+    .flatMap((key) => tables.instances.get(compoundKey(key, nameKey(id))) ?? []);
+  const instances = records
+    // Agents distinguish IDs by case.
+    .filter(({ service }) => service.ID === id)
+    .map(({ nodeKey, checks }) => ({
+      // A live agent does not list its own `serfHealth`.
+      checks: [...(tables.nodes.get(nodeKey)?.checks ?? []), ...checks].filter(
+        ({ CheckID, Status }) => nameKey(CheckID) !== SERF_HEALTH || Status !== 'passing',
+      ),
+    }));
+  const health = records.map(({ service }) => topic.serviceHealth(service.Service));
+  // While a floating target exists, other services cannot change the result.
+  const candidates =
+    placed && records.length > 0 ? [topic.floatingOn(placed.node)] : [topic.services, topic.floating];
+  return resultFrom(
+    ['nodes', 'services', 'checks', 'floating'],
+    [topic.floatingOn(alias.node), ...candidates, ...health],
+    id === '' || (placed && records.length === 0) ? null : instances,
+  );
+}

@@ -1,0 +1,291 @@
+/** Stores and indexes the placements of floating services on nodes. */
+
+import {
+  type FloatingFence,
+  type HealthCheck,
+  NO_INDEXES,
+  type RegisterRequest,
+  type Service,
+} from '../../../shared/model/catalog.ts';
+import type {
+  FloatingPart,
+  FloatingPlace,
+  HeldInstance,
+  Holders,
+  PlacedService,
+  PlacementChanges,
+  PlacementTotals,
+} from '../../../shared/model/floating.ts';
+import { NOT_PLACED } from '../../../shared/model/floating.ts';
+import { runToCompletion } from '../../lib/steps.ts';
+import { serviceRecord } from '../catalog/catalog-records.ts';
+import type { Change } from '../change.ts';
+import { Refusal } from '../change.ts';
+import { compoundKey, keysUnder, nameKey } from '../collections/byte-text.ts';
+import { isSameData } from '../collections/interning.ts';
+import { type QueryResult, resultFrom } from '../query-result.ts';
+import type { FloatingRecord } from '../records.ts';
+import { CLUSTER, invalidateSessionsOfCheck } from '../sessions/sessions.ts';
+import { raiseTable, restoredIndex } from '../table-indexes.ts';
+import type { Tables } from '../tables.ts';
+import { topic } from '../topics.ts';
+import { captureFloating } from '../undo/capture.ts';
+import { addRevision } from '../undo/revisions.ts';
+
+const NO_PLACEMENTS: PlacementTotals = { count: 0, generationSum: 0 };
+
+/** Replaces the record with the same ID and notifies its old and new assigned agent. */
+export function storeFloating(change: Change, record: FloatingRecord): void {
+  const before = change.tables.floating.get(nameKey(record.id));
+  if (before !== undefined) unindexFloating(change.tables, before);
+  indexFloating(change.tables, record);
+  touch(change, record);
+  if (before === undefined) return;
+  touch(change, before);
+  endSessionsOfGone(change, before);
+}
+
+function removeFloating(change: Change, record: FloatingRecord): void {
+  unindexFloating(change.tables, record);
+  touch(change, record);
+  endSessionsOfGone(change, record);
+}
+
+/**
+ * Invalidates the sessions of checks that no longer belong to a placement. Checks that only moved are
+ * unaffected.
+ */
+function endSessionsOfGone(change: Change, { parts }: FloatingRecord): void {
+  for (const { check } of parts.flatMap((part) => part.checks))
+    if (!change.tables.floatingByCheck.get(nameKey(check.CheckID)))
+      runToCompletion(invalidateSessionsOfCheck(change, CLUSTER, check.CheckID));
+}
+
+function unindexFloating(tables: Tables, record: FloatingRecord): void {
+  const key = nameKey(record.id);
+  tables.floating.delete(key);
+  tables.floatingByNode.delete(generationKey(record.node, record.generation, key));
+  countPlacement(tables, record, -1);
+  for (const { service, checks } of record.parts) {
+    tables.floatingByService.delete(nameKey(service.ID));
+    for (const { check } of checks) {
+      const checkKey = nameKey(check.CheckID);
+      if (tables.floatingByCheck.get(checkKey) === record) tables.floatingByCheck.delete(checkKey);
+    }
+  }
+}
+
+/**
+ * Removes a service, or only its sidecar, from a placement.
+ *
+ * @param isReleased the service lives on as its agent's own, so there is nothing to undo
+ * @returns the removed service IDs
+ */
+export function withoutService(
+  change: Change,
+  record: FloatingRecord,
+  serviceId: string,
+  isReleased = false,
+): string[] {
+  if (nameKey(record.id) === nameKey(serviceId)) {
+    if (isReleased) addRevision(change, 'floating', nameKey(record.id), null, true);
+    else captureFloating(change, record);
+    removeFloating(change, record);
+    return record.parts.map(({ service }) => service.ID);
+  }
+  const parts = record.parts.filter(({ service }) => nameKey(service.ID) !== nameKey(serviceId));
+  captureFloating(change, record, parts);
+  storeFloating(change, { ...record, generation: change.index, parts });
+  return [serviceId];
+}
+
+/** Inserts a record into the table and its indexes. The ID must not be present. */
+export function indexFloating(tables: Tables, record: FloatingRecord): void {
+  const key = nameKey(record.id);
+  tables.floating.set(key, record);
+  tables.floatingByNode.set(generationKey(record.node, record.generation, key), record);
+  countPlacement(tables, record, 1);
+  for (const { service, checks } of record.parts) {
+    tables.floatingByService.set(nameKey(service.ID), record);
+    for (const { check } of checks) tables.floatingByCheck.set(nameKey(check.CheckID), record);
+  }
+}
+
+/** A letter for the number of digits makes generations sort numerically. */
+function generationKey(node: string, generation: number, idKey: string): string {
+  const digits = `${generation}`;
+  return compoundKey(nameKey(node), String.fromCharCode(0x40 + digits.length) + digits, idKey);
+}
+
+function countPlacement({ floatingTotals }: Tables, { node, generation }: FloatingPlace, by: 1 | -1): void {
+  const key = nameKey(node);
+  const { count, generationSum } = floatingTotals.get(key) ?? NO_PLACEMENTS;
+  if (count + by === 0) floatingTotals.delete(key);
+  else floatingTotals.set(key, { count: count + by, generationSum: generationSum + by * generation });
+}
+
+/** The placement of this catalog entry, or undefined if it is not a floating service. */
+export function placedHere(tables: Tables, nodeKey: string, serviceId: string): FloatingRecord | undefined {
+  if (tables.floating.size === 0) return undefined;
+  const record = tables.floatingByService.get(nameKey(serviceId));
+  return record !== undefined && nameKey(record.node) === nodeKey ? record : undefined;
+}
+
+/** The definition of a floating service or sidecar that is assigned to this node. */
+export function placedPart(tables: Tables, node: string, serviceId: string): FloatingPart | undefined {
+  const parts = placedHere(tables, nameKey(node), serviceId)?.parts;
+  return parts?.find(({ service }) => nameKey(service.ID) === nameKey(serviceId));
+}
+
+/** Whether a fenced registration contains only the service and checks that its placement defines. */
+export function restatesPlacement(tables: Tables, request: RegisterRequest): boolean {
+  const { Check, Checks, Floating, Node, Service: service } = request;
+  const part = Floating && placedPart(tables, Node, Floating.ServiceID);
+  if (part === undefined) return false;
+  if (service) {
+    const { Tags } = part.service.EnableTagOverride ? service : part.service;
+    const placed = serviceRecord({ ...part.service, Tags }, NO_INDEXES);
+    if (!isSameData(serviceRecord(service, NO_INDEXES), placed)) return false;
+  }
+  return [...(Checks ?? []), ...(Check ? [Check] : [])].every(
+    ({ CheckID, ServiceID }) => ServiceID === part.service.ID && hasCheck(part, CheckID),
+  );
+}
+
+/** Name of the floating service that has a check ID; undefined if none has, or if `serviceId` already has it too. */
+export function otherCheckOwner(tables: Tables, checkId: string, serviceId: string): string | undefined {
+  const ownerIn = (record: FloatingRecord | undefined): string | undefined =>
+    record?.parts.find((part) => hasCheck(part, checkId))?.service.Service;
+  if (ownerIn(tables.floatingByService.get(nameKey(serviceId))) !== undefined) return undefined;
+  return ownerIn(tables.floatingByCheck.get(nameKey(checkId)));
+}
+
+function hasCheck({ checks }: FloatingPart, checkId: string): boolean {
+  return checks.some(({ check }) => nameKey(check.CheckID) === nameKey(checkId));
+}
+
+/** Whether a check of the catalog is part of a placement on its node. */
+export function isPlacedCheck(tables: Tables, nodeKey: string, checkId: string): boolean {
+  if (tables.floating.size === 0) return false;
+  const check = tables.checks.get(compoundKey(nodeKey, nameKey(checkId)));
+  const record = check === undefined ? undefined : placedHere(tables, nodeKey, check.ServiceID);
+  const checks = record?.parts.flatMap((part) => part.checks) ?? [];
+  return checks.some((known) => nameKey(known.check.CheckID) === nameKey(checkId));
+}
+
+/** @throws Refusal when the placement is gone, elsewhere, or has changed since */
+export function requirePlaced(tables: Tables, node: string, { ServiceID, Generation }: FloatingFence): void {
+  const record = placedHere(tables, nameKey(node), ServiceID);
+  if (record?.generation === Generation) return;
+  throw new Refusal(`${NOT_PLACED}: ${JSON.stringify(ServiceID)} on ${node} since ${Generation}`);
+}
+
+/** The floating services placed on a node, ordered by generation. */
+export function floatingOn(tables: Tables, nodeKey: string): FloatingRecord[] {
+  return tables.floating.size === 0 ? [] : tables.floatingByNode.values(keysUnder(nodeKey));
+}
+
+/** All placements. */
+export function floatingPlaces(tables: Tables): QueryResult<FloatingPlace[]> {
+  const value = tables.floating.values().map(placeOf);
+  return resultFrom(['floating'], [topic.floating], value, 100 * value.length);
+}
+
+/** Finds the nodes that have a service or check with this ID. */
+export function holders(tables: Tables, kind: 'service' | 'check', id: string): QueryResult<Holders> {
+  const key = nameKey(id);
+  const isService = kind === 'service';
+  const nameOn = (node: string) =>
+    isService
+      ? tables.instances.get(compoundKey(node, key))?.service.Service
+      : tables.checks.get(compoundKey(node, key))?.ServiceName;
+  const instanceOn = (node: string): HeldInstance => {
+    const serviceId = isService ? id : (tables.checks.get(compoundKey(node, key))?.ServiceID ?? '');
+    const service = tables.instances.get(compoundKey(node, nameKey(serviceId)))?.service;
+    return { ID: service?.ID ?? '', Address: service?.Address ?? '', Port: service?.Port ?? 0 };
+  };
+  const placed = (isService ? tables.floatingByService : tables.floatingByCheck).get(key);
+  const nodes = (isService ? tables.nodesByServiceId : tables.nodesByCheckId).values(keysUnder(key));
+  const value = {
+    Nodes: nodes.map((node) => tables.nodes.get(node)?.node.Node ?? node),
+    Services: nodes.map((node) => nameOn(node) ?? ''),
+    Instances: nodes.map(instanceOn),
+    Carrier: placed?.node ?? null,
+  };
+  return resultFrom(
+    ['nodes', 'services', 'floating', ...(isService ? [] : (['checks'] as const))],
+    [topic.nodes, topic.services, topic.floating, ...(isService ? [] : [topic.checksInState('any')])],
+    value,
+  );
+}
+
+function placeOf({ id, node, generation }: FloatingRecord): FloatingPlace {
+  return { id, node, generation };
+}
+
+/** The placements assigned to a node, ordered by generation. */
+export function placedOn(tables: Tables, node: string): QueryResult<FloatingPlace[]> {
+  const value = floatingOn(tables, nameKey(node)).map(placeOf);
+  return resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * value.length);
+}
+
+/** After a restore, every placement counts as changed, because its generation may belong to another history. */
+export function placementChanges(tables: Tables, node: string, since: number): QueryResult<PlacementChanges> {
+  const knownIndex = since < restoredIndex(tables) ? 0 : since;
+  const newer = { ...keysUnder(nameKey(node)), from: generationKey(node, knownIndex + 1, '') };
+  const totals = tables.floatingTotals.get(nameKey(node)) ?? NO_PLACEMENTS;
+  const value = { changed: tables.floatingByNode.values(newer).map(placeOf), ...totals };
+  return resultFrom(['floating'], [topic.floatingOn(node)], value, 100 * value.changed.length);
+}
+
+/**
+ * Returns the requested services that are placed on the node. Status changes alone do not wake blocking
+ * queries.
+ */
+export function placedServices(
+  tables: Tables,
+  node: string,
+  ids: readonly string[],
+): QueryResult<PlacedService[]> {
+  const value = ids.flatMap((id) => {
+    const record = placedHere(tables, nameKey(node), id);
+    return record === undefined ? [] : [placedService(tables, record)];
+  });
+  const result = resultFrom(['floating'], [topic.floatingOn(node)], value, 2000 * value.length);
+  return { ...result, unwatched: [topic.nodeChecks(node), topic.node(node)] };
+}
+
+/** Adds the catalog's current check statuses, and its tags if `EnableTagOverride` is set. */
+export function placedService(tables: Tables, record: FloatingRecord): PlacedService {
+  const { id, node, generation, since } = record;
+  return { id, node, generation, since, parts: currentParts(tables, record) };
+}
+
+export function currentParts(tables: Tables, { node, parts }: FloatingRecord): FloatingPart[] {
+  const nodeKey = nameKey(node);
+  return parts.map((part) => ({
+    ...part,
+    service: withCurrentTags(tables, nodeKey, part.service),
+    checks: part.checks.map(({ check, definition }) => ({
+      check: withCurrentStatus(tables, nodeKey, check),
+      definition,
+    })),
+  }));
+}
+
+function withCurrentTags(tables: Tables, nodeKey: string, service: Service): Service {
+  const entry = tables.instances.get(compoundKey(nodeKey, nameKey(service.ID)))?.service;
+  return entry !== undefined && service.EnableTagOverride ? { ...service, Tags: entry.Tags } : service;
+}
+
+function withCurrentStatus(tables: Tables, nodeKey: string, check: HealthCheck): HealthCheck {
+  const entry = tables.checks.get(compoundKey(nodeKey, nameKey(check.CheckID)));
+  if (entry === undefined || nameKey(entry.ServiceID) !== nameKey(check.ServiceID)) return check;
+  return { ...check, Status: entry.Status, Output: entry.Output };
+}
+
+function touch({ tables, watches, index }: Change, record: FloatingRecord): void {
+  raiseTable(tables, 'floating', index);
+  watches.touch(topic.floating);
+  watches.touch(topic.floatingOn(record.node));
+}

@@ -1,0 +1,355 @@
+/** Applies floating-service commands. A placement and its catalog entry change atomically. */
+
+import { SERVICE_MODIFIED } from '../../../shared/errors.ts';
+import { withAliasTokenOf } from '../../../shared/instances/stored-definition.ts';
+import { ambiguityText, takenCheckId } from '../../../shared/model/ambiguous-writes.ts';
+import type { HealthCheck } from '../../../shared/model/catalog.ts';
+import {
+  AGENT_NOT_ALIVE,
+  type FloatingCheck,
+  type FloatingCheckChange,
+  type FloatingDeregistration,
+  type FloatingMove,
+  type FloatingPart,
+  type FloatingRegistration,
+  type FloatingResults,
+  NOT_PLACED,
+  type PlacedService,
+} from '../../../shared/model/floating.ts';
+import { runToCompletion, type Steps } from '../../lib/steps.ts';
+import { ensureService, quoted, registerNode, removeEntry } from '../catalog/catalog-writes.ts';
+import { deleteCheck, ensureCheck, recordStatusChange, SERF_HEALTH } from '../catalog/checks.ts';
+import type { Change } from '../change.ts';
+import { Refusal } from '../change.ts';
+import { clusterLevel } from '../cluster/cluster-level.ts';
+import { compoundKey, nameKey } from '../collections/byte-text.ts';
+import { intern, internDeep, internLike } from '../collections/interning.ts';
+import { changedFields, record as recordHistory } from '../history/history.ts';
+import { replacementFields } from '../history/replacements.ts';
+import type { FloatingRecord, InstanceRecord } from '../records.ts';
+import type { Tables } from '../tables.ts';
+import { topic } from '../topics.ts';
+import { captureFloating } from '../undo/capture.ts';
+import {
+  currentParts,
+  otherCheckOwner,
+  placedHere,
+  placedService,
+  storeFloating,
+  withoutService,
+} from './floating-records.ts';
+
+/**
+ * Places a service on the registering agent's node, moving it unless `stays` is set. Existing checks keep
+ * their status.
+ *
+ * @throws Refusal if the node has failed, an ID is in use, or a part is invalid
+ */
+export function registerFloating(change: Change, registration: FloatingRegistration): PlacedService {
+  const { tables, index } = change;
+  const { parts } = registration;
+  const id = intern(parts[0]?.service.ID ?? '');
+  if (id === '') throw new Refusal('a floating service needs an ID');
+  const before = tables.floating.get(nameKey(id));
+  if (registration.cas && registration.cas.generation !== (before?.generation ?? 0))
+    throw new Refusal(SERVICE_MODIFIED);
+  if (registration.needsUniqueChecks) for (const { checks } of parts) requireUniqueChecks(tables, id, checks);
+  runToCompletion(registerNode(change, registration.node));
+  const stays =
+    registration.stays &&
+    before &&
+    tables.nodes.get(nameKey(before.node)) &&
+    !isNodeFailed(tables, before.node);
+  const node = nodeName(tables, stays ? before.node : registration.node.Node);
+  for (const part of parts) requireUnclaimed(tables, node, part, before);
+  if (isNodeFailed(tables, node)) throw new Refusal(AGENT_NOT_ALIVE);
+  const isSameNode = before !== undefined && nameKey(before.node) === nameKey(node);
+  const record: FloatingRecord = {
+    id,
+    node,
+    generation: index,
+    since: isSameNode ? before.since : index,
+    parts: before === undefined ? parts : mergedParts(tables, before, parts, registration),
+  };
+  if (before !== undefined) captureFloating(change, before, record.parts);
+  place(registration.cas ? { ...change, isEdit: true } : change, record, before);
+  if (before !== undefined || !registration.isClaim) return placedService(tables, record);
+  return { id, node, generation: index, since: index, parts: [] };
+}
+
+/**
+ * Adds, replaces and removes checks. A replaced check keeps its status. As at an agent, a check that another service of
+ * the node has is taken from it.
+ *
+ * @throws Refusal if the service is not on that node
+ */
+export function changeFloatingChecks(change: Change, wanted: FloatingCheckChange): PlacedService {
+  const { tables, index } = change;
+  const before = placedHere(tables, nameKey(wanted.node), wanted.id);
+  if (before === undefined) throw new Refusal(`${NOT_PLACED}: ${quoted(wanted.id)} on ${wanted.node}`);
+  if (wanted.needsUniqueChecks) requireUniqueChecks(tables, wanted.id, wanted.set);
+  const isMerging = clusterLevel(tables) >= 6;
+  const existing = ({ CheckID }: HealthCheck) =>
+    isMerging ? tables.checks.get(compoundKey(nameKey(before.node), nameKey(CheckID))) : undefined;
+  const set = wanted.set.map(({ check, definition }) => ({
+    check: definition === null ? check : withStatus(check, existing(check) ?? check),
+    definition,
+  }));
+  const replaced = set.flatMap(({ check }) => existing(check) ?? []);
+  const gone = new Set([...wanted.remove, ...set.map(({ check }) => check.CheckID)].map(nameKey));
+  const parts = currentParts(tables, before).map((part) => {
+    const retained = part.checks.filter(({ check }) => !gone.has(nameKey(check.CheckID)));
+    const isTarget = nameKey(part.service.ID) === nameKey(wanted.id);
+    return { ...part, checks: isTarget ? [...retained, ...set] : retained };
+  });
+  const record: FloatingRecord = { ...before, generation: index, parts };
+  captureFloating(change, before, parts);
+  place(change, record, before);
+  for (const check of replaced) takeCheck(change, record, check);
+  return placedService(tables, record);
+}
+
+/** Removes a check from its former placement, which would otherwise take it back with its next change. */
+function takeCheck(change: Change, taker: FloatingRecord, { CheckID, ServiceID }: HealthCheck): void {
+  const former = placedHere(change.tables, nameKey(taker.node), ServiceID);
+  if (former === undefined || former.id === taker.id) return;
+  const parts = former.parts.map((part) => ({
+    ...part,
+    checks: part.checks.filter(({ check }) => nameKey(check.CheckID) !== nameKey(CheckID)),
+  }));
+  captureFloating(change, former, parts);
+  storeFloating(change, { ...former, generation: change.index, parts });
+}
+
+/** Sets the status and output of placed checks, and restores their other fields. @returns whether each was applied */
+export function* storeResults(change: Change, { node, results }: FloatingResults): Steps<boolean[]> {
+  const { tables } = change;
+  const nodeKey = nameKey(node);
+  const applied: boolean[] = [];
+  for (const { serviceId, generation, checkId, status, output } of results) {
+    const record = placedHere(tables, nodeKey, serviceId);
+    const part = record?.parts.find(({ service }) => service.ID === serviceId);
+    const check = part?.checks.find((each) => each.check.CheckID === checkId)?.check;
+    const isApplicable =
+      check !== undefined &&
+      record?.generation === generation &&
+      tables.instances.get(compoundKey(nodeKey, nameKey(serviceId))) !== undefined;
+    applied.push(isApplicable);
+    if (isApplicable)
+      yield* ensureCheck(change, {
+        ...check,
+        Node: node,
+        ServiceID: serviceId,
+        Status: status,
+        Output: output,
+      });
+  }
+  return applied;
+}
+
+/**
+ * Moves services with their checks and statuses. Skips a move if the placement has changed since, or if the
+ * target node is unknown, has failed or has a conflicting ID.
+ *
+ * @returns the IDs of the moved services
+ */
+export function assignFloating(change: Change, moves: readonly FloatingMove[]): string[] {
+  const { tables, index } = change;
+  const moved: string[] = [];
+  for (const move of moves) {
+    const before = tables.floating.get(nameKey(move.id));
+    const nodeKey = nameKey(move.node);
+    if (before?.generation !== move.generation || nameKey(before.node) === nodeKey) continue;
+    if (!tables.nodes.get(nodeKey) || isNodeFailed(tables, move.node)) continue;
+    const parts = currentParts(tables, before);
+    if (parts.some((part) => isTaken(tables, nodeKey, part))) continue;
+    const node = nodeName(tables, move.node);
+    place(change, { id: before.id, node, generation: index, since: index, parts }, before);
+    moved.push(before.id);
+  }
+  return moved;
+}
+
+/** @returns index of the change; 0 when there was nothing to do */
+export function deregisterFloating(change: Change, request: FloatingDeregistration): number {
+  const record = change.tables.floatingByService.get(nameKey(request.id));
+  if (record === undefined) return 0;
+  if (request.generation !== 0 && request.generation !== record.generation) return 0;
+  const gone = withoutService(change, record, request.id, request.release);
+  if (!request.release) for (const id of gone) runToCompletion(removeEntry(change, nameKey(record.node), id));
+  return change.index;
+}
+
+function place(change: Change, record: FloatingRecord, before: FloatingRecord | undefined): void {
+  if (before !== undefined && nameKey(before.node) !== nameKey(record.node)) move(change, record, before);
+  else {
+    if (before !== undefined) removeDropped(change, record, before);
+    store(change, record);
+  }
+}
+
+/** Adds the new entries before removing the old ones, so that the service always has an instance. */
+function move(change: Change, record: FloatingRecord, before: FloatingRecord): void {
+  const { tables } = change;
+  const [oldKey, newKey] = [nameKey(before.node), nameKey(record.node)];
+  const entryOn = (nodeKey: string, id: string) => tables.instances.get(compoundKey(nodeKey, nameKey(id)));
+  const moved = record.parts.flatMap(({ service: { ID } }) =>
+    clusterLevel(tables) >= 5 && !entryOn(newKey, ID) ? (entryOn(oldKey, ID) ?? []) : [],
+  );
+  const unrecorded = { ...change, moving: new Set(moved.map(({ service }) => nameKey(service.ID))) };
+  store(unrecorded, record);
+  for (const { service } of before.parts)
+    if (tables.nodes.get(oldKey)) runToCompletion(removeEntry(unrecorded, oldKey, service.ID));
+  for (const old of moved) {
+    const current = entryOn(newKey, old.service.ID);
+    if (current === undefined) throw new Error('state: a moved service is missing');
+    recordMove(change, before.node, record.node, old, current);
+  }
+}
+
+/** Records one entry for the move, and the checks that a new registration has added or removed with it. */
+function recordMove(
+  change: Change,
+  From: string,
+  Node: string,
+  before: InstanceRecord,
+  { service, checks }: InstanceRecord,
+): void {
+  const Detail = changedFields({ ...before.service, CreateIndex: service.CreateIndex }, service);
+  const { ID: ServiceID, Service } = service;
+  recordHistory(change, 'service', 'changed', {
+    Node,
+    Service,
+    ServiceID,
+    From,
+    To: Node,
+    Detail,
+    ...replacementFields(change, before.service, service),
+  });
+  const gone = new Map(before.checks.map((check) => [nameKey(check.CheckID), { ...check, Node }]));
+  for (const check of checks) {
+    recordStatusChange(change, gone.get(nameKey(check.CheckID)), check);
+    gone.delete(nameKey(check.CheckID));
+  }
+  for (const check of gone.values()) recordStatusChange(change, check, undefined);
+  if (gone.size > 0) change.watches.touch(topic.nodeChecks(Node));
+}
+
+function store(change: Change, record: FloatingRecord): void {
+  storeFloating(change, {
+    ...record,
+    parts: record.parts.map((part) => storePart(change, record.node, part)),
+  });
+}
+
+/** Removes the services and checks that the new record no longer contains. */
+function removeDropped(change: Change, record: FloatingRecord, before: FloatingRecord): void {
+  const nodeKey = nameKey(record.node);
+  const services = new Set(record.parts.map(({ service }) => nameKey(service.ID)));
+  const checks = new Set(
+    record.parts.flatMap((part) => part.checks.map(({ check }) => nameKey(check.CheckID))),
+  );
+  for (const part of before.parts) {
+    for (const { check } of part.checks)
+      if (!checks.has(nameKey(check.CheckID))) runToCompletion(deleteCheck(change, nodeKey, check.CheckID));
+    if (!services.has(nameKey(part.service.ID)))
+      runToCompletion(removeEntry(change, nodeKey, part.service.ID));
+  }
+}
+
+/** @returns the part to store, which shares memory with its catalog entry and none with the decoded command */
+function storePart(change: Change, node: string, part: FloatingPart): FloatingPart {
+  const { service, checks } = part;
+  ensureService(change, node, service);
+  for (const { check } of checks)
+    runToCompletion(ensureCheck(change, { ...check, Node: node, ServiceID: service.ID }));
+  const entry = change.tables.instances.get(compoundKey(nameKey(node), nameKey(service.ID)));
+  return {
+    ...part,
+    service: internLike(service, entry?.service),
+    token: intern(part.token),
+    checks: checks.map(({ check, definition }, at) => ({
+      check: internLike(check, entry?.checks[at]),
+      definition: internDeep(definition),
+    })),
+  };
+}
+
+/**
+ * Merges new parts with the old: checks with the same ID keep their status, and other old checks remain
+ * unless `replaceChecks` is set. A conditional registration never ends maintenance mode.
+ */
+function mergedParts(
+  tables: Tables,
+  before: FloatingRecord,
+  parts: readonly FloatingPart[],
+  { replaceChecks, cas }: FloatingRegistration,
+): FloatingPart[] {
+  const known = currentParts(tables, before);
+  const isEdit = cas !== undefined && clusterLevel(tables) >= 5;
+  return parts.map((part) => {
+    const old = known.find(({ service }) => nameKey(service.ID) === nameKey(part.service.ID))?.checks ?? [];
+    const named = new Set(part.checks.map(({ check }) => nameKey(check.CheckID)));
+    const isReplacing = replaceChecks || part.isSidecar;
+    const retained = old.filter(
+      ({ check, definition }) =>
+        !named.has(nameKey(check.CheckID)) && (!isReplacing || (cas !== undefined && definition === null)),
+    );
+    const checks = part.checks.map((wanted) => {
+      const same = old.find(({ check }) => nameKey(check.CheckID) === nameKey(wanted.check.CheckID));
+      if (same === undefined) return wanted;
+      const { definition } = wanted;
+      const keepsToken = isEdit && definition !== null && (definition.Token ?? '') === part.token;
+      return {
+        check: withStatus(wanted.check, same.check),
+        definition: keepsToken ? withAliasTokenOf(same.definition, definition) : definition,
+      };
+    });
+    return { ...part, checks: [...checks, ...retained] };
+  });
+}
+
+function withStatus(check: HealthCheck, { Status, Output }: HealthCheck): HealthCheck {
+  return { ...check, Status, Output };
+}
+
+/** @throws Refusal when another floating service has the ID, or another service of the node has one of the check IDs */
+function requireUnclaimed(
+  tables: Tables,
+  node: string,
+  { service, checks }: FloatingPart,
+  own: FloatingRecord | undefined,
+): void {
+  const other = tables.floatingByService.get(nameKey(service.ID));
+  if (other !== undefined && other !== own)
+    throw new Refusal(`Service ${quoted(service.ID)} belongs to ${quoted(other.id)}`);
+  for (const { check } of checks) {
+    const holder = tables.checks.get(compoundKey(nameKey(node), nameKey(check.CheckID)));
+    if (holder !== undefined && nameKey(holder.ServiceID) !== nameKey(service.ID))
+      throw new Refusal(
+        `Check ${quoted(check.CheckID)} belongs to ${quoted(holder.ServiceID)} on the agent that is to carry ${quoted(service.ID)}`,
+      );
+  }
+}
+
+/** @throws Refusal when another floating service has one of the check IDs, on any node */
+function requireUniqueChecks(tables: Tables, serviceId: string, checks: readonly FloatingCheck[]): void {
+  for (const { check } of checks)
+    if (otherCheckOwner(tables, check.CheckID, serviceId) !== undefined)
+      throw new Refusal(ambiguityText(takenCheckId(check.CheckID)));
+}
+
+/** Whether the node already has a service or check with one of these IDs. */
+function isTaken(tables: Tables, nodeKey: string, { service, checks }: FloatingPart): boolean {
+  if (tables.instances.get(compoundKey(nodeKey, nameKey(service.ID)))) return true;
+  return checks.some(({ check }) => tables.checks.get(compoundKey(nodeKey, nameKey(check.CheckID))));
+}
+
+function isNodeFailed(tables: Tables, node: string): boolean {
+  return tables.checks.get(compoundKey(nameKey(node), SERF_HEALTH))?.Status === 'critical';
+}
+
+/** The node's name as capitalized in the catalog. */
+function nodeName(tables: Tables, name: string): string {
+  return tables.nodes.get(nameKey(name))?.node.Node ?? name;
+}

@@ -1,0 +1,76 @@
+/** Records in the history that one host has replaced another under the same ID, and finds such instances again. */
+
+import { isOtherHost } from '../../../shared/instances/mistakes.ts';
+import type { Service } from '../../../shared/model/catalog.ts';
+import { mapInChunks, type Steps } from '../../lib/steps.ts';
+import type { Change } from '../change.ts';
+import { clusterLevel } from '../cluster/cluster-level.ts';
+import { nameKey } from '../collections/byte-text.ts';
+import type { Tables } from '../tables.ts';
+import { entriesOf, firstLineOf, type HistoryFields, recentEntries } from './history.ts';
+
+/** An instance may simply have got a new address, so the warning expires. */
+const WARNING_MS = 3_600_000;
+/** Bounds the history that one query decodes, at 256 entries each. */
+const MAX_CHUNKS = 64;
+
+export interface Replacement {
+  readonly formerAddress: string;
+  readonly untilMs: number;
+}
+
+/**
+ * Omits an address of another service name, which the entry's readers may not be allowed to see.
+ *
+ * @param nodeAddress the address of an instance that has none of its own
+ */
+export function replacementFields(
+  { isEdit, tables }: Change,
+  before: Service | undefined,
+  after: Service,
+  nodeAddress = '',
+): HistoryFields {
+  if (before?.Service !== after.Service || isEdit || clusterLevel(tables) < 6) return {};
+  // A floating service's node is not its host.
+  const former = before.Address || (tables.floatingByService.get(nameKey(before.ID)) ? '' : nodeAddress);
+  return former !== after.Address && former !== '' && after.Address !== ''
+    ? { FromAddress: firstLineOf(former), ToAddress: firstLineOf(after.Address) }
+    : {};
+}
+
+/** Returns a lookup of an instance's latest replacement, unless its service has the former address again. */
+export function* recentReplacements(tables: Tables): Steps<(service: Service) => Replacement | undefined> {
+  const history = tables.history.get('service');
+  const entries = [];
+  for (const chunk of history?.chunks.slice(-MAX_CHUNKS) ?? []) {
+    if (!chunk.json.includes('"FromAddress"')) continue;
+    entries.push(...entriesOf(chunk));
+    yield;
+  }
+  const latest = new Map<string, Replacement>();
+  const names = new Set<string>();
+  for (const entry of [...entries, ...(history ? recentEntries(history) : [])]) {
+    const { FromAddress = '', ToAddress = '', ServiceID, TimeMs } = entry;
+    if (!isOtherHost(FromAddress, ToAddress)) continue;
+    names.add(entry.Service);
+    latest.set(keyOf(entry.Service, ToAddress, ServiceID), {
+      formerAddress: FromAddress,
+      untilMs: TimeMs + WARNING_MS,
+    });
+  }
+  const registered = new Set(
+    yield* mapInChunks(names.size === 0 ? [] : tables.instances.values(), (records) =>
+      records.flatMap(({ service }) =>
+        names.has(service.Service) ? keyOf(service.Service, service.Address) : [],
+      ),
+    ),
+  );
+  return ({ Address, ID, Service: name }) => {
+    const found = names.has(name) ? latest.get(keyOf(name, Address, ID)) : undefined;
+    return found && !registered.has(keyOf(name, found.formerAddress)) ? found : undefined;
+  };
+}
+
+function keyOf(...parts: readonly string[]): string {
+  return JSON.stringify(parts);
+}

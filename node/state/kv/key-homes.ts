@@ -1,0 +1,37 @@
+/** Refuses writes to keys whose home is still the Consul cluster that this one mirrors. */
+
+import { homeOf, type KeyHome, type Migration, NO_MIGRATION } from '../../../shared/model/migration.ts';
+import { Refusal } from '../change.ts';
+import type { Tables } from '../tables.ts';
+
+export const MIGRATION_KEY = 'state';
+
+export function migrationOf(tables: Tables): Migration {
+  return tables.migration.get(MIGRATION_KEY) ?? NO_MIGRATION;
+}
+
+/** @throws Refusal that names the command that moves the key's prefix */
+export function requireHome(tables: Tables, key: string): void {
+  if (tables.migration.size === 0) return;
+  const rule = homeOf(migrationOf(tables).Homes, key);
+  if (rule.Home !== 'proconsul') throw refusal(rule, key);
+}
+
+/** Like `requireHome`, for every key that starts with `prefix`. */
+export function requireHomeOfTree(tables: Tables, prefix: string): void {
+  requireHome(tables, prefix);
+  for (const { Prefix } of migrationOf(tables).Homes)
+    if (Prefix.startsWith(prefix)) requireHome(tables, Prefix);
+}
+
+function refusal({ Home, Prefix }: KeyHome, key: string): Refusal {
+  const name = JSON.stringify(key);
+  if (Home !== 'consul')
+    return new Refusal(`key ${name} is moving between the clusters: see proconsul move -status`);
+  const folder = key.slice(0, key.lastIndexOf('/') + 1) || key;
+  const prefix = folder.length > Prefix.length ? folder : Prefix;
+  const argument = /^[\w./-]+$/.test(prefix) ? prefix : `'${prefix.replaceAll("'", "'\\''")}'`;
+  return new Refusal(
+    `the home of key ${name} is still Consul: write it there, or run: proconsul move -prefix=${argument}`,
+  );
+}
