@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { type Address, addressPath, parseAddress } from './address.ts';
-import { type KvLocation, kvParts, parseKvLocation } from './kv-key.ts';
+import { type KvLocation, kvParts, parseKvLocation } from './kv/kv-key.ts';
 
 test.each<[string, Address]>([
   ['', { dc: '', section: '', parts: [] }],

@@ -3,7 +3,7 @@
 import { render } from 'preact';
 import { realEnv } from '../../shared/env.ts';
 import { Root } from './root.tsx';
-import { applyTheme } from './theme.ts';
+import { applyTheme } from './shell/theme.ts';
 
 applyTheme();
 const base = document.querySelector('base');

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { bestMatches, matchesFilter } from './filter.ts';
+import { bestMatches, matchesFilter } from './components/filter.ts';
 import {
   byName,
   byteSize,

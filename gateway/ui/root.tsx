@@ -4,15 +4,15 @@ import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } fr
 import type { Env } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { addressPath, parseAddress } from './address.ts';
-import { ConfirmationDialog } from './dialogs.tsx';
+import { ConfirmationDialog } from './components/dialogs.tsx';
 import { BackgroundWrites } from './instance-editing/writer.tsx';
-import { isPaletteKey, onKey } from './keyboard.ts';
-import { Palette } from './palette.tsx';
+import { createWatches } from './live/watches.ts';
 import { type Confirmation, type Scope, ScopeContext } from './scope.ts';
-import { Shell } from './shell.tsx';
+import { isPaletteKey, onKey } from './shell/keyboard.ts';
+import { Palette } from './shell/palette.tsx';
+import { Shell } from './shell/shell.tsx';
 import { useSession } from './sign-in/use-session.ts';
 import { AccountDialog, SignInPage } from './sign-in/views.tsx';
-import { createWatches } from './watches.ts';
 
 const NOTICE_MS = 5000;
 const UNDO_NOTICE_MS = 30_000;

@@ -4,8 +4,8 @@ import { type ComponentChildren, createContext } from 'preact';
 import { useContext, useEffect, useLayoutEffect, useMemo, useReducer, useState } from 'preact/hooks';
 import type { Clock } from '../../shared/env.ts';
 import type { ApiRequest, ApiResponse, CallApi } from './api.ts';
-import type { Editing } from './kv-editing.ts';
-import type { Live } from './live.ts';
+import type { Editing } from './kv/kv-editing.ts';
+import type { Live } from './live/live.ts';
 
 export interface Scope {
   readonly dc: string;

@@ -2,7 +2,7 @@
 
 import type { ConsumerList, ServiceHealth } from '../../../shared/model/consumers.ts';
 import { byName } from '../format.ts';
-import { useOutages } from '../outages.tsx';
+import { useOutages } from '../incidents/outages.tsx';
 import { useScope } from '../scope.ts';
 
 const MAX_PER_SIDE = 8;

@@ -15,9 +15,9 @@ import {
 import type { Consumer } from '../../../shared/model/consumers.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { type CallApi, parseJson } from '../api.ts';
+import { Scroll } from '../components/scroll.tsx';
 import { byName, numbers, withLocalTimes } from '../format.ts';
 import { useNow, useScope } from '../scope.ts';
-import { Scroll } from '../scroll.tsx';
 import { ConsumerGraph } from './graph.tsx';
 import { type ConsumersState, readList, useConsumers } from './use-consumers.ts';
 

@@ -9,7 +9,7 @@ import {
   instanceKeyOf,
   isDown,
   worstCauseFirst,
-} from '../causes.ts';
+} from '../incidents/causes.ts';
 import type { Check, ServiceRow } from '../model.ts';
 import { sum } from './exact-test.ts';
 import type { Flapping } from './flapping.ts';

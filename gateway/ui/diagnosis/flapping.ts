@@ -3,7 +3,7 @@
 import { isMaintenanceEntry } from '../../../shared/health/history-description.ts';
 import { failureReason } from '../../../shared/health/output-summary.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
-import { instanceKeyOf } from '../causes.ts';
+import { instanceKeyOf } from '../incidents/causes.ts';
 import type { Check, ServiceRow } from '../model.ts';
 
 export interface Flapping extends Pick<Check, 'id' | 'node' | 'service' | 'serviceId'> {

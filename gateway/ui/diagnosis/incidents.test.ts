@@ -1,8 +1,8 @@
 /** Scores the overview's diagnosis on generated incidents. `INCIDENT_SEEDS=FIRST,COUNT` selects others. */
 
 import { expect, test } from 'vitest';
-import { causesOf, isDown, suspectHosts } from '../causes.ts';
-import { healthChanges } from '../health-changes.ts';
+import { healthChanges } from '../history/health-changes.ts';
+import { causesOf, isDown, suspectHosts } from '../incidents/causes.ts';
 import { readChecks, readServices } from '../model.ts';
 import { explainCauses } from './explain.ts';
 import { findFlapping, steadyServices, withoutFlapping } from './flapping.ts';

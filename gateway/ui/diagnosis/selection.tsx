@@ -1,6 +1,6 @@
 /** Limits a list to the instances that a link names in its parameter `only`. */
 
-import { instanceIdOf } from '../causes.ts';
+import { instanceIdOf } from '../incidents/causes.ts';
 import { useScope } from '../scope.ts';
 
 /** A floating service has an empty node, since it may move. */

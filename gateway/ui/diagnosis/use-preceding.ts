@@ -3,9 +3,15 @@
 import { useMemo } from 'preact/hooks';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { ApiError, parseJson } from '../api.ts';
-import { type ChangeRow, HISTORY_LIMIT, keyOf, readChanges, useDeliberateChanges } from '../history.ts';
-import { isTemporary } from '../live.ts';
-import { useReadAfterChange } from '../read-after-change.ts';
+import {
+  type ChangeRow,
+  HISTORY_LIMIT,
+  keyOf,
+  readChanges,
+  useDeliberateChanges,
+} from '../history/history.ts';
+import { isTemporary } from '../live/live.ts';
+import { useReadAfterChange } from '../live/read-after-change.ts';
 import { useLive, useScope } from '../scope.ts';
 import { type Anchor, precedingRows, relevantRuns } from './preceding.ts';
 import { describeFields, describeValues, type Run } from './rollouts.ts';

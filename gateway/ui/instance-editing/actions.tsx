@@ -8,8 +8,8 @@ import {
   setMaintenance,
 } from '../../../shared/apply/registry.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
+import { Dialog } from '../components/dialogs.tsx';
 import { RemovalWarning } from '../consumers/views.tsx';
-import { Dialog } from '../dialogs.tsx';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
 import { useUndoOffer } from '../undo/offer.ts';

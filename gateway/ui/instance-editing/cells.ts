@@ -4,10 +4,10 @@ import { defaultPort } from '../../../shared/catalog/service-ports.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { compareStates, type InstanceState } from '../../../shared/model/instance-state.ts';
+import { checkStatus } from '../components/parts.tsx';
+import type { Sorting } from '../components/table.tsx';
 import { byName, hostPort } from '../format.ts';
-import { checkStatus } from '../parts.tsx';
 import { useScope } from '../scope.ts';
-import type { Sorting } from '../table.tsx';
 import { weightOf } from './edits.ts';
 import { metaValue } from './meta-columns.tsx';
 

@@ -5,7 +5,7 @@ import type { RegisteredInstance } from '../../../shared/apply/registry.ts';
 import { writeCsv } from '../../../shared/apply/tables/csv.ts';
 import { fileForm } from '../../../shared/instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { download } from '../download.ts';
+import { download } from '../components/download.ts';
 import { pluralize } from '../format.ts';
 import { useScope } from '../scope.ts';
 

@@ -1,10 +1,10 @@
 /** The empty state of the registry. */
 
-import { useHasAcls } from '../acl.ts';
+import { useHasAcls } from '../acl/acl.ts';
+import { useIsAllowed, writingAny } from '../acl/permissions.tsx';
+import { EmptyState } from '../components/parts.tsx';
 import { shellQuote } from '../format.ts';
 import type { ServiceRow } from '../model.ts';
-import { EmptyState } from '../parts.tsx';
-import { useIsAllowed, writingAny } from '../permissions.tsx';
 import { useScope } from '../scope.ts';
 
 /** The servers' own `consul` service does not count. */

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import type { ServiceStep } from '../../../shared/apply/plan.ts';
 import { COLUMNS } from '../../../shared/apply/row.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { PageHead } from '../parts.tsx';
+import { PageHead } from '../components/parts.tsx';
 import { useScope } from '../scope.ts';
 import { SelectField } from './fields.tsx';
 import { ImportPreview, type ParsedSource, parseSource, type Source } from './import-preview.tsx';

@@ -3,12 +3,12 @@
 import { useMemo } from 'preact/hooks';
 import { type RegisteredInstance, readOnlyReason } from '../../../shared/apply/registry.ts';
 import { fileForm, ownerOf } from '../../../shared/instances/canonical-definition.ts';
-import { LastChanges } from '../changes.tsx';
-import { Mistakes } from '../mistakes.tsx';
-import { EmptyState, Loaded, Note, PageHead } from '../parts.tsx';
+import { Mistakes } from '../catalog/mistakes.tsx';
+import { useSyncProblems } from '../catalog/sync-problems.tsx';
+import { EmptyState, Loaded, Note, PageHead } from '../components/parts.tsx';
+import { Scroll } from '../components/scroll.tsx';
+import { LastChanges } from '../history/changes.tsx';
 import { useScope } from '../scope.ts';
-import { Scroll } from '../scroll.tsx';
-import { useSyncProblems } from '../sync-problems.tsx';
 import { InstanceActions } from './actions.tsx';
 import { maintenanceOf } from './cells.ts';
 import { InstanceForm } from './form.tsx';

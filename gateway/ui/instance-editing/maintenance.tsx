@@ -3,8 +3,8 @@
 import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { NODE_MAINTENANCE_ID, SERVICE_MAINTENANCE_PREFIX } from '../../../shared/model/instance-state.ts';
-import { type CheckName, type Onset, useHealthChanges } from '../health-changes.ts';
-import { Note, Since } from '../parts.tsx';
+import { Note, Since } from '../components/parts.tsx';
+import { type CheckName, type Onset, useHealthChanges } from '../history/health-changes.ts';
 import { maintenanceOf } from './cells.ts';
 
 /** Returns a function that tells when an instance's maintenance began, and who started it. */

@@ -2,8 +2,8 @@
 
 import type { ComponentChildren } from 'preact';
 import { type Plan, planSummary } from '../../../shared/apply/plan.ts';
+import { Rows } from '../components/rows.tsx';
 import { pluralize } from '../format.ts';
-import { Rows } from '../rows.tsx';
 
 const MAX_LISTED = 100;
 

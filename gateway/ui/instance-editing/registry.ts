@@ -13,7 +13,7 @@ import type { Query } from '../../../shared/client/transport.ts';
 import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { ApiError, type ApiResponse, parseJson } from '../api.ts';
-import type { Live } from '../live.ts';
+import type { Live } from '../live/live.ts';
 import { stringList } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
 

@@ -1,11 +1,11 @@
 /** Generates a Prometheus job that scrapes or probes the registered instances. */
 
 import { PROBE_TARGET_KEY } from '../../../shared/instances/prometheus-target.ts';
-import { useHasAcls } from '../acl.ts';
+import { useHasAcls } from '../acl/acl.ts';
 import { parseJson } from '../api.ts';
-import { Copy } from '../copy.tsx';
+import { Copy } from '../components/copy.tsx';
+import { PageHead } from '../components/parts.tsx';
 import { record } from '../model.ts';
-import { PageHead } from '../parts.tsx';
 import { useLive, useScope } from '../scope.ts';
 import { SelectField, TextField } from './fields.tsx';
 

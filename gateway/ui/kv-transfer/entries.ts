@@ -5,8 +5,8 @@ import { messageOf } from '../../../shared/errors.ts';
 import { withoutComments } from '../../../shared/formats/json-file.ts';
 import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
-import { keyProblem } from '../kv-key.ts';
-import { base64FromBytes, bytesFromBase64, flagsProblem } from '../kv-value.ts';
+import { keyProblem } from '../kv/kv-key.ts';
+import { base64FromBytes, bytesFromBase64, flagsProblem } from '../kv/kv-value.ts';
 
 export interface ImportedKey {
   readonly key: string;

@@ -6,11 +6,11 @@ import { renderKvExport } from '../../../shared/formats/kv-export.ts';
 import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import type { CallApi } from '../api.ts';
-import { download } from '../download.ts';
+import { download } from '../components/download.ts';
+import { Note, PageHead } from '../components/parts.tsx';
 import { byteSize, pluralize } from '../format.ts';
 import { Messages } from '../instance-editing/plan.tsx';
-import { keyPath } from '../kv-key.ts';
-import { Note, PageHead } from '../parts.tsx';
+import { keyPath } from '../kv/kv-key.ts';
 import { useScope } from '../scope.ts';
 import { exactFlagsOf } from './entries.ts';
 

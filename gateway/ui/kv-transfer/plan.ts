@@ -5,8 +5,8 @@ import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import { ApiError, type CallApi } from '../api.ts';
 import { byteSize } from '../format.ts';
-import { keyPath } from '../kv-key.ts';
-import { bytesFromBase64, formFromBytes } from '../kv-value.ts';
+import { keyPath } from '../kv/kv-key.ts';
+import { bytesFromBase64, formFromBytes } from '../kv/kv-value.ts';
 import { exactFlagsOf, type ImportedKey, type ImportedKeys } from './entries.ts';
 
 /** The most operations that every supported Consul accepts in a transaction. */

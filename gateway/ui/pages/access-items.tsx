@@ -2,18 +2,18 @@
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { readPolicy, readRole, readToken } from '../acl.ts';
-import { AclForm, type AclKind } from '../acl-form.tsx';
+import { readPolicy, readRole, readToken } from '../acl/acl.ts';
+import { AclForm, type AclKind } from '../acl/acl-form.tsx';
+import { Explain } from '../acl/explain.tsx';
+import { GrantLinks } from '../acl/grants.tsx';
+import { IfAllowed, writing } from '../acl/permissions.tsx';
 import { parseJson } from '../api.ts';
-import { Copy } from '../copy.tsx';
-import { Explain } from '../explain.tsx';
-import { GrantLinks } from '../grants.tsx';
-import { WriteFailure } from '../kv-parts.tsx';
+import { Copy } from '../components/copy.tsx';
+import { Ago, EmptyState, Facts, Loaded, PageHead } from '../components/parts.tsx';
+import { Scroll } from '../components/scroll.tsx';
+import { WriteFailure } from '../kv/kv-parts.tsx';
 import { type Fields, record, records } from '../model.ts';
-import { Ago, EmptyState, Facts, Loaded, PageHead } from '../parts.tsx';
-import { IfAllowed, writing } from '../permissions.tsx';
 import { useLive, useScope } from '../scope.ts';
-import { Scroll } from '../scroll.tsx';
 import { useUndoOffer } from '../undo/offer.ts';
 import { Expiry, Holders } from './access-lists.tsx';
 

@@ -1,13 +1,13 @@
 /** Lists of tokens, policies and roles, optionally filtered by a linked policy or role. */
 
-import { type Policy, type Role, readPolicies, readRoles, readTokens, type Token } from '../acl.ts';
+import { type Policy, type Role, readPolicies, readRoles, readTokens, type Token } from '../acl/acl.ts';
+import { GrantLinks } from '../acl/grants.tsx';
 import { parseJson } from '../api.ts';
-import { Copy } from '../copy.tsx';
-import { FilteredList } from '../filtered-list.tsx';
-import { GrantLinks } from '../grants.tsx';
-import { Ago, EmptyState, Loaded } from '../parts.tsx';
+import { Copy } from '../components/copy.tsx';
+import { FilteredList } from '../components/filtered-list.tsx';
+import { Ago, EmptyState, Loaded } from '../components/parts.tsx';
+import { type Column, Table } from '../components/table.tsx';
 import { useLive, useScope } from '../scope.ts';
-import { type Column, Table } from '../table.tsx';
 
 export function Tokens() {
   const { dc } = useScope();

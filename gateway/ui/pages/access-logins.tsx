@@ -1,13 +1,13 @@
 /** Lists of auth methods and of the binding rules that grant permissions to their logins. */
 
 import { parseJson } from '../api.ts';
-import { FilteredList } from '../filtered-list.tsx';
+import { FilteredList } from '../components/filtered-list.tsx';
+import { EmptyState, Loaded } from '../components/parts.tsx';
+import { Rows } from '../components/rows.tsx';
+import { type Column, Table } from '../components/table.tsx';
 import { byName } from '../format.ts';
 import { type Fields, record, records, text } from '../model.ts';
-import { EmptyState, Loaded } from '../parts.tsx';
-import { Rows } from '../rows.tsx';
 import { useLive, useScope } from '../scope.ts';
-import { type Column, Table } from '../table.tsx';
 
 export function AuthMethods() {
   const { dc, href } = useScope();

@@ -1,10 +1,10 @@
 /** The ACL section: tokens, policies, roles, auth methods, binding rules and permission checks. URLs match Consul's. */
 
 import type { ComponentChildren } from 'preact';
-import type { AclKind } from '../acl-form.tsx';
-import { Explain } from '../explain.tsx';
-import { PageHead } from '../parts.tsx';
-import { IfAllowed, writing } from '../permissions.tsx';
+import type { AclKind } from '../acl/acl-form.tsx';
+import { Explain } from '../acl/explain.tsx';
+import { IfAllowed, writing } from '../acl/permissions.tsx';
+import { PageHead } from '../components/parts.tsx';
 import { type PageProps, useScope } from '../scope.ts';
 import { NewItem, PolicyPage, RolePage, TokenPage } from './access-items.tsx';
 import { Policies, Roles, Tokens } from './access-lists.tsx';

@@ -11,8 +11,8 @@ import {
 import { messageOf } from '../../../shared/errors.ts';
 import type { ClusterLoad } from '../../../shared/model/load.ts';
 import { explain, parseJson } from '../api.ts';
+import { Scroll } from '../components/scroll.tsx';
 import { useLive, useScope } from '../scope.ts';
-import { Scroll } from '../scroll.tsx';
 
 /** Agents report every 30 s, and each request makes the leader read all keys. */
 const POLL_MS = 15_000;

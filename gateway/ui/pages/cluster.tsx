@@ -9,15 +9,15 @@ import {
   readServersHealth,
   type ServerRow,
   type ServersHealth,
-} from '../cluster.ts';
-import { Copy } from '../copy.tsx';
-import { FilteredList } from '../filtered-list.tsx';
+} from '../cluster/cluster.ts';
+import { useRoundTrips } from '../cluster/round-trips.ts';
+import { Copy } from '../components/copy.tsx';
+import { FilteredList } from '../components/filtered-list.tsx';
+import { Ago, Loaded, PageHead, StatusIcon } from '../components/parts.tsx';
+import { type Column, Table } from '../components/table.tsx';
 import { hostPort, numbers, span } from '../format.ts';
 import { onDemand } from '../on-demand.tsx';
-import { Ago, Loaded, PageHead, StatusIcon } from '../parts.tsx';
-import { useRoundTrips } from '../round-trips.ts';
 import { useLive, useScope } from '../scope.ts';
-import { type Column, Table } from '../table.tsx';
 
 const Load = onDemand('ClusterLoadLists', false);
 

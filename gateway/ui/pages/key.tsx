@@ -4,11 +4,14 @@
  */
 
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { IfAllowed, useDenial, writing } from '../acl/permissions.tsx';
 import { ApiError, type ApiResponse, parseJson } from '../api.ts';
-import { Copy } from '../copy.tsx';
-import { Difference } from '../difference.tsx';
+import { readSessions } from '../catalog/sessions.ts';
+import { Copy } from '../components/copy.tsx';
+import { Difference } from '../components/difference.tsx';
+import { Ago, EmptyState, type Fact, Facts, Loaded, PageHead } from '../components/parts.tsx';
 import { byteSize, shellQuote } from '../format.ts';
-import { readChanges } from '../history.ts';
+import { readChanges } from '../history/history.ts';
 import {
   checkDraft,
   type Draft,
@@ -19,17 +22,14 @@ import {
   mergedDraft,
   type Stored,
   storedOf,
-} from '../kv-editing.ts';
-import { KvForm } from '../kv-form.tsx';
-import { keyPath, kvParts, lastPart, parentFolder } from '../kv-key.ts';
-import { WriteFailure } from '../kv-parts.tsx';
-import { bytesFromBase64, exactFlags, jsonProblem } from '../kv-value.ts';
-import { EnableVersioning, useVersions, Versions } from '../kv-versions.tsx';
+} from '../kv/kv-editing.ts';
+import { KvForm } from '../kv/kv-form.tsx';
+import { keyPath, kvParts, lastPart, parentFolder } from '../kv/kv-key.ts';
+import { WriteFailure } from '../kv/kv-parts.tsx';
+import { bytesFromBase64, exactFlags, jsonProblem } from '../kv/kv-value.ts';
+import { EnableVersioning, useVersions, Versions } from '../kv/kv-versions.tsx';
 import { readKvEntry } from '../model.ts';
-import { Ago, EmptyState, type Fact, Facts, Loaded, PageHead } from '../parts.tsx';
-import { IfAllowed, useDenial, writing } from '../permissions.tsx';
 import { useLive, useScope } from '../scope.ts';
-import { readSessions } from '../sessions.ts';
 import { useUndoOffer } from '../undo/offer.ts';
 
 /** Larger values are not loaded into the editor. */

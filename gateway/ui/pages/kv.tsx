@@ -1,10 +1,13 @@
 /** The KV browser: a folder listing next to the key or creation form selected by the URL. */
 
 import { useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks';
+import { IfAllowed, writingAny, writingTree } from '../acl/permissions.tsx';
 import { type ApiResponse, parseJson } from '../api.ts';
-import { LastChanges } from '../changes.tsx';
-import { FilteredList } from '../filtered-list.tsx';
+import { FilteredList } from '../components/filtered-list.tsx';
+import { EmptyState, Loaded, PageHead } from '../components/parts.tsx';
+import { useWindow } from '../components/table.tsx';
 import { shellQuote } from '../format.ts';
+import { LastChanges } from '../history/changes.tsx';
 import {
   keyPath,
   keyProblem,
@@ -13,16 +16,13 @@ import {
   parentFolder,
   parseKvLocation,
   splitListing,
-} from '../kv-key.ts';
-import { Crumbs, WriteFailure } from '../kv-parts.tsx';
+} from '../kv/kv-key.ts';
+import { Crumbs, WriteFailure } from '../kv/kv-parts.tsx';
+import { DeletedKeys } from '../kv/kv-versions.tsx';
 import { KvExport } from '../kv-transfer/export.tsx';
 import { KvImport } from '../kv-transfer/import.tsx';
-import { DeletedKeys } from '../kv-versions.tsx';
 import { stringList } from '../model.ts';
-import { EmptyState, Loaded, PageHead } from '../parts.tsx';
-import { IfAllowed, writingAny, writingTree } from '../permissions.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
-import { useWindow } from '../table.tsx';
 import { useUndoOffer } from '../undo/offer.ts';
 import { Key } from './key.tsx';
 import { NewKey } from './new-key.tsx';

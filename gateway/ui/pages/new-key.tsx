@@ -1,12 +1,12 @@
 /** The form that creates a key in a folder. */
 
 import { useState } from 'preact/hooks';
-import { checkDraft, type Draft } from '../kv-editing.ts';
-import { KvForm } from '../kv-form.tsx';
-import { keyPath, keyProblem, kvParts, parentFolder } from '../kv-key.ts';
-import { WriteFailure } from '../kv-parts.tsx';
-import { Note, PageHead } from '../parts.tsx';
-import { useDenial, writing } from '../permissions.tsx';
+import { useDenial, writing } from '../acl/permissions.tsx';
+import { Note, PageHead } from '../components/parts.tsx';
+import { checkDraft, type Draft } from '../kv/kv-editing.ts';
+import { KvForm } from '../kv/kv-form.tsx';
+import { keyPath, keyProblem, kvParts, parentFolder } from '../kv/kv-key.ts';
+import { WriteFailure } from '../kv/kv-parts.tsx';
 import { useScope } from '../scope.ts';
 
 const EMPTY: Draft = { form: 'text', text: '', flags: '0' };

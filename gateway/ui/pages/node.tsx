@@ -1,15 +1,15 @@
 /** The page for one node: addresses, round-trip times, checks and services. */
 
 import { parseJson } from '../api.ts';
-import { Copy } from '../copy.tsx';
-import { healthOf, nodeHealthOf, useProduct } from '../health.ts';
-import { Checks, Instances, useCheckChanges } from '../instances.tsx';
-import { useLeader, usePeers } from '../leader.ts';
+import { healthOf, nodeHealthOf, useProduct } from '../catalog/health.ts';
+import { Checks, Instances, useCheckChanges } from '../catalog/instances.tsx';
+import { readSessions } from '../catalog/sessions.ts';
+import { useLeader, usePeers } from '../cluster/leader.ts';
+import { useRoundTrips } from '../cluster/round-trips.ts';
+import { Copy } from '../components/copy.tsx';
+import { EmptyState, type Fact, Facts, Loaded, PageHead } from '../components/parts.tsx';
 import { isLeaderNode, type NodeEntry, readNode, withSidecars } from '../model.ts';
-import { EmptyState, type Fact, Facts, Loaded, PageHead } from '../parts.tsx';
-import { useRoundTrips } from '../round-trips.ts';
 import { type PageProps, useLive, useScope } from '../scope.ts';
-import { readSessions } from '../sessions.ts';
 
 export function NodePage({ parts: [name = ''] }: PageProps) {
   const { dc, href } = useScope();

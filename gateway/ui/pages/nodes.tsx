@@ -4,16 +4,16 @@ import { useMemo } from 'preact/hooks';
 import { failureReason } from '../../../shared/health/output-summary.ts';
 import type { AgentProduct } from '../../../shared/model/instance-state.ts';
 import { parseJson } from '../api.ts';
-import { Copy } from '../copy.tsx';
-import { FilteredList } from '../filtered-list.tsx';
+import { byUrgency, type Health, healthOf, nodeHealthOf, useProduct } from '../catalog/health.ts';
+import { useLeader } from '../cluster/leader.ts';
+import { useRoundTrips } from '../cluster/round-trips.ts';
+import { Copy } from '../components/copy.tsx';
+import { FilteredList } from '../components/filtered-list.tsx';
+import { EmptyState, Loaded, PageHead, StatusIcon } from '../components/parts.tsx';
+import { type Column, Table } from '../components/table.tsx';
 import { pluralize } from '../format.ts';
-import { byUrgency, type Health, healthOf, nodeHealthOf, useProduct } from '../health.ts';
-import { useLeader } from '../leader.ts';
 import { isLeaderNode, type NodeEntry, readNodes } from '../model.ts';
-import { EmptyState, Loaded, PageHead, StatusIcon } from '../parts.tsx';
-import { useRoundTrips } from '../round-trips.ts';
 import { useLive, useScope } from '../scope.ts';
-import { type Column, Table } from '../table.tsx';
 
 interface NodeRow extends NodeEntry, Health {
   /** The number of critical instances. */

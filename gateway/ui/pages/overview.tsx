@@ -2,26 +2,26 @@
 
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { parseJson } from '../api.ts';
-import { Causes, ServiceLink } from '../cause-rows.tsx';
-import { causesOf, classify, instanceKeyOf, isDown, worstServiceFirst } from '../causes.ts';
-import { ChangeList } from '../changes.tsx';
+import { useServices } from '../catalog/services.ts';
+import { SERVER_POLL_MS, usePeers } from '../cluster/leader.ts';
+import { Loaded, PageHead, Since, StatusBadge, StatusIcon } from '../components/parts.tsx';
+import { Rows } from '../components/rows.tsx';
 import { withoutFlapping } from '../diagnosis/flapping.ts';
 import { type Anchor, anchorOf } from '../diagnosis/preceding.ts';
 import { useDiagnosis } from '../diagnosis/use-diagnosis.ts';
 import { usePrecedingChanges } from '../diagnosis/use-preceding.ts';
-import { FailureChart } from '../failure-chart.tsx';
-import { type CurrentFailures, failingInstances } from '../failure-series.ts';
 import { numbers, pluralize } from '../format.ts';
-import { type HealthChanges, sortedOnsets, useHealthChanges } from '../health-changes.ts';
+import { ChangeList } from '../history/changes.tsx';
+import { type HealthChanges, sortedOnsets, useHealthChanges } from '../history/health-changes.ts';
+import { Causes, ServiceLink } from '../incidents/cause-rows.tsx';
+import { causesOf, classify, instanceKeyOf, isDown, worstServiceFirst } from '../incidents/causes.ts';
+import { FailureChart } from '../incidents/failure-chart.tsx';
+import { type CurrentFailures, failingInstances } from '../incidents/failure-series.ts';
 import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
-import { SERVER_POLL_MS, usePeers } from '../leader.ts';
-import type { Live } from '../live.ts';
+import type { Live } from '../live/live.ts';
 import { type Check, readChecks, readToleratedFailures, type ServiceRow } from '../model.ts';
 import { onDemand } from '../on-demand.tsx';
-import { Loaded, PageHead, Since, StatusBadge, StatusIcon } from '../parts.tsx';
-import { Rows } from '../rows.tsx';
 import { useLive, useScope } from '../scope.ts';
-import { useServices } from '../services.ts';
 
 const Dependents = onDemand('Dependents', false);
 

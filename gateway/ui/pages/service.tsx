@@ -3,21 +3,21 @@
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { countStates } from '../../../shared/model/instance-state.ts';
 import { parseJson } from '../api.ts';
-import { LastChanges } from '../changes.tsx';
-import { Copy } from '../copy.tsx';
+import { healthOf, isOwnCheck, useProduct } from '../catalog/health.ts';
+import { Instances, useCheckChanges } from '../catalog/instances.tsx';
+import { Mistakes } from '../catalog/mistakes.tsx';
+import { Copy } from '../components/copy.tsx';
+import { EmptyState, HealthBar, Loaded, OtherStates, PageHead } from '../components/parts.tsx';
 import { SelectionNote, useSelection } from '../diagnosis/selection.tsx';
 import { byName, pluralize, shellQuote } from '../format.ts';
-import { healthOf, isOwnCheck, useProduct } from '../health.ts';
+import { LastChanges } from '../history/changes.tsx';
+import { LastDay, type LastDayProps } from '../history/last-day.tsx';
+import { RemovalNote, useOutages } from '../incidents/outages.tsx';
+import { ServiceCauses, useServiceDiagnosis } from '../incidents/service-causes.tsx';
 import { useCatalogInstances } from '../instance-editing/registry.ts';
-import { Instances, useCheckChanges } from '../instances.tsx';
-import { LastDay, type LastDayProps } from '../last-day.tsx';
-import { Mistakes } from '../mistakes.tsx';
 import { type Instance, readDns, readInstances, withSidecars, worstState } from '../model.ts';
 import { onDemand } from '../on-demand.tsx';
-import { RemovalNote, useOutages } from '../outages.tsx';
-import { EmptyState, HealthBar, Loaded, OtherStates, PageHead } from '../parts.tsx';
 import { type PageProps, useLive, useScope } from '../scope.ts';
-import { ServiceCauses, useServiceDiagnosis } from '../service-causes.tsx';
 
 const Consumers = onDemand('ServiceConsumers', false);
 

@@ -2,16 +2,16 @@
 
 import { useMemo } from 'preact/hooks';
 import { failureReason } from '../../../shared/health/output-summary.ts';
-import { isDown, outageName, worstServiceFirst } from '../causes.ts';
-import { FilteredList } from '../filtered-list.tsx';
-import { byUrgency } from '../health.ts';
-import { useHealthChanges } from '../health-changes.ts';
+import { byUrgency } from '../catalog/health.ts';
+import { useServices } from '../catalog/services.ts';
+import { FilteredList } from '../components/filtered-list.tsx';
+import { Ago, HealthBar, Loaded, OtherStates, PageHead, StatusIcon, Tags } from '../components/parts.tsx';
+import { type Column, Table } from '../components/table.tsx';
+import { useHealthChanges } from '../history/health-changes.ts';
+import { isDown, outageName, worstServiceFirst } from '../incidents/causes.ts';
 import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
 import type { ServiceRow } from '../model.ts';
-import { Ago, HealthBar, Loaded, OtherStates, PageHead, StatusIcon, Tags } from '../parts.tsx';
 import { useScope } from '../scope.ts';
-import { useServices } from '../services.ts';
-import { type Column, Table } from '../table.tsx';
 
 export function Services() {
   const { href } = useScope();

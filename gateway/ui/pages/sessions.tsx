@@ -1,19 +1,19 @@
 /** The session list, with each session's locks, checks and TTL, and a button that destroys it. */
 
 import { useState } from 'preact/hooks';
+import { useIsAllowed, writing } from '../acl/permissions.tsx';
 import { parseJson } from '../api.ts';
-import { Copy } from '../copy.tsx';
-import { FilteredList } from '../filtered-list.tsx';
+import { readLocks, readSessions, type SessionRow } from '../catalog/sessions.ts';
+import { Copy } from '../components/copy.tsx';
+import { FilteredList } from '../components/filtered-list.tsx';
+import { Ago, EmptyState, Facts, Loaded, PageHead } from '../components/parts.tsx';
+import { Rows } from '../components/rows.tsx';
+import { type Column, Table } from '../components/table.tsx';
 import { pluralize, seconds } from '../format.ts';
-import { readChanges } from '../history.ts';
-import { keyProblem, kvParts } from '../kv-key.ts';
-import { WriteFailure } from '../kv-parts.tsx';
-import { Ago, EmptyState, Facts, Loaded, PageHead } from '../parts.tsx';
-import { useIsAllowed, writing } from '../permissions.tsx';
-import { Rows } from '../rows.tsx';
+import { readChanges } from '../history/history.ts';
+import { keyProblem, kvParts } from '../kv/kv-key.ts';
+import { WriteFailure } from '../kv/kv-parts.tsx';
 import { useLive, useScope } from '../scope.ts';
-import { readLocks, readSessions, type SessionRow } from '../sessions.ts';
-import { type Column, Table } from '../table.tsx';
 
 /** The maximum number of keys named in the confirmation dialog. */
 const SHOWN_KEYS = 4;

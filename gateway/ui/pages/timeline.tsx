@@ -2,11 +2,11 @@
 
 import { isMoveEntry } from '../../../shared/health/history-description.ts';
 import type { HistoryEntry, HistoryKind } from '../../../shared/model/history.ts';
-import { Changes } from '../changes.tsx';
-import { FilteredList } from '../filtered-list.tsx';
+import { FilteredList } from '../components/filtered-list.tsx';
+import { EmptyState, Loaded, PageHead } from '../components/parts.tsx';
 import { numbers, withLocalTimes } from '../format.ts';
-import { type ChangeRow, groupBulkWrites, readChanges } from '../history.ts';
-import { EmptyState, Loaded, PageHead } from '../parts.tsx';
+import { Changes } from '../history/changes.tsx';
+import { type ChangeRow, groupBulkWrites, readChanges } from '../history/history.ts';
 import { type PageProps, useLive, useScope } from '../scope.ts';
 import { UndoLink } from '../undo/link.tsx';
 import { UndoPage } from '../undo/page.tsx';

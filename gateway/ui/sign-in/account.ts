@@ -1,6 +1,6 @@
 /** Asks the agent whose a token is, and whether a visitor without one may see anything. */
 
-import { readToken, type Token } from '../acl.ts';
+import { readToken, type Token } from '../acl/acl.ts';
 import { ApiError, type CallApi, parseJson, postJson } from '../api.ts';
 import { record, records } from '../model.ts';
 

@@ -5,7 +5,7 @@
  */
 
 import type { Env } from '../../../shared/env.ts';
-import { base64FromBytes, bytesFromBase64 } from '../kv-value.ts';
+import { base64FromBytes, bytesFromBase64 } from '../kv/kv-value.ts';
 import { readStorage, writeStorage } from '../storage.ts';
 
 export interface SavedToken {

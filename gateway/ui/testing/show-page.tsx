@@ -8,7 +8,7 @@ import { OUTAGES_PATH } from '../../../shared/health/outages.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { addressPath } from '../address.ts';
 import type { ApiRequest, ApiResponse } from '../api.ts';
-import type { Live } from '../live.ts';
+import type { Live } from '../live/live.ts';
 import { type Confirmation, type Scope, ScopeContext } from '../scope.ts';
 
 interface Watch {

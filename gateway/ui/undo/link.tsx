@@ -2,7 +2,7 @@
 
 import { describeHistoryEntry, isMoveEntry } from '../../../shared/health/history-description.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
-import type { ChangeRow } from '../history.ts';
+import type { ChangeRow } from '../history/history.ts';
 import { useScope } from '../scope.ts';
 
 export function UndoLink(entry: ChangeRow) {

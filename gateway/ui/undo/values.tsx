@@ -4,8 +4,8 @@ import { fileForm } from '../../../shared/instances/canonical-definition.ts';
 import type { UndoValue } from '../../../shared/model/undo.ts';
 import { labelOf, type UndoCandidate } from '../../../shared/undo/plan.ts';
 import { checksToRestore, contentOf, definitionOf, normalJson } from '../../../shared/undo/values.ts';
-import { Difference } from '../difference.tsx';
-import { bytesFromBase64, formFromBytes } from '../kv-value.ts';
+import { Difference } from '../components/difference.tsx';
+import { bytesFromBase64, formFromBytes } from '../kv/kv-value.ts';
 
 export function Values(candidate: UndoCandidate) {
   const { Action, After, Before } = candidate;

@@ -1,0 +1,75 @@
+/** Explains a permission error: the rule that denied the request and a rule that would allow it. */
+
+import { useState } from 'preact/hooks';
+import { type ApiError, type CallApi, parseJson } from '../api.ts';
+import { Scroll } from '../components/scroll.tsx';
+import { useScope } from '../scope.ts';
+
+/** Extracts the missing permission from an error message. */
+const MISSING_PERMISSION = /lacks permission '(\w+):(\w+)'(?: on ("(?:[^"\\]|\\.)*"))?/;
+
+/** A button that fetches and shows the explanation. Renders nothing if the error names no permission. */
+export function DenialReason({ error: { message } }: { error: ApiError }) {
+  const { call } = useScope();
+  const [known, setKnown] = useState({ message: '', text: '' });
+  const [, Resource, Access, name = '""'] = MISSING_PERMISSION.exec(message) ?? [];
+  if (Resource === undefined) return null;
+  if (known.message === message)
+    return (
+      <Scroll label="Reason">
+        <pre>{known.text}</pre>
+      </Scroll>
+    );
+  const fetchExplanation = async () => {
+    const text = await explainPermission(call, { Resource, Access: Access ?? '', Segment: JSON.parse(name) });
+    setKnown({ message, text });
+  };
+  return (
+    <button type="button" onClick={fetchExplanation}>
+      Why?
+    </button>
+  );
+}
+
+export interface AclPermission {
+  readonly Resource: string;
+  readonly Access: string;
+  readonly Segment: string;
+}
+
+/**
+ * Explains why a permission is granted or denied.
+ *
+ * @param accessor accessor ID of the token to check; defaults to the current token
+ */
+export function explainPermission(
+  call: CallApi,
+  permission: AclPermission,
+  accessor?: string,
+): Promise<string> {
+  return call({
+    method: 'POST',
+    path: '/v1/internal/acl/explain',
+    query: { accessor },
+    body: new TextEncoder().encode(JSON.stringify([permission])),
+  })
+    .then((response) => formatExplanation(parseJson(response)))
+    .catch((error: Error) => error.message);
+}
+
+function formatExplanation(response: unknown): string {
+  const [{ Allow = false, Missing = '', Policies = [], Rule = '' } = {}] = response as Partial<Explanation>[];
+  const decides =
+    Rule === ''
+      ? 'No rule matches, so the default policy applies.'
+      : `Matching rule in ${Policies.join(', ')}:\n${Rule}`;
+  if (Allow) return `Allowed. ${decides}`;
+  return `Denied. ${decides}\n${Missing === '' ? 'Change that rule to allow access.' : `This rule would allow it:\n${Missing}`}`;
+}
+
+interface Explanation {
+  readonly Allow: boolean;
+  readonly Rule: string;
+  readonly Policies: readonly string[];
+  readonly Missing: string;
+}

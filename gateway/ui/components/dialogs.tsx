@@ -1,0 +1,64 @@
+/** A generic modal dialog and the confirmation dialog. */
+
+import type { ComponentChildren } from 'preact';
+import { useId, useLayoutEffect, useRef } from 'preact/hooks';
+import type { Confirmation } from '../scope.ts';
+
+export interface DialogProps {
+  readonly title: string;
+  /** Called after the dialog has closed and restored focus, with the button's `value` ('' for Escape). */
+  readonly onClose: (choice: string, form: FormData) => void;
+  readonly children: ComponentChildren;
+}
+
+/** A modal dialog that is open while mounted. Any submit button in its content closes it. */
+export function Dialog({ title, onClose, children }: DialogProps) {
+  const element = useRef<HTMLDialogElement>(null);
+  const form = useRef<HTMLFormElement>(null);
+  const id = useId();
+  useLayoutEffect(() => element.current?.showModal(), []);
+  return (
+    <dialog
+      ref={element}
+      aria-labelledby={id}
+      onClose={({ currentTarget }) =>
+        onClose(currentTarget.returnValue, new FormData(form.current ?? undefined))
+      }
+    >
+      <form ref={form} method="dialog">
+        <h2 id={id}>{title}</h2>
+        {children}
+      </form>
+    </dialog>
+  );
+}
+
+export function ConfirmationDialog({
+  title,
+  text,
+  detail,
+  verb,
+  act,
+  close,
+}: Confirmation & { readonly close: () => void }) {
+  return (
+    <Dialog
+      title={title}
+      onClose={(choice) => {
+        close();
+        if (choice === 'yes') act();
+      }}
+    >
+      <p>{text}</p>
+      {detail}
+      <div class="actions">
+        <button type="submit" value="cancel" autofocus>
+          Cancel
+        </button>
+        <button class="danger" type="submit" value="yes">
+          {verb}
+        </button>
+      </div>
+    </Dialog>
+  );
+}

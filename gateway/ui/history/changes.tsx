@@ -1,0 +1,181 @@
+/** Renders the servers' change history as a table. */
+
+import {
+  describeHistoryEntry,
+  type HistoryDescription,
+  isMaintenanceEntry,
+  isMoveEntry,
+} from '../../../shared/health/history-description.ts';
+import { failureReason } from '../../../shared/health/output-summary.ts';
+import type { HistoryEntry } from '../../../shared/model/history.ts';
+import { checkStatus, StatusBadge, StatusIcon } from '../components/parts.tsx';
+import { type Column, Table } from '../components/table.tsx';
+import { pluralize, type Status, timeOf } from '../format.ts';
+import { kvParts } from '../kv/kv-key.ts';
+import { type Scope, useLive, useScope } from '../scope.ts';
+import { authorOf, type ChangeRow, keyOf, readChanges } from './history.ts';
+
+const RECENT_LIMIT = 8;
+
+/**
+ * Shows the latest changes that match a `/v1/history` filter such as `{ service: 'web' }`, if there are any.
+ */
+export function LastChanges({ of }: { of: Readonly<Record<string, string>> }) {
+  const { dc, href } = useScope();
+  const changes =
+    useLive({ path: '/v1/history', query: { dc, ...of, limit: RECENT_LIMIT } }, readChanges).value ?? [];
+  if (changes.length === 0) return null;
+  return (
+    <>
+      <h2>Recent changes</h2>
+      <Changes caption="Recent changes" items={changes} />
+      <p class="more">
+        <a href={`${href('timeline')}?${new URLSearchParams(of)}`}>All changes</a>
+      </p>
+    </>
+  );
+}
+
+export interface ChangesProps {
+  readonly caption: string;
+  readonly items: readonly ChangeRow[];
+  readonly moreColumns?: readonly Column<ChangeRow>[];
+}
+
+export function Changes({ caption, items, moreColumns = [] }: ChangesProps) {
+  const columns: readonly Column<ChangeRow>[] = [
+    { title: 'Time', width: '120px', cell: ({ Time }) => <Timestamp time={Time} /> },
+    { title: 'Subject', width: '28%', class: 'what', cell: (entry) => <Subject {...entry} /> },
+    {
+      title: 'Change',
+      class: 'change',
+      cell: (entry) => {
+        const { change, detail } = describeRow(entry);
+        return (
+          <>
+            <StatusBadge status={statusOf(entry)}>{change}</StatusBadge>
+            <span title={entry.Kind === 'health' ? entry.Detail : detail}>{detail}</span>
+          </>
+        );
+      },
+    },
+    {
+      title: 'By',
+      width: '190px',
+      cell: (entry) => <span title={entry.Accessor}>{authorOf(entry)}</span>,
+    },
+    ...moreColumns,
+  ];
+  return <Table caption={caption} columns={columns} items={items} keyOf={keyOf} />;
+}
+
+/** Deliberate changes in a narrow column, where long names wrap. */
+export function ChangeList({ items }: Pick<ChangesProps, 'items'>) {
+  const { href } = useScope();
+  return (
+    <ul class="rows">
+      {items.map((row) => {
+        const { change, detail, subject } = describeRow(row);
+        const link = linkOf(row, href);
+        return (
+          <li class="row" key={keyOf(row)}>
+            <Timestamp time={row.Time} />
+            <div class="main">
+              <p>
+                {link === false ? (
+                  <b class="title">{subject}</b>
+                ) : (
+                  <a class="title" href={link}>
+                    {subject}
+                  </a>
+                )}
+                {row.rollout && ':'} {change}{' '}
+                <span class="quiet">
+                  {detail}
+                  {row.isFrequent && ' (changes often)'}
+                </span>
+              </p>
+              <span class="quiet" title={row.Accessor}>
+                {authorOf(row)}
+              </span>
+            </div>
+          </li>
+        );
+      })}
+    </ul>
+  );
+}
+
+function statusOf(entry: HistoryEntry): Status {
+  const { Kind, To = 'passing' } = entry;
+  if (Kind !== 'health') return 'none';
+  return isMaintenanceEntry(entry) && To !== 'passing' ? 'maintenance' : checkStatus(To);
+}
+
+const BULK_NOUNS: Readonly<Record<string, string>> = { service: 'instance', node: 'node', key: 'key' };
+const MAX_NAMED = 3;
+
+export function describeRow(row: ChangeRow): HistoryDescription {
+  const { bulk, isIncomplete, Kind, rollout, Service = '' } = row;
+  if (rollout !== undefined)
+    return { subject: Service, change: rollout, detail: isIncomplete ? '(or more)' : '' };
+  const description = describeHistoryEntry(bulk ? { ...row, Count: 1 } : row);
+  if (Kind === 'health' && !isMaintenanceEntry(row))
+    return { ...description, detail: failureReason(description.detail) };
+  if (bulk === undefined) return description;
+  const isMove = isMoveEntry(row);
+  const names = [
+    ...new Set(bulk.map(({ Key, Node, Service }) => (isMove ? Node : (Service ?? Key ?? Node)))),
+  ];
+  return {
+    subject: (isIncomplete ? 'At least ' : '') + pluralize(bulk.length, BULK_NOUNS[Kind] ?? Kind),
+    change: description.change,
+    detail:
+      (isMove ? 'to ' : '') + names.slice(0, MAX_NAMED).join(', ') + (names.length > MAX_NAMED ? ', …' : ''),
+  };
+}
+
+function Timestamp({ time }: { time: string }) {
+  return (
+    <time dateTime={time} title={new Date(time).toLocaleString()}>
+      {timeOf(time, useScope().clock.nowMs(), 'medium')}
+    </time>
+  );
+}
+
+function linkOf(
+  { bulk, Key = '', Kind, Node = '', rollout, Service = '', Time }: ChangeRow,
+  href: Scope['href'],
+) {
+  if (rollout !== undefined)
+    return `${href('timeline')}?${new URLSearchParams({ kind: Kind, service: Service, since: Time, until: bulk?.[0]?.Time ?? Time })}`;
+  if (bulk !== undefined)
+    return `${href('timeline')}?${new URLSearchParams({ kind: Kind, since: bulk.at(-1)?.Time ?? Time, until: Time })}`;
+  if (Kind === 'key')
+    return href(
+      'kv',
+      ...kvParts(Key.endsWith('/') ? { kind: 'folder', folder: Key } : { kind: 'key', key: Key }),
+    );
+  return Service !== '' ? href('services', Service) : Node !== '' && href('nodes', Node);
+}
+
+/** Its first group is usually unique, and is what the list of tokens shows. */
+const UUID = /([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
+function Subject(entry: ChangeRow) {
+  const { Kind } = entry;
+  const { subject } = describeRow(entry);
+  const link = linkOf(entry, useScope().href);
+  return (
+    <>
+      {Kind === 'health' ? <StatusIcon status={statusOf(entry)} /> : <span class="icon" aria-hidden="true" />}
+      {link === false ? (
+        <span title={subject}>{subject.replace(UUID, '$1')}</span>
+      ) : (
+        <a href={link} title={subject}>
+          {subject}
+        </a>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,229 @@
+/** The list of causes, each with its reason, its services and its onset. */
+
+import { parseJson } from '../api.ts';
+import { CheckOutput } from '../catalog/check-output.tsx';
+import { Since, StatusIcon } from '../components/parts.tsx';
+import { Rows } from '../components/rows.tsx';
+import { onsetOf } from '../diagnosis/preceding.ts';
+import { selectionFragment } from '../diagnosis/selection.tsx';
+import type { Separation } from '../diagnosis/separation.ts';
+import type { Diagnosis } from '../diagnosis/use-diagnosis.ts';
+import { byName, numbers, pluralize } from '../format.ts';
+import type { HealthChanges } from '../history/health-changes.ts';
+import { readSuspectNodes, type ServiceRow } from '../model.ts';
+import { useLive, useScope } from '../scope.ts';
+import { type Cause, instanceKeyOf, isDown, outagesOf, servicesOn } from './causes.ts';
+import { OutageCauses } from './outages.tsx';
+
+export interface CausesProps {
+  readonly diagnosis: Diagnosis;
+  readonly changes: HealthChanges | undefined;
+  /** Whether ACLs may have filtered the checks. */
+  readonly isPartial: boolean;
+}
+
+const SHOWN_CAUSES = 6;
+
+export function Causes({ diagnosis, changes, isPartial }: CausesProps) {
+  const { causes, flapping, services } = diagnosis;
+  const { href } = useScope();
+  const suspects = useSuspectNodes().filter(
+    (node) =>
+      !causes.some(
+        ({ checks, status }) =>
+          status === 'critical' && checks.some((check) => check.serviceId === '' && check.node === node),
+      ),
+  );
+  const isCalm = causes.length + suspects.length + flapping.length === 0 && !services.some(isDown);
+  if (isCalm && isPartial) return <NoVisibleFailures />;
+  if (isCalm)
+    return (
+      <p class="calm" role="status">
+        <span aria-hidden="true">✓</span>
+        No check is critical.
+      </p>
+    );
+  return (
+    <>
+      <OutageCauses services={services} />
+      {suspects.length > 0 && (
+        <Rows items={suspects} step={SHOWN_CAUSES}>
+          {(node) => (
+            <li class="row" key={node}>
+              <StatusIcon status="warning" />
+              <div class="main">
+                <p>
+                  <a class="title" href={href('nodes', node)}>
+                    {node}
+                  </a>{' '}
+                  is not responding: {pluralize(servicesOn(node, services).length, 'service')}
+                </p>
+                <p class="quiet">It will be marked as failed in a few seconds</p>
+              </div>
+            </li>
+          )}
+        </Rows>
+      )}
+      <CauseList diagnosis={diagnosis} changes={changes} count={SHOWN_CAUSES} />
+    </>
+  );
+}
+
+interface CauseListProps extends Pick<CausesProps, 'changes' | 'diagnosis'> {
+  /** The number of rows shown at first. */
+  readonly count: number;
+  /** The list is on the page of its only service. */
+  readonly isOfService?: boolean;
+}
+
+export function CauseList(props: CauseListProps) {
+  const { count, diagnosis, isOfService } = props;
+  const { causes, failure, flapping } = diagnosis;
+  return (
+    <>
+      <Rows
+        items={causes}
+        step={count}
+        pinned={isOfService ? 0 : causes.filter((cause) => outagesOf(cause) > 0).length}
+      >
+        {(cause) => <CauseRow key={`${cause.kind} ${cause.name} ${cause.status}`} {...props} cause={cause} />}
+      </Rows>
+      {flapping.length > 0 && <FlappingRows {...props} />}
+      {failure !== undefined && <p class="quiet">Meta and tags were not compared: {failure}.</p>}
+    </>
+  );
+}
+
+/** One row per service, without a time or a count that would change with each flap. */
+function FlappingRows({ count, diagnosis: { flapping, fragmentOf, services } }: CauseListProps) {
+  const { href } = useScope();
+  const groups = Map.groupBy(
+    flapping.toSorted((a, b) => byName(a.service, b.service) || byName(a.serviceId, b.serviceId)),
+    ({ service }) => services.find(({ sidecars }) => sidecars.includes(service))?.name ?? service,
+  );
+  return (
+    <Rows items={[...groups]} step={count}>
+      {([service, own]) => {
+        const { size } = new Set(own.map(instanceKeyOf));
+        return (
+          <li class="row flapping" key={service}>
+            <StatusIcon status="warning" />
+            <p>
+              <a class="title" href={href('services', service) + fragmentOf(own)}>
+                {size === 1 ? own[0]?.serviceId : `${pluralize(size, 'instance')} of ${service}`}
+              </a>{' '}
+              {size === 1 ? 'is' : 'are'} flapping <span class="quiet">{own[0]?.reason}</span>
+            </p>
+          </li>
+        );
+      }}
+    </Rows>
+  );
+}
+
+/** The services that a row names before it links to the rest. Those that are down are always named. */
+const NAMED_SERVICES = 12;
+
+function CauseRow({ cause, changes, diagnosis, isOfService }: CauseListProps & { readonly cause: Cause }) {
+  const { href } = useScope();
+  const { checks, example, instances, kind, name, reason, separation, services, status } = cause;
+  const named = services.slice(0, Math.max(separation ? BRIEF_ABOVE : NAMED_SERVICES, outagesOf(cause)));
+  const isAgentDown = checks.some(({ id }) => id === 'serfHealth');
+  const { size: nodes } = new Set(checks.map(({ node }) => node));
+  const down = nodes === 1 ? `${example.node} is down` : `${pluralize(nodes, 'node')} are down`;
+  const title = isAgentDown ? down : reason;
+  const list = services.length === 1 ? href('services', services[0]?.name ?? '') : href('instances');
+  const link =
+    kind === 'node'
+      ? href('nodes', name)
+      : list + (separation ? selectionFragment(separation.failing) : diagnosis.fragmentOf(checks));
+  return (
+    <li class="row">
+      <StatusIcon status={status} />
+      <div class="main">
+        <CheckOutput
+          output={example.output}
+          reason={title}
+          label={`Output of ${example.id} on ${example.node}`}
+        >
+          <strong>{title}</strong>
+          {(kind === 'node' || kind === 'host') && !isAgentDown && ` on ${kind} ${name}`}
+        </CheckOutput>
+        <span class="quiet">
+          <Since onset={changes && onsetOf(cause, changes)} />
+        </span>
+        <div class="affected">
+          {separation ? (
+            <SeparationText {...separation} link={link} />
+          ) : (
+            <a href={link}>{pluralize(instances, 'instance')}</a>
+          )}{' '}
+          {!isOfService &&
+            named.map((service) => (
+              <ServiceLink key={service.name} service={service} isBrief={services.length > BRIEF_ABOVE} />
+            ))}
+          {services.length > named.length && (
+            <a href={link}>and {pluralize(services.length - named.length, 'more service')}</a>
+          )}
+        </div>
+      </div>
+    </li>
+  );
+}
+
+function SeparationText({
+  elsewhere,
+  failing,
+  failingElsewhere,
+  inside,
+  label,
+  link,
+}: Separation & { readonly link: string }) {
+  const share = (part: number, all: number) => `${numbers.format(part)} of ${numbers.format(all)}`;
+  return (
+    <p class="separation">
+      <a class="title" href={link}>
+        {label}
+      </a>
+      : {share(failing.length, inside)} failing; elsewhere {share(failingElsewhere, elsewhere)}
+    </p>
+  );
+}
+
+/** A row with more services than this shows only their names. */
+const BRIEF_ABOVE = 4;
+
+/** A service with its number of healthy instances. */
+export function ServiceLink({ service, isBrief = false }: { service: ServiceRow; isBrief?: boolean }) {
+  const { healthy, instances, name } = service;
+  const down = isDown(service);
+  const share = instances === 0 ? 'removed' : `${healthy} of ${instances}`;
+  return (
+    <a class={down ? 'service down' : 'service'} href={useScope().href('services', name)}>
+      <b>{name}</b> {(down || !isBrief) && `${down ? 'down, ' : ''}${share}`}
+    </a>
+  );
+}
+
+/** Nodes that gossip suspects but has not yet declared failed, which takes several seconds. */
+function useSuspectNodes(): readonly string[] {
+  const pool = useLive({ path: '/v1/internal/proconsul/pool', everyMs: SUSPECT_POLL_MS }, (response) =>
+    readSuspectNodes(parseJson(response)),
+  );
+  return pool.value ?? [];
+}
+
+const SUSPECT_POLL_MS = 1000;
+
+/** Replaces the all-clear message when ACLs may hide failures. */
+function NoVisibleFailures() {
+  const { openTokenDialog } = useScope();
+  return (
+    <div class="note">
+      <p role="status">No visible problems. A token with more permissions may show others.</p>
+      <button type="button" onClick={openTokenDialog}>
+        Sign in
+      </button>
+    </div>
+  );
+}

@@ -1,0 +1,101 @@
+/** The services that are down although no check shows it: removed while failing, or pending for too long. */
+
+import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { isCurrent, OUTAGES_PATH } from '../../../shared/health/outages.ts';
+import { failureReason } from '../../../shared/health/output-summary.ts';
+import type { Outage } from '../../../shared/model/ui.ts';
+import { parseJson } from '../api.ts';
+import { Note, Since, StatusIcon } from '../components/parts.tsx';
+import { byName, timeOf } from '../format.ts';
+import { readServices, type ServiceRow } from '../model.ts';
+import { useLive, useNow, useScope } from '../scope.ts';
+
+/**
+ * Returns the current outages, or undefined while they load. Consul and earlier releases report none.
+ *
+ * @param state they are read again when it changes
+ */
+export function useOutages(state = ''): readonly Outage[] | undefined {
+  const live = useLive(
+    { path: OUTAGES_PATH, query: { dc: useScope().dc } },
+    (response) => (parseJson(response) ?? []) as Outage[],
+  );
+  const shown = useRef(state);
+  useEffect(() => {
+    if (shown.current !== state) live.refresh();
+    shown.current = state;
+  }, [live, state]);
+  const nowMs = useNow();
+  const current = (live.value ?? (live.error && []))?.filter((outage) => isCurrent(outage, nowMs));
+  return useMemo(() => current, [JSON.stringify(current)]);
+}
+
+/** Adds the outages to their services. The previous outages bridge the time between a removal and the next ones. */
+export function useWithOutages(rows: readonly ServiceRow[] | undefined): ServiceRow[] | undefined {
+  const unavailable = rows
+    ?.filter(isUnavailable)
+    .map(({ inMaintenance, name, state }) => [name, state, inMaintenance > 0]);
+  const outages = useOutages(`${rows?.length} ${unavailable}`);
+  return useMemo(() => {
+    if (rows === undefined || outages === undefined) return undefined;
+    const byService = new Map(outages.map((outage) => [outage.Service, outage]));
+    const registered = new Set(rows.flatMap(({ name, sidecars }) => [name, ...sidecars]));
+    const removed = outages.flatMap(({ Service: Name }) =>
+      registered.has(Name) ? [] : { Name, ProxyFor: /(.+)-sidecar-proxy$/.exec(Name)?.[1] },
+    );
+    return [...rows, ...readServices(removed)]
+      .map((row): ServiceRow => {
+        const outage = isUnavailable(row) ? byService.get(row.name) : undefined;
+        if (outage === undefined) return row;
+        return { ...row, outage, state: 'critical', output: row.output || (outage.Removal?.Output ?? '') };
+      })
+      .sort((a, b) => byName(a.name, b.name));
+  }, [rows, outages]);
+}
+
+function isUnavailable({ healthy, states }: ServiceRow): boolean {
+  return healthy + states.warning === 0;
+}
+
+/** Rows for the overview's list of causes. */
+export function OutageCauses({ services }: { services: readonly ServiceRow[] }) {
+  const { href } = useScope();
+  const outages = services.flatMap(({ outage }) => (outage && outage.FromMs !== 0 ? outage : []));
+  if (outages.length === 0) return null;
+  return (
+    <ul class="rows outages">
+      {outages.map(({ FromMs = 0, Removal, Service }) => (
+        <li class="row" key={Service}>
+          <StatusIcon status="critical" />
+          <div class="main">
+            <p>
+              <a class="title" href={href('services', Service)}>
+                {Service}
+              </a>{' '}
+              {Removal ? 'was removed while failing' : 'has had no check result for ten minutes'}
+              {Removal?.Output && (
+                <>
+                  : <strong>{failureReason(Removal.Output)}</strong>
+                </>
+              )}
+            </p>
+            <span class="quiet">
+              <Since onset={{ timeMs: Removal?.TimeMs ?? FromMs, isBefore: false }} />
+            </span>
+          </div>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+export function RemovalNote({ Output, TimeMs, UntilMs }: NonNullable<Outage['Removal']>) {
+  const nowMs = useNow();
+  return (
+    <Note status="critical" title={`Down: removed while failing at ${timeOf(TimeMs, nowMs)}`}>
+      {Output && `Last failure: ${failureReason(Output)}. `}
+      Agents remove an instance automatically after its <code>DeregisterCriticalServiceAfter</code>. The
+      service counts as down until an instance is healthy, or until {timeOf(UntilMs, nowMs)}.
+    </Note>
+  );
+}

@@ -1,0 +1,211 @@
+/** The previous values of a key with a diff and Restore, turning versioning on, and a folder's deleted keys. */
+
+import { useMemo, useState } from 'preact/hooks';
+import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
+import type { KvVersion, KvVersions } from '../../../shared/model/kv-versions.ts';
+import { IfAllowed, writing, writingTree } from '../acl/permissions.tsx';
+import { type ApiResponse, parseJson } from '../api.ts';
+import { Dialog } from '../components/dialogs.tsx';
+import { Difference } from '../components/difference.tsx';
+import { pluralize } from '../format.ts';
+import type { Live } from '../live/live.ts';
+import { stringList } from '../model.ts';
+import { useLive, useScope } from '../scope.ts';
+import { MISSING_KEY, type Stored, storedOf } from './kv-editing.ts';
+import { keyPath, keyProblem, kvParts } from './kv-key.ts';
+import { WriteFailure } from './kv-parts.tsx';
+import { base64FromBytes, bytesFromBase64 } from './kv-value.ts';
+
+const MAX_DELETED_KEYS = 100;
+
+/** The value is undefined while loading, and if the cluster does not support versioning. */
+export function useVersions(name: string): Live<KvVersions | undefined> {
+  const { dc } = useScope();
+  const request = { path: `/v1/kv-versions/${keyPath(name)}`, query: { dc } };
+  return useLive(request, readVersions);
+}
+
+function readVersions({ isFound, text }: ApiResponse): KvVersions | undefined {
+  return isFound ? (parseUint64Json(text) as KvVersions) : undefined;
+}
+
+interface VersionsProps {
+  readonly name: string;
+  readonly current: Stored;
+  readonly versions: readonly KvVersion[];
+}
+
+export function Versions({ name, current, versions }: VersionsProps) {
+  const { announce, call, confirm, dc } = useScope();
+  const [selected, select] = useState<number>();
+  const [failure, setFailure] = useState<unknown>();
+  const shown = versions.find(({ Version }) => Version === selected) ?? versions[0];
+  if (shown === undefined)
+    return current === MISSING_KEY ? null : (
+      <p class="versions quiet">Versioning is on. This key has no previous values.</p>
+    );
+  const restore = async () => {
+    setFailure(undefined);
+    // The index belongs to the value in the diff, so a change that the user has not seen is never overwritten.
+    const query = { dc, version: shown.Version, cas: current.entry.modifyIndex };
+    const { isFound, text } = await call({ method: 'PUT', path: `/v1/kv-rollback/${keyPath(name)}`, query });
+    if (text.trim() === 'true') announce(`Restored ${name}`);
+    else
+      setFailure(
+        `Not restored: ${isFound ? 'the key was modified concurrently' : 'the version was removed'}.`,
+      );
+  };
+  const askToRestore = () =>
+    confirm({
+      title: 'Restore this version?',
+      text: `“${name}” will be set to version ${shown.Version}.`,
+      verb: 'Restore version',
+      act: () => void restore().catch(setFailure),
+    });
+  return (
+    <section class="versions" aria-labelledby="versions-title">
+      <h2 id="versions-title">Previous versions</h2>
+      <div class="actions">
+        <select
+          aria-label="Version"
+          value={shown.Version}
+          onInput={({ currentTarget }) => select(Number(currentTarget.value))}
+        >
+          {versions.map(({ Version, Deleted, Time }) => (
+            <option key={Version} value={Version}>
+              {Version}: {Deleted ? 'deleted' : 'replaced'} {new Date(Time).toLocaleString()}
+            </option>
+          ))}
+        </select>
+        <IfAllowed to={writing('key', name)}>
+          <button type="button" onClick={askToRestore}>
+            Restore
+          </button>
+        </IfAllowed>
+      </div>
+      {shown.By !== undefined && (
+        <p>
+          {shown.Deleted ? 'Deleted' : 'Replaced'} by {shown.By}
+        </p>
+      )}
+      <WriteFailure error={failure} />
+      <Comparison current={current} version={shown} />
+    </section>
+  );
+}
+
+/** Offers to turn on versioning for one of the key's folders, or for its own name as a prefix. */
+export function EnableVersioning({ name, onEnabled }: { name: string; onEnabled: () => void }) {
+  const { announce, call, dc } = useScope();
+  const [isAsking, setAsking] = useState(false);
+  const [failure, setFailure] = useState<unknown>();
+  const folders = [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index + 1)).reverse();
+  const enable = async (prefix: string) => {
+    setFailure(undefined);
+    await call({ method: 'PUT', path: `/v1/kv-versioning/${keyPath(prefix)}`, query: { dc } });
+    announce(`Versioning is on for ${prefix}`);
+    onEnabled();
+  };
+  return (
+    <div class="versions">
+      <div class="actions">
+        <p class="quiet">Previous values of this key are not kept.</p>
+        <IfAllowed to={writingTree(name)}>
+          <button type="button" onClick={() => setAsking(true)}>
+            Turn on versioning
+          </button>
+        </IfAllowed>
+      </div>
+      <WriteFailure error={failure} />
+      {isAsking && (
+        <Dialog
+          title="Turn on versioning?"
+          onClose={(choice, form) => {
+            setAsking(false);
+            if (choice === 'yes') enable(String(form.get('prefix'))).catch(setFailure);
+          }}
+        >
+          <p>
+            Replaced and deleted values, including secrets, remain readable by every token that can read their
+            key.
+          </p>
+          <div class="field">
+            <label for="prefix">For all keys that start with</label>
+            <select id="prefix" name="prefix">
+              {[...new Set([...folders, name])].map((prefix) => (
+                <option key={prefix} value={prefix}>
+                  {prefix}
+                </option>
+              ))}
+            </select>
+          </div>
+          <div class="actions">
+            <button class="primary" type="submit" value="yes">
+              Turn on
+            </button>
+            <button type="submit" value="cancel">
+              Cancel
+            </button>
+          </div>
+        </Dialog>
+      )}
+    </div>
+  );
+}
+
+function Comparison({ current, version }: { current: Stored; version: KvVersion }) {
+  const { draft, isSame } = useMemo(() => {
+    const value = version.Value ?? '';
+    return {
+      draft: storedOf(MISSING_KEY.entry, bytesFromBase64(value), String(version.Flags)).draft,
+      isSame: current !== MISSING_KEY && value === base64FromBytes(current.bytes),
+    };
+  }, [current, version]);
+  const before = current.draft;
+  return (
+    <>
+      <p class="quiet">
+        {isSame
+          ? 'This version has the current value.'
+          : `Restoring ${current === MISSING_KEY ? 'creates the key' : 'changes the current value'}.`}
+        {!isSame &&
+          current !== MISSING_KEY &&
+          before.text === draft.text &&
+          ' Only whitespace or encoding differs.'}
+        {[before.form, draft.form].includes('base64') && ' Binary values are shown as base64.'}
+        {before.flags !== draft.flags && ` Flags ${before.flags} → ${draft.flags}`}
+      </p>
+      <Difference label="Changes made by restoring" before={before.text} after={draft.text} />
+    </>
+  );
+}
+
+export function DeletedKeys({ folder }: { folder: string }) {
+  const { dc, href } = useScope();
+  const request = { path: `/v1/kv-deleted/${keyPath(folder)}`, query: { dc } };
+  const keys =
+    useLive(request, (answer) => (answer.isFound ? stringList(parseJson(answer)) : [])).value ?? [];
+  if (keys.length === 0) return null;
+  return (
+    <section class="versions" aria-labelledby="deleted-title">
+      <h2 id="deleted-title">Deleted keys that can be restored</h2>
+      <ul>
+        {keys.slice(0, MAX_DELETED_KEYS).map((key) => (
+          <li key={key}>
+            {keyProblem(key) === undefined ? (
+              <a href={href('kv', ...kvParts({ kind: 'key', key }))}>{key}</a>
+            ) : (
+              key
+            )}
+          </li>
+        ))}
+      </ul>
+      {keys.length > MAX_DELETED_KEYS && (
+        <p class="quiet">
+          {pluralize(keys.length - MAX_DELETED_KEYS, 'more key')}.{' '}
+          <code>proconsul kv versions -deleted PREFIX</code> lists all.
+        </p>
+      )}
+    </section>
+  );
+}
