@@ -22,8 +22,7 @@ import { startCluster } from '../launch/local-cluster.ts';
 import { whenInterrupted } from '../launch/process.ts';
 import { messageOf } from '../shared/errors.ts';
 import { freePorts } from '../shared/testing/ports.ts';
-import { compareCounting } from './consumers.ts';
-import type { LoadResult } from './http-load.ts';
+import type { LoadResult } from './harness/http-load.ts';
 import {
   fill,
   type LoadOptions,
@@ -32,7 +31,8 @@ import {
   type Target,
   WORKLOADS,
   type Workload,
-} from './workloads.ts';
+} from './harness/workloads.ts';
+import { compareCounting } from './throughput/consumers.ts';
 
 /** Targets alternate in short turns, so that temporary background load affects them equally. */
 const TURN_MS = 500;

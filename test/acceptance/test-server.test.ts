@@ -6,7 +6,7 @@ import { Server } from 'node:net';
 import { createClient, RegistryUnavailableError } from 'proconsul/client';
 import { startServer } from 'proconsul/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { childrenOf } from '../../bench/process-usage.ts';
+import { childrenOf } from '../../bench/harness/process-usage.ts';
 import { startProcess } from '../../launch/process.ts';
 import { GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
