@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LocalCluster } from '../../launch/local-cluster.ts';
 import { startProcess } from '../../launch/process.ts';
 import { AGENT_PROGRAM } from '../../launch/programs.ts';
-import { STAND_IN_META } from '../../node/cli/commands/migration/placeholder-node.ts';
+import { STAND_IN_META } from '../../node/migration/plans/placeholder-node.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { requestText } from '../../shared/testing/request.ts';
 import { temporaryFolder } from './agent-process.ts';

@@ -3,8 +3,8 @@
 import { prefixPath } from '../../../../shared/client/kv.ts';
 import { decodeJsonResponse } from '../../../../shared/client/transport.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
+import { inParallel } from '../../../migration/sources/sources.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { inParallel } from '../migration/sources.ts';
 
 export const FILTERED_HEADER = 'x-consul-results-filtered-by-acls';
 /** Up to this many requests are cheaper than listing a wider prefix, which may hold unrelated keys. */

@@ -7,7 +7,7 @@ import type { HostBoundService, LinkFinding } from '../../../../shared/model/flo
 import type { GatewayWarning } from '../../../../shared/model/gateway-warnings.ts';
 import type { ClusterLoad } from '../../../../shared/model/load.ts';
 import type { MetricsReport } from '../../../lib/metric-reports.ts';
-import type { ImporterState } from '../migration/importer-state.ts';
+import type { ImporterState } from '../../../migration/importer-state.ts';
 import type { FailingLookups } from './consumers.ts';
 import type { DnsDebugConfig } from './large-services.ts';
 import type { RaftServer } from './voters.ts';

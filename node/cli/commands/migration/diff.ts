@@ -3,22 +3,27 @@
 import { renderJson } from '../../../../shared/formats/json.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
 import { isPlainObject } from '../../../../shared/model/schema.ts';
-import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
-import { type CliIo, command as defineCommand, text } from '../../command.ts';
-import { newlyUnsupported } from './changes.ts';
-import { type Contents, type Fields, type Items, itemsOf, KINDS, list } from './contents.ts';
-import { dnsAnswers, dnsServerOf } from './dns-answers.ts';
-import { withFreeNames } from './free-names.ts';
-import { unguarded } from './key-plan.ts';
-import { currentLedger } from './mirror.ts';
-import { Origins, unrecordedIndexOf } from './origins.ts';
+import { currentLedger } from '../../../migration/mirror/mirror.ts';
+import { newlyUnsupported } from '../../../migration/plans/changes.ts';
+import { withFreeNames } from '../../../migration/plans/free-names.ts';
+import { unguarded } from '../../../migration/plans/key-plan.ts';
+import { Origins, unrecordedIndexOf } from '../../../migration/plans/origins.ts';
 import {
   GOSSIP_CHECK,
   GUARD_NODE,
   isOnlyServer,
   isPlaceholderCheck,
   MIRROR_META,
-} from './placeholder-node.ts';
+} from '../../../migration/plans/placeholder-node.ts';
+import {
+  type Contents,
+  type Fields,
+  type Items,
+  itemsOf,
+  KINDS,
+  list,
+} from '../../../migration/sources/contents.ts';
+import { dnsAnswers, dnsServerOf } from '../../../migration/sources/dns-answers.ts';
 import {
   ALL_PARTS,
   checkPermissions,
@@ -29,7 +34,9 @@ import {
   oldSource,
   partsOf,
   type Source,
-} from './sources.ts';
+} from '../../../migration/sources/sources.ts';
+import { type ApiClient, CLIENT_FLAGS, createApiClient } from '../../api-client.ts';
+import { type CliIo, command as defineCommand, text } from '../../command.ts';
 
 const { 'http-addr': _, ...NEW_FLAGS } = CLIENT_FLAGS;
 

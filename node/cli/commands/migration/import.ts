@@ -1,21 +1,29 @@
 /** `import`: copies another cluster's data into this one, and can replicate changes during a migration. */
 
+import { finish, finishWithoutSource } from '../../../migration/finish.ts';
+import { Ledger, requireMigrationSupport, Superseded } from '../../../migration/ledger.ts';
+import { Loop } from '../../../migration/mirror/loop.ts';
+import { isStateLost, knownServers, mirror, takeOver } from '../../../migration/mirror/mirror.ts';
+import { type Comparison, ObjectMirror, problemsOf } from '../../../migration/mirror/mirror-objects.ts';
+import { applyOneWay, type OneWayPlan, oneWayTask, planOneWay } from '../../../migration/mirror/one-way.ts';
+import { changeLines } from '../../../migration/plans/changes.ts';
+import { Servers } from '../../../migration/servers.ts';
+import { KINDS, leftoverText } from '../../../migration/sources/contents.ts';
+import {
+  ALL_PARTS,
+  OBJECT_PARTS,
+  OLD_FLAGS,
+  oldSource,
+  type Part,
+  partsOf,
+  type Source,
+} from '../../../migration/sources/sources.ts';
+import { survey } from '../../../migration/sources/survey.ts';
+import { refusalText } from '../../../migration/writes.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CliIo, text } from '../../command.ts';
 import { table } from '../../table.ts';
-import { changeLines } from './changes.ts';
-import { KINDS, leftoverText } from './contents.ts';
-import { finish, finishWithoutSource } from './finish.ts';
-import { Ledger, requireMigrationSupport, Superseded } from './ledger.ts';
-import { Loop } from './loop.ts';
-import { isStateLost, knownServers, mirror, takeOver } from './mirror.ts';
-import { type Comparison, ObjectMirror, problemsOf } from './mirror-objects.ts';
-import { applyOneWay, type OneWayPlan, oneWayTask, planOneWay } from './one-way.ts';
-import { Servers } from './servers.ts';
-import { ALL_PARTS, OBJECT_PARTS, OLD_FLAGS, oldSource, type Part, partsOf, type Source } from './sources.ts';
-import { survey } from './survey.ts';
-import { refusalText } from './writes.ts';
 
 export const command = clientCommand({
   synopsis: 'Imports data from another cluster',

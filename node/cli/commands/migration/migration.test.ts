@@ -4,13 +4,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Packr } from 'msgpackr';
 import { describe, expect, test } from 'vitest';
+import { changesOf, replicatedItems } from '../../../migration/plans/changes.ts';
+import { type Fields, type Items, itemsOf } from '../../../migration/sources/contents.ts';
+import { snapshotContents } from '../../../migration/sources/snapshot-contents.ts';
+import { contentsOf, EMPTY_CONTENTS } from '../../../migration/sources/sources.ts';
+import { survey } from '../../../migration/sources/survey.ts';
 import { snapshotArchive } from '../../testing/snapshot-archive.ts';
-import { changesOf, replicatedItems } from './changes.ts';
-import { type Fields, type Items, itemsOf } from './contents.ts';
-import { snapshotContents } from './snapshot-contents.ts';
-import { contentsOf, EMPTY_CONTENTS } from './sources.ts';
-
-import { survey } from './survey.ts';
 
 const pack = (value) => Buffer.from(new Packr({ useRecords: false }).pack(value));
 const NOW_MS = Date.parse('2026-12-24T12:00:00Z');

@@ -1,10 +1,10 @@
 /** `move`: moves this machine, or the home of a key prefix, between Consul and the new cluster. */
 
+import { unitOf } from '../../../migration/machine/machine-units.ts';
+import { movePrefix, statusText } from '../../../migration/move-prefix.ts';
+import { isAddress, OLD_FLAGS, oldClient } from '../../../migration/sources/sources.ts';
 import { CLIENT_FLAGS, createApiClient, secretOf } from '../../api-client.ts';
 import { bool, command as defineCommand, duration, list, text } from '../../command.ts';
-import { unitOf } from './machine-units.ts';
-import { movePrefix, statusText } from './move-prefix.ts';
-import { isAddress, OLD_FLAGS, oldClient } from './sources.ts';
 
 /** The job mode spares the units that require the agent's. */
 const SERVICE_COMMANDS = {
@@ -117,7 +117,7 @@ export const command = defineCommand({
       join: flags.join,
     };
     const [from, to] = flags.back ? [proconsul, consul] : [consul, proconsul];
-    const { moveMachine } = await import('./move-machine.ts');
+    const { moveMachine } = await import('../../../migration/machine/move-machine.ts');
     return moveMachine({
       from,
       to,

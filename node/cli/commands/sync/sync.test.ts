@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest';
+import { createInstanceSource } from '../../../kubernetes-sync/kubernetes-instances.ts';
+import {
+  ENDPOINT_SLICES,
+  type KubernetesNode,
+  SERVICES,
+} from '../../../kubernetes-sync/kubernetes-objects.ts';
 import { runCli } from '../../testing/run-cli.ts';
-import { createInstanceSource } from './kubernetes-instances.ts';
-import { ENDPOINT_SLICES, type KubernetesNode, SERVICES } from './kubernetes-objects.ts';
 
 const PORTS = [
   { name: 'http', port: 80 },

@@ -2,12 +2,12 @@
 
 import { clusterFrom } from '../../../agent/cloud-join/kubeconfig.ts';
 import { PluginCredentials } from '../../../agent/cloud-join/kubeconfig-plugin.ts';
+import { honouringRetryAfter } from '../../../kubernetes-sync/retry-after.ts';
+import { createStatus, serveStatus } from '../../../kubernetes-sync/status.ts';
+import { runSyncer } from '../../../kubernetes-sync/syncer.ts';
 import { clientCommand } from '../../client-command.ts';
 import { bool, type CommandGroup, text } from '../../command.ts';
 import { stderrLog } from '../../stderr-log.ts';
-import { honouringRetryAfter } from './retry-after.ts';
-import { createStatus, serveStatus } from './status.ts';
-import { runSyncer } from './syncer.ts';
 
 const kubernetes = clientCommand({
   synopsis: 'Mirrors Kubernetes Services into the catalog',

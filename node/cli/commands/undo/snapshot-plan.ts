@@ -24,8 +24,8 @@ import {
 import { parseKinds } from '../../../../shared/undo/selection.ts';
 import { isRestored } from '../../../../shared/undo/values.ts';
 import { readSnapshotObjects } from '../../../agent/offline/snapshot-file.ts';
+import { inParallel } from '../../../migration/sources/sources.ts';
 import type { ApiClient } from '../../api-client.ts';
-import { inParallel } from '../migration/sources.ts';
 
 /** Reads a path once, however many objects it lists. */
 type Read = <T>(path: string) => Promise<T>;

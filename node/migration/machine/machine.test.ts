@@ -1,0 +1,206 @@
+import { once } from 'node:events';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { realEnv } from '../../../shared/env.ts';
+import { eventually } from '../../../shared/testing/eventually.ts';
+import type { CliIo } from '../../cli/command.ts';
+import { runCli } from '../../cli/testing/run-cli.ts';
+import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
+import { runCommand, step } from '../move-step.ts';
+import { configForConsul, configForProconsul } from './machine-config.ts';
+import { dataFiles, handOver, planReplacements, undo } from './machine-files.ts';
+import { droppedCheck, stillExpected } from './machine-node.ts';
+import { unitOf } from './machine-units.ts';
+import { Journal } from './move-journal.ts';
+
+let folder: string;
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'machine-test-'));
+});
+afterEach(() => rmSync(folder, { recursive: true }));
+
+const at = (path: string) => join(folder, path);
+function write(path: string, content: object): void {
+  mkdirSync(dirname(at(path)), { recursive: true });
+  writeFileSync(at(path), JSON.stringify(content));
+}
+
+describe('the configuration', () => {
+  const paths = () => ({
+    consulConfig: [],
+    consulData: '',
+    configDir: at('proconsul.d'),
+    dataDir: at('proconsul'),
+    join: at('join.json'),
+  });
+  const identity = { NodeName: 'm1', Datacenter: 'dc1', BindAddr: '127.0.0.1' };
+  const commandLine = (...args: string[]) => ({
+    program: 'consul',
+    args: ['-data-dir=consul', ...args],
+    folder,
+  });
+  beforeEach(() => write('join.json', { retry_join: ['192.0.2.1'] }));
+
+  test('has the flags in the order of precedence of an agent, and absolute paths', () => {
+    write('c/a.json', { recursors: ['192.0.2.3'], domain: 'file', key_file: 'key.pem', retry_join: ['old'] });
+    const line = commandLine('-config-dir', 'c', '-recursor=192.0.2.2', '-domain=flag');
+    const { fromData, generated, losses } = configForProconsul(paths(), identity, line);
+    expect(JSON.parse(generated.content)).toMatchObject({
+      recursors: ['192.0.2.2', '192.0.2.3'],
+      domain: 'flag',
+      key_file: at('key.pem'),
+      retry_join: ['192.0.2.1'],
+    });
+    expect([fromData, losses.size]).toEqual([at('consul'), 0]);
+  });
+
+  test('names what has no effect, and a log file that the -join file does not replace', () => {
+    const line = commandLine('-syslog', '-log-file=/var/log/consul/');
+    const lost = () => [...configForProconsul(paths(), identity, line).losses.keys()];
+    expect(lost()).toEqual(['log_file', 'enable_syslog']);
+    write('join.json', { log_file: '/var/log/proconsul/' });
+    expect(lost()).toEqual(['enable_syslog']);
+  });
+
+  test('names the reported flags of an agent whose command line is unknown', () => {
+    write('c/a.json', { data_dir: at('consul') });
+    const running = { ...identity, DNSRecursors: ['192.0.2.2'], NodeMeta: { rack: 'r3' } };
+    const { losses } = configForProconsul({ ...paths(), consulConfig: [at('c')] }, running, undefined);
+    expect([...losses.keys()]).toEqual(['node_meta', 'recursors', 'command-line']);
+  });
+
+  test('accepts the forms in which Consul 1.8.7 and 1.16.4 report equal values', () => {
+    const line = commandLine(
+      ...['-recursor=192.0.2.2', '-recursor=192.0.2.2', '-alt-domain=Corp', '-log-level=err'],
+      ...['-node-meta=key:x', '-allow-write-http-from=10.0.0.1/8'],
+    );
+    const running = {
+      ...identity,
+      ...{ DNSRecursors: ['192.0.2.2'], DNSAltDomain: 'Corp', Logging: { LogLevel: 'err' } },
+      ...{ NodeMeta: { key: 'hidden' }, AllowWriteHTTPFrom: ['10.0.0.0/8'], RPCRateLimit: Number.MAX_VALUE },
+      ...{ ConnectEnabled: false, SessionTTLMin: '0s', HTTPMaxHeaderBytes: 0 },
+    };
+    expect(configForProconsul(paths(), running, line).losses).toEqual(new Map());
+  });
+
+  test('of a machine that 0.4.0 moved leads back, apart from later changes', () => {
+    const settings = { data_dir: at('consul'), disable_host_node_id: true };
+    write('c/a.json', settings);
+    write('proconsul.d/from-consul.json', { ...settings, data_dir: at('proconsul'), retry_join: ['new'] });
+    const lost = () => configForConsul({ ...paths(), consulConfig: [at('c')] }, identity, undefined).losses;
+    expect(lost()).toEqual(new Map());
+    write('proconsul.d/later.json', { acl: { tokens: { dns: 'secret' } } });
+    expect([...lost().keys()]).toEqual(['acl.tokens.dns']);
+  });
+});
+
+describe('the files', () => {
+  const handover = () => ({
+    config: DEFAULT_CONFIG,
+    fromData: at('from'),
+    toData: at('to'),
+    account: { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 },
+    release: '1.8.7',
+  });
+
+  test('are refused if the next agent would drop a script check or a token', () => {
+    write('from/checks/a', { Check: { CheckID: 'a' }, ChkType: { ScriptArgs: ['true'], Interval: 1e9 } });
+    write('from/acl-tokens.json', { dns: 'secret' });
+    expect(dataFiles(handover()).problems).toEqual([
+      "the agent's tokens: dns needs Consul 1.17",
+      expect.stringContaining('the check a: Scripts are disabled'),
+    ]);
+  });
+
+  test('are restored by any number of undos, whether or not the handover began', () => {
+    write('from/services/a', { Service: { ID: 'new' } });
+    write('from/acl-tokens.json', { agent: 'secret' });
+    write('to/services/b', { old: true });
+    const replacements = planReplacements(handover());
+    undo(replacements);
+    handOver(handover(), replacements, []);
+    expect(existsSync(at('to/services/b'))).toBe(false);
+    undo(replacements);
+    undo(replacements);
+    expect(readdirSync(at('to'), { recursive: true })).toEqual(['services', join('services', 'b')]);
+  });
+});
+
+describe('a started agent', () => {
+  const check = (CheckID: string, Status: string, Output = '') => ({
+    CheckID,
+    ServiceID: 'web',
+    Status,
+    Output,
+  });
+  const expected = { Services: [{ ID: 'web' }], Checks: [check('a', 'passing'), check('b', 'passing')] };
+
+  test('has dropped a check only if it has the service', () => {
+    const Checks = [check('a', 'critical')];
+    expect(droppedCheck({ Services: [{ ID: 'web' }], Checks }, expected)?.CheckID).toBe('b');
+    expect(droppedCheck({ Services: [], Checks: [] }, expected)).toBeUndefined();
+  });
+
+  test('may have a failed check after a rollback, but none that has not run', () => {
+    const local = { ...expected, Checks: [check('a', 'critical', 'refused'), check('b', 'critical')] };
+    expect(stillExpected(local, expected).Checks).toMatchObject([
+      { Status: 'critical' },
+      { Status: 'passing' },
+    ]);
+  });
+});
+
+test.each([
+  ['systemctl enable --now consul', 'consul.service'],
+  ['/bin/systemctl start consul@a.service', 'consul@a.service'],
+  ['systemctl start consul && touch done', undefined],
+  ['rc-service consul start', undefined],
+])('the unit of `%s` is %s', (command, unit) => {
+  expect(unitOf(command)).toBe(unit);
+});
+
+test('the timeout ends a request that gets no response', async () => {
+  const silent = createServer((socket) => onTestFinished(() => void socket.destroy()));
+  await once(silent.listen(0, '127.0.0.1').unref(), 'listening');
+  const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
+  const flags = ['-back', '-timeout=50ms', `-config-dir=${folder}`, `-agent-addr=${address}`];
+  const { code, err } = await runCli(['move', ...flags, address]).finally(() => silent.close());
+  expect([code, err]).toEqual([1, 'timed out: the agent, a cluster or systemd does not respond\n']);
+});
+
+test.skipIf(process.platform === 'win32')('a step that ends kills its command', async () => {
+  const interruption = new AbortController();
+  const io = {
+    env: { PATH: process.env.PATH },
+    clock: realEnv.clock,
+    interrupted: interruption.signal,
+  } as CliIo;
+  let command: Promise<string>;
+  const running = step({ io, timeoutMs: 2 ** 30 }, '', (signal) => {
+    command = runCommand(`echo started >${at('flag')}; sleep 1000`, io, signal);
+    return command;
+  });
+  await eventually(() => readFileSync(at('flag'), 'utf8') !== '');
+  interruption.abort();
+  await expect(running).rejects.toThrow('interrupted');
+  await expect(command).rejects.toThrow('killed by SIGKILL');
+});
+
+test('a second move does not take a running one for killed', async () => {
+  const lock = await new Journal(folder).lock(realEnv.clock);
+  const { err } = await runCli(['move', '-back', `-config-dir=${folder}`, '127.0.0.1:1']).finally(
+    lock.release,
+  );
+  expect(err).toBe('Another move is running on this machine\n');
+});
