@@ -28,6 +28,9 @@ import { bool, type CliIo, text } from './command.ts';
 import { readNamedFile } from './data-argument.ts';
 import { stderrLog } from './stderr-log.ts';
 
+/** How many requests a command sends at once. */
+export const PARALLEL_REQUESTS = 16;
+
 /** Flags of every command that talks to an agent. */
 export const CLIENT_FLAGS = {
   'http-addr': text(

@@ -1,14 +1,14 @@
 /** Writes changes to the target cluster. A rejected change is reported and does not stop the others. */
 
+import { inParallel } from '../../shared/async/in-parallel.ts';
 import { batches, MAX_TXN_OPERATIONS } from '../../shared/catalog/transaction-batches.ts';
 import { valueBytes } from '../../shared/client/kv.ts';
 import { RequestError } from '../../shared/client/transport.ts';
 import { isPlainObject, type Uint64 } from '../../shared/model/schema.ts';
-import type { ApiClient } from '../cli/api-client.ts';
+import { type ApiClient, PARALLEL_REQUESTS } from '../cli/api-client.ts';
 import { CHANGED, reasonOf, transact } from '../cli/transactions.ts';
 import type { Change } from './plans/changes.ts';
 import { type Fields, type Item, type Kind, list } from './sources/contents.ts';
-import { inParallel } from './sources/sources.ts';
 
 export interface Refusal {
   readonly change: Change;
@@ -32,7 +32,8 @@ export async function write(client: ApiClient, changes: readonly Change[]): Prom
   };
   // Finish each kind before the next, which may reference it.
   for (const [, group] of Map.groupBy(changes, ({ kind, wanted }) => `${kind} ${wanted === undefined}`)) {
-    if (group[0]?.kind !== 'keys') await inParallel(group, (each) => attempt([each], writeOne(client, each)));
+    if (group[0]?.kind !== 'keys')
+      await inParallel(group, PARALLEL_REQUESTS, (each) => attempt([each], writeOne(client, each)));
     else
       for (const batch of batches(group, ({ wanted }) => wanted?.text.length ?? 0, MAX_TXN_OPERATIONS))
         await attempt(batch, writeKeys(client, batch, refusals));

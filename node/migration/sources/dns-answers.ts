@@ -2,6 +2,7 @@
 
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
+import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { decodeMessage } from '../../../shared/dns/message.ts';
 import { nameFromText } from '../../../shared/dns/name.ts';
 import { presentData } from '../../../shared/dns/presentation.ts';
@@ -11,10 +12,9 @@ import { realEnv } from '../../../shared/env.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
 import { silentLogger } from '../../../shared/log.ts';
 import { createRecursor } from '../../../shared/node/dns/recursor.ts';
-import type { ApiClient } from '../../cli/api-client.ts';
+import { type ApiClient, PARALLEL_REQUESTS } from '../../cli/api-client.ts';
 import type { CliIo } from '../../cli/command.ts';
 import type { Fields } from './contents.ts';
-import { inParallel } from './sources.ts';
 
 const TYPES = [TYPE_A, TYPE_AAAA, TYPE_SRV];
 const TIMEOUT_MS = 5000;
@@ -38,7 +38,7 @@ export async function dnsAnswers(
 ): Promise<ReadonlyMap<string, string>> {
   const recursor = createRecursor({ env: { clock: io.clock, random: realEnv.random }, log: silentLogger });
   const questions = services.flatMap((service) => TYPES.map((type) => ({ service, type })));
-  const answers = await inParallel(questions, async ({ service, type }) => {
+  const answers = await inParallel(questions, PARALLEL_REQUESTS, async ({ service, type }) => {
     const name = nameFromText(`${service}.service.${domain}`);
     // Some service names are valid in the API but not in DNS.
     if (name === undefined) return undefined;

@@ -1,12 +1,13 @@
 /** Import sources: a running cluster (Proconsul, or Consul 1.8 or later) or a Consul snapshot file. */
 
+import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { readEntries } from '../../../shared/client/kv.ts';
 import { type Answer, type ReadOptions, RequestError } from '../../../shared/client/transport.ts';
 import { LIVE_WATCH, watch } from '../../../shared/client/watch.ts';
 import { ANONYMOUS_ACCESSOR } from '../../../shared/model/acl.ts';
 import { CONFIG_ENTRY_FIELDS } from '../../../shared/model/config-entry-fields.ts';
 import { INTENTIONS_KIND } from '../../../shared/model/intention.ts';
-import { type ApiClient, createApiClient } from '../../cli/api-client.ts';
+import { type ApiClient, createApiClient, PARALLEL_REQUESTS } from '../../cli/api-client.ts';
 import { type CliIo, text, withErrorPrefix } from '../../cli/command.ts';
 import { type Contents, clusterIdOf, type Fields, intentionEntries, list, withNames } from './contents.ts';
 import { snapshotContents } from './snapshot-contents.ts';
@@ -224,6 +225,7 @@ async function readAcl(client: ApiClient): Promise<Partial<Contents>> {
     lists.set(name, known);
     await inParallel(
       [...versions].filter(([version]) => !known.has(version)),
+      PARALLEL_REQUESTS,
       async ([version, key]) => {
         const whole = await readOne(client, `${one}/${encodeURIComponent(key)}`);
         if (whole !== undefined) known.set(version, whole);
@@ -276,22 +278,9 @@ async function readConfig(client: ApiClient): Promise<Partial<Contents>> {
     }
   };
   return {
-    configEntries: (await inParallel(Object.keys(CONFIG_ENTRY_FIELDS), entriesOf)).flat(),
+    configEntries: (await inParallel(Object.keys(CONFIG_ENTRY_FIELDS), PARALLEL_REQUESTS, entriesOf)).flat(),
     queries: list(await client.get('/v1/query', CONSISTENT)),
     clusterId: clusterIdOf(list([await readOne(client, `token/${ANONYMOUS_ACCESSOR}`)])),
     autopilot: [await client.get<Fields>('/v1/operator/autopilot/configuration')],
   };
-}
-
-const MAX_CONCURRENCY = 16;
-
-/** Maps with bounded concurrency and preserves order. Rejects on the first failure. */
-export async function inParallel<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
-  const results: R[] = [];
-  const left = items.entries();
-  const worker = async () => {
-    for (const [at, item] of left) results[at] = await work(item);
-  };
-  await Promise.all(Array.from({ length: MAX_CONCURRENCY }, worker));
-  return results;
 }

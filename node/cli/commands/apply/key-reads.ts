@@ -1,10 +1,10 @@
 /** Reads many keys with few requests. */
 
+import { inParallel } from '../../../../shared/async/in-parallel.ts';
 import { prefixPath } from '../../../../shared/client/kv.ts';
 import { decodeJsonResponse } from '../../../../shared/client/transport.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
-import { inParallel } from '../../../migration/sources/sources.ts';
-import type { ApiClient } from '../../api-client.ts';
+import { type ApiClient, PARALLEL_REQUESTS } from '../../api-client.ts';
 
 export const FILTERED_HEADER = 'x-consul-results-filtered-by-acls';
 /** Up to this many requests are cheaper than listing a wider prefix, which may hold unrelated keys. */
@@ -13,7 +13,7 @@ const MAX_REQUESTS = 64;
 /** @returns the entries that exist @throws RequestError if the token cannot read one of the keys */
 export async function readKeys(client: ApiClient, keys: readonly string[]): Promise<Map<string, KvEntry>> {
   const found = new Map<string, KvEntry>();
-  const unknown = await inParallel(groupsOf(keys), async (group) => {
+  const unknown = await inParallel(groupsOf(keys), PARALLEL_REQUESTS, async (group) => {
     if (group.length === 1) return group;
     const path = prefixPath(commonPrefix(group));
     const response = await client.send({ method: 'GET', path, query: { recurse: true }, accept: [403, 404] });
@@ -26,7 +26,7 @@ export async function readKeys(client: ApiClient, keys: readonly string[]): Prom
     const missing = group.filter((key) => !found.has(key));
     return response.headers.get(FILTERED_HEADER) === 'true' ? missing : missing.slice(0, 1);
   });
-  for (const entry of await inParallel(unknown.flat(), (key) => client.kv.get(key)))
+  for (const entry of await inParallel(unknown.flat(), PARALLEL_REQUESTS, (key) => client.kv.get(key)))
     if (entry !== undefined) found.set(entry.Key, entry);
   return found;
 }

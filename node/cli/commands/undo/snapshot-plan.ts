@@ -2,6 +2,7 @@
 
 import { statSync } from 'node:fs';
 import { CATALOG_DEFINITIONS_PATH, idKey, type Send } from '../../../../shared/apply/registry.ts';
+import { inParallel } from '../../../../shared/async/in-parallel.ts';
 import { batches, MAX_TXN_OPERATIONS } from '../../../../shared/catalog/transaction-batches.ts';
 import { decodeJsonResponse } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
@@ -24,8 +25,7 @@ import {
 import { parseKinds } from '../../../../shared/undo/selection.ts';
 import { isRestored } from '../../../../shared/undo/values.ts';
 import { readSnapshotObjects } from '../../../agent/offline/snapshot-file.ts';
-import { inParallel } from '../../../migration/sources/sources.ts';
-import type { ApiClient } from '../../api-client.ts';
+import { type ApiClient, PARALLEL_REQUESTS } from '../../api-client.ts';
 
 /** Reads a path once, however many objects it lists. */
 type Read = <T>(path: string) => Promise<T>;
@@ -64,7 +64,7 @@ export async function readSnapshotPlan(
   const floating = new Map(
     listed.filter(({ Source }) => Source === 'floating').map((each) => [idKey(each), each]),
   );
-  const candidates = await inParallel(objects, async (object): Promise<UndoCandidate> => {
+  const candidates = await inParallel(objects, PARALLEL_REQUESTS, async (object): Promise<UndoCandidate> => {
     const { Before } = object;
     const entry = Before.Key && keys.get(Before.Key.Key);
     if (Before.Key && entry === undefined) return { ...object, Action: 'changed', State: 'restorable' };
