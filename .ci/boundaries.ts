@@ -76,7 +76,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 };
 /** The programs that the CLI starts use its HTTP client and terminal, but none of its commands. */
 const CLI_PROGRAMS = ['node/migration', 'node/kubernetes-sync'];
-const CLI_BASE = /^node\/cli\/(api-client|command|table|transactions)\.ts$/;
+const CLI_BASE = /^node\/cli\/(api-client|command|table|transactions|testing\/run-cli)\.ts$/;
 /** Folders that may import from any module. */
 const SPANNING = ['test', 'bench', 'launch', 'packaging', '.ci'];
 
