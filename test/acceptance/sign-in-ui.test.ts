@@ -209,6 +209,15 @@ test('a person switches accounts, is named in the history, and sees no green onc
   await asAda('deregister/web-2');
   expect(await lastAuthor('service=web&kind=service')).toBe(ADA);
 
+  // A partial view is never green.
+  const [{ AccessorID }] = await tokens();
+  const token = await cluster.call(gateway, `acl/token/${AccessorID}`);
+  await cluster.call(gateway, `acl/token/${AccessorID}`, {
+    ...token,
+    Policies: [{ Name: 'global-management' }],
+  });
+  await page.open('about:blank');
+  await page.open(`${gateway.url}/ui/dc1/`);
   await page.until('green', `${GREEN_COUNT} > 0`);
   await cluster.call(gateway, `acl/token/${(await tokens())[0].AccessorID}`, '', 'DELETE');
   await press('Close');
