@@ -11,7 +11,7 @@ test('serves every file of a complete bundle with its content type and ETag', ()
     expect(files?.(name)).toMatchObject({ contentType });
   expect(files?.('app.js')?.etag).toMatch(/^"[\w-]+"$/);
   expect(files?.('app.js')?.etag).not.toBe(files?.('app.css')?.etag);
-  expect(files?.('../../package.json')).toBeUndefined();
+  expect(files?.('../package.json')).toBeUndefined();
   expect(files?.('constructor')).toBeUndefined();
 });
 
