@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ChangesBeforeFailure } from '../service-changes.tsx';
+import { ServiceCauses } from '../incidents/service-causes.tsx';
 import { showPage } from '../testing/show-page.tsx';
 import { Timeline } from './timeline.tsx';
 
@@ -59,11 +59,25 @@ test('the timeline can load older changes and search for names outside the loade
 });
 
 test('a failing service shows related changes that preceded the failure', async () => {
+  const check = { id: 'up', node: 'n1', serviceId: 'web-1', output: '' };
+  const cause = {
+    kind: 'error',
+    status: 'critical',
+    checks: [check],
+    example: check,
+    services: [],
+    instances: 1,
+  };
+  const diagnosis = { causes: [cause], flapping: [], fragmentOf: () => '' };
+  const changes = { entries: [failed], ofCheck: () => ({ timeMs: Date.parse(Time), isBefore: false }) };
   const page = await showPage(
-    <ChangesBeforeFailure service="web" instances={[{ node: 'n1' }] as never} untilMs={Date.parse(Time)} />,
+    <ServiceCauses service="web" instances={[{ node: 'n1' }]} changes={changes} diagnosis={diagnosis} />,
   );
   await page.respond('/v1/history', [changed, other]);
-  expect(page.watched('/v1/history')).toMatchObject([{ since: '2020-01-02T11:45:11.123Z', until: Time }]);
+  expect(page.watched('/v1/history')).toMatchObject([
+    { since: '2020-01-02T11:45:11.123Z', until: Time },
+    { kind: 'service' },
+  ]);
   expect(page.text()).toContain('config/web/db');
   expect(page.text()).not.toContain('jobs/7');
 });
