@@ -66,7 +66,10 @@ export class FailureReview {
     const record = this.#floatingCheck(checkId);
     if (record === undefined) return;
     const result = critical(record.check.Output);
-    this.#apply(this.#requests.overdue(checkId, result, periodMs(record.definition), this.#nowMs()));
+    // The wait allows for heartbeats that an outage has lost. A later one has superseded them.
+    const isCurrent = this.#waits.routes.wasHeardSince(checkId, this.#requests.contactSinceMs);
+    const waitMs = isCurrent ? 0 : periodMs(record.definition);
+    this.#apply(this.#requests.overdue(checkId, result, waitMs, this.#nowMs()));
     this.#flush();
   }
 

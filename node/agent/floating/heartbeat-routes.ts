@@ -5,6 +5,7 @@ import type { HeartbeatPath } from '../../rpc/floating-messages.ts';
 export class HeartbeatRoutes {
   /** Empty if the heartbeats come directly, or through a gateway that does not report to the leader. */
   readonly #routes = new Map<string, string>();
+  readonly #heardMs = new Map<string, number>();
   /** When the last heartbeat came without the name of a gateway. */
   #unnamedMs = Number.NEGATIVE_INFINITY;
 
@@ -16,10 +17,16 @@ export class HeartbeatRoutes {
   heartbeat(check: string, gateway: string, nowMs: number): void {
     if (gateway === '') this.#unnamedMs = nowMs;
     this.#routes.set(check, gateway);
+    this.#heardMs.set(check, nowMs);
+  }
+
+  wasHeardSince(check: string, sinceMs: number): boolean {
+    return (this.#heardMs.get(check) ?? Number.NEGATIVE_INFINITY) > sinceMs;
   }
 
   forget(check: string): void {
     this.#routes.delete(check);
+    this.#heardMs.delete(check);
   }
 
   gatewayOf(check: string): string {

@@ -160,6 +160,10 @@ export class OpinionRequests {
     return [];
   }
 
+  get contactSinceMs(): number {
+    return this.#contactSinceMs;
+  }
+
   /** Call on every failed exchange, and whenever the leader's epoch changes. */
   setContact(contact: Contact, nowMs: number): OpinionRequestEffect[] {
     this.#contact = contact;

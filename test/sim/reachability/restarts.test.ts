@@ -231,3 +231,11 @@ describe('with resume_ttl_on_listen', () => {
     },
   );
 });
+
+test('a reported failure is removed on time, although the agent has had its leader for less than one TTL', () =>
+  run(async (scene, cluster) => {
+    await scene.start({ TTL: '1h', DeregisterCriticalServiceAfter: '1m' });
+    await scene.heartbeat('fail');
+    await cluster.sleep(100_000);
+    expect(await cluster.ok('GET', 'catalog/service/a-app')).toEqual([]);
+  }));
