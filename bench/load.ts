@@ -12,7 +12,7 @@
  *
  * The services, nodes and keys of a run have a random prefix that starts with `bench-`, which the token must be allowed to
  * write. They are removed afterwards, also after Ctrl-C. The writes can displace older entries from the cluster's change
- * history and undo window, so avoid a production cluster.
+ * history and undo window, so avoid a production cluster. For ten minutes, `doctor` lists the removed service as looked up.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -68,7 +68,14 @@ async function run(flags: ReturnType<typeof readFlags>): Promise<void> {
   console.log(
     `${flags.connections} connections, ${flags.seconds} s per row. Targets take turns, and a row shows the turn with the median rate.\n`,
   );
-  printRow(['workload', 'through', 'req/s', 'p50 ms', 'p99 ms', 'ratio of req/s']);
+  printRow([
+    'workload',
+    'through',
+    'req/s',
+    'p50 ms',
+    'p99 ms',
+    targets.length === 1 ? '' : 'ratio of req/s',
+  ]);
   const options = { connections: Number(flags.connections), durationMs: Number(flags.seconds) * 1000 };
   const workloads = WORKLOADS.filter(({ name }) => flags.only.length === 0 || flags.only.includes(name));
   for (const [at, workload] of workloads.entries()) {
@@ -167,7 +174,7 @@ function printResults(workload: string, results: readonly (LoadResult & Target)[
   if (base === undefined) printRow([workload, 'not measured: add the DNS port to --url, after a comma']);
   else
     for (const { name, p50, p99, perSecond } of results) {
-      const ratio = `${(perSecond / base.perSecond).toFixed(2)} × ${base.name}`;
+      const ratio = results.length === 1 ? '' : `${(perSecond / base.perSecond).toFixed(2)} × ${base.name}`;
       printRow([workload, name, perSecond.toFixed(0), p50.toFixed(2), p99.toFixed(2), ratio]);
     }
 }

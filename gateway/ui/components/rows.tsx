@@ -25,7 +25,7 @@ export function Rows<T>({ items, step = STEP, pinned = 0, children }: RowsProps<
       {more > 0 && (
         <p class="more">
           <button type="button" onClick={() => setRequested(limit + step)}>
-            Show {Math.min(more, step)} more of {more}
+            Show {Math.min(more, step)} more{more > step && ` of ${more}`}
           </button>
         </p>
       )}

@@ -127,6 +127,19 @@ test('a rollout that replaces instances has their versions of that time', async 
   expect(await describeValues(run, async () => [])).toBeUndefined();
 });
 
+test('a rollout counts only the changes that the history shows to the token', async () => {
+  const all = [deploy(30, 1), deploy(20, 2), deploy(10, 3)];
+  const value = (version) => ({ Instance: { Definition: { Meta: { version } } } });
+  const items = all.map(({ Index, ServiceID }) => ({
+    Index,
+    Name: ServiceID,
+    Before: value('1'),
+    After: value('2'),
+  }));
+  const [run] = findRuns([all[0], all[2]]);
+  expect(await describeValues(run, async () => items)).toBe('version 1 → 2 on 2 instances');
+});
+
 test('a link selects exactly its instances, whatever their names, and follows a floating one', async () => {
   const fragment = selectionFragment([
     { node: 'n1', id: 'a b&c' },

@@ -65,7 +65,9 @@ export async function describeValues(
     records(await read('/v1/undo', { kind: 'service', service, since, ...range }));
   const items = await previous({ 'min-index': Index, 'max-index': lastIndex });
   if (isEdit(run)) {
-    const known = items.filter(({ After, Before }) => After && Before);
+    // Undo also shows floating instances whose nodes, and so whose history, the token may not read.
+    const edited = new Set(run.map(({ ServiceID }) => ServiceID));
+    const known = items.filter(({ After, Before, Name }) => After && Before && edited.has(text(Name)));
     if (known.length < run.length) return undefined;
     return describeChanges(
       known.flatMap(({ After, Before }) => difference(labelsIn(Before), labelsIn(After))),

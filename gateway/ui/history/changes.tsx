@@ -108,7 +108,8 @@ export function ChangeList({ items }: Pick<ChangesProps, 'items'>) {
 
 function statusOf(entry: HistoryEntry): Status {
   const { Kind, To = 'passing' } = entry;
-  if (Kind !== 'health') return 'none';
+  // The removal of a failing check is no recovery.
+  if (Kind !== 'health' || (entry.To === undefined && !isMaintenanceEntry(entry))) return 'none';
   return isMaintenanceEntry(entry) && To !== 'passing' ? 'maintenance' : checkStatus(To);
 }
 

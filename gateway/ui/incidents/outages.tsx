@@ -80,6 +80,7 @@ export function OutageCauses({ services }: { services: readonly ServiceRow[] }) 
               )}
             </p>
             <span class="quiet">
+              {Removal && 'gone '}
               <Since onset={{ timeMs: Removal?.TimeMs ?? FromMs, isBefore: false }} />
             </span>
           </div>
