@@ -37,6 +37,7 @@ const agent = [process.execPath, join(folder, '../../dist/node/main.js')] as con
 
 try {
   unpack();
+  runTimedTestsAlone();
   makeCertificates();
   process.exitCode = reportResults(runTests()) ? 0 : 1;
 } finally {
@@ -73,6 +74,17 @@ function patchStartupWait(source: string): void {
     text = text.replace(from, to);
   }
   writeFileSync(source, text);
+}
+
+/** These tests allow 250 ms for several requests, which other tests' starting agents can use up. */
+function runTimedTestsAlone(): void {
+  for (const name of ['lock_test.go', 'semaphore_test.go']) {
+    const source = join(work, 'api', name);
+    const text = readFileSync(source, 'utf8');
+    const serial = text.replace(/(OneShot\(t \*testing\.T\) \{\n)\tt\.Parallel\(\)\n/, '$1');
+    if (serial === text) throw new Error(`${source} has changed: no parallel OneShot test`);
+    writeFileSync(source, serial);
+  }
 }
 
 function makeCertificates(): void {
