@@ -5,6 +5,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
+import { WITHOUT_NEW_SETTINGS } from '../../launch/member.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { AGENT_PROGRAM, freePorts, portFlags } from '../../launch/programs.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
@@ -68,7 +69,14 @@ async function createSite(overrides: object = {}) {
       const file = join(folder.path, `${machine}.json`);
       writeFileSync(
         file,
-        JSON.stringify({ ...config, ...own, ...overrides, ports: {}, data_dir: dataDir(machine) }),
+        JSON.stringify({
+          ...config,
+          ...(program !== AGENT_PROGRAM && WITHOUT_NEW_SETTINGS),
+          ...own,
+          ...overrides,
+          ports: {},
+          data_dir: dataDir(machine),
+        }),
       );
       const args = [
         program,
