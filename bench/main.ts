@@ -49,7 +49,7 @@ async function run({
 }: Benchmark): Promise<number> {
   if (!isFromSource) {
     console.error('Building…');
-    execSync('npm run --silent build', { cwd: join(import.meta.dirname, '..'), stdio: 'inherit' });
+    execSync('npm run --silent build', { stdio: 'inherit' });
   }
   const [program, ...before] = launcher;
   const child = spawn(program, [...before, join(import.meta.dirname, file), ...flags, ...args], {

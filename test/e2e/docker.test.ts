@@ -279,7 +279,7 @@ describe.runIf(canRun)('Docker', () => {
 
   test('the containers form a cluster', { timeout: 900_000 }, async () => {
     expect(await shell(FIRST_STEPS)).toMatchInlineSnapshot(`
-      "README lookup: 8080, benchmark rows of the gateway: 6
+      "README lookup: 8080, benchmark rows of the gateway: 7
       README left: {"consul":[],"prom":["metrics"]}
       token hints: 1
       users: 1000 1000
