@@ -353,7 +353,7 @@ export const BUGS: readonly ReachabilityBug[] = [
       {
         file: FAILOVER,
         find: 'import { floatingAssign,',
-        replace: `import { placedService } from '../../../state/floating-records.ts';
+        replace: `import { placedService } from '../../../state/floating/floating-records.ts';
           import { floatingDeregister, floatingRegister,`,
       },
       {
