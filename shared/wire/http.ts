@@ -18,8 +18,15 @@ export const UPGRADE_PROTOCOL = 'proconsul/1';
 export const DIGEST_HEADER = 'X-Proconsul-Digest';
 
 const TAB = 0x09;
+const LINE_FEED = 0x0a;
 const DELETE = 0x7f;
 const FORBIDDEN = /[^\t\x20-\x7e\x80-\xff]/;
+
+/** Holds a head of the usual size while it is assembled. Workers import this file but have no `Buffer`. */
+let scratch: Buffer | undefined;
+/** The items that `scratch` holds. Consecutive heads mostly repeat them, and those in place are not written again. */
+const written: string[] = [];
+let writtenCount = 0;
 
 /**
  * Joins the items of a head with line feeds.
@@ -27,11 +34,28 @@ const FORBIDDEN = /[^\t\x20-\x7e\x80-\xff]/;
  * @throws WireError `not-sent` if an item contains a line feed or another character that HTTP forbids
  */
 export function headText(parts: readonly string[]): string {
-  if (parts.some((part) => FORBIDDEN.test(part))) throw forbiddenCharacter();
-  return parts.join('\n');
+  let size = parts.length;
+  for (const part of parts) size += part.length;
+  scratch ??= Buffer.allocUnsafeSlow(4096);
+  const bytes = size <= scratch.length ? scratch : Buffer.allocUnsafe(size);
+  let intact = bytes === scratch ? writtenCount : 0;
+  writtenCount = 0;
+  for (let i = 0, at = 0; i < parts.length; i++) {
+    const part = parts[i] ?? '';
+    if (i >= intact || written[i] !== part) {
+      if (!writeFieldText(part, bytes, at)) throw forbiddenCharacter();
+      bytes[at + part.length] = LINE_FEED;
+      if (i < intact && written[i]?.length !== part.length) intact = 0;
+      written[i] = part;
+    }
+    at += part.length + 1;
+  }
+  if (bytes === scratch) writtenCount = parts.length;
+  else written.length = 0;
+  return bytes.toString('latin1', 0, Math.max(0, size - 1));
 }
 
-/** The same as `headText([method, target])`. */
+/** The same as `headText([method, target])`, without a copy. */
 export function requestLine(method: string, target: string): string {
   if (FORBIDDEN.test(method) || FORBIDDEN.test(target)) throw forbiddenCharacter();
   return `${method}\n${target}`;

@@ -15,14 +15,31 @@ export interface Framing {
   readonly closes: boolean;
 }
 
+interface Line {
+  name: string;
+  value: string;
+  start: number;
+}
+
 /** Holds a head with a body of the usual size. */
 const INITIAL_BYTES = 20 * 1024;
 const [COLON, SPACE, CARRIAGE_RETURN, LINE_FEED] = [0x3a, 0x20, 0x0d, 0x0a];
 
-/** Serializes one response after another in the same buffer. */
+/**
+ * Serializes one response after another in the same buffer. Consecutive responses mostly have the same headers, so a
+ * line that is already in its place is neither validated nor written again.
+ *
+ * Invariant: the first `#count` of `#lines` are the current head's. The others, up to `#intact`, are the previous
+ * head's, and are still in `bytes` unless they start below `length`.
+ */
 export class ResponseBuffer {
   bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
   length = 0;
+  readonly #lines: Line[] = [];
+  #count = 0;
+  #intact = 0;
+  #status = 0;
+  #statusBytes = 0;
 
   /**
    * Starts with the status line and the headers, except those for the connection and the framing.
@@ -30,7 +47,12 @@ export class ResponseBuffer {
    * @param nowMs the current Unix time
    */
   begin(status: number, headers: readonly string[], nowMs: number): Framing {
-    this.length = this.bytes.write(`HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`, 'latin1');
+    if (status !== this.#status)
+      this.#statusBytes = this.bytes.write(`HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`, 'latin1');
+    this.#status = status;
+    this.length = this.#statusBytes;
+    this.#intact = this.#count;
+    this.#count = 0;
     let hasDate = false;
     let length: string | undefined;
     let closes = false;
@@ -51,12 +73,24 @@ export class ResponseBuffer {
     const start = this.length;
     const valueAt = start + name.length + 2;
     const end = valueAt + value.length + 2;
-    const bytes = this.#reserve(end);
-    if (!writeFieldText(name, bytes, start) || !writeFieldText(value, bytes, valueAt)) return false;
-    bytes[valueAt - 2] = COLON;
-    bytes[valueAt - 1] = SPACE;
-    bytes[end - 2] = CARRIAGE_RETURN;
-    bytes[end - 1] = LINE_FEED;
+    const line = this.#lines[this.#count] ?? { name, value, start };
+    const hasName = this.#count < this.#intact && line.start === start && line.name === name;
+    if (!hasName || line.value !== value) {
+      const bytes = this.#reserve(end);
+      if (!(hasName || writeFieldText(name, bytes, start)) || !writeFieldText(value, bytes, valueAt)) {
+        this.#intact = 0;
+        return false;
+      }
+      bytes[valueAt - 2] = COLON;
+      bytes[valueAt - 1] = SPACE;
+      bytes[end - 2] = CARRIAGE_RETURN;
+      bytes[end - 1] = LINE_FEED;
+    }
+    // Equal strings are replaced too, because identical ones compare faster.
+    line.name = name;
+    line.value = value;
+    line.start = start;
+    this.#lines[this.#count++] = line;
     this.length = end;
     return true;
   }
