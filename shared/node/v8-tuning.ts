@@ -17,7 +17,7 @@ const YOUNG_GENERATION_BYTES = 12 * 1024 * 1024;
 const [NODE_22, NODE_24, NODE_26] = [12, 13, 14];
 const GROWTH_FLAG = '--semi-space-growth-factor';
 
-/** Each flag with the versions of V8 on which its effect was measured. Another version may reject it, or get slower. */
+/** Each flag with the versions of V8 that get it. Another version may reject it, or get slower. */
 const FLAGS: Readonly<Record<string, readonly number[]>> = {
   // Set after each collection, to keep the young generation at its target size.
   [GROWTH_FLAG]: [NODE_22, NODE_24, NODE_26],
