@@ -48,7 +48,7 @@ export interface ApiRequest {
   readonly isConfiguration?: true;
   /** The page's read of `/v1/status/leader`, which never waits for other reads. */
   readonly isProbe?: true;
-  /** What a read does while there is no leader. Default: `stale` for a watch, and `wait` for most other reads. */
+  /** A read's behaviour without a leader. Default: `stale` for a watch, and `wait` for most other reads. */
   readonly withoutLeader?: 'fail' | 'stale' | 'wait';
   /** Request timeout. Default: 90 s. */
   readonly timeoutMs?: number;
