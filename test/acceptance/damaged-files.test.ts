@@ -4,7 +4,7 @@
  */
 
 import { execSync } from 'node:child_process';
-import { cpSync, globSync, renameSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { cpSync, globSync, readFileSync, renameSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../launch/programs.ts';
@@ -14,6 +14,7 @@ import { runCli } from '../../node/cli/testing/run-cli.ts';
 import { buildConfig, realHostFacts } from '../../node/config/config.ts';
 import { parseFlags } from '../../node/config/flags.ts';
 import { AGENT_FLAGS, loadConfig } from '../../node/config/load.ts';
+import { decodeRecord } from '../../node/rpc/identity/identity-store.ts';
 import { realEnv } from '../../shared/env.ts';
 import { createLogger, formatLogLine } from '../../shared/log.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
@@ -87,6 +88,7 @@ const filesOf = (pattern) =>
   globSync(pattern, { cwd: original })
     .filter((path) => statSync(join(original, path)).isFile())
     .sort();
+const identityIn = (root) => decodeRecord(readFileSync(join(root, 'raft/cluster.json'), 'utf8')).identity;
 const expectKeys = async (...keys) =>
   expect(JSON.parse(await call('kv/?keys'))).toEqual(expect.arrayContaining(keys));
 
@@ -161,11 +163,13 @@ describe.each([
       const { refusal, log } = await withAgent(async () => {
         await expectKeys('early', 'late');
         checks = await call('agent/checks');
-        if (/^checks\/(?!state)/.test(file) && damage !== 'deleted')
+        if (/^checks\/(?!state)/.test(file))
           await eventually(async () => (await call('health/state/critical')).includes(file));
         if (/^(?:services|checks)/.test(file)) await call('agent/service/register', WEB);
         if (file === 'acl-tokens.json') await call('agent/token/agent', { Token: TOKEN });
       });
+      if (file === 'raft/cluster.json' && damage === 'deleted')
+        expect(identityIn(dataDir)).toEqual(identityIn(original));
       if (file.startsWith('raft/snapshots/')) {
         expect(refusal).toBeUndefined();
         expect(verdict.out).toMatch(

@@ -1,7 +1,8 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { createLogger, formatLogLine } from '../../../shared/log.ts';
 import { DefinitionFiles } from '../local/definition-files.ts';
 import { missingFiles, readManifest } from './format.ts';
@@ -85,4 +86,18 @@ test('a manifest that cannot be written prevents no removal, and returns later',
   await manifest.close();
   rmSync(pathOf('db'));
   expect(await missing()).toEqual(['services/db']);
+});
+
+test('a new file costs one appended line and no sync, and a rewritten file nothing', async () => {
+  for (let at = 0; at < 2000; at++) manifest.add(pathOf(`${at}`), []);
+  await manifest.remove(pathOf('0'));
+  await using handle = await open(join(dataDir, 'manifest'));
+  using appends = vi.spyOn(Object.getPrototypeOf(handle), 'appendFile');
+  using syncs = vi.spyOn(Object.getPrototypeOf(handle), 'datasync');
+  await save('web');
+  await save('web');
+  await manifest.close();
+  expect(appends.mock.calls).toEqual([['["+","services/web","web"]\n']]);
+  // Those of the service's own file.
+  expect(syncs).toHaveBeenCalledTimes(2);
 });

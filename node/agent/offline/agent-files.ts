@@ -14,7 +14,7 @@ import { parseLogEnd } from '../../raft/wal/log-end.ts';
 import { decodeRecord } from '../../rpc/identity/identity-store.ts';
 import { decodeOrphans } from '../floating/orphan-file.ts';
 import { decodeCheck, decodeService, decodeTtlState } from '../local/persisted-form.ts';
-import { missingFiles, readManifest } from '../manifest/format.ts';
+import { isCheckPath, missingFiles, readManifest } from '../manifest/format.ts';
 import { isNodeId } from '../node-id.ts';
 import { decodeTokens } from '../token-file.ts';
 import { verifySnapshot } from './snapshot-file.ts';
@@ -97,7 +97,7 @@ const KINDS: readonly Kind[] = [
     async inspect(path) {
       const { isIntact, labels } = await readManifest(dirname(path));
       if (!isIntact) throw new Error('has an unreadable line, so deleted files cannot be detected');
-      return `${labels.size} files`;
+      return quantity(labels.size, 'file');
     },
     repair: 'the next start rewrites it',
   },
@@ -114,7 +114,7 @@ const KINDS: readonly Kind[] = [
   {
     kind: 'orphaned services',
     matches: /^orphaned-services$/,
-    inspect: async (path) => `${decodeOrphans(readTextFile(path)).length} services`,
+    inspect: async (path) => quantity(decodeOrphans(readTextFile(path)).length, 'service'),
   },
   {
     kind: 'gossip snapshot',
@@ -177,7 +177,7 @@ export async function checkAgentFiles(
     onBytes(entry.bytes);
   }
   for (const { contents, path, remedy } of missingFiles(dataDir, await readManifest(dataDir))) {
-    const what = `is missing; ${remedy}. The next start logs this once, and continues`;
+    const what = `is missing; ${remedy}. The next start logs this${isCheckPath(path) ? '' : ' once'}, and continues`;
     const defects: Defect[] = [{ severity: 'damaged', offset: undefined, what }];
     reports.push({ path, kind: 'missing file', bytes: 0, detail: contents, defects });
   }
@@ -212,6 +212,11 @@ class LineError extends Error {
 
 function text(path: string): Promise<string> {
   return readFile(path, 'utf8');
+}
+
+/** Not for the counts of keys and lines, whose output is released. */
+function quantity(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 function inspectNodeId(content: string): string {
