@@ -170,6 +170,9 @@ export interface HistoryRecord {
 
 export interface RosterEntry {
   readonly name: string;
-  /** A `missing` gateway has stopped reporting. A `lapsed` one has too, but may have been removed on purpose. */
-  readonly state: 'up' | 'missing' | 'lapsed';
+  /**
+   * A `new` gateway is up, and may turn out to replace another. A `missing` one has stopped reporting. A `lapsed` one has too,
+   * but may have been removed on purpose.
+   */
+  readonly state: 'new' | 'up' | 'missing' | 'lapsed';
 }

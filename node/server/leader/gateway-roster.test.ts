@@ -5,12 +5,13 @@ import { fakeLeaderContext } from '../testing/leader-context.ts';
 import { Consumers } from './consumers/consumers.ts';
 import { GatewayRoster } from './gateway-roster.ts';
 
-function leaderOf(harness = new Harness()) {
+function leaderOf(harness = new Harness(), parts = {}) {
   raiseClusterLevel(harness.store.tables, 6);
   const context = fakeLeaderContext({
     env: harness.env,
     tables: () => harness.store.tables,
     propose: async (command) => harness.apply(command),
+    ...parts,
   });
   const consumers = new Consumers(context);
   const roster = new GatewayRoster(context, consumers);
@@ -27,10 +28,11 @@ function leaderOf(harness = new Harness()) {
         gateways: [name],
         lookups: [],
       }),
-    async kindsAfter(seconds: number) {
+    async kindsAfter(seconds: number, ...reporting: string[]) {
       for (let at = 0; at < seconds; at += 5) {
         harness.env.clock.advance(5000);
         await new Promise(process.nextTick);
+        for (const Name of reporting) await roster.report({ Name, IsStopped: false });
       }
       return roster
         .warnings()
@@ -86,4 +88,34 @@ test('a gateway that polls without reporting is listed, unless it has just shut 
   expect(await kindsAfter(30)).toBe('');
   await poll('g#1/1');
   expect(await kindsAfter(0)).toBe('unreported');
+});
+
+test.each([
+  ['at once', 0, 0, 'lapsed'],
+  ['after it was missed', 0, 600, 'lapsed'],
+  ['shortly before its crash', 60, 0, 'lapsed'],
+  ['long before its crash', 600, 0, 'missing'],
+])('a silent gateway whose successor started %s', async (_, overlapS, gapS, kind) => {
+  const { kindsAfter } = leaderOf();
+  await kindsAfter(120, 'old');
+  await kindsAfter(overlapS, 'old', 'new');
+  await kindsAfter(gapS);
+  expect([await kindsAfter(45, 'new'), await kindsAfter(600, 'new')]).toEqual([kind, kind]);
+});
+
+test('a new gateway replaces one other, and none that started with it', async () => {
+  const { kindsAfter } = leaderOf();
+  await kindsAfter(30, 'a', 'b', 'c');
+  expect(await kindsAfter(45, 'c')).toBe('missing,missing');
+  expect(await kindsAfter(60, 'c', 'd')).toBe('lapsed,missing');
+  expect(await kindsAfter(60, 'c')).toBe('lapsed,missing,missing');
+});
+
+test('a replacement counts after an election', async () => {
+  const before = leaderOf();
+  await before.kindsAfter(120, 'old');
+  await before.kindsAfter(10, 'new');
+  before.roster.stop();
+  const { kindsAfter } = leaderOf(before.harness, { clockGuard: { upMs: 3_600_000 } });
+  expect(await kindsAfter(45, 'new')).toBe('lapsed');
 });

@@ -29,14 +29,22 @@ const LAPSE_MS = 3_600_000;
 const FORGET_MS = 72 * 3_600_000;
 /** A server that leads this soon after its start suggests that the whole cluster was down, and took no shutdown reports. */
 const RESTART_MS = 60_000;
+/** A gateway can replace another for this long after its first report. */
+const NEW_MS = 300_000;
+/** Gateways that start within this time and run side by side do not replace each other. */
+const SAME_START_MS = 60_000;
 
 type State = RosterEntry['state'] | 'gone';
 
+/** With `from`, it undoes no concurrent report. */
 export const rosterChanged = logCommand(
   'gateway-roster',
   6,
-  ({ tables }, { name, state }: { name: string; state: State }) =>
-    state === 'gone' ? deleteRosterEntry(tables, name) : storeRosterEntry(tables, { name, state }),
+  ({ tables }, { from, name, state }: { from?: State; name: string; state: State }) => {
+    if (from !== undefined && rosterEntry(tables, name)?.state !== from) return;
+    if (state === 'gone') deleteRosterEntry(tables, name);
+    else storeRosterEntry(tables, { name, state });
+  },
 );
 
 export class GatewayRoster {
@@ -45,6 +53,8 @@ export class GatewayRoster {
   readonly #followsRestart: boolean;
   /** The value of `#ledMs` at each gateway's last report, including that of its shutdown. */
   readonly #heardMs = new LruCache<string, number>(2 * MAX_GATEWAYS);
+  /** Likewise at its first report, if that was in this term. */
+  readonly #joinedMs = new LruCache<string, number>(2 * MAX_GATEWAYS);
   /** Counted in steps, so that a stall of the leader is not taken for silence. */
   #ledMs = 0;
   #timer: Timer | undefined;
@@ -83,8 +93,12 @@ export class GatewayRoster {
     if (isFull && !IsStopped) throw badRequest(`the leader tracks at most ${MAX_GATEWAYS} gateways`);
     this.#heardMs.set(name, this.#ledMs);
     if (TimeMs !== undefined) this.#consumers.recordGatewayClock(name, TimeMs);
-    if (IsStopped || entry?.state !== 'up')
-      await propose(rosterChanged({ name, state: IsStopped ? 'gone' : 'up' }));
+    if (IsStopped) await propose(rosterChanged({ name, state: 'gone' }));
+    else if (entry === undefined) {
+      this.#joinedMs.set(name, this.#ledMs);
+      const mayReplace = tables().gatewayRoster.size > 0 && !UUID.test(name);
+      await propose(rosterChanged({ name, state: mayReplace ? 'new' : 'up' }));
+    } else if (isSilent(entry.state)) await propose(rosterChanged({ name, state: 'up' }));
     this.start();
     return true;
   }
@@ -100,7 +114,7 @@ export class GatewayRoster {
     const pollAges = this.#consumers.gatewayPollAges();
     return [...new Set([...states.keys(), ...pollAges.keys()])].flatMap((Gateway): GatewayWarning[] => {
       const state = states.get(Gateway) ?? 'up';
-      if (state !== 'up') return [{ Kind: state, Gateway }];
+      if (isSilent(state)) return [{ Kind: state, Gateway }];
       // A gateway that polls long after its shutdown was restarted without a valid token.
       const polledMs = this.#ledMs - (pollAges.get(Gateway) ?? 0);
       const heardMs = this.#heardMs.peek(Gateway) ?? Number.NEGATIVE_INFINITY;
@@ -111,24 +125,42 @@ export class GatewayRoster {
   async #step(): Promise<void> {
     const { propose, tables } = this.#context;
     this.#ledMs += STEP_MS;
+    const changes = tables()
+      .gatewayRoster.values()
+      .map((entry) => ({ from: entry.state, name: entry.name, state: this.#nextState(entry) }));
+    // A container's replacement has another name. The old one lapses instead of going, because it may only be cut off.
+    for (const successor of changes.filter(({ state }) => state === 'new')) {
+      const replaced = changes.find(
+        ({ name, state }) => state === 'missing' && this.#succeeds(successor.name, name),
+      );
+      if (replaced === undefined) continue;
+      replaced.state = 'lapsed';
+      successor.state = 'up';
+    }
     await Promise.all(
-      tables()
-        .gatewayRoster.values()
-        .map((entry) => {
-          const state = this.#nextState(entry);
-          return state === entry.state ? undefined : propose(rosterChanged({ name: entry.name, state }));
-        }),
+      changes.filter(({ from, state }) => from !== state).map((change) => propose(rosterChanged(change))),
     );
   }
 
   #nextState({ name, state }: RosterEntry): State {
     const heardMs = this.#heardMs.peek(name);
     const silentMs = this.#ledMs - (heardMs ?? 0);
-    if (silentMs <= MISSING_MS) return state;
+    if (silentMs <= MISSING_MS)
+      return state === 'new' && this.#ledMs - (this.#joinedMs.peek(name) ?? 0) >= NEW_MS ? 'up' : state;
     // An embedded gateway has a new random name after each start, and its program may exit without closing it.
     if (UUID.test(name)) return silentMs < LAPSE_MS ? 'lapsed' : 'gone';
     if (silentMs >= FORGET_MS) return 'gone';
     const mayHaveStopped = heardMs === undefined && this.#followsRestart;
     return state === 'lapsed' || mayHaveStopped || silentMs >= LAPSE_MS ? 'lapsed' : 'missing';
   }
+
+  #succeeds(name: string, silent: string): boolean {
+    const joinedMs = this.#joinedMs.peek(name) ?? 0;
+    const laterMs = joinedMs - (this.#joinedMs.peek(silent) ?? Number.NEGATIVE_INFINITY);
+    return laterMs >= SAME_START_MS || joinedMs >= (this.#heardMs.peek(silent) ?? 0);
+  }
+}
+
+function isSilent(state: State): state is 'missing' | 'lapsed' {
+  return state === 'missing' || state === 'lapsed';
 }

@@ -17,9 +17,9 @@ const UNEXAMINED: Readonly<Partial<Record<GatewayWarning['Kind'], string>>> = {
 
 export const GATEWAY_MISSING = {
   name: 'gateway-missing',
-  when: 'In the last hour, a gateway stopped reporting without a shutdown: it has crashed or is cut off, or its token or certificate is rejected.',
+  when: 'In the last hour, a gateway stopped reporting without a shutdown, and no new one has replaced it. It has crashed or is cut off, or its token or certificate is rejected.',
   remedy:
-    'Start the gateway, or run `proconsul doctor` through it, which also checks its clock. If it is gone for good, run `proconsul force-leave -gateway NAME`.',
+    'Start the gateway or a replacement, or run `proconsul doctor` through it, which also checks its clock. If it is gone for good, run `proconsul force-leave -gateway NAME`.',
   find: (facts: ClusterFacts): string[] => gatewaysWith(facts, 'missing', 'it has stopped reporting'),
 };
 
