@@ -7,7 +7,7 @@ import type { NodeId } from '../raft/types.ts';
 import type { ClockReport } from '../rpc/replica-report.ts';
 
 /** A larger step is a jump, and a larger difference between servers is a disagreement. */
-const TOLERANCE_MS = 5000;
+export const TOLERANCE_MS = 5000;
 /** The time for which a clock must keep a new setting before it counts as steady again. */
 export const JUMP_HOLD_MS = 3_600_000;
 /** A clock that is wrong at the start looks like time off. This leaves NTP time to correct it. */
@@ -84,29 +84,28 @@ export class ClockGuard {
       const { upMs } = this;
       return isSteady && (upMs >= START_HOLD_MS || wallMs - createdMs <= upMs) ? wallMs : undefined;
     }
-    this.#forgetOldReports();
-    const agreeing = voters.flatMap((id) => this.#peers.get(id) ?? []).filter((peer) => this.#agrees(peer));
+    const agreeing = this.#voterClocks().filter((peer) => this.#agrees(peer));
     const hasQuorum = agreeing.length + 1 >= quorumOf(voters.length + 1);
     return hasQuorum && (isSteady || agreeing.some((peer) => peer.isSteady)) ? wallMs : undefined;
   }
 
-  /**
-   * The latest origin that the clocks of a quorum have reached; undefined without enough reports.
-   *
-   * @returns `isConfirmed` if a voter without a jump has that origin, or this server had it before it was set back
-   */
-  quorumOrigin(): { readonly originMs: number; readonly isConfirmed: boolean } | undefined {
+  /** The latest origin that the clocks of a quorum have reached; undefined without enough reports. */
+  quorumOriginMs(): number | undefined {
     this.report();
+    const origins = [this.#originMs, ...this.#voterClocks().map(originOf)].sort((a, b) => b - a);
+    return origins[quorumOf(this.#otherVoters().length + 1) - 1];
+  }
+
+  /** The origins of the other voters that have seen no jump, and this server's before it was set back. */
+  steadyOrigins(): number[] {
+    this.report();
+    const steady = this.#voterClocks().filter(({ isSteady }) => isSteady);
+    return [this.#setBackFromMs, ...steady.map(originOf)];
+  }
+
+  #voterClocks(): PeerClock[] {
     this.#forgetOldReports();
-    const voters = this.#otherVoters();
-    const peers = voters.flatMap((id) => this.#peers.get(id) ?? []);
-    const originOf = ({ receivedMs, wallMs }: PeerClock): number => wallMs - receivedMs;
-    const originMs = [this.#originMs, ...peers.map(originOf)].sort((a, b) => b - a)[
-      quorumOf(voters.length + 1) - 1
-    ];
-    if (originMs === undefined) return undefined;
-    const confirmed = [this.#setBackFromMs, ...peers.filter(({ isSteady }) => isSteady).map(originOf)];
-    return { originMs, isConfirmed: confirmed.some((each) => Math.abs(each - originMs) <= TOLERANCE_MS) };
+    return this.#otherVoters().flatMap((id) => this.#peers.get(id) ?? []);
   }
 
   #agrees({ askedMs, receivedMs, wallMs }: PeerClock): boolean {
@@ -118,4 +117,8 @@ export class ClockGuard {
     const oldestMs = this.#clock.monotonicMs() - MAX_REPORT_AGE_MS;
     for (const [id, { askedMs }] of this.#peers) if (askedMs < oldestMs) this.#peers.delete(id);
   }
+}
+
+function originOf({ receivedMs, wallMs }: PeerClock): number {
+  return wallMs - receivedMs;
 }

@@ -342,6 +342,7 @@ export class ServerCore {
       agentTokens: this.#tokens,
       saveSnapshot: () => this.snapshots.saveOwn(),
       clockGuard: this.#replicas.clockGuard,
+      doubtfulTokens: this.#replicas.doubtfulTokens,
       backups: this.backups.inventories,
       propose: (command) => this.writes.propose(command),
       settings: () => this.#autopilot(),

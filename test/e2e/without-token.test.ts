@@ -30,7 +30,7 @@ const PUBLIC: Readonly<Record<string, string>> = {
   'catalogDatacenters Catalog.ListDatacenters': 'needed for routing',
   'coordinateDatacenters Coordinate.ListDatacenters': 'which datacenter is near',
   'statusLeader statusPeers Status.Leader Status.Peers': 'needed for server discovery',
-  'Status.Replica': 'a hash of the whole state, which the leader polls without a token',
+  'Status.Replica': 'a hash of the whole state and dates without IDs, which the leader polls without a token',
   'meshAgentRoots meshRoots ConnectCA.Roots': 'public CA certificates',
   'aclReplication ACL.ReplicationStatus': 'whether tokens of the primary datacenter are known here',
   'aclOidcMethods ACL.OIDCMethodList': 'the buttons of the sign-in page',

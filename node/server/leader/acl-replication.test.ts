@@ -14,9 +14,10 @@ import {
   aclRoleSet,
   aclTokenSet,
 } from '../../rpc/endpoints.ts';
+import { raiseClusterLevel } from '../../state/cluster/cluster-level.ts';
 import { Harness } from '../testing/harness.ts';
 import { fakeLeaderContext } from '../testing/leader-context.ts';
-import { setObjects } from '../writes/acl-commands.ts';
+import { setObjects, tokensRedated } from '../writes/acl-commands.ts';
 import { AclReplication } from './acl-replication.ts';
 
 let primary: Harness;
@@ -152,4 +153,18 @@ test('reports failures, including redacted secrets', async () => {
     return replication.status.LastErrorMessage.includes('acl:write');
   });
   expect(secondary.store.tables.aclTokens.size).toBe(0);
+});
+
+test("follows a correction of a token's dates", async () => {
+  raiseClusterLevel(primary.store.tables, 6);
+  const token = primary.write(aclTokenSet, {
+    token: { ...emptyJson(AclTokenRequest), ExpirationTTL: 3600e9 },
+    isNew: true,
+  });
+  tokens.set('replication', 'secret');
+  await settle();
+  const dates = { CreateTime: '2100-01-01T00:00:00.000Z', ExpirationTime: '2100-01-01T01:00:00.000Z' };
+  primary.apply(tokensRedated({ tokens: [{ ...token, ...dates }] }));
+  await settle();
+  expect(secondary.store.tables.aclTokens.values()).toMatchObject([dates]);
 });

@@ -9,6 +9,7 @@ import type { ServerMember } from '../../rpc/server-members.ts';
 import type { SavedSnapshot } from '../../rpc/snapshots.ts';
 import type { Tables } from '../../state/tables.ts';
 import type { ClockGuard } from '../clock-guard.ts';
+import type { DoubtfulTokens } from '../doubtful-tokens.ts';
 import type { ServerOptions } from '../options.ts';
 import type { BackupInventory } from '../snapshot/backup-inventory.ts';
 import type { Command } from '../writes/commands.ts';
@@ -31,6 +32,7 @@ export interface LeaderContext extends Omit<ServerOptions, 'raftTiming' | 'onFat
   readonly saveSnapshot: () => Promise<SavedSnapshot>;
   /** The only source of time for deletions by date. */
   readonly clockGuard: ClockGuard;
+  readonly doubtfulTokens: DoubtfulTokens;
   readonly backups: readonly BackupInventory[];
   /** Proposes a command and resolves with the result of `apply`. */
   readonly propose: (command: Command) => Promise<unknown>;

@@ -106,7 +106,7 @@ export class LeaderDuties {
     this.#members = new ReconcileQueue(parts, this.#membership, () => void this.#deadServers.check());
     this.#tombstones = new TombstoneReaper(parts);
     this.#undo = new UndoRetention(parts);
-    this.#tokens = new TokenReaper(parts);
+    this.#tokens = new TokenReaper(parts, () => this.consumers.clockOrigins());
     this.#sessions = new SessionTimers(parts, () => this.#tombstones.noteDeletion());
     this.#replicas = new ReplicaMonitor(parts, replicas);
     this.#health = new ServerHealthMonitor(parts, (id) => this.#replicas.isUnfit(id));

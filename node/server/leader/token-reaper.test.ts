@@ -1,7 +1,5 @@
 import { expect, test } from 'vitest';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
-import { storeIdentity } from '../../state/cluster/cluster-identity.ts';
-import { raiseClusterLevel } from '../../state/cluster/cluster-level.ts';
 import { Harness } from '../testing/harness.ts';
 import { fakeLeaderContext } from '../testing/leader-context.ts';
 import { setObjects } from '../writes/acl-commands.ts';
@@ -29,12 +27,15 @@ test.each([
     setObjects('acl-tokens', ...tokens, token('later', true, endMs + 60_000), token('never', true)),
   );
   const before = harness.index;
-  const reaper = new TokenReaper({
-    ...fakeLeaderContext({ datacenter, primaryDatacenter: 'dc1', env: harness.env }),
-    acl: { ...DEFAULT_CONFIG.acl, enabled: true },
-    tables: () => harness.store.tables,
-    propose: async (command) => harness.apply(command),
-  });
+  const reaper = new TokenReaper(
+    {
+      ...fakeLeaderContext({ datacenter, primaryDatacenter: 'dc1', env: harness.env }),
+      acl: { ...DEFAULT_CONFIG.acl, enabled: true },
+      tables: () => harness.store.tables,
+      propose: async (command) => harness.apply(command),
+    },
+    () => [],
+  );
   reaper.start();
   clock.advance(59_000);
   expect(harness.index).toBe(before);
@@ -43,34 +44,3 @@ test.each([
   expect(secrets.join()).toBe(left);
   reaper.stop();
 });
-
-const DAY_MS = 86_400_000;
-
-test.each([
-  ['was set back', -DAY_MS, -7 * DAY_MS, DAY_MS],
-  ['started before the creation of the cluster', 0, DAY_MS / 2, DAY_MS],
-  ['may only have been suspended', 0, -7 * DAY_MS, 0],
-])(
-  'a jump forwards shifts a token only with evidence: the clock of a sole server %s',
-  (_, firstJumpMs, foundedMs, shiftMs) => {
-    const harness = new Harness();
-    const [{ clock }, { tables }] = [harness.env, harness.store];
-    raiseClusterLevel(tables, 6);
-    storeIdentity(tables, { id: 'c', createdMs: clock.nowMs() + foundedMs, recoveries: 0, survivors: 0 });
-    const reaper = new TokenReaper({
-      ...fakeLeaderContext({ env: harness.env }),
-      acl: { ...DEFAULT_CONFIG.acl, enabled: true },
-      tables: () => tables,
-      propose: async (command) => harness.apply(command),
-    });
-    reaper.start();
-    clock.jump(firstJumpMs);
-    const [CreateTime, endMs] = [new Date(clock.nowMs()).toISOString(), clock.nowMs() + 60_000];
-    harness.apply(setObjects('acl-tokens', { ...token('t', true, endMs), CreateTime }));
-    reaper.dates.issued(tables.aclTokens.get('t'));
-    clock.advance(7000);
-    clock.jump(DAY_MS);
-    clock.advance(1000);
-    expect(Date.parse(tables.aclTokens.get('t').ExpirationTime)).toBe(endMs + shiftMs);
-  },
-);

@@ -7,7 +7,7 @@ import { expiredTokens, hasExpired } from '../../state/acl.ts';
 import { ALL } from '../../state/collections/ordered-map.ts';
 import { deleteObjects } from '../writes/acl-commands.ts';
 import type { LeaderContext } from './leader-context.ts';
-import { TokenDateCorrector } from './token-dates.ts';
+import { type ReportedOrigins, TokenDateCorrector } from './token-dates.ts';
 
 const STEP_MS = 1000;
 const BATCH_SIZE = 256;
@@ -30,9 +30,9 @@ export class TokenReaper {
   #deadlines = new Map<string, Deadline>();
   #scannedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: LeaderContext) {
+  constructor(parts: LeaderContext, reportedOrigins: ReportedOrigins) {
     this.#parts = parts;
-    this.dates = new TokenDateCorrector(parts);
+    this.dates = new TokenDateCorrector(parts, reportedOrigins);
   }
 
   start(): void {
@@ -42,6 +42,7 @@ export class TokenReaper {
 
   stop(): void {
     this.#timer?.cancel();
+    this.#parts.doubtfulTokens.startHandover();
   }
 
   async #step(): Promise<void> {

@@ -77,7 +77,7 @@ export class Checkpoints {
     return this.#isUndecided;
   }
 
-  report(): Omit<ReplicaReport, 'clock' | 'condition'> {
+  report(): Omit<ReplicaReport, 'clock' | 'condition' | 'doubtfulTokens'> {
     const { hash = '', index = 0 } = this.#latest ?? {};
     return { checkpoint: index, hash, needsCheckpoint: index === 0 || this.#hasFailedCommand };
   }

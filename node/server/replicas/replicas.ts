@@ -11,6 +11,7 @@ import { VERSION_TAG } from '../../rpc/server-members.ts';
 import { clusterLevel } from '../../state/cluster/cluster-level.ts';
 import type { Store } from '../../state/store.ts';
 import { ClockGuard } from '../clock-guard.ts';
+import { DoubtfulTokens } from '../doubtful-tokens.ts';
 import type { ServerOptions } from '../options.ts';
 import { Checkpoints } from './checkpoints.ts';
 import type { ReplicaAccess } from './replica-monitor.ts';
@@ -43,6 +44,7 @@ const HASH_TIME = defineMetric(
 
 export interface Replicas extends ReplicaAccess {
   readonly clockGuard: ClockGuard;
+  readonly doubtfulTokens: DoubtfulTokens;
   readonly ownReport: () => ReplicaReport;
 }
 
@@ -77,14 +79,17 @@ export function createReplicas(
     const { peers } = raft().status();
     return peers.filter(({ id, isVoter }) => isVoter && id !== nodeId).map(({ id }) => id);
   });
+  const doubtfulTokens = new DoubtfulTokens(env.clock);
   const ownReport = (): ReplicaReport => ({
     condition: raft().status().replica,
     ...checkpoints.report(),
     clock: clockGuard.report(),
+    doubtfulTokens: doubtfulTokens.report(),
   });
   return {
     checkpoints,
     clockGuard,
+    doubtfulTokens,
     ownReport,
     async reportOf({ address, id }) {
       if (id === nodeId) return ownReport();
@@ -95,6 +100,7 @@ export function createReplicas(
       // The endpoint's name fixes the type of its result.
       const report = response.reply.value as ReplicaReport;
       clockGuard.heard(id, report.clock, askedMs);
+      doubtfulTokens.adopt(report.doubtfulTokens, askedMs);
       return report;
     },
   };

@@ -9,6 +9,7 @@ import { Metrics } from '../../lib/metrics.ts';
 import { serverMember } from '../../rpc/server-members.ts';
 import { Tables } from '../../state/tables.ts';
 import { ClockGuard } from '../clock-guard.ts';
+import { DoubtfulTokens } from '../doubtful-tokens.ts';
 import type { LeaderContext } from '../leader/leader-context.ts';
 import { FakeLan } from './fake-gossip.ts';
 import { FakeRaft } from './fake-raft.ts';
@@ -25,6 +26,7 @@ export function fakeLeaderContext(parts: Partial<LeaderContext> = {}): LeaderCon
     nodeId: 'id-n1',
     env,
     clockGuard: new ClockGuard(env.clock, silentLogger, () => []),
+    doubtfulTokens: new DoubtfulTokens(env.clock),
     log: silentLogger,
     raft: new FakeRaft(),
     lan,

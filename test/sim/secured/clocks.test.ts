@@ -1,10 +1,11 @@
 /** Wall clocks that jump or disagree. */
 
 import { expect, test } from 'vitest';
-import { SERVERS, SecuredCluster } from './cluster.ts';
+import { CLIENTS, SERVERS, SecuredCluster } from './cluster.ts';
 
 const LONG = { tags: ['long'] };
-const YEAR_MS = 365 * 86_400_000;
+const DAY_MS = 86_400_000;
+const YEAR_MS = 365 * DAY_MS;
 const leaderOf = (cluster) => SERVERS.find((node) => cluster.agent(node).server.isLeader());
 const createToken = (cluster, ExpirationTTL) => cluster.ok('PUT', 'acl/token', { body: { ExpirationTTL } });
 const statusOf = async (cluster, { SecretID }) =>
@@ -38,10 +39,10 @@ test.each(['the leader', 'every server'])(
       await cluster.sleep(5000);
       const ExpirationTime = new Date(cluster.clock.nowMs() - YEAR_MS / 2).toISOString();
       const fixed = await cluster.ok('PUT', 'acl/token', { body: { ExpirationTime } });
-      const [kept, deleted] = [await createToken(cluster, '1m'), await createToken(cluster, '1m')];
+      const [kept, deleted] = await Promise.all([createToken(cluster, '1m'), createToken(cluster, '1m')]);
       await cluster.ok('DELETE', `acl/token/${deleted.AccessorID}`);
       await cluster.sleep(7000);
-      if (who === 'the leader') await cluster.changeLeader();
+      await cluster.changeLeader();
       for (const node of nodes) cluster.agent(node).host.jump(YEAR_MS);
       await cluster.sleep(48_000);
       expect(await Promise.all([kept, deleted, fixed].map((token) => statusOf(cluster, token)))).toEqual([
@@ -50,6 +51,25 @@ test.each(['the leader', 'every server'])(
       await cluster.sleep(7000);
       expect(await statusOf(cluster, kept)).toBe(403);
     }),
+);
+
+test("a token keeps its lifetime when the servers' clocks catch up with the other machines'", LONG, () =>
+  SecuredCluster.run(
+    async (cluster) => {
+      // For the servers, this is the same as having been a day behind since their start.
+      for (const node of CLIENTS) cluster.agent(node).host.jump(DAY_MS);
+      cluster.gateway('gateway').host.jump(DAY_MS);
+      await cluster.sleep(12_000);
+      const token = await createToken(cluster, '1m');
+      for (const node of SERVERS) cluster.agent(node).host.jump(DAY_MS);
+      await cluster.sleep(55_000);
+      expect(await statusOf(cluster, token)).toBe(200);
+      await cluster.sleep(6000);
+      expect(await statusOf(cluster, token)).toBe(403);
+    },
+    undefined,
+    { gatewaySettings: { GATEWAY_CONSUMER_REPORT_INTERVAL: '30s' } },
+  ),
 );
 
 test(

@@ -1,4 +1,4 @@
-/** Tracks the wall clocks in the reports of agents and gateways, for `doctor`. The leader's own plays no part. */
+/** Tracks the wall clocks in the reports of agents and gateways, for `doctor` and the dates of tokens. The leader's own plays no part. */
 
 import { LruCache } from '../../../../shared/collections/lru-cache.ts';
 import type { ClockList } from '../../../../shared/model/clocks.ts';
@@ -35,6 +35,10 @@ export class ReportedClocks {
     const changeMs = Math.abs(originMs - (this.#readings.peek(key)?.originMs ?? Number.POSITIVE_INFINITY));
     const untilMs = nowMs + CURRENT_INTERVALS * report.intervalMs;
     this.#readings.set(key, { source, name, originMs, errorMs: Math.min(changeMs, MAX_DELAY_MS), untilMs });
+  }
+
+  origins(nowMs: number): number[] {
+    return [...this.#readings].flatMap(([, { originMs, untilMs }]) => (untilMs >= nowMs ? originMs : []));
   }
 
   list(filter: AclFilter, nowMs: number): ClockList {

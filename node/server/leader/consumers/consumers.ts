@@ -104,6 +104,10 @@ export class Consumers {
     return this.#clocks.list(new AclFilter(authorizer), this.#context.env.clock.monotonicMs());
   }
 
+  clockOrigins(): number[] {
+    return this.#clocks.origins(this.#context.env.clock.monotonicMs());
+  }
+
   recordGatewayClock(name: string, wallMs: number): void {
     // The reading stays listed until its gateway counts as missing.
     const intervalMs = 2 * STATUS_INTERVAL_MS;
