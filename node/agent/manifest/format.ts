@@ -61,9 +61,9 @@ export async function readManifest(dataDir: string): Promise<StoredManifest> {
   const labels = new Map<string, Label>();
   const text = await readFile(file, 'utf8').catch(() => undefined);
   if (text === undefined) return { labels, isIntact: !existsSync(file) };
-  const lines = text.split('\n');
-  let isIntact = lines.pop() === '';
-  for (const line of lines) {
+  let isIntact = true;
+  for (const line of text.split('\n')) {
+    if (line.trim() === '') continue;
     const [sign, path = '', ...label] = fieldsOf(line);
     if (sign === '+') labels.set(path, label);
     else if (sign === '-') labels.delete(path);

@@ -1,4 +1,12 @@
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -65,6 +73,11 @@ test('a manifest that is truncated inside a removal reports no loss', async () =
   truncateSync(join(dataDir, 'manifest'), readFileSync(join(dataDir, 'manifest')).length - 3);
   expect((await readManifest(dataDir)).labels.size).toBe(1);
   expect(await missing()).toEqual([]);
+});
+
+test.each(['', '\r\n', '\n \n\n'])('a manifest may end with %j', async (end) => {
+  writeFileSync(join(dataDir, 'manifest'), `["+","services/web","web"]${end}`);
+  expect(await missing()).toEqual(['services/web']);
 });
 
 test('the journal is compacted', async () => {
