@@ -1,5 +1,6 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { resolve } from 'node:path';
 import { build, defineConfig, type Options } from 'tsup';
 import { NOTICES_FILE } from './node/cli/license-notices.ts';
 import { collectNotices, formatNotices, type Notices } from './packaging/notices.ts';
@@ -144,6 +145,14 @@ export default defineConfig([
     outDir: 'dist/gateway',
     clean: ['!worker.js*'],
     noExternal: GATEWAY_LIBRARIES,
+    esbuildPlugins: [
+      noticesPlugin,
+      {
+        name: 'undici-dispatchers',
+        setup: ({ onResolve }) =>
+          onResolve({ filter: /^undici$/ }, () => ({ path: resolve('packaging/undici-dispatchers.mjs') })),
+      },
+    ],
     // undici is CommonJS, and requires only built-in modules.
     banner: { js: '#!/usr/bin/env node\nconst require = process.getBuiltinModule;' },
   },

@@ -1,6 +1,6 @@
 /** The multiplexed transport: one connection per agent, with plain HTTP as the fallback. */
 
-import { Agent, type buildConnector, upgrade } from 'undici';
+import { Agent, type buildConnector } from 'undici';
 import { Slots } from '../../shared/collections/slots.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
@@ -193,7 +193,8 @@ export function createWireTransport(options: WireTransportOptions): Transport {
       },
     });
     connections.add(connection);
-    upgrade(baseUrl + UPGRADE_PATH, { protocol: UPGRADE_PROTOCOL, dispatcher, signal: ended.signal }).then(
+    const request = { origin: baseUrl, path: UPGRADE_PATH, protocol: UPGRADE_PROTOCOL, signal: ended.signal };
+    dispatcher.upgrade(request).then(
       ({ socket }) => connection.start(socket),
       (error: Error) => {
         const isRefused = error.message === 'bad upgrade';

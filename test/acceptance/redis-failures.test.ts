@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { createServer } from 'node:tls';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { openRedis } from '../../gateway/adapters/node/backends.ts';
+import { openRedis } from '../../gateway/adapters/node/redis-server.ts';
 import { startProcess } from '../../launch/process.ts';
 import { realEnv } from '../../shared/env.ts';
 import { silentLogger } from '../../shared/log.ts';

@@ -3,7 +3,8 @@
 import type { Gateway, GatewayOptions } from '../../api.ts';
 import { parseSettings } from '../../settings.ts';
 import { embeddedRuntime, embedGateway, variablesOf } from '../embedded.ts';
-import { openRedis, openTransport } from './backends.ts';
+import { openTransport } from './backends.ts';
+import { openRedis } from './redis-server.ts';
 
 export function createGateway(options: GatewayOptions): Gateway {
   const variables = variablesOf(options, ['all', 'node']);

@@ -19,7 +19,7 @@ import { untilIdle } from '../../gauge.ts';
 import { createServices, type Services } from '../../services.ts';
 import type { GatewaySettings } from '../../settings.ts';
 import { openAccessFile } from './access-file.ts';
-import { openEmbeddedRedis, openRedis, openTransport } from './backends.ts';
+import { openEmbeddedRedis, openTransport } from './backends.ts';
 import { gatewayCertificates } from './certificates.ts';
 import { openDnsListener } from './dns-listener.ts';
 import { openFileState } from './file-state.ts';
@@ -63,7 +63,9 @@ export async function startGateway({
     transport.setTls(agentsTls);
   });
   const store =
-    redisUrl === '' ? { sharedState: await openEmbeddedRedis() } : openRedis(redisUrl, clock, logger);
+    redisUrl === ''
+      ? { sharedState: await openEmbeddedRedis() }
+      : (await import('./redis-server.ts')).openRedis(redisUrl, clock, logger);
   const accessFile =
     settings.accessLog === 'off' ? undefined : openAccessFile(settings.accessLogPath, clock, logger);
   const siblings = cluster.worker && connectToPrimary(cluster.worker, () => services.metrics(), clock);
