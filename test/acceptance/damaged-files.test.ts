@@ -163,7 +163,7 @@ describe.each([
       const { refusal, log } = await withAgent(async () => {
         await expectKeys('early', 'late');
         checks = await call('agent/checks');
-        if (/^checks\/(?!state)/.test(file))
+        if (/^checks\/(?!state)/.test(file) && damage !== 'deleted')
           await eventually(async () => (await call('health/state/critical')).includes(file));
         if (/^(?:services|checks)/.test(file)) await call('agent/service/register', WEB);
         if (file === 'acl-tokens.json') await call('agent/token/agent', { Token: TOKEN });

@@ -1,4 +1,4 @@
-/** Replaces each check whose file is damaged or deleted with a critical one. Without it, the instance would count as healthy. */
+/** Replaces each check whose file is damaged with a critical one. Without it, the instance would count as healthy. */
 
 import { basename } from 'node:path';
 import { BLANK_CHECK, NO_INDEXES } from '../../../shared/model/catalog.ts';
@@ -33,7 +33,7 @@ export function placeholdersFor(
       CheckID: id,
       Name: 'Damaged check',
       Status: 'critical',
-      Output: `The file ${file} is damaged or missing. Register this check again, or deregister it.`,
+      Output: `The file ${file} is damaged. Register this check again, or deregister it.`,
       ServiceID: serviceId,
       Type: PLACEHOLDER_TYPE,
     };

@@ -18,7 +18,6 @@ import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/d
 import { reportedMode, withSlashes } from '../../../shared/testing/platform.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { DEFAULT_CONFIG } from '../../config/testing/default-config.ts';
-import { missingFiles, readManifest } from '../manifest/format.ts';
 import { Manifest } from '../manifest/manifest.ts';
 import { CALLER, FakeBackend } from '../testing/fake-backend.ts';
 import { DefinitionFiles, readFolder } from './definition-files.ts';
@@ -358,31 +357,26 @@ describe('damage', () => {
     expect(existsSync(pathOf('checks', id))).toBe(false);
   });
 
-  async function withManifest(definitions, use) {
-    const manifest = new Manifest(dataDir, silentLogger);
-    await manifest.open();
-    const agent = await startAgent(definitions, { manifest });
-    await use(agent);
-    await agent.stop();
-    await manifest.close();
-  }
-
   it.each([
-    ['emptied', 'a registered service', 'web'],
-    ['emptied', 'a service from a file', 'db'],
-    ['emptied', 'the node', ''],
-    ['deleted', 'a registered service', 'web'],
-    ['deleted', 'a service from a file', 'db'],
-    ['deleted', 'the node', ''],
-  ])('of a check, if %s, keeps %s critical until it is registered again', async (damage, _, ServiceID) => {
+    ['a registered service', 'web'],
+    ['a service from a file', 'db'],
+    ['the node', ''],
+  ])('of a check with its own ID keeps %s critical until it is registered again', async (_, ServiceID) => {
     const definitions = { services: [service({ Name: 'db' })], checks: [] };
     const own = ttl({ CheckID: 'own', Name: 'own', ServiceID, Status: 'passing' });
-    const withAgent = (use) => withManifest(definitions, use);
+    const withAgent = async (use) => {
+      const manifest = new Manifest(dataDir, silentLogger);
+      await manifest.open();
+      const agent = await startAgent(definitions, { manifest });
+      await use(agent);
+      await agent.stop();
+      await manifest.close();
+    };
     await withAgent(async (agent) => {
       await agent.registerService(CALLER, service({}), API);
       await agent.registerCheck(CALLER, own);
     });
-    (damage === 'deleted' ? rmSync : truncateSync)(pathOf('checks', 'own'));
+    truncateSync(pathOf('checks', 'own'), 0);
     await withAgent(() => {});
     await withAgent(async (agent) => {
       await agent.reloadDefinitions(definitions);
@@ -392,20 +386,6 @@ describe('damage', () => {
       await agent.registerCheck(CALLER, own);
       expect(agent.checks().get('own')).toMatchObject({ Status: 'passing', Output: '' });
     });
-  });
-
-  it.each([
-    ['the check is deregistered', (agent) => agent.deregisterCheck(CALLER, 'service:web')],
-    ['its service is deregistered', (agent) => agent.deregisterService(CALLER, 'web')],
-    ["its service's file is deleted", () => rmSync(pathOf('services', 'web'))],
-  ])('of a check is no longer missing once %s', async (_, remove) => {
-    await withManifest(undefined, (agent) =>
-      agent.registerService(CALLER, service({ Checks: [ttl()] }), API),
-    );
-    rmSync(join(dataDir, 'checks'), { recursive: true });
-    await withManifest(undefined, remove);
-    await withManifest(undefined, (agent) => expect(agent.checks().size).toBe(0));
-    expect(missingFiles(dataDir, await readManifest(dataDir))).toEqual([]);
   });
 
   it('from an interrupted write is cleaned up', async () => {

@@ -1,6 +1,5 @@
 /** Persists the agent's services, checks and TTL states under data_dir. */
 
-import { existsSync } from 'node:fs';
 import { rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../../shared/env.ts';
@@ -150,15 +149,10 @@ export function createPersistence(
       const checks = await loadFolder(checkFolder, decodeCheck, ({ check }) => check.CheckID, 'check');
       for (const { service } of services.items) manifest?.add(servicePath(service.ID), [service.ID]);
       for (const record of checks.items) manifest?.add(checkPath(record.check.CheckID), checkLabel(record));
-      // A file that was found under another name has been renamed by now.
-      const deleted = manifest?.missingChecks().filter((file) => !existsSync(file)) ?? [];
       return {
         services: services.items,
         checks: checks.items,
-        damagedChecks: [...checks.damagedPaths, ...deleted].map((file) => ({
-          file,
-          label: manifest?.labelOf(file),
-        })),
+        damagedChecks: checks.damagedPaths.map((file) => ({ file, label: manifest?.labelOf(file) })),
         ttlStates,
         hasDamagedServices: services.damagedPaths.length > 0,
       };
@@ -184,8 +178,7 @@ function decoded<T>(
     log.error(failure, {
       file: file.path,
       error: messageOf(error),
-      remedy:
-        'repeat its registration or heartbeat, or delete the file, restart and deregister any check that remains',
+      remedy: 'repeat its registration or heartbeat, or delete the file and restart',
     });
     return undefined;
   }

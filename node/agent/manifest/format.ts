@@ -78,23 +78,18 @@ export function missingFiles(dataDir: string, { isIntact, labels }: StoredManife
   return [...labels].flatMap(([path, label]) => {
     const loss = lossOf(path, label);
     if (loss === undefined || existsSync(join(dataDir, path))) return [];
-    const remedy = isCheckPath(path) ? loss.remedy : `unless it was removed on purpose, ${loss.remedy}`;
-    return { ...loss, path, remedy };
+    return { ...loss, path, remedy: `unless it was removed on purpose, ${loss.remedy}` };
   });
-}
-
-export function isCheckPath(path: string): boolean {
-  return path.startsWith('checks/');
 }
 
 function lossOf(path: string, [id = '', serviceId = '']: Label): Loss | undefined {
   if (path.startsWith('services/'))
     return { contents: `service ${JSON.stringify(id)}`, remedy: 'register the service again' };
-  if (!isCheckPath(path)) return FIXED_FILES.get(path);
+  if (!path.startsWith('checks/')) return FIXED_FILES.get(path);
   const owner = serviceId === '' ? 'the node' : `service ${JSON.stringify(serviceId)}`;
   return {
     contents: `check ${JSON.stringify(id)}`,
-    remedy: `register the check again or deregister it: ${owner} is critical until then`,
+    remedy: `register the check again: ${owner} can count as healthy without it`,
   };
 }
 

@@ -7,15 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { syncDirectory } from '../../raft/wal/node-disk.ts';
-import {
-  encodeLine,
-  FIXED_PATHS,
-  isCheckPath,
-  type Label,
-  MANIFEST_FILE,
-  missingFiles,
-  readManifest,
-} from './format.ts';
+import { encodeLine, FIXED_PATHS, type Label, MANIFEST_FILE, missingFiles, readManifest } from './format.ts';
 
 /** The journal is compacted once it has this many more appended lines than entries. */
 const SLACK_LINES = 1000;
@@ -29,7 +21,6 @@ export class Manifest {
   readonly #path: string;
   readonly #log: Logger;
   #labels = new Map<string, Label>();
-  #missingChecks: ReadonlySet<string> = new Set();
   #isOpen = false;
   /** Undefined if the next write must replace the file. */
   #journal: FileHandle | undefined;
@@ -45,24 +36,15 @@ export class Manifest {
     this.#log = log;
   }
 
-  /**
-   * Logs the missing files, and unlists them except for checks. Call it with the directory locked, before anything creates
-   * them again.
-   */
+  /** Logs and unlists the missing files. Call it with the directory locked, before anything creates them again. */
   async open(): Promise<void> {
     const stored = await readManifest(this.#dataDir);
-    const missing = missingFiles(this.#dataDir, stored);
-    for (const { path, ...loss } of missing)
+    for (const { path, ...loss } of missingFiles(this.#dataDir, stored))
       this.#log.error('a file of the data directory is missing', {
         file: join(this.#dataDir, path),
         ...loss,
       });
-    this.#missingChecks = new Set(missing.map(({ path }) => path).filter(isCheckPath));
-    this.#labels = new Map(
-      [...stored.labels].filter(
-        ([path]) => this.#missingChecks.has(path) || existsSync(join(this.#dataDir, path)),
-      ),
-    );
+    this.#labels = new Map([...stored.labels].filter(([path]) => existsSync(join(this.#dataDir, path))));
     this.#isOpen = true;
     this.#nextBatch();
     await this.#written;
@@ -72,11 +54,6 @@ export class Manifest {
   addFixedFiles(): void {
     for (const file of FIXED_PATHS.map((path) => join(this.#dataDir, path)))
       if (existsSync(file)) this.add(file, []);
-  }
-
-  /** The check files that were missing at the start. Each stays listed until its check is deregistered. */
-  missingChecks(): string[] {
-    return Array.from(this.#missingChecks, (path) => join(this.#dataDir, path));
   }
 
   labelOf(file: string): Label | undefined {

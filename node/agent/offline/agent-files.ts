@@ -14,7 +14,7 @@ import { parseLogEnd } from '../../raft/wal/log-end.ts';
 import { decodeRecord } from '../../rpc/identity/identity-store.ts';
 import { decodeOrphans } from '../floating/orphan-file.ts';
 import { decodeCheck, decodeService, decodeTtlState } from '../local/persisted-form.ts';
-import { isCheckPath, missingFiles, readManifest } from '../manifest/format.ts';
+import { missingFiles, readManifest } from '../manifest/format.ts';
 import { isNodeId } from '../node-id.ts';
 import { decodeTokens } from '../token-file.ts';
 import { verifySnapshot } from './snapshot-file.ts';
@@ -177,7 +177,7 @@ export async function checkAgentFiles(
     onBytes(entry.bytes);
   }
   for (const { contents, path, remedy } of missingFiles(dataDir, await readManifest(dataDir))) {
-    const what = `is missing; ${remedy}. The next start logs this${isCheckPath(path) ? '' : ' once'}, and continues`;
+    const what = `is missing; ${remedy}. The next start logs this once, and continues`;
     const defects: Defect[] = [{ severity: 'damaged', offset: undefined, what }];
     reports.push({ path, kind: 'missing file', bytes: 0, detail: contents, defects });
   }
