@@ -47,6 +47,7 @@ import { SnapshotPath } from './snapshot/snapshot-path.ts';
 import { collectWanGauges } from './wan-gauges.ts';
 import { createStateMachine } from './writes/fsm.ts';
 import { StorageQuota } from './writes/storage-quota.ts';
+import { reportUnmovedKeys } from './writes/unmoved-keys.ts';
 import { WritePath } from './writes/write-path.ts';
 
 /** Also delays the creation of the CA, which takes about 250 ms of CPU, until the agent has started. */
@@ -182,6 +183,7 @@ export class ServerCore {
         ],
         (operation) => operation.name,
       ),
+      onResult: reportUnmovedKeys(store, env.clock, options.metrics),
       onApplied: (name, args, result) => this.#duties?.applied(name, args, result),
     });
     this.#restoreRun = new RestoreRun({

@@ -42,6 +42,9 @@ const OPTIONS = {
 const writes = (via: string) => (cluster) => cluster.ok('PUT', `kv/${cluster.nowMs}`, { via, body: 1 });
 const resolves = (via: string) => async (cluster) => (await cluster.resolve('local', via)).includes(ADDRESS);
 
+const setHome = (cluster, Home) =>
+  cluster.ok('PUT', 'internal/proconsul/migration', { body: { Homes: [{ Prefix: '', Home }] } });
+
 const FAULTS: Record<string, Fault> = {
   'a lost quorum': {
     inject: (cluster) => SERVERS.slice(1).map((node) => cluster.kill(node)),
@@ -140,6 +143,11 @@ const FAULTS: Record<string, Fault> = {
     client: async (cluster) => (await cluster.resolve('stray')).length === 0,
     finding: 'token-rejected: client1',
   },
+  'keys that have not moved from Consul': {
+    inject: (cluster) => setHome(cluster, 'consul'),
+    client: writes('gateway'),
+    finding: 'keys-not-moved',
+  },
   'all servers wiped': {
     async inject(cluster) {
       for (const node of SERVERS) cluster.kill(node);
@@ -175,6 +183,32 @@ test.for(Object.keys(FAULTS))('doctor reports %s', { tags: 'long' }, (name) =>
     undefined,
     OPTIONS,
   ),
+);
+
+test('a refused transaction is reported for a minute', { tags: 'long' }, () =>
+  SecuredCluster.run(
+    async (cluster) => {
+      const body = [{ KV: { Verb: 'set', Key: 'a' } }];
+      for (const home of ['consul', 'to-proconsul']) {
+        await setHome(cluster, home);
+        await expect(cluster.ok('PUT', 'txn', { body })).rejects.toThrow('proconsul move');
+        expect(await cluster.runDoctor('server1')).toContain('keys-not-moved');
+        await cluster.sleep(60_000);
+        expect(await cluster.runDoctor('server1')).toMatch(/^All is well/);
+      }
+    },
+    undefined,
+    OPTIONS,
+  ),
+);
+
+test('doctor reports a gateway that has never reached an agent, when run through it', { tags: 'long' }, () =>
+  SecuredCluster.run(async (cluster) => {
+    cluster.gateway('gateway').end();
+    cut(cluster, 'gateway', NODES);
+    cluster.restartGateway('gateway');
+    expect(await cluster.runDoctor('gateway')).toMatch(/^no-servers: /);
+  }),
 );
 
 test('an agent that the gateway has never reached is only a warning', { tags: 'long' }, () =>

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { request } from '../../shared/testing/request.ts';
-import { startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
+import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from './agent-process.ts';
 
 const WORKER_BUNDLE = GATEWAY_PROGRAM.replace('server.js', 'worker.js');
 const WORKERD = fileURLToPath(new URL('../../node_modules/.bin/workerd', import.meta.url));
@@ -111,4 +111,12 @@ test('serves watch streams and Prometheus targets without shared state', async (
   expect(await targets.json()).toMatchObject([
     { targets: ['10.1.2.3:80'], labels: { __meta_consul_service: 'web' } },
   ]);
+});
+
+test('doctor reports a Worker that reaches no agent, when run through it', async () => {
+  await agent.process.stop('SIGKILL');
+  expect(await cli({ url }, 'doctor')).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/^no-servers: /),
+  });
 });

@@ -54,6 +54,8 @@ export interface WritePathOptions {
   readonly aclRouter: AclRouter | undefined;
   /** Undefined if ACLs are disabled. */
   readonly guard: Guard | undefined;
+  /** Called with the result of each proposed command, also a refused one. */
+  readonly onResult?: (applied: unknown) => void;
   /** Called on the leader after each applied write. */
   readonly onApplied: (name: string, args: unknown, result: unknown) => void;
 }
@@ -124,6 +126,7 @@ export class WritePath {
       this.#options.raft.propose(data),
     );
     metrics.commitTime.add(env.clock.monotonicMs() - startMs);
+    this.#options.onResult?.(applied.result);
     return applied.result;
   }
 

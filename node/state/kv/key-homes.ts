@@ -24,6 +24,11 @@ export function requireHomeOfTree(tables: Tables, prefix: string): void {
     if (Prefix.startsWith(prefix)) requireHome(tables, Prefix);
 }
 
+/** Whether `requireHome` produced this message. A command's result keeps only the text of a refusal. */
+export function isHomeRefusal(message: string): boolean {
+  return /" is (?:moving between the clusters|still Consul): /.test(message);
+}
+
 function refusal({ Home, Prefix }: KeyHome, key: string): Refusal {
   const name = JSON.stringify(key);
   if (Home !== 'consul')

@@ -5,7 +5,7 @@ import type { HealthCheck } from '../../../../shared/model/catalog.ts';
 import type { GatewayWarning } from '../../../../shared/model/gateway-warnings.ts';
 import type { ApiClient } from '../../api-client.ts';
 import { printable } from '../../table.ts';
-import type { ClusterFacts } from './facts.ts';
+import { type ClusterFacts, gauge } from './facts.ts';
 
 export const TOKEN_REJECTED = {
   name: 'token-rejected',
@@ -30,6 +30,17 @@ export const GATEWAY_SILENT = {
     awaitedGateways.map((name) =>
       printable(`checks wait for heartbeats through ${name === '' ? 'a gateway' : `gateway ${name}`}`),
     ),
+};
+
+export const KEYS_NOT_MOVED = {
+  name: 'keys-not-moved',
+  when: 'In the last minute, a write or lock was refused because its key has not moved from Consul.',
+  remedy:
+    "Move the prefix that the client's error names with `proconsul move -prefix`, or move the client's machine back. See docs/guides/moving-from-consul.md.",
+  find: ({ agents }: ClusterFacts): string[] =>
+    agents.some((agent) => gauge(agent, 'migration.refusing_writes') === 1)
+      ? ['writes were refused in the last minute, because their keys had not moved from Consul']
+      : [],
 };
 
 /** @returns the gateways that checks wait for; '' for an unknown one */

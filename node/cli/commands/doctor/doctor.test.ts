@@ -261,6 +261,13 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
   ],
   [{ importer: mirroring({}) }, {}],
   [
+    second({ gauges: { 'migration.refusing_writes': 1 } }),
+    {
+      'keys-not-moved':
+        'writes were refused in the last minute, because their keys had not moved from Consul',
+    },
+  ],
+  [
     { importer: mirroring({ silentMs: 20_000, problems: ['a was written'] }) },
     {
       'importer-stopped': 'the importer from old:8500 stopped or lost the new cluster 20 s ago',
@@ -616,7 +623,10 @@ Gateways report to the leader every 10 s and when they shut down, which needs \`
 | Silent since the whole cluster restarted | Not checked, for 72 hours |
 | Embedded in another program, and silent | Not checked, for an hour |
 | On Workers, of an older release, or never accepted with its token | Not checked, while it polls an agent that sends [consumer reports](../guides/consumers.md) |
-| Has never reached an agent | Nothing, so run the command through each new gateway |
+| Has never reached an agent, or is on Workers while consumer reports are off | Nothing |
+
+A server can say \`All is well\` while a gateway that it does not know fails. Run \`proconsul doctor -http-addr=GATEWAY_URL\` for each new gateway and
+each Worker. It reports \`no-servers\` if that gateway reaches no agent.
 
 | Finding | Condition | Remedy |
 | --- | --- | --- |

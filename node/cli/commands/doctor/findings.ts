@@ -8,7 +8,7 @@ import {
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
 import { NO_BACKUP, NO_UNDO, OLD_BACKUP } from './backups.ts';
 import { CERTIFICATE_ENDED, CERTIFICATE_ENDS, CONNECT_ROOT_ENDED, isExpiryError } from './certificates.ts';
-import { GATEWAY_SILENT, gatewaysWith, TOKEN_REJECTED } from './client-faults.ts';
+import { GATEWAY_SILENT, gatewaysWith, KEYS_NOT_MOVED, TOKEN_REJECTED } from './client-faults.ts';
 import { WRONG_CLOCK } from './clocks.ts';
 import { CONSUMERS_DOWN, UNKNOWN_NAME } from './consumers.ts';
 import { ACL_REPLICATION_STALLED, DATACENTER_FAILED } from './datacenters.ts';
@@ -180,6 +180,7 @@ export const FINDINGS: readonly FindingKind[] = [
       'Stop the writer, then give the item the same value in both clusters or delete it. See docs/guides/moving-from-consul.md.',
     find: ({ importer }) => capped(importer?.problems ?? []),
   },
+  KEYS_NOT_MOVED,
   {
     name: 'checks-disagree',
     when: "Floating services' checks fail on one agent and pass on others.",
