@@ -7,6 +7,7 @@ import type { Member } from '../../launch/member.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { createClient } from '../../shared/client/client.ts';
 import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
+import { asClient } from '../doctor-rule/processes.ts';
 
 /** @param project has the package installed and the examples copied into it */
 export async function expectExampleFailover(project: string, node: string): Promise<void> {
@@ -34,9 +35,13 @@ export async function expectExampleFailover(project: string, node: string): Prom
     return child;
   };
   const [killed, survivor] = [start('orders'), start('orders')];
-  for (const replica of [killed, survivor]) await untilPrinted(replica, 'registered');
+  for (const replica of [killed, survivor]) await untilRegistered(replica);
   const caller = start('caller');
-  const untilServedBy = ({ pid }: LocalProcess) => untilPrinted(caller, `"servedBy":${pid},`);
+  const untilServedBy = ({ pid }: LocalProcess) =>
+    eventually(
+      asClient('the caller', gateway.url, () => hasPrinted(caller, `"servedBy":${pid},`)),
+      `a response from process ${pid}`,
+    );
   for (const replica of [killed, survivor]) await untilServedBy(replica);
 
   const leader = await eventually(async () => {
@@ -46,13 +51,17 @@ export async function expectExampleFailover(project: string, node: string): Prom
   await Promise.all([killed.stop('SIGKILL'), leader.stop('SIGKILL')]);
   await eventually(async () => (await client.health.service('orders', { passing: true })).length === 1);
   // The caller finds a new replica only if its watch has survived the election.
-  await untilServedBy(start('orders'));
+  const added = start('orders');
+  await untilRegistered(added);
+  await untilServedBy(added);
   expect(caller.isRunning(), caller.output()).toBe(true);
 }
 
-async function untilPrinted(child: LocalProcess, text: string): Promise<void> {
-  await eventually(() => {
-    if (!child.isRunning()) throw new AbortPolling(child.output().slice(-2000));
-    return child.output().includes(text);
-  }, `${child.name} to print ${text}`);
+async function untilRegistered(replica: LocalProcess): Promise<void> {
+  await eventually(() => hasPrinted(replica, 'registered'));
+}
+
+function hasPrinted(child: LocalProcess, text: string): boolean {
+  if (!child.isRunning()) throw new AbortPolling(child.output().slice(-2000));
+  return child.output().includes(text);
 }

@@ -21,7 +21,7 @@ export const doctorRule: DoctorRule = new DoctorRule(() => performance.now());
 
 /**
  * Counts 5xx responses and failed connections of `fetch` and undici. Agents outside the cluster fixture are recognized
- * by the request's token, which `doctor` then uses.
+ * by an API path or by the request's token, which `doctor` then uses.
  */
 export function observeRequests(): void {
   const pending = new WeakMap<object, (isRight: boolean) => void>();
@@ -29,7 +29,7 @@ export function observeRequests(): void {
     const { request } = event as UndiciEvent;
     const url = String(request.origin);
     const token = clusterAt(url)?.token || tokenIn(request.headers);
-    if (token !== '' || clusterAt(url) !== undefined)
+    if (token !== '' || clusterAt(url) !== undefined || request.path.startsWith('/v1/'))
       pending.set(request, beginRequest(requestKind(request.method, request.path), url, token));
   });
   for (const channel of ['undici:request:headers', 'undici:request:error'])
@@ -60,6 +60,24 @@ export function beginRequest(
   token = clusterAt(url)?.token ?? '',
 ): (isRight: boolean) => void {
   return doctorRule.begin(`${client} at ${url}`, () => runDoctor(url, token));
+}
+
+/** Wraps a probe for `eventually` that tells whether a client in another process has the right answer. */
+export function asClient(
+  client: string,
+  url: string,
+  probe: () => boolean | Promise<boolean>,
+): () => Promise<boolean> {
+  return async () => {
+    const end = beginRequest(client, url);
+    let isRight = false;
+    try {
+      isRight = await probe();
+      return isRight;
+    } finally {
+      end(isRight);
+    }
+  };
 }
 
 function tokenIn(headers: readonly string[]): string {

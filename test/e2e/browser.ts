@@ -5,7 +5,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import axe from 'axe-core';
+import { clusterAt } from '../../launch/local-cluster.ts';
 import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
+import { beginRequest } from '../doctor-rule/processes.ts';
 
 export interface BrowserPage {
   /** The DevTools target ID. */
@@ -16,7 +18,7 @@ export interface BrowserPage {
    * @throws Error with the page's exception
    */
   evaluate<T>(expression: string): Promise<T>;
-  /** Waits until the expression is true in the page. */
+  /** Waits until the expression is true in the page. Meanwhile, the UI's banner for outdated data counts for the doctor rule. */
   until(description: string, expression: string): Promise<void>;
   /** Types into the element, replacing its value. */
   type(selector: string, text: string): Promise<void>;
@@ -177,7 +179,13 @@ function createPage(id: string, send: BrowserPage['send'], consoleErrors: readon
     return result.value as T;
   };
   const until = (description: string, expression: string) =>
-    eventually(() => evaluate<boolean>(`Boolean(${expression})`), description).then(() => undefined);
+    eventually(async () => {
+      const [isMet, origin, isCurrent] = await evaluate<[boolean, string, boolean]>(
+        `[Boolean(${expression}), location.origin, !document.querySelector('.outdated.trouble')]`,
+      );
+      if (clusterAt(origin) !== undefined) beginRequest('the web UI', origin)(isCurrent);
+      return isMet;
+    }, description).then(() => undefined);
   // Query and click in one step, because layout shifts would make a pointer miss.
   const click = (selector: string) =>
     until(

@@ -10,6 +10,7 @@ import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { HUB_ADDRESS, Network, serverAddress } from '../chaos/network.ts';
+import { doctorRule } from '../doctor-rule/processes.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { documentedCommands } from './documented-commands.ts';
 import { canUseNamespaces, findConsul } from './tools.ts';
@@ -96,6 +97,13 @@ describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul clu
     MACHINES.flatMap((name) =>
       said[name].filter((line) => line.startsWith('lost')).map((line) => `${name} ${line}`),
     );
+
+  const runDoctor = () => run('hub', 'proconsul doctor || true').catch(String);
+  /** Lookups need no doctor rule, because one that is `lost` fails the test. */
+  function observeContender(name, line) {
+    if (/^(?:wrote|denied|refused)/.test(line))
+      doctorRule.begin(`the contender on ${name}`, runDoctor)(!line.startsWith('refused'));
+  }
 
   async function startImporter() {
     const importer = start('hub', mirror);
@@ -227,6 +235,7 @@ describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul clu
         const lines = (partial + text).split('\n');
         partial = lines.pop();
         said[name].push(...lines);
+        for (const line of lines) observeContender(name, line);
       });
     }
     const register = (name, Check) =>
@@ -330,7 +339,8 @@ describe.runIf(consul !== undefined && canUseNamespaces())('a secured Consul clu
     await run('hub', keysBack);
     for (const name of ['m1.contend', 'm3.contend']) flag(name, true);
     await Promise.all([says('m1', 'refused'), says('m3', 'wrote')]);
-    await keepLooking();
+    const isReported = async () => (await runDoctor()).includes('keys-not-moved');
+    await Promise.all([keepLooking(), eventually(isReported, 'the refused writes in doctor', 3 * POLL_MS)]);
 
     await stopContender('m3', inOld);
     await Promise.all([moved('m2', move), moved('m3', move), run('hub', moveKeys)]);

@@ -10,6 +10,7 @@ import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { AGENT_PROGRAM, GATEWAY_PROGRAM } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { Network, serverAddress } from '../chaos/network.ts';
+import { doctorRule } from '../doctor-rule/processes.ts';
 import { temporaryFolder } from './agent-process.ts';
 import { documentedCommands } from './documented-commands.ts';
 import { canUseNamespaces, findPrometheus } from './tools.ts';
@@ -79,6 +80,19 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
     const text = await promise;
     return text === '' ? undefined : (JSON.parse(text) as { data?: T }).data;
   };
+  const instancesOf = async (expression: string) => {
+    type Vector = { result: { metric: { instance: string } }[] };
+    const vector = await request<Vector>('query', '--data-urlencode', `query=${expression}`);
+    return vector?.result.map(({ metric }) => metric.instance) ?? [];
+  };
+  const runDoctor = async () => (await shell('. /etc/proconsul/env; proconsul doctor')).output;
+  /** Like `eventually`. Meanwhile, Prometheus's failed scrapes count for the doctor rule. */
+  const whileScraping = (probe: () => Promise<boolean>, description: string) =>
+    eventually(async () => {
+      const end = doctorRule.begin('scrapes', runDoctor);
+      end((await instancesOf('up == 0')).length === 0);
+      return probe();
+    }, description);
 
   beforeAll(async () => {
     network = Network.create(SERVERS.length);
@@ -143,11 +157,6 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
     // The shell creates the file before the token is written.
     const token = join(out, 'monitoring.token');
     await eventually(() => existsSync(token) && statSync(token).size > 0, 'the token');
-    const instancesOf = async (expression: string) => {
-      type Vector = { result: { metric: { instance: string } }[] };
-      const vector = await request<Vector>('query', '--data-urlencode', `query=${expression}`);
-      return vector?.result.map(({ metric }) => metric.instance) ?? [];
-    };
     for (const counter of ['audit_dropped', 'snapshot_agent_save_count', 'floating_moves{reason="drain"}'])
       await eventually(
         async () => (await instancesOf(`consul_${counter} == 0`)).length === 3,
@@ -159,7 +168,7 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
     const id = new RegExp(`(\\S+) +${follower.split(':')[0]}:`).exec(peers)?.[1];
     await done(`. /etc/proconsul/env; proconsul operator raft transfer-leader -id=${id}`);
     const elected = 'rate(consul_raft_state_leader[1m]) > 0 and consul_server_isLeader == 1';
-    await eventually(async () => (await instancesOf(elected)).includes(follower), 'the election');
+    await whileScraping(async () => (await instancesOf(elected)).includes(follower), 'the election');
 
     const { groups } = parse(readFileSync(join(ROOT, 'monitoring/alerts.yml'), 'utf8'));
     const { expr } = groups[0].rules.find(({ alert }) => alert === 'ProconsulAuditLosesLines');
@@ -167,7 +176,7 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
     await auditReader.stop('SIGKILL');
     // Each scrape is audited. The alert's window must begin at 0, or it missed the first line.
     const fromFirstLine = `(${expr}) and min_over_time(consul_audit_dropped[10m]) == 0`;
-    await eventually(async () => (await instancesOf(fromFirstLine)).length === 3, 'the lost lines');
+    await whileScraping(async () => (await instancesOf(fromFirstLine)).length === 3, 'the lost lines');
   });
 
   test('Prometheus scrapes every metric used by the alerts and the dashboard', async () => {
@@ -182,7 +191,7 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
 
     // Some metrics appear only after an agent failure or a rejected RPC.
     await processes[2]?.stop('SIGKILL');
-    await eventually(async () => {
+    await whileScraping(async () => {
       for (const i of [0, 1])
         await shell(`curl -sk -X PUT -d no https://${serverAddress(i)}:8501/v1/kv/forbidden`);
       const known = [

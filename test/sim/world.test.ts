@@ -5,12 +5,11 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import { BAD_MINUTE_MS } from '../doctor-rule/rule.ts';
 import { BUGS } from './bugs.ts';
 import { regressionSeeds } from './regression-seeds.ts';
 import { simulate, testPlantedBugs } from './run-command.ts';
 import { shrink } from './shrink.ts';
-import { DEFAULT_CHAOS_MS, RECOVERY_MS } from './world/world.ts';
+import { runWorld } from './world/world.ts';
 
 /** The tests use fixed seeds, and `npm run sim` explores others. A failure names its seed. */
 const SEEDS = 12;
@@ -84,6 +83,6 @@ describe('shrinking', () => {
   });
 });
 
-it('a run fails before a client can have the bad minute of the doctor rule', () => {
-  expect(DEFAULT_CHAOS_MS + RECOVERY_MS).toBeLessThan(BAD_MINUTE_MS);
+it('refuses a fault phase that would let clients fail for a minute', async () => {
+  await expect(runWorld({ seed: 1, chaosMs: 30_000 })).rejects.toThrow('doctor rule');
 });

@@ -20,7 +20,7 @@ function expected(keepalive: number, first: number, last: number): string[] {
 }
 
 await runScenario('consul-template', 3, async (scenario) => {
-  const { api, commands, killLeader, sh, start, until } = scenario;
+  const { api, commands, killLeader, sh, start, untilCurrent } = scenario;
   const [setup, run] = commands;
   await sh(setup);
   await startInstances(scenario, 50);
@@ -28,7 +28,7 @@ await runScenario('consul-template', 3, async (scenario) => {
   writeFileSync('count.sh', 'grep -c ^server "$1" >>counts || true');
   for (const file of FILES) start(run?.replace('upstream.conf', `'${file}:sh count.sh ${file}'`));
   const untilRendered = async (lines: readonly string[]) => {
-    for (const file of FILES) await until(() => isDeepStrictEqual(rendered(file), lines));
+    for (const file of FILES) await untilCurrent(() => isDeepStrictEqual(rendered(file), lines));
   };
   await untilRendered(expected(16, 1, 50));
   assert.notDeepEqual(await api('kv/consul-template/?keys'), []);

@@ -10,7 +10,7 @@ import { LocalCluster, type Topology } from '../../../launch/local-cluster.ts';
 import { CURRENT, type Member } from '../../../launch/member.ts';
 import { type LocalProcess, startProcess } from '../../../launch/process.ts';
 import { AbortPolling, eventually } from '../../../shared/testing/eventually.ts';
-import { applyRuleToProgram } from '../../doctor-rule/processes.ts';
+import { applyRuleToProgram, asClient } from '../../doctor-rule/processes.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 export const CACHE = join(ROOT, '.cache');
@@ -33,6 +33,8 @@ export interface Scenario {
   api<T>(path: string, body?: unknown): Promise<T>;
   /** Like `eventually`, but fails as soon as a started program exits by itself. */
   until: typeof eventually;
+  /** Like `until`, for a running program's view of the registry. Each miss counts for the doctor rule. */
+  untilCurrent(probe: () => boolean | Promise<boolean>): Promise<unknown>;
   /** Kills the Raft leader. Resolves once `during` has run and the other servers have marked the leader as failed. */
   killLeader(during?: () => Promise<unknown>): Promise<void>;
 }
@@ -90,11 +92,12 @@ export async function runScenario(
       return program;
     },
     api: async <T>(path: string, body?: unknown) => (await cluster.call(gateway, path, body)) as T,
-    until: (probe) =>
+    until: (probe, description = String(probe)) =>
       eventually(() => {
         if (exitedProgram !== undefined) throw new AbortPolling(`exited: ${exitedProgram}`);
         return probe();
-      }, String(probe)),
+      }, description),
+    untilCurrent: (probe) => scenario.until(asClient('the program', gateway.url, probe), String(probe)),
     killLeader: (during) => killLeader(scenario, during),
   };
   try {

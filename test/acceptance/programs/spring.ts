@@ -48,7 +48,7 @@ async function steps(scenario: Scenario): Promise<void> {
     assert.equal(await read('instances/stock'), '[1]');
     await sh('proconsul kv put config/orders/greeting welcome');
   });
-  await until(async () => (await read('greeting')) === 'welcome');
+  await scenario.untilCurrent(async () => (await read('greeting')) === 'welcome');
   assert.equal(await read('instances/orders'), '[8080]');
   assert.ok((await consumers.expectAll()) > since);
   await consumers.expectRestore();

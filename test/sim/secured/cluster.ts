@@ -196,9 +196,11 @@ export class SecuredCluster {
 
   /** The sorted addresses of a service in DNS. */
   async resolve(service: string, via = 'server1'): Promise<string[]> {
-    const { answers } = await sendQuery(this.agent(via).dns, `${service}.service.consul.`, 'A', {
+    const end = this.beginRequest('DNS', via);
+    const { answers, rcode } = await sendQuery(this.agent(via).dns, `${service}.service.consul.`, 'A', {
       transport: 'tcp',
     });
+    end(rcode !== 'SERVFAIL');
     return answers.map((record) => record.split(' ').at(-1) ?? '').sort();
   }
 

@@ -6,6 +6,7 @@ import { SeededRandom, SimulatedClock } from '../../../shared/testing/simulated-
 import type { KvOperation } from '../../checkers/kv-model.ts';
 import type { Hold } from '../../checkers/locks.ts';
 import type { WatchView } from '../../checkers/watch.ts';
+import { BAD_MINUTE_MS } from '../../doctor-rule/rule.ts';
 import { Invariants, Violation } from '../raft-invariants.ts';
 import {
   ClientAgent,
@@ -62,7 +63,7 @@ export interface WorldResult {
   readonly simulatedMs: number;
 }
 
-export const DEFAULT_CHAOS_MS = 8000;
+const DEFAULT_CHAOS_MS = 8000;
 export const DEFAULT_OPERATIONS = 120;
 /** The time limit for a new cluster to accept its first write. */
 const BEGIN_MS = 20_000;
@@ -71,7 +72,7 @@ const BEGIN_MS = 20_000;
  * The product's longest waits are the 9 s keepalive timeout and the 7 s for which a request waits for a
  * leader.
  */
-export const RECOVERY_MS = 30_000;
+const RECOVERY_MS = 30_000;
 const COMPARE_EVERY_MS = 250;
 /** The time limit for watchers and servers to converge after the last write. */
 const CONVERGENCE_MS = 10_000;
@@ -86,8 +87,11 @@ const MAX_SERVERS = 7;
  * Runs one history. Checks Raft's invariants after every event and the clients' observations at the end.
  *
  * @throws Violation if a check fails
+ * @throws RangeError if clients could fail for a minute unnoticed. These agents lack the API that the doctor rule needs.
  */
 export async function runWorld(options: WorldOptions): Promise<WorldResult> {
+  if ((options.chaosMs ?? DEFAULT_CHAOS_MS) + RECOVERY_MS >= BAD_MINUTE_MS)
+    throw new RangeError(`the doctor rule needs a fault phase under ${BAD_MINUTE_MS - RECOVERY_MS} ms`);
   const world = new World(options);
   const onRejection = (error: unknown) => world.fail(new Violation(`unhandled rejection: ${stackOf(error)}`));
   process.on('unhandledRejection', onRejection);
