@@ -152,10 +152,7 @@ async function measure(
   await beforeSteady?.();
   // Lets Prometheus fetch the status changes, so that they do not count as steady load.
   await sleep(Math.min(steadyMs, SETTLE_MS));
-  const { cpuMsPerSecond, privateMib, residentMib } = await steadyUsage(cluster.pids);
-  report.set('steady CPU, ms/s', cpuMsPerSecond);
-  report.set('summed RSS, MiB', residentMib);
-  report.set('summed private memory, MiB', privateMib);
+  for (const [name, value] of await steadyUsage(cluster)) report.set(name, value);
   await requireNoDiscoveryErrors(prometheus, prometheusPort);
   await afterSteady?.();
 
@@ -171,26 +168,27 @@ async function measure(
 }
 
 /** Memory is the mean of one sample per second, because it rises and falls with garbage collection. */
-async function steadyUsage(
-  pids: readonly number[],
-): Promise<{ cpuMsPerSecond: number; residentMib: number; privateMib: number }> {
+async function steadyUsage({ clients, pids, servers }: TargetsCluster): Promise<Report> {
+  const roleOf = (pid: number): string => {
+    if (servers.some(({ process }) => process.pid === pid)) return 'servers';
+    return clients.some(({ process }) => process.pid === pid) ? 'client agents' : 'gateway or nginx';
+  };
   const startMs = performance.now();
   const startUs = cpuUs(pids);
   const samples = steadyMs / 1000;
-  let totalKib = 0;
-  let totalPrivateKib = 0;
+  const memory: Report = new Map();
+  const add = (name: string, kib: number) => memory.set(name, (memory.get(name) ?? 0) + kib / samples / 1024);
   for (let i = 0; i < samples; i++) {
     await sleep(1000);
-    const residents = pids.map(residentKib);
-    if (residents.includes(0)) throw new Error('a process of the cluster has exited');
-    totalKib += residents.reduce((sum, kib) => sum + kib);
-    totalPrivateKib += pids.reduce((sum, pid) => sum + privateKib(pid), 0);
+    if (pids.map(residentKib).includes(0)) throw new Error('a process of the cluster has exited');
+    for (const pid of pids) {
+      const kib = privateKib(pid);
+      add('summed RSS, MiB', residentKib(pid));
+      add('summed private memory, MiB', kib);
+      add(`  ${roleOf(pid)}`, kib);
+    }
   }
-  return {
-    cpuMsPerSecond: (cpuUs(pids) - startUs) / (performance.now() - startMs),
-    residentMib: totalKib / samples / 1024,
-    privateMib: totalPrivateKib / samples / 1024,
-  };
+  return new Map([['steady CPU, ms/s', (cpuUs(pids) - startUs) / (performance.now() - startMs)], ...memory]);
 }
 
 /** @returns registrations per second */
