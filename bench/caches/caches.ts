@@ -7,12 +7,12 @@
 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { startCluster } from '../../launch/local-cluster.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { requireMatches } from '../../test/sim/bugs.ts';
 import { HIT_COUNTERS } from '../../test/sim/read-consistency/caches.ts';
 import { SOURCE } from '../../test/sim/read-consistency/processes.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { cpuUs, privateKib } from '../harness/process-usage.ts';
 import { median } from '../harness/workloads.ts';
 import { CASES, type Case } from './caches-cases.ts';
@@ -26,15 +26,13 @@ const HIT = 'The measured cache had a hit.';
 
 if (process.platform !== 'linux') throw new Error('CPU time is read from /proc, which needs Linux');
 const names = CASES.map(({ name }) => name);
-const { values: flags } = parseArgs({
-  options: {
-    only: { type: 'string', multiple: true, default: names },
-    rounds: { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '1' },
-  },
+const flags = parseFlags({
+  only: { type: 'string', multiple: true, default: names },
+  rounds: { type: 'string', default: '3' },
+  seconds: { type: 'string', default: '1' },
 });
 if (!flags.only.every((name) => names.includes(name)))
-  throw new Error(`--only must be one of ${names.join(', ')}`);
+  exitWithUsageError(`--only must be one of ${names.join(', ')}`);
 const selected = CASES.filter(({ name }) => flags.only.includes(name));
 for (const { name, off } of selected) requireMatches({ name, edits: off.edits ?? [] });
 

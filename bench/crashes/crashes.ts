@@ -8,13 +8,13 @@
 import { Resolver } from 'node:dns/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { operatorHeaders } from '../../launch/programs.ts';
 import { createClient } from '../../shared/client/client.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import { AbortPolling, eventually, HANG_MS } from '../../shared/testing/eventually.ts';
 import { requestText } from '../../shared/testing/request.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { cpuUs, privateKib } from '../harness/process-usage.ts';
 import { createToken, startTargetsCluster } from '../harness/targets-cluster.ts';
 import type { AppTask, Instance } from './crash-app.ts';
@@ -31,19 +31,17 @@ const SETTLE_MS = 500;
 const DNS_POLL_MS = 5;
 const LABELS = { held: 'client.register', unheld: 'no held requests', meta: 'Meta key', polled: 'Consul' };
 
-const { values: flags } = parseArgs({
-  options: {
-    consul: { type: 'string' },
-    kills: { type: 'string', default: '100' },
-    instances: { type: 'string', default: '2000' },
-    killed: { type: 'string', default: '100' },
-    rounds: { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '15' },
-  },
+const flags = parseFlags({
+  consul: { type: 'string' },
+  kills: { type: 'string', default: '100' },
+  instances: { type: 'string', default: '2000' },
+  killed: { type: 'string', default: '100' },
+  rounds: { type: 'string', default: '3' },
+  seconds: { type: 'string', default: '15' },
 });
 const [kills, fleetSize, killed] = [count('kills'), count('instances'), count('killed')];
 const [rounds, idleMs] = [count('rounds'), count('seconds') * 1000];
-if (killed >= fleetSize) throw new Error('--killed must be less than --instances');
+if (killed >= fleetSize) exitWithUsageError('--killed must be less than --instances');
 
 {
   await using site = await openSite(undefined);
@@ -259,6 +257,6 @@ function printTimes(title: string, timesMs: readonly number[]): void {
 
 function count(flag: Exclude<keyof typeof flags, 'consul'>): number {
   const value = Number(flags[flag]);
-  if (!Number.isInteger(value) || value < 1) throw new Error(`--${flag} must be a positive integer`);
+  if (!Number.isInteger(value) || value < 1) exitWithUsageError(`--${flag} must be a positive integer`);
   return value;
 }

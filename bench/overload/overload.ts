@@ -12,13 +12,13 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { type ClusterOptions, type LocalCluster, startCluster } from '../../launch/local-cluster.ts';
 import { ACTIVE_MS } from '../../shared/callers/caller-table.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { baselineBuild } from '../../test/releases.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { httpRequestBytes, runHttpLoad } from '../harness/http-load.ts';
 import { isNginxInstalled, startNginx } from '../harness/nginx.ts';
 import { cpuUs, privateKib } from '../harness/process-usage.ts';
@@ -41,24 +41,23 @@ const MAX_SETTLE_MS = 5000;
 const ANONYMOUS = '00000000-0000-0000-0000-000000000002';
 const DISCOVERY_RULES = 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }';
 
-const { values: flags } = parseArgs({
-  options: {
-    consul: { type: 'string' },
-    baseline: { type: 'string' },
-    only: { type: 'string', multiple: true, default: [...LOAD_NAMES] },
-    via: { type: 'string', multiple: true, default: ENTRANCES },
-    seconds: { type: 'string', default: '7' },
-    factor: { type: 'string', default: '10' },
-    rounds: { type: 'string', default: '3' },
-    alone: { type: 'boolean', default: false },
-    verbose: { type: 'boolean', default: false },
-  },
+const flags = parseFlags({
+  consul: { type: 'string' },
+  baseline: { type: 'string' },
+  only: { type: 'string', multiple: true, default: [...LOAD_NAMES] },
+  via: { type: 'string', multiple: true, default: ENTRANCES },
+  seconds: { type: 'string', default: '7' },
+  factor: { type: 'string', default: '10' },
+  rounds: { type: 'string', default: '3' },
+  alone: { type: 'boolean', default: false },
+  verbose: { type: 'boolean', default: false },
 });
 if (!flags.only.every((name) => LOAD_NAMES.includes(name)))
-  throw new Error(`--only must be one of ${LOAD_NAMES.join(', ')}`);
-if (!flags.via.every((name) => ENTRANCES.includes(name))) throw new Error('--via must be gateway or agent');
+  exitWithUsageError(`--only must be one of ${LOAD_NAMES.join(', ')}`);
+if (!flags.via.every((name) => ENTRANCES.includes(name)))
+  exitWithUsageError('--via must be gateway or agent');
 for (const flag of ['seconds', 'factor', 'rounds'] as const)
-  if (!/^[1-9]\d*$/.test(flags[flag])) throw new Error(`--${flag} must be a positive integer`);
+  if (!/^[1-9]\d*$/.test(flags[flag])) exitWithUsageError(`--${flag} must be a positive integer`);
 if (flags.consul !== undefined && !isNginxInstalled())
   throw new Error('nginx is not installed (set NGINX to its path)');
 

@@ -10,7 +10,7 @@
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseArgs, promisify } from 'node:util';
+import { promisify } from 'node:util';
 import { dump } from 'js-yaml';
 import { Client, interceptors } from 'undici';
 import { startCluster } from '../../launch/local-cluster.ts';
@@ -19,14 +19,15 @@ import { writeCsv } from '../../shared/apply/tables/csv.ts';
 import { workbookOf } from '../../shared/apply/testing/workbook.ts';
 import { fileForm } from '../../shared/instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../../shared/model/definitions.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 
-const { values: flags } = parseArgs({
-  options: {
-    rows: { type: 'string', default: '1000,10000' },
-    rounds: { type: 'string', default: '3' },
-    only: { type: 'string' },
-  },
+const flags = parseFlags({
+  rows: { type: 'string', default: '1000,10000' },
+  rounds: { type: 'string', default: '3' },
+  only: { type: 'string' },
 });
+if (![undefined, 'writes', 'plans'].includes(flags.only))
+  exitWithUsageError('--only must be writes or plans');
 const LOOPS = 16;
 const REPORT_RSS =
   'data:text/javascript,process.on("exit",()=>console.error("rss",process.resourceUsage().maxRSS,"cpu",process.cpuUsage().user+process.cpuUsage().system))';

@@ -6,15 +6,13 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { cpuUs, privateKib } from '../harness/process-usage.ts';
 import { startTargetsCluster } from '../harness/targets-cluster.ts';
 
-const { values: flags } = parseArgs({
-  options: { seconds: { type: 'string', default: '60' }, consul: { type: 'string' } },
-});
+const flags = parseFlags({ seconds: { type: 'string', default: '60' }, consul: { type: 'string' } });
 const periodMs = Number(flags.seconds) * 1000;
-if (!(periodMs > 0)) throw new Error('--seconds must be a positive number');
+if (!(periodMs > 0)) exitWithUsageError('--seconds must be a positive number');
 
 await using cleanup = new AsyncDisposableStack();
 const clientPids: number[][] = [];

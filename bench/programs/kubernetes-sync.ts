@@ -7,7 +7,6 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
 import { startKubernetes } from '../../test/acceptance/programs/kubernetes-cluster.ts';
 import {
@@ -19,20 +18,19 @@ import {
   startSyncer,
 } from '../../test/acceptance/programs/kubernetes-workloads.ts';
 import { runScenario } from '../../test/acceptance/programs/scenario.ts';
+import { parseFlags } from '../harness/flags.ts';
 import { cpuUs, residentKib } from '../harness/process-usage.ts';
 
 /** Below the controller's default limit of 20 requests per second. */
 const CHANGE_INTERVAL_MS = 150;
 const WRITERS = 8;
 
-const { values: flags } = parseArgs({
-  options: {
-    services: { type: 'string', default: '50' },
-    pods: { type: 'string', default: '100' },
-    changes: { type: 'string', default: '500' },
-    // Covers two of the syncer's full comparisons.
-    'idle-seconds': { type: 'string', default: '130' },
-  },
+const flags = parseFlags({
+  services: { type: 'string', default: '50' },
+  pods: { type: 'string', default: '100' },
+  changes: { type: 'string', default: '500' },
+  // Covers two of the syncer's full comparisons.
+  'idle-seconds': { type: 'string', default: '130' },
 });
 const services = Number(flags.services);
 const total = services * Number(flags.pods);

@@ -5,17 +5,15 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { startProcess } from '../../launch/process.ts';
 import { freePorts, portFlags } from '../../launch/programs.ts';
 import { startServer } from '../../launch/start-server.ts';
 import { POLL_MS } from '../../launch/tethered-process.ts';
 import { createClient } from '../../shared/client/client.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 
-const { values: flags } = parseArgs({
-  options: { rounds: { type: 'string', default: '25' }, consul: { type: 'string' } },
-});
-if (!/^[1-9]\d*$/.test(flags.rounds)) throw new Error('--rounds must be a positive integer');
+const flags = parseFlags({ rounds: { type: 'string', default: '25' }, consul: { type: 'string' } });
+if (!/^[1-9]\d*$/.test(flags.rounds)) exitWithUsageError('--rounds must be a positive integer');
 
 const own: number[] = [];
 const peer: number[] = [];

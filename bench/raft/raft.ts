@@ -13,9 +13,9 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import type { LocalCluster } from '../../launch/local-cluster.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { cpuUs } from '../harness/process-usage.ts';
 import { alternate, printRounds } from '../harness/rounds.ts';
 import { startEtcd } from './etcd.ts';
@@ -28,19 +28,17 @@ const FAILOVER_POLL_MS = 50;
 /** Lets a restarted server rejoin gossip, so that the next kill finds a healthy cluster. */
 const SETTLE_MS = 2000;
 
-const { values: flags } = parseArgs({
-  options: {
-    only: { type: 'string', multiple: true, default: ['puts', 'failover'] },
-    peer: { type: 'string', multiple: true, default: [] },
-    rounds: { type: 'string', default: '7' },
-    seconds: { type: 'string', default: '3' },
-    connections: { type: 'string', default: '64' },
-  },
+const flags = parseFlags({
+  only: { type: 'string', multiple: true, default: ['puts', 'failover'] },
+  peer: { type: 'string', multiple: true, default: [] },
+  rounds: { type: 'string', default: '7' },
+  seconds: { type: 'string', default: '3' },
+  connections: { type: 'string', default: '64' },
 });
 if (flags.only.some((part) => part !== 'puts' && part !== 'failover'))
-  throw new Error('--only must be puts or failover');
+  exitWithUsageError('--only must be puts or failover');
 if (flags.peer.some((name) => !['consul', 'etcd', 'floor'].includes(name)))
-  throw new Error('--peer must be consul, etcd or floor');
+  exitWithUsageError('--peer must be consul, etcd or floor');
 const rounds = Number(flags.rounds);
 const connections = Number(flags.connections);
 const consul = programOf('consul');

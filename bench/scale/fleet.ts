@@ -13,7 +13,6 @@ import { EventEmitter } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
-import { parseArgs } from 'node:util';
 import { Agent, request } from 'undici';
 import type { AgentMember } from '../../launch/member.ts';
 import { operatorHeaders } from '../../launch/programs.ts';
@@ -24,6 +23,7 @@ import { AgentTls } from '../../node/tls/agent-tls.ts';
 import { realEnv, repeat } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { createLogger, isAtLeast, type Logger, type LogRecord } from '../../shared/log.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { cpuUs, residentKib } from '../harness/process-usage.ts';
 import { startTargetsCluster } from '../harness/targets-cluster.ts';
 import { type Fleet, nodeNameOf, SHARED_KEY, SimulatedAgent, serviceNamesOf } from './fleet-agent.ts';
@@ -55,19 +55,17 @@ interface Run {
   readonly report: Report;
 }
 
-const { values: flags } = parseArgs({
-  options: {
-    agents: { type: 'string', multiple: true, default: ['500', '5000'] },
-    mode: { type: 'string', multiple: true, default: ['open', 'secured'] },
-    seconds: { type: 'string', default: '30' },
-    'raft-multiplier': { type: 'string', default: '5' },
-    'drop-connections': { type: 'boolean', default: false },
-  },
+const flags = parseFlags({
+  agents: { type: 'string', multiple: true, default: ['500', '5000'] },
+  mode: { type: 'string', multiple: true, default: ['open', 'secured'] },
+  seconds: { type: 'string', default: '30' },
+  'raft-multiplier': { type: 'string', default: '5' },
+  'drop-connections': { type: 'boolean', default: false },
 });
 if ([...flags.agents, flags.seconds].some((text) => !/^[1-9]\d{0,3}$/.test(text)))
-  throw new Error('--agents and --seconds must be between 1 and 9999');
+  exitWithUsageError('--agents and --seconds must be between 1 and 9999');
 if (flags.mode.some((mode) => mode !== 'open' && mode !== 'secured'))
-  throw new Error('--mode must be open or secured');
+  exitWithUsageError('--mode must be open or secured');
 // Servers limit the HTTP connections per client.
 const dispatcher = new Agent({ connections: STARTING_AT_ONCE });
 const steadyMs = Number(flags.seconds) * 1000;

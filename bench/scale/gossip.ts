@@ -5,10 +5,10 @@
  * npm run bench:gossip -- [--members 5000] [--loss 5] [--seconds 120] [--seed 1]
  */
 
-import { parseArgs } from 'node:util';
 import type { SwimEffect } from '../../node/gossip/swim/context.ts';
 import { pushPullIntervalMs } from '../../node/gossip/swim/swim.ts';
 import { LAN_TIMERS } from '../../node/gossip/types.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { median } from '../harness/workloads.ts';
 import { GossipNetwork, type Member } from './gossip-network.ts';
 
@@ -27,18 +27,16 @@ interface Change {
   convergedAfterMs: number;
 }
 
-const { values: flags } = parseArgs({
-  options: {
-    members: { type: 'string', default: '5000' },
-    loss: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '120' },
-    seed: { type: 'string', default: '1' },
-  },
+const flags = parseFlags({
+  members: { type: 'string', default: '5000' },
+  loss: { type: 'string', default: '5' },
+  seconds: { type: 'string', default: '120' },
+  seed: { type: 'string', default: '1' },
 });
 for (const [flag, value] of Object.entries(flags))
-  if (!/^[1-9]\d*$/.test(value)) throw new Error(`--${flag} must be a positive integer`);
-if (Number(flags.loss) >= 100) throw new Error('--loss must be a percentage below 100');
-if (Number(flags.members) <= 4 * TRIALS) throw new Error(`--members must exceed ${4 * TRIALS}`);
+  if (!/^[1-9]\d*$/.test(value)) exitWithUsageError(`--${flag} must be a positive integer`);
+if (Number(flags.loss) >= 100) exitWithUsageError('--loss must be a percentage below 100');
+if (Number(flags.members) <= 4 * TRIALS) exitWithUsageError(`--members must exceed ${4 * TRIALS}`);
 
 let changes: Change[] = [];
 let refutations = 0;

@@ -9,11 +9,11 @@
 
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { Agent, interceptors, request } from 'undici';
 import type { LocalCluster } from '../../launch/local-cluster.ts';
 import type { AgentMember } from '../../launch/member.ts';
 import { fetchJson } from '../../launch/programs.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { cpuUs, residentKib } from '../harness/process-usage.ts';
 import { startRaftPool } from '../raft/raft-pool.ts';
 
@@ -36,15 +36,13 @@ const CONSUL_SETTINGS = { ...SETTINGS, raft_logstore: { backend: 'wal' } };
 
 type Report = Map<string, number>;
 
-const { values: flags } = parseArgs({
-  options: {
-    nodes: { type: 'string', default: '10000' },
-    consul: { type: 'string' },
-    only: { type: 'string' },
-  },
+const flags = parseFlags({
+  nodes: { type: 'string', default: '10000' },
+  consul: { type: 'string' },
+  only: { type: 'string' },
 });
 if (!/^[1-9]\d{0,2}00$/.test(flags.nodes))
-  throw new Error('--nodes must be a multiple of 100, below 100,000');
+  exitWithUsageError('--nodes must be a multiple of 100, below 100,000');
 const nodes = Number(flags.nodes);
 const services = (nodes * INSTANCES_PER_NODE) / INSTANCES_PER_SERVICE;
 const dispatcher = new Agent().compose(interceptors.responseError());
@@ -54,7 +52,7 @@ const products = Object.entries({
   proconsul: { extra: SETTINGS },
   ...(consul !== undefined && { consul: { consul, extra: CONSUL_SETTINGS } }),
 }).filter(([name]) => name === (flags.only ?? name));
-if (products.length === 0) throw new Error('--only must be proconsul, or consul together with --consul');
+if (products.length === 0) exitWithUsageError('--only must be proconsul, or consul together with --consul');
 
 const reports: Report[] = [];
 for (const [name, options] of products) {

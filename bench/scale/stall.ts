@@ -12,18 +12,16 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import { parseArgs } from 'node:util';
 import { Agent, interceptors, request } from 'undici';
 import { startDevAgent } from '../../launch/dev-agent.ts';
+import { parseFlags } from '../harness/flags.ts';
 import { starvedMs } from '../harness/process-usage.ts';
 
-const { values: flags } = parseArgs({
-  options: {
-    instances: { type: 'string', default: '100000' },
-    keys: { type: 'string', default: '1000000' },
-    seconds: { type: 'string', default: '5' },
-    consul: { type: 'string' },
-  },
+const flags = parseFlags({
+  instances: { type: 'string', default: '100000' },
+  keys: { type: 'string', default: '1000000' },
+  seconds: { type: 'string', default: '5' },
+  consul: { type: 'string' },
 });
 const instances = Number(flags.instances);
 const keys = Number(flags.keys);

@@ -25,10 +25,10 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { whenInterrupted } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { cpuUs } from '../harness/process-usage.ts';
 import { startTargetsCluster } from '../harness/targets-cluster.ts';
 import { Churn } from './soak-churn.ts';
@@ -60,14 +60,12 @@ interface Monitored {
   readonly samples: Sample[];
 }
 
-const { values: flags } = parseArgs({
-  options: {
-    minutes: { type: 'string', default: '30' },
-    samples: { type: 'string' },
-    'heap-snapshots': { type: 'string' },
-  },
+const flags = parseFlags({
+  minutes: { type: 'string', default: '30' },
+  samples: { type: 'string' },
+  'heap-snapshots': { type: 'string' },
 });
-if (!/^[1-9]\d*$/.test(flags.minutes)) throw new Error('--minutes must be a positive integer');
+if (!/^[1-9]\d*$/.test(flags.minutes)) exitWithUsageError('--minutes must be a positive integer');
 const rounds = (Number(flags.minutes) * 60_000) / ROUND_MS;
 const interruption = new AbortController();
 whenInterrupted(() => interruption.abort());

@@ -19,10 +19,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { parseArgs } from 'node:util';
 import { startProcess } from '../../launch/process.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { baselineBuild } from '../../test/releases.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { httpRequestBytes, type LoadResult, runHttpLoad } from '../harness/http-load.ts';
 import { isNginxInstalled } from '../harness/nginx.ts';
 import { cpuUs } from '../harness/process-usage.ts';
@@ -64,31 +64,29 @@ const ROWS = ['health', 'kv-get', 'kv-put', 'health-stale'];
 const COST_ROWS = ['kv-get', 'health', 'kv-put', 'heartbeat'];
 const TTL_SERVICES = Array.from({ length: 500 }, (_, n) => `ttl-${n}`);
 
-const { values: flags } = parseArgs({
-  options: {
-    consul: { type: 'string' },
-    only: { type: 'string', multiple: true, default: [] },
-    'gateway-cost': { type: 'boolean', default: false },
-    baseline: { type: 'string' },
-    generator: { type: 'string', default: 'wrk' },
-    rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '5' },
-    'cold-rounds': { type: 'string', default: '3' },
-    idle: { type: 'string', default: '15' },
-  },
+const flags = parseFlags({
+  consul: { type: 'string' },
+  only: { type: 'string', multiple: true, default: [] },
+  'gateway-cost': { type: 'boolean', default: false },
+  baseline: { type: 'string' },
+  generator: { type: 'string', default: 'wrk' },
+  rounds: { type: 'string', default: '5' },
+  seconds: { type: 'string', default: '5' },
+  'cold-rounds': { type: 'string', default: '3' },
+  idle: { type: 'string', default: '15' },
 });
 const isCost = flags['gateway-cost'];
 const names = isCost ? COST_ROWS : ROWS;
-if (!isCost && flags.consul === undefined) throw new Error('--consul must name the Consul binary');
+if (!isCost && flags.consul === undefined) exitWithUsageError('--consul must name the Consul binary');
 if (!isCost && !isNginxInstalled()) throw new Error('nginx is not installed (set NGINX to its path)');
 if ((isCost ? flags.consul : flags.baseline) !== undefined)
-  throw new Error('--consul belongs to bench:compare, and --baseline to bench:gateway');
+  exitWithUsageError('--consul belongs to bench:compare, and --baseline to bench:gateway');
 if (!flags.only.every((row) => names.includes(row)))
-  throw new Error(`--only must be one of ${names.join(', ')}`);
-if (!['wrk', 'node'].includes(flags.generator)) throw new Error('--generator must be wrk or node');
+  exitWithUsageError(`--only must be one of ${names.join(', ')}`);
+if (!['wrk', 'node'].includes(flags.generator)) exitWithUsageError('--generator must be wrk or node');
 for (const flag of ['rounds', 'seconds', 'idle'] as const)
-  if (!/^[1-9]\d*$/.test(flags[flag])) throw new Error(`--${flag} must be a positive integer`);
-if (!/^\d+$/.test(flags['cold-rounds'])) throw new Error('--cold-rounds must be an integer');
+  if (!/^[1-9]\d*$/.test(flags[flag])) exitWithUsageError(`--${flag} must be a positive integer`);
+if (!/^\d+$/.test(flags['cold-rounds'])) exitWithUsageError('--cold-rounds must be an integer');
 
 {
   await using cleanup = new AsyncDisposableStack();

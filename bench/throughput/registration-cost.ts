@@ -14,10 +14,10 @@
 
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { parseArgs } from 'node:util';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { baselineBuild, type ReleaseBuild } from '../../test/releases.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { httpRequestBytes, runHttpLoad } from '../harness/http-load.ts';
 import { cpuUs } from '../harness/process-usage.ts';
 import { alternate, printRounds, type Sample } from '../harness/rounds.ts';
@@ -28,20 +28,18 @@ const BATCH = 7000;
 /** Heartbeats follow their registrations in groups of this size. */
 const GROUP = 1000;
 
-const { values: flags } = parseArgs({
-  options: {
-    bulk: { type: 'boolean' },
-    mode: { type: 'string', default: 'open' },
-    connections: { type: 'string', default: '16' },
-    baseline: { type: 'string' },
-    services: { type: 'string', default: String(BATCH) },
-    rounds: { type: 'string', default: '3' },
-  },
+const flags = parseFlags({
+  bulk: { type: 'boolean' },
+  mode: { type: 'string', default: 'open' },
+  connections: { type: 'string', default: '16' },
+  baseline: { type: 'string' },
+  services: { type: 'string', default: String(BATCH) },
+  rounds: { type: 'string', default: '3' },
 });
 const services = Number(flags.services);
-if (flags.mode !== 'open' && flags.mode !== 'secured') throw new Error('--mode must be open or secured');
+if (flags.mode !== 'open' && flags.mode !== 'secured') exitWithUsageError('--mode must be open or secured');
 if (!flags.bulk && !(services >= BATCH && services % GROUP === 0))
-  throw new Error(`--services must be a multiple of ${GROUP}, and at least ${BATCH}`);
+  exitWithUsageError(`--services must be a multiple of ${GROUP}, and at least ${BATCH}`);
 const programs: Program[] = [{ name: 'Proconsul', size: BATCH }];
 if (flags.baseline !== undefined)
   programs.push({ name: flags.baseline, size: BATCH, release: baselineBuild(flags.baseline) });

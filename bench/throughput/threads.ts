@@ -6,19 +6,17 @@
  * npm run bench:threads -- [--requests 40000] [--connections 64] [--threads 0,1,2]
  */
 
-import { parseArgs } from 'node:util';
 import { startDevAgent } from '../../launch/dev-agent.ts';
 import { runDnsLoad } from '../harness/dns-load.ts';
+import { parseFlags } from '../harness/flags.ts';
 import { runHttpLoad } from '../harness/http-load.ts';
 import { threadUs } from '../harness/process-usage.ts';
 import { fill, HTTP_WORKLOADS } from '../harness/workloads.ts';
 
-const { values: flags } = parseArgs({
-  options: {
-    requests: { type: 'string', default: '40000' },
-    connections: { type: 'string', default: '64' },
-    threads: { type: 'string', default: '0,1,2' },
-  },
+const flags = parseFlags({
+  requests: { type: 'string', default: '40000' },
+  connections: { type: 'string', default: '64' },
+  threads: { type: 'string', default: '0,1,2' },
 });
 const requests = Number(flags.requests);
 const connections = Number(flags.connections);

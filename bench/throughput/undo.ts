@@ -5,7 +5,7 @@
  * npm run bench:undo -- [--rounds 3]
  */
 
-import { parseArgs } from 'node:util';
+import { parseFlags } from '../harness/flags.ts';
 import { httpRequestBytes, runHttpLoad } from '../harness/http-load.ts';
 import { cpuUs } from '../harness/process-usage.ts';
 import { alternate, printRounds, type Sample } from '../harness/rounds.ts';
@@ -17,7 +17,7 @@ const SERVICES = 500;
 /** Turns per round. The first ones fill each key's revisions, and the later ones evict. */
 const TURNS = 12;
 
-const { values: flags } = parseArgs({ options: { rounds: { type: 'string', default: '3' } } });
+const flags = parseFlags({ rounds: { type: 'string', default: '3' } });
 const programs = Object.entries({ 'undo_window = "24h"': { undo_window: '24h' }, 'without undo': {} });
 
 interface Subject {

@@ -20,12 +20,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { parseArgs } from 'node:util';
 import { startDevAgent } from '../../launch/dev-agent.ts';
 import { startCluster } from '../../launch/local-cluster.ts';
 import { startProcess } from '../../launch/process.ts';
 import { freePorts } from '../../launch/programs.ts';
 import { baselineBuild } from '../../test/releases.ts';
+import { parseFlags } from '../harness/flags.ts';
 import { isNginxInstalled, startNginx } from '../harness/nginx.ts';
 import { childrenOf, cpuUs, residentKib } from '../harness/process-usage.ts';
 import { changeWatched, WATCHED_PATH } from '../harness/workloads.ts';
@@ -33,16 +33,14 @@ import { measureFailover } from './watcher-failover.ts';
 import { maxWatchers, quantileOf, WatcherGroup, waitingAtGateway } from './watcher-group.ts';
 import { measureStreams } from './watcher-streams.ts';
 
-const { values: flags } = parseArgs({
-  options: {
-    watchers: { type: 'string', default: '5000' },
-    rounds: { type: 'string', default: '3' },
-    streams: { type: 'boolean', default: false },
-    failover: { type: 'boolean', default: false },
-    baseline: { type: 'string' },
-    consul: { type: 'string' },
-    'gateway-env': { type: 'string', multiple: true, default: [] },
-  },
+const flags = parseFlags({
+  watchers: { type: 'string', default: '5000' },
+  rounds: { type: 'string', default: '3' },
+  streams: { type: 'boolean', default: false },
+  failover: { type: 'boolean', default: false },
+  baseline: { type: 'string' },
+  consul: { type: 'string' },
+  'gateway-env': { type: 'string', multiple: true, default: [] },
 });
 const watchers = maxWatchers(Number(flags.watchers));
 if (watchers < Number(flags.watchers))
