@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { isDeepStrictEqual } from 'node:util';
 import { request } from 'undici';
 import { CURRENT } from '../../../launch/member.ts';
 import { createApiClient } from '../../../node/cli/api-client.ts';
@@ -11,6 +12,7 @@ import { CatalogNode } from '../../../node/kubernetes-sync/catalog-node.ts';
 import { realEnv } from '../../../shared/env.ts';
 import type { HealthEntry, NodeWithServiceList } from '../../../shared/model/catalog.ts';
 import { eventuallyHolds } from '../../../shared/testing/eventually.ts';
+import { beginRequest } from '../../doctor-rule/processes.ts';
 import { ADMIN_TOKEN, type Kubernetes, startKubernetes } from './kubernetes-cluster.ts';
 import {
   createNode,
@@ -72,10 +74,12 @@ async function steps(scenario: Scenario): Promise<void> {
   const instances = (name: string) => api<HealthEntry[]>(`health/service/${name}`);
   const shows = (name: string, expected: string[]) =>
     eventuallyHolds(async () => {
+      const end = beginRequest('synced instances', gateway.url);
       const lines = (await instances(name)).map(({ Service: { Address, Port }, Checks }) =>
         [`${Address}:${Port}`, ...Checks.map(({ Status }) => Status)].join(' '),
       );
-      assert.deepEqual(lines.sort(), expected);
+      end(isDeepStrictEqual(lines.sort(), expected));
+      assert.deepEqual(lines, expected);
     });
 
   // Pods, node ports and readiness, with the documented permissions.
@@ -189,7 +193,7 @@ async function steps(scenario: Scenario): Promise<void> {
   await prod.call('DELETE', `${DEFAULT_NAMESPACE}/services/filler-1`);
   await until(async () => !(await isReady(writer)));
   await gateway.run(CURRENT);
-  await until(async () => (await servicesOn('k8s-sync-prod')).length === FILLERS + 2);
+  await scenario.untilCurrent(async () => (await servicesOn('k8s-sync-prod')).length === FILLERS + 2);
   // Only the expiry of its session may end a term, never a lost connection.
   assert.doesNotMatch(writer.output(), /no longer the writer.*\/v1\//);
 
