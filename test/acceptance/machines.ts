@@ -88,7 +88,7 @@ export class Machines implements Disposable {
         exec ip netns exec ${this.#network.hub}-s$((\${host##*.} - 1)) sh -c "mount --bind ${hosts}/$host ${root} && cd / && $*"`,
       scp: `for target; do :; done
         host=\${target%%:*}
-        for each; do shift; case $each in -q | "$target") ;; *) set -- "$@" "$each" ;; esac; done
+        for each; do shift; case $each in "$target") ;; *) set -- "$@" "$each" ;; esac; done
         cp "$@" "${hosts}/\${host#root@}\${target#*:${root}}"`,
       systemctl: `for unit; do :; done
         case $1 in

@@ -49,6 +49,8 @@ const [cron = '', rehearsal = ''] = documentedCommands('operate/backups.md').map
 const [install = '', restarts = ''] = documentedCommands('operate/upgrading.md', 'Rolling upgrade').map(
   localize,
 );
+const [listMachines = ''] = documentedCommands('operate/rotation.md', 'Preparation').map(localize);
+const [renew = ''] = documentedCommands('operate/rotation.md', 'Renewing certificates');
 const [, backup = ''] = /^[\d*/ ]+ root (.*)$/m.exec(cron) ?? [];
 const forClient = (text: string) => text.replace('1 2 3', `${CLIENT}`).replaceAll('server$n', 'client');
 const forGateway = (text: string) =>
@@ -91,6 +93,13 @@ say "test restore: $(grep -c kept /test-restore)"
 proconsul kv delete kept
 proconsul snapshot restore /var/backups/*.snap
 say "restored: $(on ${address(GATEWAY)} kv get kept)"
+
+${listMachines}
+certificates() { for n in 1 2 3 ${CLIENT} ${GATEWAY}; do ssh ${localize('root@10.0.0.$n')} 'cat /etc/proconsul/*/*.pem | cksum'; done; }
+certificates >/before
+(${renew})
+until ssh ${address(GATEWAY)} journalctl --unit=proconsul-gateway | grep 'certificates reloaded'; do sleep 1; done
+say "new certificates on $(certificates | grep -cvxFf /before) machines"
 
 ssh ${address(GATEWAY)} 'chown root: /etc/proconsul.d/gateway.env && chmod 600 /etc/proconsul.d/gateway.env'
 cp /share/proconsul_*.deb .
@@ -239,7 +248,7 @@ test.skipIf(!canInstall)('the Debian package installs the license notices', asyn
 });
 
 test.skipIf(!canInstall)(
-  'a cluster on clean Debian systems is installed, backed up, restored and upgraded',
+  'a cluster on clean Debian systems is installed, backed up, restored, renewed and upgraded',
   { timeout: 1_200_000 },
   async () => {
     const share = join(folder.path, 'share');
@@ -278,6 +287,7 @@ test.skipIf(!canInstall)(
       web runs on: 1 client
       test restore: 1
       restored: yes
+      new certificates on 5 machines
       proconsul still runs the previous version. Restart one server at a time: systemctl restart proconsul
       proconsul-gateway still runs the previous version. Restart one server at a time: systemctl restart proconsul-gateway
       upgraded: All servers run the next release

@@ -43,21 +43,21 @@ export function readMachines(path: string, root: string): Machine[] {
 
 /** Continues after a failure. @throws Error that names the machines that were not updated */
 export async function installOnMachines(machines: readonly Machine[], io: CliIo): Promise<void> {
-  const failed: string[] = [];
+  const failed = new Set<string>();
   for (const { folder, host, unit } of machines) {
     const files = readdirSync(folder).flatMap((name) => (name.endsWith('.pem') ? join(folder, name) : []));
     try {
-      await run('scp', ['-q', ...files, `root@${host.includes(':') ? `[${host}]` : host}:${folder}/`], io);
+      await run('scp', [...files, `root@${host.includes(':') ? `[${host}]` : host}:${folder}/`], io);
       // Sends SIGHUP, and leaves a stopped service stopped.
       await run('ssh', [`root@${host}`, 'systemctl', 'try-reload-or-restart', unit], io);
       io.out(`==> Installed on ${host}\n`);
     } catch (error) {
       io.err(`${host}: ${messageOf(error)}\n`);
-      failed.push(host);
+      failed.add(host);
     }
   }
-  if (failed.length > 0)
-    throw new Error(`Not installed on ${failed.join(', ')}. Fix the cause and repeat the command.`);
+  if (failed.size > 0)
+    throw new Error(`Not installed on ${[...failed].join(', ')}. Fix the cause and repeat the command.`);
 }
 
 function run(program: string, args: readonly string[], { env }: CliIo): Promise<void> {
