@@ -33,10 +33,11 @@ function overview(): string {
   ].join('\n');
 }
 
-/** A program's first comment is its help. */
-function helpOf({ file, minutes, name, needs }: Benchmark): string {
+/** A program's first comment is its help. A line `With --FLAG:` begins that of its second benchmark. */
+function helpOf({ file, flags, minutes, name, needs }: Benchmark): string {
   const [comment = ''] = readFileSync(join(import.meta.dirname, file), 'utf8').split('\n */', 1);
-  const text = comment.replace(/^(\/\*\*| \* ?)/gm, '').trim();
+  const [first = '', second = ''] = comment.replace(/^(\/\*\*| \* ?)/gm, '').split(/^With --\S+:$/m);
+  const text = (flags === undefined ? first : second).trim();
   return `${name}: about ${minutes} min${needs ? `; needs ${needs}` : ''}\n\n${text}`;
 }
 

@@ -3,6 +3,8 @@
  * without the cache, and take the load in turns. Linux only.
  *
  * npm run bench:caches -- [--only NAME] [--rounds 3] [--seconds 1]
+ *
+ * NAME is a cache in caches-cases.ts, such as coalescing or query-results.
  */
 
 import { tmpdir } from 'node:os';

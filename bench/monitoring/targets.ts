@@ -16,12 +16,12 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { type Prometheus, startPrometheusWith } from '../../test/e2e/prometheus.ts';
 import { findPrometheus } from '../../test/e2e/tools.ts';
 import { baselineBuild } from '../../test/releases.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { httpRequestBytes, runHttpLoad } from '../harness/http-load.ts';
 import { isNginxInstalled } from '../harness/nginx.ts';
 import { cpuUs, privateKib, residentKib } from '../harness/process-usage.ts';
@@ -44,31 +44,29 @@ const TIMEOUT_MS = 600_000;
 
 type Report = Map<string, number>;
 
-const { values: flags } = parseArgs({
-  options: {
-    targets: { type: 'string', multiple: true, default: ['700', '7000'] },
-    mode: { type: 'string', multiple: true, default: ['open', 'secured'] },
-    // Prometheus renews each blocking query after two minutes.
-    seconds: { type: 'string', default: '120' },
-    connections: { type: 'string', default: '16' },
-    consul: { type: 'string' },
-    baseline: { type: 'string' },
-    exporter: { type: 'string' },
-  },
+const flags = parseFlags({
+  targets: { type: 'string', multiple: true, default: ['700', '7000'] },
+  mode: { type: 'string', multiple: true, default: ['open', 'secured'] },
+  // Prometheus renews each blocking query after two minutes.
+  seconds: { type: 'string', default: '120' },
+  connections: { type: 'string', default: '16' },
+  consul: { type: 'string' },
+  baseline: { type: 'string' },
+  exporter: { type: 'string' },
 });
 const sizes = flags.targets.map((text) => positiveInteger('targets', text));
 const steadyMs = positiveInteger('seconds', flags.seconds) * 1000;
 const connections = positiveInteger('connections', flags.connections);
 if (flags.mode.some((mode) => mode !== 'open' && mode !== 'secured'))
-  throw new Error('--mode must be open or secured');
+  exitWithUsageError('--mode must be open or secured');
 if (flags.consul !== undefined && flags.baseline !== undefined)
-  throw new Error('give either --consul or --baseline');
+  exitWithUsageError('give either --consul or --baseline');
 if (flags.exporter !== undefined && flags.baseline !== undefined)
-  throw new Error('give either --exporter or --baseline');
+  exitWithUsageError('give either --exporter or --baseline');
 const release = flags.baseline === undefined ? undefined : baselineBuild(flags.baseline);
 const prometheusProgram = findPrometheus() ?? '';
 if (prometheusProgram === '')
-  throw new Error('set PROCONSUL_PROMETHEUS to a Prometheus binary with promtool beside it');
+  exitWithUsageError('set PROCONSUL_PROMETHEUS to a Prometheus binary with promtool beside it');
 if (flags.consul !== undefined && !isNginxInstalled())
   console.log(
     "nginx is not installed (set NGINX to its path): requests go directly to Consul's client agents",
@@ -270,7 +268,7 @@ async function secondsUntil(what: string, isDone: () => Promise<boolean>): Promi
 }
 
 function positiveInteger(flag: string, text: string): number {
-  if (!/^[1-9]\d*$/.test(text)) throw new Error(`--${flag} must be a positive integer`);
+  if (!/^[1-9]\d*$/.test(text)) exitWithUsageError(`--${flag} must be a positive integer`);
   return Number(text);
 }
 

@@ -6,6 +6,7 @@
  *   [--seconds 7] [--factor 10] [--verbose]
  * npm run bench:overload -- --alone --baseline RELEASE [--rounds 3]
  *
+ * LOAD is small-puts, large-puts, recursive-reads, abandoned-reads, registrations, watchers or missing-names.
  * `--alone` compares the throughput of the load without a bystander, in alternating rounds.
  */
 

@@ -65,7 +65,7 @@ async function startConsul(program: string): Promise<Server> {
     await sleep(POLL_MS);
   }
   await close();
-  throw new Error(`Consul did not start:\n${agent.output()}`);
+  throw new Error(`${program} did not start:\n${agent.output()}`);
 }
 
 function median(samples: readonly number[]): number {

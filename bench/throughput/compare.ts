@@ -5,13 +5,16 @@
  *
  * npm run bench:compare -- --consul PROGRAM [--only ROW] [--rounds 5] [--seconds 5] [--cold-rounds 3] [--idle 15]
  *
+ * ROW is health, health-stale, kv-get or kv-put.
  * Ratios are relative to Consul's fastest route. A cold round is the first two seconds after `--idle` seconds without
  * requests. CPU time is that of the agents and the front end. Any error response fails the run.
  *
+ * With --gateway-cost:
+ * The CPU time per request of one gateway process, on a cluster with ACLs and without TLS.
+ *
  * npm run bench:gateway -- [--baseline 0.4.0] [--only ROW] [--rounds 5] [--seconds 5] [--generator node]
  *
- * This form (`--gateway-cost`) counts only the CPU time of one gateway process, without TLS, status changes or cold rounds.
- * Ratios are relative to the baseline. `--generator node` replaces wrk.
+ * ROW is kv-get, health, kv-put or heartbeat. Ratios are relative to the baseline. `--generator node` replaces wrk.
  */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -78,7 +81,7 @@ const flags = parseFlags({
 const isCost = flags['gateway-cost'];
 const names = isCost ? COST_ROWS : ROWS;
 if (!isCost && flags.consul === undefined) exitWithUsageError('--consul must name the Consul binary');
-if (!isCost && !isNginxInstalled()) throw new Error('nginx is not installed (set NGINX to its path)');
+if (!isCost && !isNginxInstalled()) exitWithUsageError('nginx is not installed (set NGINX to its path)');
 if ((isCost ? flags.consul : flags.baseline) !== undefined)
   exitWithUsageError('--consul belongs to bench:compare, and --baseline to bench:gateway');
 if (!flags.only.every((row) => names.includes(row)))

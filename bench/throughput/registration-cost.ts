@@ -7,9 +7,11 @@
  * so deferred work is included.
  *
  * npm run bench:registration-cost -- [--baseline 0.4.0] [--services 70000] [--rounds 3]
- * npm run bench:registrations -- [--baseline 0.4.0] [--mode open] [--services 7000] [--connections 16] [--rounds 3]
  *
- * The second form (`--bulk`) measures throughput instead, with HTTP checks, through the gateway of a cluster that has just started.
+ * With --bulk:
+ * Registrations per second, with HTTP checks, through the gateway of a cluster that has just started.
+ *
+ * npm run bench:registrations -- [--baseline 0.4.0] [--mode open] [--services 7000] [--connections 16] [--rounds 3]
  */
 
 import { once } from 'node:events';

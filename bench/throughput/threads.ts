@@ -8,7 +8,7 @@
 
 import { startDevAgent } from '../../launch/dev-agent.ts';
 import { runDnsLoad } from '../harness/dns-load.ts';
-import { parseFlags } from '../harness/flags.ts';
+import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { runHttpLoad } from '../harness/http-load.ts';
 import { threadUs } from '../harness/process-usage.ts';
 import { fill, HTTP_WORKLOADS } from '../harness/workloads.ts';
@@ -18,6 +18,8 @@ const flags = parseFlags({
   connections: { type: 'string', default: '64' },
   threads: { type: 'string', default: '0,1,2' },
 });
+for (const flag of ['requests', 'connections'] as const)
+  if (!/^[1-9]\d*$/.test(flags[flag])) exitWithUsageError(`--${flag} must be a positive integer`);
 const requests = Number(flags.requests);
 const connections = Number(flags.connections);
 const DNS_MS = 1500;
