@@ -43,12 +43,13 @@ const TOKENS_PER_ROUND = 24;
 const MAX_RUNNING = 2000;
 const MAX_ERRORS = 20;
 const TASK_TIMEOUT_MS = 90_000;
-/** Lowered so that the log is compacted many times per window, and the history fills during the warm-up. */
+/** Lowered so that the log is compacted many times per window, and the history and undo budgets fill during the warm-up. */
 const AGENT_SETTINGS = {
   raft_snapshot_threshold: 512,
   raft_snapshot_interval: '5s',
   raft_trailing_logs: 256,
   history_bytes: 256 * 1024,
+  undo_bytes: 1024 * 1024,
   // Forced garbage collections on a busy machine must not cause an election.
   performance: { raft_multiplier: 10 },
 };

@@ -154,3 +154,17 @@ test.each([
 ])('%s %s with %d bytes is %s', (method, target, bytes, kind) => {
   expect(httpLaneKind(method, target, bytes)).toBe(kind);
 });
+
+test('an idle caller is forgotten within two minutes, unless it has unreported or open requests', async () => {
+  const { clock } = simulatedEnv(1);
+  const table = new CallerTable(clock);
+  const enter = (token) => table.enter(table.of(token, 'address'), 'put', 'plain');
+  const callers = ['done', 'unreported', 'open'].map((token) => table.of(token, 'address'));
+  enter('other');
+  enter('done').leave('done');
+  enter('open');
+  table.count('unreported', 'address', 1, 0);
+  await clock.advance(120_000);
+  enter('other');
+  expect(callers.map((each) => table.of(each.token, 'address') === each)).toEqual([false, true, true]);
+});

@@ -38,6 +38,8 @@ const MAX_CALLERS = 10_000;
 const MAX_OPERATIONS = 16;
 /** Longer than any report interval. */
 const MAX_IDLE_MS = 600_000;
+/** A caller's lanes take several kilobytes, so one with nothing to report is forgotten sooner. */
+const SWEEP_MS = 60_000;
 
 /** A token at an address. */
 export interface CallerState {
@@ -128,7 +130,7 @@ export class CallerTable {
       this.#latest = caller;
       this.#otherMs = otherMs;
     }
-    if (nowMs - this.#sweptMs > MAX_IDLE_MS) this.#sweep(nowMs);
+    if (nowMs - this.#sweptMs > SWEEP_MS) this.#sweep(nowMs);
     return nowMs - otherMs > ACTIVE_MS
       ? undefined
       : this.#laneOf(caller, operation, kind, nowMs).enter(nowMs);
@@ -174,8 +176,7 @@ export class CallerTable {
   #sweep(nowMs: number): void {
     this.#sweptMs = nowMs;
     this.#found = undefined;
-    for (const [key, caller] of this.#callers)
-      if (nowMs - caller.seenMs > MAX_IDLE_MS && !isBusy(caller)) this.#callers.delete(key);
+    for (const [key, caller] of this.#callers) if (isExpired(caller, nowMs)) this.#callers.delete(key);
   }
 }
 
@@ -192,6 +193,16 @@ function isSameProgram(a: CallerState, b: CallerState | undefined): boolean {
 }
 
 const isBusy = ({ open, watchers }: CallerState): boolean => open > 0 || watchers > 0;
+
+function isExpired(caller: CallerState, nowMs: number): boolean {
+  const { lanes, questions, requests, seenMs } = caller;
+  if (nowMs - seenMs <= SWEEP_MS || isBusy(caller)) return false;
+  if (nowMs - seenMs > MAX_IDLE_MS) return true;
+  const isUnused = ({ isIdle, usedMs }: Lane): boolean => isIdle && nowMs - usedMs > SWEEP_MS;
+  return (
+    requests + questions === 0 && [...lanes.values()].every((byKind) => Object.values(byKind).every(isUnused))
+  );
+}
 
 const BLOCKS = /[?&](?:index=0*[1-9]|hash=[^&])/;
 /** Under 10 s. */
