@@ -20,6 +20,7 @@ import { workbookOf } from '../../shared/apply/testing/workbook.ts';
 import { fileForm } from '../../shared/instances/canonical-definition.ts';
 import type { ServiceDefinition } from '../../shared/model/definitions.ts';
 import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
+import { median } from '../harness/workloads.ts';
 
 const flags = parseFlags({
   rows: { type: 'string', default: '1000,10000' },
@@ -39,8 +40,6 @@ interface Measurement {
 }
 
 const print = (...cells: string[]): void => console.log(cells.map((cell) => cell.padStart(14)).join(''));
-const median = (values: readonly number[]): number =>
-  values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
 
 if (flags.only !== 'plans')
   print('rows', 'loops ms', 'apply ms', 'apply/loops', 'apply ms/row', 'CLI peak MiB');

@@ -11,6 +11,7 @@ import { startServer } from '../../launch/start-server.ts';
 import { POLL_MS } from '../../launch/tethered-process.ts';
 import { createClient } from '../../shared/client/client.ts';
 import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
+import { median } from '../harness/workloads.ts';
 
 const flags = parseFlags({ rounds: { type: 'string', default: '25' }, consul: { type: 'string' } });
 if (!/^[1-9]\d*$/.test(flags.rounds)) exitWithUsageError('--rounds must be a positive integer');
@@ -66,8 +67,4 @@ async function startConsul(program: string): Promise<Server> {
   }
   await close();
   throw new Error(`${program} did not start:\n${agent.output()}`);
-}
-
-function median(samples: readonly number[]): number {
-  return samples.toSorted((a, b) => a - b)[samples.length >> 1] ?? Number.NaN;
 }

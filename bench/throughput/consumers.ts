@@ -25,7 +25,6 @@ const CONNECTIONS = 16;
 /** V8 starts to optimize a function fully after 20,000 calls, and its compiler must have finished before the core is shared. */
 const WARM_UP_REQUESTS = 75_000;
 const SLICE_MS = 45;
-/** Odd, because `median` takes the upper of two middle values. */
 const SLICES = 21;
 const MIN_PAIRS = 4;
 const FIGURES = ['CPU time per request', 'requests/s'] as const;
