@@ -6,7 +6,7 @@
  *   [--consul PROGRAM | --baseline RELEASE] [--exporter PROGRAM]
  *
  * By default it runs 700 and 7,000 targets, `open` and `secured`. `--consul` repeats each run with Consul,
- * behind nginx if that is installed, and `--baseline` with an earlier release.
+ * behind nginx if that is installed, and `--baseline` with an earlier release, which runs at the same time.
  * `--exporter` names consul_exporter, and measures scrapes of health metrics instead of discovery: the gateway's
  * endpoint for Proconsul, the exporter for Consul.
  * PROCONSUL_PROMETHEUS names the Prometheus binary, which opens one
