@@ -78,6 +78,7 @@ servers:
     size: 10Gi
     className: ""
   # The storage quota follows the memory limit: 1Gi allows about 180 MiB.
+  # With a much smaller CPU request, a server on a busy node can lose its leadership.
   resources:
     requests: { cpu: 250m, memory: 768Mi }
     limits: { memory: 1Gi }

@@ -54,9 +54,12 @@ try {
   await isConfined();
   await Promise.all([syncsAndResolves(), isScraped(), isReachableFromOutside()]);
   await survivesNewAddresses();
-  // Before the parallel installations compete with the servers for CPU time.
-  await sh(backUp);
-  await Promise.all([restoresBackup(), syncsAsArgoCd(), appliesSubchart()]);
+  await restoresBackup();
+  // Two cores fit one installation at a time. With smaller CPU requests, its servers would starve beside other tests.
+  await sh('kubectl delete namespace proconsul --wait=false');
+  await syncsAsArgoCd();
+  await sh('kubectl delete namespace argo --wait=false');
+  await appliesSubchart();
   doctorRule.verify();
   console.log('passed');
 } catch (error) {
@@ -222,6 +225,7 @@ async function survivesNewAddresses(): Promise<void> {
 }
 
 async function restoresBackup(): Promise<void> {
+  await sh(backUp);
   await sh('helm uninstall proconsul -n proconsul');
   await sh(`${KUBECTL} get secret/proconsul pvc/data-proconsul-server-0`);
   await sh('kubectl delete namespace proconsul');
@@ -234,13 +238,12 @@ async function syncsAsArgoCd(): Promise<void> {
   await createNamespace('argo');
   // OpenShift assigns such an ID, which the image does not know, and leaves the group at 0.
   const id = randomInt(1_000_000_000, 2_000_000_000);
-  const resources = { requests: { cpu: '20m', memory: '128Mi' } };
   const values = {
     image: { repository: 'registry.example/proconsul' },
     podSecurityContext: { runAsUser: id, runAsGroup: null, fsGroup: id },
-    servers: { antiAffinity: 'preferred', resources },
-    gateway: { replicas: 1, resources },
-    sync: { enabled: true, cluster: 'argo', resources },
+    servers: { antiAffinity: 'preferred' },
+    gateway: { replicas: 1 },
+    sync: { enabled: true, cluster: 'argo' },
   };
   writeFileSync('argo.yaml', JSON.stringify(values));
   const chart = 'proconsul packaging/helm -f argo.yaml';
@@ -249,7 +252,7 @@ async function syncsAsArgoCd(): Promise<void> {
 
   await sync('argo', chart).then((healthy) => healthy());
   assert.deepEqual([await inServer('id -u'), await inServer('id -g')], [String(id), '0']);
-  // Two other installations start on the same cores, which can cause an election.
+  // Other tests run on the same cores, which can cause an election.
   const served = (command: string) => eventually(() => inServer(command), command, 1000);
   await served('proconsul kv put sync first');
   const before = await sh(secret);

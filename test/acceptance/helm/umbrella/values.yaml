@@ -12,9 +12,7 @@ proconsul:
   service: { type: NodePort, annotations: { example.com/internal: "true" } }
   servers:
     antiAffinity: preferred
-    resources: { requests: { cpu: 20m, memory: 128Mi } }
   gateway:
     replicas: 1
     extraDnsNames: ["*.example.com"]
     envFrom: [{ secretRef: { name: settings } }]
-    resources: { requests: { cpu: 20m, memory: 128Mi } }
