@@ -61,14 +61,14 @@ export const BENCHMARKS: readonly Benchmark[] = [
   {
     name: 'overload',
     file: 'overload/overload.ts',
-    minutes: 5,
+    minutes: 4,
     summary: "One caller's latency while another overloads the cluster",
     needs: 'Linux',
   },
   {
     name: 'watchers',
     file: 'watchers/watchers.ts',
-    minutes: 2,
+    minutes: 1,
     summary: 'Fan-out of blocking queries and change streams',
     needs: 'Linux',
   },
@@ -103,11 +103,11 @@ export const BENCHMARKS: readonly Benchmark[] = [
     summary: 'The cost of undo_window',
     needs: 'Linux',
   },
-  { name: 'apply', file: 'programs/apply.ts', minutes: 5, summary: 'Applying and planning large files' },
+  { name: 'apply', file: 'programs/apply.ts', minutes: 1, summary: 'Applying and planning large files' },
   {
     name: 'caches',
     file: 'caches/caches.ts',
-    minutes: 10,
+    minutes: 5,
     summary: 'The saving of each response cache',
     needs: 'Linux',
     isFromSource: true,
@@ -115,11 +115,11 @@ export const BENCHMARKS: readonly Benchmark[] = [
   {
     name: 'threads',
     file: 'throughput/threads.ts',
-    minutes: 3,
+    minutes: 1,
     summary: 'CPU time per request on each agent thread',
     needs: 'Linux',
   },
-  { name: 'stall', file: 'scale/stall.ts', minutes: 5, summary: 'Latency of small reads during large ones' },
+  { name: 'stall', file: 'scale/stall.ts', minutes: 2, summary: 'Latency of small reads during large ones' },
   {
     name: 'idle',
     file: 'programs/idle.ts',
@@ -136,7 +136,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   {
     name: 'scale',
     file: 'scale/scale.ts',
-    minutes: 4,
+    minutes: 3,
     summary: 'A catalog of 170,000 instances',
     needs: 'Linux; with Consul, 10 GB',
   },
@@ -161,7 +161,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   {
     name: 'kubernetes',
     file: 'programs/kubernetes-sync.ts',
-    minutes: 8,
+    minutes: 4,
     summary: 'Latency of the Kubernetes syncer',
     needs: 'root, and the programs that .ci/run installs',
     launcher: [...OWN_NETWORK, process.execPath],

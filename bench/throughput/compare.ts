@@ -1,7 +1,7 @@
 /**
  * Compares the gateway with Consul, both behind nginx and by its fastest route. Each cluster has three durable
  * servers and two client agents, with default-deny ACLs, mutual TLS, gossip encryption, and default timeouts and log
- * level. registry-workload.ts defines the data and the status changes that run during every round. Needs Linux and wrk.
+ * level. It holds 500 services of 10 instances and 5,000 keys, and 50 check statuses change per second.
  *
  * npm run bench:compare -- --consul PROGRAM [--only ROW] [--rounds 5] [--seconds 5] [--cold-rounds 3] [--idle 15]
  *

@@ -10,8 +10,7 @@
  * npm run bench:watchers -- --streams [--rounds 3] [--baseline RELEASE]
  * npm run bench:watchers -- --failover [--watchers 5000] [--baseline RELEASE]
  *
- * `--streams` measures change streams instead, and `--failover` a leader change; see watcher-streams.ts and
- * watcher-failover.ts.
+ * `--streams` measures change streams instead, and `--failover` a leader change.
  *
  * Each target and this process need one file descriptor per watcher (`ulimit -n`).
  */
