@@ -287,7 +287,7 @@ export async function readToken(dispatch: Dispatch, token: string): Promise<Upst
   return token === '' && response.status === 403 ? readToken(dispatch, 'anonymous') : response;
 }
 
-/** Consul and agents before 0.3.0 send no fingerprint. The index stands in, although unrelated ACL writes also raise it. */
+/** Consul sends no fingerprint. The index stands in, although unrelated ACL writes also raise it. */
 function fingerprintOf(response: UpstreamResponse): string | undefined {
   const { headers, status } = response;
   if (status !== 200) return undefined;

@@ -45,7 +45,7 @@ export class MemberReporter {
     const { clock, mode, poller } = this.#upstream;
     let dueMs = Number.NEGATIVE_INFINITY;
     this.#timer ??= repeat(clock, STEP_MS, () => {
-      if (clock.monotonicMs() < dueMs || !poller.acceptsStatusReports()) return;
+      if (clock.monotonicMs() < dueMs || !poller.hasLeader() || !poller.isProconsul()) return;
       dueMs = clock.monotonicMs() + STATUS_INTERVAL_MS;
       const wallMs = Math.floor(clock.nowMs());
       this.#latest = this.#sendPresence(

@@ -47,7 +47,7 @@ async function fetchName(url: string, get: Get): Promise<string | undefined> {
   try {
     const name = parsePool(jsonOf(await get(url, POOL_PATH)))?.selfName;
     if (name !== undefined) return name;
-    // Agents before 0.3.0 do not mark themselves in the listing.
+    // The token may lack `node:read` for this agent.
     const self = jsonOf(await get(url, '/v1/agent/self'));
     return isRecord(self) && isRecord(self.Config) ? String(self.Config.NodeName) : undefined;
   } catch (error) {

@@ -149,7 +149,7 @@ export function registrationKeys(dispatch: Dispatch, upstream: Upstream): Layer 
     resendsIfEvicted: true,
   });
   return (next) => (request) =>
-    request.kind.idempotency === 'floating-key' && upstream.poller.supportsRegistrationKeys()
+    request.kind.idempotency === 'floating-key' && upstream.poller.isProconsul()
       ? keys(next)({ ...request, kind: { ...request.kind, replay: 'once' } })
       : next(request);
 }

@@ -26,8 +26,7 @@ export interface PoolNode {
   deaths: number;
   /** See `ListedAgent`. */
   isDraining: boolean;
-  canRelay: boolean;
-  supportsClaims: boolean;
+  isProconsul: boolean;
   hasLevel7: boolean;
   circuit: Circuit;
   /** Whether it has ever responded to this process. */
@@ -259,9 +258,8 @@ export class NodePool {
     node.name = agent.name;
     node.role = agent.role;
     node.isDraining = agent.isDraining === true;
-    node.canRelay = agent.canRelay === true;
+    node.isProconsul = agent.isProconsul === true;
     node.hasLevel7 = agent.hasLevel7 === true;
-    node.supportsClaims = agent.supportsClaims === true;
     node.isLeader = agent.isLeader && agent.isAlive;
     if (!agent.isAlive) markDead(node);
     node.isAlive = agent.isAlive;
@@ -337,8 +335,7 @@ function newNode(url: string): PoolNode {
     hasResponded: false,
     pollError: '',
     isDraining: false,
-    canRelay: false,
-    supportsClaims: false,
+    isProconsul: false,
     hasLevel7: false,
     circuit: CLOSED,
     cutOffUntilMs: Number.NEGATIVE_INFINITY,

@@ -15,10 +15,8 @@ export interface ListedAgent {
   readonly isLeader: boolean;
   /** It takes no new floating services. */
   readonly isDraining?: boolean;
-  /** Its release relays heartbeats, and receives relayed ones. */
-  readonly canRelay?: boolean;
-  /** Its release honours `CLAIM_HEADER`. */
-  readonly supportsClaims?: boolean;
+  /** It relays heartbeats and honours `CLAIM_HEADER`, unlike Consul. */
+  readonly isProconsul?: boolean;
   /** It accepts patches and `PassingStatusCodes`. */
   readonly hasLevel7?: boolean;
   /** The ID of its cluster. */
@@ -37,9 +35,9 @@ export interface PoolListing {
   readonly isPlain: boolean;
   /** The gateway's token cannot read the pool, so it is treated like Consul. */
   readonly isHidden?: boolean;
-  readonly supportsRegistrationKeys?: boolean;
-  readonly acceptsStatusReports?: boolean;
-  /** The sender's cluster. Consul and releases before 0.6.0 report none. */
+  /** It comes from the pool endpoint. */
+  readonly isProconsul?: boolean;
+  /** The sender's cluster. Consul reports none. */
   readonly cluster?: ClusterReport | undefined;
   /** The name and node ID of the agent that sent the listing. */
   readonly selfName?: string | undefined;
@@ -103,8 +101,7 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
       ...(typeof entry.cluster === 'string' && { cluster: entry.cluster }),
       ...(typeof entry.orphans === 'string' && { orphans: entry.orphans }),
       ...(entry.isDraining === true && { isDraining: true }),
-      ...(!/^$|^0\.[1-3]\./.test(version) && { canRelay: true }),
-      ...(!/^$|^0\.[1-4]\./.test(version) && { supportsClaims: true }),
+      isProconsul: true,
       ...(!/^$|^0\.[1-6]\./.test(version) && { hasLevel7: true }),
     };
     return [{ name: node, role, url, isAlive: status === 'alive', isLeader: isLeader === true, ...traits }];
@@ -116,16 +113,10 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
     agents,
     hasLeader,
     isPlain: false,
-    supportsRegistrationKeys: !parsed.some(ignoresRegistrationKeys),
-    ...(!parsed.some(refusesStatusReports) && { acceptsStatusReports: true }),
+    isProconsul: true,
     selfName: typeof self === 'string' ? self : undefined,
     selfId: typeof selfId === 'string' ? selfId : undefined,
   };
-}
-
-function refusesStatusReports(entry: unknown): boolean {
-  const isLiveServer = fieldOf(entry, 'role') === 'server' && fieldOf(entry, 'status') === 'alive';
-  return isLiveServer && /^$|^0\.[1-5]\./.test(String(fieldOf(entry, 'version') ?? ''));
 }
 
 /** Uses the configured agents as the pool, and identifies the leader by the host of its Raft address. */
@@ -160,13 +151,6 @@ async function listPlainConsul(seeds: readonly string[], get: Get, width: number
     isPlain: true,
     commonHeaders,
   };
-}
-
-/** Agents before 0.3.0; those of 0.1.0 report no version. */
-function ignoresRegistrationKeys(entry: unknown): boolean {
-  return (
-    fieldOf(entry, 'status') === 'alive' && /^$|^0\.[12]\./.test(String(fieldOf(entry, 'version') ?? ''))
-  );
 }
 
 function commonHeadersOf({ headers }: UpstreamResponse): HeaderList {

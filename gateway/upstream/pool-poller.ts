@@ -40,10 +40,8 @@ export interface PoolPoller extends OutageState {
   hasLeader(): boolean;
   /** Whether the agents run Consul, which lacks Proconsul's internal endpoints. */
   isPlainConsul(): boolean;
-  /** Whether every live agent applies a registration only once per idempotency key. */
-  supportsRegistrationKeys(): boolean;
-  /** Whether there is a leader, and the servers' release has the endpoint. */
-  acceptsStatusReports(): boolean;
+  /** Whether the agents are known to run Proconsul. Before the first listing, neither this nor `isPlainConsul` holds. */
+  isProconsul(): boolean;
   /** Adds this gateway's name to a heartbeat's headers, so that its check does not expire while the gateway is down. */
   named(headers: HeaderList): HeaderList;
   start(): void;
@@ -305,8 +303,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     isDegraded: () => outage.isDegraded() || !hasLeader || isElecting(),
     waitFor: outage.waitFor,
     isPlainConsul: () => !hasListed && latest?.isPlain === true,
-    supportsRegistrationKeys: () => latest?.supportsRegistrationKeys === true,
-    acceptsStatusReports: () => hasLeader && latest?.acceptsStatusReports === true,
+    isProconsul: () => latest?.isProconsul === true,
     named: (headers) => presence?.named(headers) ?? headers,
     start: () => {
       isStarted = true;

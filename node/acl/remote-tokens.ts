@@ -146,7 +146,7 @@ export function createRemoteTokens(options: RemoteTokensOptions): CallerResolver
           fetchedMs: Math.min(fetchedMs, sentMs + watchWaitMs),
         });
         minIndex = meta.index;
-        // 0.2.0 servers respond to every ACL write, which must not cost more than polling.
+        // Frequent changes must not cost more than polling.
         const pauseMs = Math.max(0, sentMs + PREFETCH_MS - fetchedMs);
         if (pauseMs > 0) await sleep(clock, pauseMs);
       }

@@ -57,8 +57,6 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
   let onIssued: () => void = first.resolve;
   /** The certificate in use; aborting `wait` renews it at once. */
   let current: { readonly certificate: X509Certificate; readonly wait: AbortController } | undefined;
-  /** The servers' roots, the active one first. */
-  let roots: readonly X509Certificate[] = [];
 
   async function run(): Promise<void> {
     let failures = 0;
@@ -83,10 +81,8 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
           validityOf(current.certificate),
           0.4 + 0.2 * env.random.next(),
         );
-        while (!signal.aborted && schedule.dueInMs() > 0) {
+        while (!signal.aborted && schedule.dueInMs() > 0)
           await pause(env.clock, Math.min(CLOCK_CHECK_MS, schedule.dueInMs()), signal, false);
-          if (outlivesRetiredRoot(current.certificate, roots)) break;
-        }
       } catch (error) {
         log.error('No servers successfully responded to the auto-encrypt request', {
           error: messageOf(error),
@@ -105,7 +101,7 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
       onIssued = onRenewed;
       followRoots(backend, env, controller.signal, {
         learn(pems) {
-          roots = pems.map((pem) => new X509Certificate(pem));
+          const roots = pems.map((pem) => new X509Certificate(pem));
           if (!roots.some(({ publicKey }) => current?.certificate.verify(publicKey))) current?.wait.abort();
         },
         // Servers that reject the certificate cannot be asked for their roots.
@@ -116,16 +112,6 @@ export function createAutoEncrypt(options: AutoEncryptOptions): AutoEncrypt {
     },
     stop: () => controller.abort(),
   };
-}
-
-/** Servers before 0.6.0 sign beyond their root's expiry, and even with an expired root. */
-function outlivesRetiredRoot(
-  certificate: X509Certificate,
-  [, ...retired]: readonly X509Certificate[],
-): boolean {
-  return retired.some(
-    (root) => root.validToDate < certificate.validToDate && certificate.verify(root.publicKey),
-  );
 }
 
 /** Waits briefly for gossip to discover a server, which is more reliable than the configured addresses. */

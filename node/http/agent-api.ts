@@ -41,7 +41,7 @@ export interface PoolAgent {
   /** Base URL of its HTTPS API, or ''. */
   readonly httpsAddress: string;
   readonly isLeader: boolean;
-  /** The agent that sends the listing. Absent before 0.3.0. */
+  /** The agent that sends the listing. */
   readonly isSelf?: boolean;
 }
 

@@ -32,7 +32,7 @@ export const MAX_GATEWAY_NAME_LENGTH = 1024;
 /** The protocol level of crash detection and heartbeat paths. */
 export const CRASH_LEVEL = 5;
 /** The protocol level of the optional fields of `TaskResult`. */
-export const TYPED_RESULT_LEVEL = 6;
+const TYPED_RESULT_LEVEL = 6;
 
 const status = choice<CheckStatus>('', 'passing', 'warning', 'critical');
 

@@ -33,7 +33,7 @@ const ROUND_PAUSE_MS = 250;
 /** How long requests wait to learn whether a newly chosen server has a leader. */
 const CONFIRMATION_MS = 1000;
 const WATCH_WAIT_MS = 60_000;
-/** Servers before 0.5.0 do not block the watch, which then polls at this interval. */
+/** The minimum interval between the watch's requests. */
 const WATCH_INTERVAL_MS = 1000;
 
 /** An agent with this many writes in one period uses the leader. Few agents reach this rate. */

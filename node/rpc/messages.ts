@@ -31,7 +31,7 @@ export interface RpcRequest {
   readonly traceparent: string | undefined;
   /** The idempotency key of a write; see `shared/http/request-id.ts`. */
   readonly requestId?: string | undefined;
-  /** Set on an interruptible write. Servers before 0.5.0 ignore it, and do not forward it. */
+  /** Set on an interruptible write. */
   readonly writer?: Writer | undefined;
   /** Selects the caller's queue, and grants nothing. Servers before 0.7.0 ignore it. */
   readonly clientAddress?: string | undefined;

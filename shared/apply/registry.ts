@@ -1,6 +1,5 @@
 /** Reads and changes service instances over the HTTP API, for the CLI and the web UI. */
 
-import { messageOf, serviceModified } from '../errors.ts';
 import { ASSIGNED_NODE_HEADER } from '../http/placement-headers.ts';
 import { identifiedChecks, idOf } from '../instances/canonical-definition.ts';
 import { unmanagedReason } from '../instances/unmanaged.ts';
@@ -83,11 +82,10 @@ export function register(
   present?: RegisteredInstance,
 ): Promise<string> {
   const kept = new Set(identifiedChecks(definition).map(({ CheckID }) => CheckID));
-  // Requested only when needed, because it makes a 0.2.0 agent end maintenance mode.
   const removesChecks =
     present !== undefined && identifiedChecks(present.Definition).some(({ CheckID }) => !kept.has(CheckID));
   const write = (current?: RegisteredInstance) =>
-    sendConditional(send, idOf(definition), {
+    send({
       method: 'PUT',
       path: '/v1/agent/service/register',
       query: { cas: current?.Version ?? 0, 'replace-existing-checks': String(removesChecks) },
@@ -100,11 +98,7 @@ export function register(
 /** Fails with 409 if the instance has changed since it was read. */
 export function deregister(send: Send, instance: RegisteredInstance): Promise<string> {
   return followingMove(send, instance, (current) =>
-    sendConditional(
-      send,
-      idOf(current.Definition),
-      requestFor(current, 'deregister', { cas: current.Version }),
-    ),
+    send(requestFor(current, 'deregister', { cas: current.Version })),
   );
 }
 
@@ -135,20 +129,6 @@ async function followingMove(
     );
     if (moved === undefined) throw error;
     return write(moved);
-  }
-}
-
-/** A gateway may choose a 0.2.0 agent, which rejects `cas`. The version is then compared just before the write. */
-async function sendConditional(send: Send, id: string, request: RegistryRequest): Promise<string> {
-  try {
-    return await send(request);
-  } catch (error) {
-    if (statusOf(error) !== 400 || !messageOf(error).includes('"cas" has no effect')) throw error;
-    const { cas, ...query } = request.query;
-    const namesakes = await readInstances(send, id);
-    const isUnchanged = cas === 0 ? namesakes.length === 0 : namesakes.some(({ Version }) => Version === cas);
-    if (!isUnchanged) throw serviceModified();
-    return send({ ...request, query });
   }
 }
 

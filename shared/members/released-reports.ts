@@ -1,12 +1,10 @@
 /** Converts between the member report and the three messages that carried its parts up to 0.6.0. */
 
-import { messageOf } from '../errors.ts';
 import { type ConsumerReport, MAX_FIELD_LENGTH } from '../model/consumers.ts';
 import type { GatewayStatus } from '../model/gateway-status.ts';
 import { GatewayWarning } from '../model/gateway-warnings.ts';
 import type { GatewayCondition, MemberReport } from '../model/member-report.ts';
 import { validationError } from '../model/schema.ts';
-import { UPGRADE_REQUIRED } from '../wire/protocol-level.ts';
 
 export function fromStatus({ IsStopped, Name, TimeMs }: GatewayStatus): MemberReport {
   return {
@@ -43,14 +41,5 @@ export async function sendAsConsumerReport(
   if (!counts?.lookups) return undefined;
   const { callers, ...rest } = counts;
   const report = { ...rest, name: name.slice(0, MAX_FIELD_LENGTH), lookups: counts.lookups };
-  if (callers === undefined || wallMs === undefined) return send(report);
-  return send({ ...report, callers, wallMs }).catch((error: unknown) => {
-    if (!refusesCallers(error)) throw error;
-    return send(report);
-  });
-}
-
-/** A server before 0.6.0 refuses the RPC with `callers` and `wallMs`, and such an agent a gateway's request body. */
-function refusesCallers(error: unknown): boolean {
-  return [UPGRADE_REQUIRED, 'unknown field "callers"'].some((text) => messageOf(error).includes(text));
+  return send(callers === undefined || wallMs === undefined ? report : { ...report, callers, wallMs });
 }

@@ -247,9 +247,9 @@ test("removing a dead host's instance spares the live one", async () => {
   expect(await healthyOn('pair')).toContain('client1');
 });
 
-test('a check ID stays taken on 0.5.0 servers while its agent does not respond', async () => {
+test('a check ID stays taken on 0.6.0 servers while its agent does not respond', async () => {
   await using old = await startCluster({
-    release: releaseBuild('0.5.0'),
+    release: releaseBuild('0.6.0'),
     servers: 1,
     clients: 1,
     hasGateway: false,

@@ -440,32 +440,3 @@ ${probe}      - { target_label: via, replacement: file }
     }
   },
 );
-
-test('works with a 0.2.0 client agent behind the gateway', async () => {
-  await (await site.cluster.agent('client')).run(await releaseBuild('0.2.0'));
-  let attempts = 0;
-  const id = await eventually(async () => {
-    const Name = `mixed-${attempts++}`;
-    await call('agent/service/register', { Name });
-    return (await site.instance(Name)).Node === 'client' && Name;
-  }, 'a service on the old agent');
-  const headers = { 'X-Consul-Token': site.cluster.token, 'X-Proconsul-Floating': '1' };
-  await site.cluster.fetch(site.servers[0], `agent/service/maintenance/${id}?enable=true&reason=disk`, {
-    method: 'PUT',
-    headers,
-  });
-  expect(await apply(file('mixed.json', { Name: id, Port: 2 }), 'mixed')).toEqual(success('Applied 1'));
-  expect(await site.instance(id)).toMatchObject({ Maintenance: 'disk', Definition: { Port: 2 } });
-  const onOut = () => cliNow(['services', 'register', `-name=${id}`, '-port=4']);
-  expect(await apply(file('mixed.json', { Name: id, Port: 3 }), 'mixed', '-yes', { onOut })).toEqual(
-    failure('concurrently'),
-  );
-});
-
-test('works through a 0.2.0 gateway', async () => {
-  await site.gateway.run(await releaseBuild('0.2.0'), 'SIGKILL');
-  await eventually(() => call('agent/definitions'), 'the gateway');
-  const path = file('old.csv', 'name,address\nold,127.0.0.1');
-  expect(await apply(path, 'old')).toEqual(success('Applied 1'));
-  expect(await apply(path, 'old', '-check')).toEqual(success('1 unchanged'));
-});

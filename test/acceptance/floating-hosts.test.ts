@@ -9,7 +9,7 @@ import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts'
 import { freePorts } from '../../shared/testing/ports.ts';
 import { releaseBuild } from '../releases.ts';
 
-const PREVIOUS = releaseBuild('0.3.0');
+const PREVIOUS = releaseBuild('0.6.0');
 
 async function start(cluster, builds) {
   await cluster.init(PREVIOUS, 1);
@@ -42,10 +42,10 @@ async function start(cluster, builds) {
 }
 
 test.each([
-  ['server', [PREVIOUS, CURRENT, CURRENT, CURRENT], /refused$/],
-  ['client agents', [CURRENT, PREVIOUS, PREVIOUS, CURRENT], /refused$/],
-  ['gateway', [CURRENT, CURRENT, CURRENT, PREVIOUS], /refused\nObserved by client\d and client\d\.$/],
-])('failures and heartbeats are published beside the previous %s', async (_, builds, output) => {
+  ['server', [PREVIOUS, CURRENT, CURRENT, CURRENT]],
+  ['client agents', [CURRENT, PREVIOUS, PREVIOUS, CURRENT]],
+  ['gateway', [CURRENT, CURRENT, CURRENT, PREVIOUS]],
+])('failures and heartbeats are published beside the previous %s', async (_, builds) => {
   await using cluster = new LocalCluster();
   const { call, checks, refused, register } = await start(cluster, builds);
   await register('a', refused);
@@ -54,7 +54,7 @@ test.each([
   await call('agent/check/warn/service:c', {});
   await eventuallyHolds(async () =>
     expect((await checks()).toSorted((x, y) => x.CheckID.localeCompare(y.CheckID))).toMatchObject([
-      { Status: 'critical', Output: expect.stringMatching(output) },
+      { Status: 'critical', Output: expect.stringMatching(/refused\nObserved by client\d and client\d\.$/) },
       { Status: 'critical', Output: 'TTL expired' },
       { Status: 'warning' },
     ]),

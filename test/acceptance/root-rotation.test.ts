@@ -13,13 +13,13 @@ import { releaseBuild } from '../releases.ts';
 const DAYS_OFF = 6;
 
 test.runIf(canFakeClocks())(
-  '0.5.0 agents and a gateway follow the rotations of an upgraded leader',
+  'agents and a gateway follow the rotations of an upgraded leader and of a 0.6.0 leader',
   async () => {
     const folder = temporaryFolder();
     onTestFinished(folder.remove);
     const clockFile = join(folder.path, 'clock');
     setFakeClock(clockFile, 0);
-    const previous = releaseBuild('0.5.0');
+    const previous = releaseBuild('0.6.0');
     await using cluster = new LocalCluster({ env: fakeClockEnv(clockFile), release: previous });
     await cluster.init(previous, 2);
     const settings = { auto_encrypt: { allow_tls: true }, connect: { ca_config: { RootCertTTL: '120h' } } };
@@ -75,15 +75,14 @@ test.runIf(canFakeClocks())(
     client.start();
     const second = await workingRoot('web');
 
-    // A 0.5.0 leader keeps the restored root, and signs the client's next certificate with it.
+    // The restore brings the expired root back.
     await client.run(CURRENT);
     await cluster.transferLeader(old);
     expect(await workingRoot('db')).toBe(second);
     const renewals = () => client.process.output().split('automatically upgraded to TLS').length;
     const before = renewals();
     await eventually(async () => (await cluster.fetch(old, 'snapshot', { method: 'PUT', body: archive })).ok);
-    await eventually(() => renewals() > before, 'a certificate from the expired root');
-    await rotate();
+    await eventually(() => renewals() > before, 'a new certificate');
     await workingRoot('db', second);
 
     // Without a server, a restarted gateway has only its saved roots.

@@ -5,7 +5,6 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { WITHOUT_NEW_SETTINGS } from '../../launch/member.ts';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
 import { AGENT_PROGRAM, freePorts, portFlags } from '../../launch/programs.ts';
 import type { HealthEntry } from '../../shared/model/catalog.ts';
@@ -71,7 +70,6 @@ async function createSite(overrides: object = {}) {
         file,
         JSON.stringify({
           ...config,
-          ...(program !== AGENT_PROGRAM && WITHOUT_NEW_SETTINGS),
           ...own,
           ...overrides,
           ports: {},
@@ -193,10 +191,10 @@ test.concurrent('the runbook restores a cluster whose init files are lost', asyn
 });
 
 test.concurrent.each(['server', 'client'])(
-  'floating services report their health with a 0.2.0 %s',
+  'floating services report their health with a 0.6.0 %s',
   async (role) => {
     await using site = await createSite();
-    const { agent } = releaseBuild('0.2.0');
+    const { agent } = releaseBuild('0.6.0');
     await deploy(site, role === 'server' ? agent : undefined, role === 'client' ? agent : undefined);
   },
 );

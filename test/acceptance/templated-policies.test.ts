@@ -1,4 +1,4 @@
-/** Templated policies and imports from newer Consul releases, beside agents and gateways of 0.2.0. */
+/** Templated policies and imports from newer Consul releases, beside agents and gateways of 0.6.0. */
 
 import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ beforeAll(async () => {
   server = await cluster.agent('server1');
   oldFronts.push(await cluster.agent('client'), await cluster.gateway('gateway'));
   await server.run(CURRENT);
-  for (const front of oldFronts) await front.run(releaseBuild('0.2.0'));
+  for (const front of oldFronts) await front.run(releaseBuild('0.6.0'));
   for (const front of oldFronts)
     await eventually(async () => (await cluster.call(front, 'catalog/nodes')).length === 2);
   await eventually(() =>

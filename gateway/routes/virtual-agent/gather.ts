@@ -49,7 +49,7 @@ export async function gather(
   return { responses, behind, superseded: behind.length > 0 ? superseded : [] };
 }
 
-/** Undefined for commands, errors, Consul and agents before 0.6.0. */
+/** Undefined for commands, errors and Consul. */
 function indexIn(response: UpstreamResponse | undefined, name: string): number | undefined {
   const text = response && headerOf(response.headers, name);
   return text === undefined ? undefined : Number(text);

@@ -1,4 +1,4 @@
-/** Finds the instance behind each holder of an ID, for Consul and for servers before 0.6.0, which do not report it. */
+/** Finds the instance behind each holder of an ID, for Consul, which does not report it. */
 
 import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { ConsulError } from '../../../shared/errors.ts';

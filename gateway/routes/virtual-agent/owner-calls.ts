@@ -71,7 +71,7 @@ async function sendToCached(router: Router, call: OwnerCall): Promise<FirstTry> 
   const known = ifUsable(router, cached?.node);
   if (cached === undefined || isOutdated(router, cached) || mayBeAmbiguous(router, call, cached))
     return { known, relayedTo: undefined, response: undefined };
-  const relayedTo = isRelayable && cached.isFloating && cached.node.canRelay ? cached.node : undefined;
+  const relayedTo = isRelayable && cached.isFloating && cached.node.isProconsul ? cached.node : undefined;
   const response = await (relayedTo
     ? deliverHeartbeat(router, relayedTo, request)
     : known && sendKeyed(known, request));
@@ -100,7 +100,7 @@ async function relayToAssigned(
   { assigned, assignedAgentState, holders }: OwnerResult,
   first: FirstTry,
 ): Promise<UpstreamResponse | undefined> {
-  if (!call.isRelayable || !assigned?.isAlive || !assigned.canRelay) return undefined;
+  if (!call.isRelayable || !assigned?.isAlive || !assigned.isProconsul) return undefined;
   const response =
     assigned === first.relayedTo ? first.response : await deliverHeartbeat(router, assigned, call.request);
   if (response === undefined) throw reassignmentPending(call);

@@ -76,7 +76,7 @@ async function claim(router: Router, { id, request }: IdCall): Promise<UpstreamR
   const { owners, poller, sendKeyed, unlessSilent } = router;
   const mayBeNew = owners.get('service', id) === undefined && request.requestId !== undefined;
   const node = mayBeNew && !poller.isDegraded() ? ifUsable(router, chooseOwner(router, id)) : undefined;
-  if (!node?.supportsClaims) return undefined;
+  if (!node?.isProconsul) return undefined;
   const response = await unlessSilent(
     node,
     sendKeyed(node, { ...request, headers: withClaim(request.headers) }),

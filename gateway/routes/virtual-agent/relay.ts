@@ -87,7 +87,7 @@ async function relay(
 function relaysFor(owner: PoolNode, pool: NodePool, nowMs: number): PoolNode[] {
   const rank = ({ circuit, isLeader }: PoolNode) =>
     (circuit.state === 'closed' && circuit.timeouts === 0 ? 0 : 2) + (isLeader ? 0 : 1);
-  const able = pool.nodes().filter((node) => node !== owner && node.canRelay && canOwn(node, nowMs));
+  const able = pool.nodes().filter((node) => node !== owner && node.isProconsul && canOwn(node, nowMs));
   const ranked = able.sort((a, b) => rank(a) - rank(b));
   const client = ranked.filter(({ role }) => role === 'client').slice(0, 1);
   return [...new Set([...ranked.slice(0, 1), ...client, ...ranked])].slice(0, MAX_RELAYS);

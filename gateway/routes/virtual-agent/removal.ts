@@ -34,7 +34,7 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
     const { assignedAgentState } = found;
     const failure = lookupFailure(call, found);
     if (failure !== undefined) return failure;
-    // Agents enforce this too, but not those of 0.2.0, and not for entries of dead nodes.
+    // Agents enforce this too, but not for entries of dead nodes.
     if (isNomadId(serviceOfCheck(call) || id) && found.knowsPlacements && assignedAgentState === undefined)
       return textResponse(404, unknownNomadId(kind, id).message);
     const refusal = await guardSharedId(router, call, found);

@@ -45,7 +45,7 @@ export async function seesNothing(call: CallApi): Promise<boolean> {
   try {
     return records(await postJson(call, AUTHORIZE, wanted)).every(({ Allow }) => Allow === false);
   } catch (error) {
-    // Consul and releases before 0.4.0 reject `read-any`.
+    // Consul rejects `read-any`.
     if (error instanceof ApiError && error.status === 400) return listsNothing(call);
     throw error;
   }

@@ -288,7 +288,7 @@ export class CatalogRequests {
     if (isPlaceholder(check)) return [tokenOf(service), own];
     const tokens = [tokenOf(check ?? service)];
     if (check?.updateToken) tokens.push(check.updateToken);
-    // 0.2.0 servers do not accept the agent's token for a floating service.
+    // The registering token is the fallback for an agent whose own token lacks `node:write`.
     if (service?.floating !== undefined) return [own, ...tokens];
     // Maintenance mode outlasts the token of the operator who enabled it.
     if (check?.check.Type === 'maintenance') tokens.push(service === undefined ? own : tokenOf(service));

@@ -3,7 +3,6 @@
 import { type Backoff, backoffMs } from '../../../shared/async/backoff.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
 import { type ConsulError, type ErrorCode, toConsulError } from '../../../shared/errors.ts';
-import { resultForLevel } from '../../rpc/floating-level-5.ts';
 import {
   type ExchangeRequest,
   type ExchangeResponse,
@@ -152,7 +151,8 @@ export class LeaderLink {
     const result = await this.#options.run(task);
     if (epoch !== this.#epoch) return;
     this.#started.delete(id);
-    this.#finished.push({ id, result: result === undefined ? null : resultForLevel(result, this.#level) });
+    // A 0.6.0 leader reads a result without `isRefused` in an older format.
+    this.#finished.push({ id, result: result ? { ...result, isRefused: result.isRefused ?? false } : null });
     this.flush();
   }
 }

@@ -254,7 +254,7 @@ export class PlacementReconciler {
   /**
    * Removes a service that has been critical for too long, unless its placement has changed.
    *
-   * @param registeredWith the fallback for 0.2.0 servers, which do not accept the agent's token
+   * @param registeredWith the fallback if the agent's token lacks `node:write`
    */
   async reap(id: string, generation: number, registeredWith: string): Promise<void> {
     // An orphan may be critical only because the new cluster rejects the token of its heartbeats.

@@ -9,7 +9,6 @@ const host = (name, traits) => ({
   isDraining: false,
   isHealthy: true,
   runsScripts: false,
-  takesTasks: true,
   ...traits,
 });
 const on = (node, definition = { TCP: 'x:1' }, Address = '192.0.2.1') => ({
@@ -34,7 +33,6 @@ test.each([
   ['the destination runs no scripts', on('s1', SCRIPT), false, [host('c1')]],
   ['its address would change', on('s1', {}, ''), false, [host('c1')]],
   ['an alias check or a session depends on its node', on('s1'), true, [host('c1')]],
-  ['some agent runs an older release', on('s1'), false, [host('c1'), host('c2', { takesTasks: false })]],
 ])('a service is not rebalanced if %s', (_, record, isPinned, others) => {
   expect(betterHosts(record, isPinned, [host('s1', { runsScripts: true }), ...others])).toEqual([]);
 });
@@ -51,12 +49,7 @@ test('a failover prefers an agent that can run the checks, and skips one that ha
 });
 
 test('a script gets a second opinion only where scripts are enabled', () => {
-  const hosts = [
-    host('c1'),
-    host('c2'),
-    host('c3', { runsScripts: true, takesTasks: false }),
-    host('s1', { runsScripts: true }),
-  ];
+  const hosts = [host('c1'), host('c2'), host('s1', { runsScripts: true })];
   expect(
     [true, false].map((isScript) => names(witnesses(on('c1'), isScript ? SCRIPT : {}, 0, hosts))),
   ).toEqual(['s1', 'c2 s1']);

@@ -6,7 +6,6 @@ import { probesLocalhost } from '../../../../shared/instances/local-checks.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import { namesStatusCodes, STATUS_CODES_LEVEL } from '../../../../shared/model/floating.ts';
 import type { GossipMember } from '../../../gossip/types.ts';
-import { CRASH_LEVEL } from '../../../rpc/floating-messages.ts';
 import {
   DRAIN_TAG,
   hasHttpApi,
@@ -15,7 +14,6 @@ import {
   SCRIPTS_TAG,
 } from '../../../rpc/server-members.ts';
 import { passes } from '../../../state/catalog/checks.ts';
-import { clusterLevel } from '../../../state/cluster-level.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
@@ -24,7 +22,6 @@ import { localAliasOf } from './pins.ts';
 
 /** The protocol level of second opinions, heartbeat relay and rebalancing. */
 export const COORDINATION_LEVEL = 4;
-const SYNC_LEVEL = 6;
 
 /** Hashing costs time per agent, so a large pool offers only this many witnesses per attempt. */
 const MAX_WITNESS_POOL = 64;
@@ -42,11 +39,7 @@ export interface Host {
   /** It reports that it cannot reach the leader. */
   readonly isIsolated: boolean;
   readonly runsScripts: boolean;
-  /** It runs a release that takes tasks from the leader. */
-  readonly takesTasks: boolean;
-  readonly detectsCrashes: boolean;
   readonly knowsStatusCodes: boolean;
-  readonly syncsBeforeMove: boolean;
 }
 
 /** A member that advertises no API address is not a Proconsul agent, or is unreachable for gateways. */
@@ -70,10 +63,7 @@ export function hostsOf(
       isHealthy: tables.nodes.get(nameKey(member.name))?.checks.every(passes) ?? false,
       isIsolated: ISOLATED_TAG in member.tags,
       runsScripts: SCRIPTS_TAG in member.tags,
-      takesTasks: memberLevel(member) >= COORDINATION_LEVEL,
-      detectsCrashes: memberLevel(member) >= CRASH_LEVEL,
       knowsStatusCodes: memberLevel(member) >= STATUS_CODES_LEVEL,
-      syncsBeforeMove: memberLevel(member) >= SYNC_LEVEL && clusterLevel(tables) >= SYNC_LEVEL,
     }));
 }
 
@@ -97,9 +87,7 @@ export function witnesses(
   const isScript = Boolean(definition.ScriptArgs?.length);
   const able = othersThan(record, capable(record, hosts))
     .filter(probesSameTargets(record, [definition], hosts))
-    .filter(
-      ({ isDraining, runsScripts, takesTasks }) => takesTasks && !isDraining && (runsScripts || !isScript),
-    );
+    .filter(({ isDraining, runsScripts }) => !isDraining && (runsScripts || !isScript));
   const pool =
     able.length > MAX_WITNESS_POOL
       ? rotated(able, attempt - (attempt % MAX_WITNESS_POOL)).slice(0, MAX_WITNESS_POOL)
@@ -113,8 +101,7 @@ export function betterHosts(record: FloatingRecord, isPinned: boolean, hosts: re
   if (current === undefined) return [];
   const order = destinations(record, isPinned, hosts);
   if (!fitFor(record)(current) || capable(record, [current]).length === 0) return order;
-  // The shares are unknown while some agents cannot take theirs.
-  return hosts.every(({ takesTasks }) => takesTasks) ? order.slice(0, order.indexOf(current)) : [];
+  return order.slice(0, order.indexOf(current));
 }
 
 /**
@@ -124,7 +111,7 @@ export function betterHosts(record: FloatingRecord, isPinned: boolean, hosts: re
  */
 export function destinations(record: FloatingRecord, isPinned: boolean, hosts: readonly Host[]): Host[] {
   const current = hosts.find(({ key }) => key === nameKey(record.node));
-  if (current === undefined || !current.takesTasks || (isPinned && !current.isDraining)) return [];
+  if (current === undefined || (isPinned && !current.isDraining)) return [];
   const isFit = fitFor(record);
   const definitions = record.parts.flatMap(({ checks }) =>
     checks.flatMap(({ definition }) => definition ?? []),
@@ -136,9 +123,7 @@ export function destinations(record: FloatingRecord, isPinned: boolean, hosts: r
     (hasAddress || host.address === current.address) && isSameTarget(host);
   return ranked(
     record,
-    capable(record, hosts).filter(
-      (host) => isFit(host) && host.takesTasks && (current.isDraining || isSameService(host)),
-    ),
+    capable(record, hosts).filter((host) => isFit(host) && (current.isDraining || isSameService(host))),
   );
 }
 

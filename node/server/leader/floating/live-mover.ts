@@ -140,7 +140,7 @@ export class LiveMover {
   async #syncOutputs(record: FloatingRecord): Promise<void> {
     const { hosts, mailboxes } = this.#parts;
     const { id: service, node } = record;
-    if (hosts.get(node)?.syncsBeforeMove && !this.#isIsolated(record) && this.#checksOf(record).length > 0)
+    if (hosts.get(node) && !this.#isIsolated(record) && this.#checksOf(record).length > 0)
       await mailboxes.ask(node, { kind: 'sync', service }, SECOND_OPINION_MS);
   }
 

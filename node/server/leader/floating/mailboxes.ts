@@ -2,7 +2,6 @@
 
 import { type Env, randomUuid, type Timer } from '../../../../shared/env.ts';
 import { REPOLL_MS } from '../../../../shared/floating/floating-timing.ts';
-import { upgradedResult } from '../../../rpc/floating-level-5.ts';
 import {
   type ExchangeRequest,
   type ExchangeResponse,
@@ -77,7 +76,7 @@ export class Mailboxes {
       timer.cancel();
       mailbox.tasks.delete(id);
       mailbox.unsent.delete(id);
-      resolve(result && upgradedResult(task, result));
+      resolve(result);
     };
     const timer = this.#env.clock.setTimer(limitMs, () => {
       // A follower that repeats the agent's poll hides the gap, after which TTL checks need a grace period.

@@ -32,7 +32,7 @@ export async function relayHeartbeat(
     id: id.slice(0, MAX_ID_LENGTH),
     ...(source && { source }),
   } as const;
-  const isDelivered = hosts.get(node)?.takesTasks && (await mailboxes.ask(node, task, SECOND_OPINION_MS));
+  const isDelivered = hosts.get(node) && (await mailboxes.ask(node, task, SECOND_OPINION_MS));
   if (!isDelivered)
     throw new ConsulError(
       'timeout',
@@ -54,7 +54,7 @@ export async function relayRecheck(
   const node = context.tables().floating.get(nameKey(recheck.service))?.node;
   if (node === undefined) return false;
   const task = { kind: 'recheck', ...recheck } as const;
-  if (hosts.get(node)?.detectsCrashes && (await mailboxes.ask(node, task, SECOND_OPINION_MS))) return true;
+  if (hosts.get(node) && (await mailboxes.ask(node, task, SECOND_OPINION_MS))) return true;
   const text = `The agent of service ${JSON.stringify(recheck.service)} did not acknowledge the recheck.`;
   throw new ConsulError('timeout', 503, text);
 }
