@@ -11,8 +11,6 @@ export interface Build {
 }
 
 export const CURRENT: Build = { agent: AGENT_PROGRAM, gateway: GATEWAY_PROGRAM };
-/** Removes the settings that `init` writes for client agents, and that earlier releases reject. */
-export const WITHOUT_NEW_SETTINGS = { resume_ttl_on_listen: undefined };
 export const LOOPBACK = '127.0.0.1';
 
 /** The command line of one of a build's programs. PROCONSUL_EXECUTABLE names a single executable that replaces `dist/`. */
@@ -141,11 +139,7 @@ export class AgentMember extends Member {
   protected command(build: Build, moreFlags: readonly string[]) {
     const { configFile, flags, hasAddressFlags, host } = this.#spec;
     const { consul } = this.launcher;
-    if (!this.#hasConfigFile)
-      writeFileSync(
-        configFile,
-        JSON.stringify({ ...this.settings, ...(build !== CURRENT && WITHOUT_NEW_SETTINGS) }),
-      );
+    if (!this.#hasConfigFile) writeFileSync(configFile, JSON.stringify(this.settings));
     this.#hasConfigFile = true;
     const args = [
       'agent',

@@ -293,5 +293,5 @@ describe('DNS over HTTPS', () => {
 
 test('the gateway is still running and has logged no errors', async () => {
   expect(gateway.process.isRunning()).toBe(true);
-  expect(gateway.process.output()).not.toMatch(/request failed|ERR\]|Error:/);
+  expect(gateway.process.output()).not.toMatch(/request failed|\[ERROR\]|Error:/);
 });

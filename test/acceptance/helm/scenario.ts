@@ -252,9 +252,7 @@ async function syncsAsArgoCd(): Promise<void> {
 
   await sync('argo', chart).then((healthy) => healthy());
   assert.deepEqual([await inServer('id -u'), await inServer('id -g')], [String(id), '0']);
-  // Other tests run on the same cores, which can cause an election.
-  const served = (command: string) => eventually(() => inServer(command), command, 1000);
-  await served('proconsul kv put sync first');
+  await inServer('proconsul kv put sync first');
   const before = await sh(secret);
 
   // No node fits the replacement of one server. The loss of another then ends the quorum.
@@ -264,7 +262,7 @@ async function syncsAsArgoCd(): Promise<void> {
     kubectl -n argo delete pod proconsul-server-1`);
 
   await sync('argo', chart).then((healthy) => healthy());
-  assert.equal(await served('proconsul kv get sync'), 'first');
+  assert.equal(await inServer('proconsul kv get sync'), 'first');
   assert.equal(await sh(secret), before);
   assert.equal(await sh('kubectl -n argo get roles,rolebindings -o name'), '');
 }

@@ -33,7 +33,9 @@ export async function startConsumers(scenario: Scenario, askSpring: () => Promis
   await sh(`ip address add ${EDGE} dev lo`);
   await api('agent/service/register', { Name: 'nginx', Address: EDGE, Port: 8081 });
 
-  const oldAgent = await cluster.agent('old', { host_floating_services: false }, 'client');
+  // This release sends no reports, and has no `resume_ttl_on_listen`.
+  const settings = { host_floating_services: false, resume_ttl_on_listen: undefined };
+  const oldAgent = await cluster.agent('old', settings, 'client');
   await oldAgent.run(releaseBuild('0.4.0'));
   await (await cluster.gateway('old-gateway')).run(releaseBuild('0.4.0'));
   // The listener's token names a service, which must not become the caller.

@@ -133,16 +133,7 @@ describe.runIf(canUseNamespaces())('with the configuration of the oldest of thes
 
   test.each(LAST_RELEASES)('the commands and examples of %s give the same results', async (version) => {
     const { root } = releaseBuild(version);
-    let found = differences(version, await transcriptOf(root), current);
-    if (found.length > 0) {
-      // The examples never retry, so a stalled process can change a result once. A changed behaviour repeats.
-      const suspects = found.map(({ input }) => input);
-      process.stderr.write(`repeating both runs because of ${JSON.stringify(found, null, 2)}\n`);
-      current = await transcriptOf(ROOT);
-      found = differences(version, await transcriptOf(root), current).filter(({ input }) =>
-        suspects.includes(input),
-      );
-    }
+    const found = differences(version, await transcriptOf(root), current);
     for (const { input, expected, actual, err } of found)
       expect.soft(actual, `${input}\n${err}`).toEqual(expected);
   });
