@@ -19,9 +19,9 @@ test('every setting is used or documents why it is ignored', () => {
     .filter((file) => !/^node\/config\/|\.test\.ts$|\/testing/.test(file))
     .map((file) => readFileSync(join(ROOT, file), 'utf8').replace(/^\s*(?:\/?\*|\/\/).*$/gm, ''))
     .join('\n');
-  const isRead = (name: string) => new RegExp(`\\.${name}\\b|[{,]\\s*${name}\\s*[,}]`).test(code);
+  const read = new Set(code.match(/(?<=\.)\w+|\b\w+(?=\s*[,}])(?<=[{,]\s*\w+)/g));
   const used = leaves.filter((leaf) => notesOf(leaf).withoutEffect === undefined);
-  expect(used.filter(({ names }) => !isRead(names.at(-1) ?? '')).map(({ key }) => key)).toEqual([]);
+  expect(used.filter(({ names }) => !read.has(names.at(-1) ?? '')).map(({ key }) => key)).toEqual([]);
 });
 
 test('no two settings share a key, a flag, or a name in DebugConfig', () => {

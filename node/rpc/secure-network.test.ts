@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
 import { Duplex } from 'node:stream';
-import { connect } from 'node:tls';
+import { connect, createSecureContext } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
@@ -37,8 +37,9 @@ function clientHello() {
 
 test('a completed handshake frees its slot', async () => {
   const { address } = await rpcPort();
+  const secureContext = createSecureContext();
   const sockets = Array.from({ length: 3 * MAX_HANDSHAKES }, () =>
-    connect({ ...address, rejectUnauthorized: false })
+    connect({ ...address, secureContext, rejectUnauthorized: false })
       .on('error', () => {})
       .resume(),
   );

@@ -6,6 +6,7 @@ interface PendingTimer {
   readonly dueMs: number;
   readonly order: number;
   readonly fire: () => void;
+  isCancelled: boolean;
 }
 
 /**
@@ -17,7 +18,6 @@ export class SimulatedClock implements Clock {
   #order = 0;
   #startWallMs: number;
   readonly #pending: PendingTimer[] = [];
-  readonly #cancelled = new Set<PendingTimer>();
 
   constructor(startWallMs = 1_700_000_000_000) {
     this.#startWallMs = startWallMs;
@@ -37,9 +37,18 @@ export class SimulatedClock implements Clock {
   }
 
   setTimer(delayMs: number, fire: () => void): { cancel(): void } {
-    const timer = { dueMs: this.#elapsedMs + Math.max(0, delayMs), order: this.#order++, fire };
+    const timer = {
+      dueMs: this.#elapsedMs + Math.max(0, delayMs),
+      order: this.#order++,
+      fire,
+      isCancelled: false,
+    };
     push(this.#pending, timer);
-    return { cancel: () => this.#cancelled.add(timer) };
+    return {
+      cancel: () => {
+        timer.isCancelled = true;
+      },
+    };
   }
 
   /** When the next timer is due, in `monotonicMs` terms; undefined when none is set. */
@@ -78,10 +87,7 @@ export class SimulatedClock implements Clock {
   }
 
   #dropCancelled(): void {
-    for (let top = this.#pending[0]; top !== undefined && this.#cancelled.has(top); top = this.#pending[0]) {
-      this.#cancelled.delete(top);
-      pop(this.#pending);
-    }
+    while (this.#pending[0]?.isCancelled) pop(this.#pending);
   }
 }
 
@@ -96,9 +102,9 @@ export class SeededRandom implements Random {
   }
 
   nextUint32(): number {
-    const old = this.#state;
-    this.#state = (old * 6364136223846793005n + 1442695040888963407n) & 0xffff_ffff_ffff_ffffn;
-    const shifted = Number((((old >> 18n) ^ old) >> 27n) & 0xffff_ffffn);
+    const old = BigInt.asUintN(64, this.#state);
+    this.#state = BigInt.asUintN(64, old * 6364136223846793005n + 1442695040888963407n);
+    const shifted = Number(BigInt.asUintN(32, ((old >> 18n) ^ old) >> 27n));
     const rotation = Number(old >> 59n);
     return ((shifted >>> rotation) | (shifted << (-rotation & 31))) >>> 0;
   }
@@ -108,7 +114,7 @@ export class SeededRandom implements Random {
   }
 
   bytes(length: number): Uint8Array {
-    return Uint8Array.from({ length }, () => this.nextUint32() & 0xff);
+    return new Uint8Array(length).map(() => this.nextUint32() & 0xff);
   }
 }
 

@@ -162,7 +162,7 @@ async function drill(production: LocalCluster, release = CURRENT): Promise<void>
   copy.start();
   client.start();
   await eventually(() => lab.call(client, 'kv/state', 'drill'), 'the copy to lead');
-  await expect.poll(() => operator(lab, client, 'move')).toMatch(/\.1\.\d+ +serf/);
+  await expect.poll(() => operator(lab, client, 'move'), { interval: 1000 }).toMatch(/\.1\.\d+ +serf/);
   await lab.stop();
   (await production.agent('tester', keyed(1))).start();
 }
@@ -328,7 +328,7 @@ describe.skipIf(program === undefined)('cluster identity', () => {
 
     await recreate();
     await expect
-      .poll(async () => (await cluster.cli(second, ['doctor'])).output)
+      .poll(async () => (await cluster.cli(second, ['doctor'])).output, { interval: 1000 })
       .toMatch(/foreign-cluster: .*'server1'/);
     await moveAsAdvised(cluster, [first]);
     await eventually(() => cluster.cli(first, ['join', second.gossipAddress]).then(({ code }) => code === 0));
@@ -362,7 +362,9 @@ describe.skipIf(program === undefined)('cluster identity', () => {
     await cluster.clients[0].run(CURRENT, 'SIGKILL');
     await cluster.waitUntilReady();
     const doctor = async () => (await cluster.cli(gateway, ['doctor'])).output;
-    await expect.poll(doctor).toMatch(/(orphaned-services: client\d.*\n){2}.*proconsul services reclaim/);
+    await expect
+      .poll(doctor, { interval: 1000 })
+      .toMatch(/(orphaned-services: client\d.*\n){2}.*proconsul services reclaim/);
     expect(await passing(cluster)).toEqual([]);
     const [kept] = Object.keys(await cluster.call(cluster.clients[0], 'agent/services'));
     const patch = { method: 'PATCH', headers: { 'X-Consul-Token': cluster.token }, body: '{"Port": 1}' };
@@ -371,7 +373,7 @@ describe.skipIf(program === undefined)('cluster identity', () => {
     expect(await cluster.cli(gateway, ['services', 'reclaim'])).toMatchObject({ code: 0 });
     expect(await passing(cluster)).toEqual(IDS);
     expect(cluster.clients.some(isKept)).toBe(false);
-    await expect.poll(doctor).not.toContain('orphaned-services');
+    await expect.poll(doctor, { interval: 1000 }).not.toContain('orphaned-services');
     await targets.expectKept(cluster);
   });
 });

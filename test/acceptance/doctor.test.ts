@@ -52,10 +52,10 @@ async function findings(prefix: string): Promise<string[]> {
 test('reports a client agent whose token is invalid, until it gets a valid one', async () => {
   await putJson(`${client.url}/v1/agent/token/agent`, { Token: 'lost-in-a-restore' });
   await expect
-    .poll(() => findings('sync-refused'))
+    .poll(() => findings('sync-refused'), { interval: 1000 })
     .toEqual(['client: the servers refuse its catalog updates']);
   await putJson(`${client.url}/v1/agent/token/agent`, { Token: TOKENS.agent });
-  await expect.poll(() => findings('sync-refused')).toEqual([]);
+  await expect.poll(() => findings('sync-refused'), { interval: 1000 }).toEqual([]);
 });
 
 test('reports floating services that depend on their machine', async () => {
@@ -79,7 +79,7 @@ test('reports floating services that depend on their machine', async () => {
 });
 
 test('reports a catalog record that disagrees with gossip', async () => {
-  await expect.poll(() => findings('catalog-mismatch')).toEqual([]);
+  await expect.poll(() => findings('catalog-mismatch'), { interval: 1000 }).toEqual([]);
   const record = await fetchJson<{ Node: { ID: string } }>(`${server.url}/v1/catalog/node/client`);
   // The agent repairs its record at the next full sync, which may come first.
   const found = await eventually(async () => {
@@ -121,7 +121,7 @@ test('warns about a service that does not fit in a default DNS answer', async ()
   await putJson(`${server.url}/v1/agent/service/register`, { Name: 'starting', Check: { TTL: '1h' } });
   const { secret } = await createToken(server.url, RULES);
   await expect
-    .poll(() => report(server, secret))
+    .poll(() => report(server, secret), { interval: 1000 })
     .toMatchObject({
       Warnings: [NO_BACKUP, NO_UNDO, NO_RESUMPTION],
       Unseen: [
@@ -159,19 +159,19 @@ test('reports stalled ACL replication and a failed datacenter, until its remedie
   const metrics = async () => (await fetch(`${secondary.url}/v1/agent/metrics?format=prometheus`)).text();
   await expect.poll(metrics).toContain('\nconsul_leader_replication_acl_policies_status 0');
   await expect
-    .poll(report)
+    .poll(report, { interval: 1000 })
     .toMatch(/acl-replication-stalled: .* from dc1: the leader has no replication token/);
   await putJson(`${secondary.url}/v1/agent/token/replication`, { Token: token });
-  await expect.poll(report).toMatch(/acl-replication-stalled: .*Permission denied/);
+  await expect.poll(report, { interval: 1000 }).toMatch(/acl-replication-stalled: .*Permission denied/);
   await putJson(`${secondary.url}/v1/agent/token/replication`, { Token: TOKENS.management });
   await expect.poll(metrics).toContain('\nconsul_leader_replication_acl_policies_status 1');
   await expect.poll(metrics).toContain('\nconsul_wan_alive_servers{remote="dc1"} 1');
-  await expect.poll(report).not.toMatch(/^$|acl-replication|datacenter-failed/);
+  await expect.poll(report, { interval: 1000 }).not.toMatch(/^$|acl-replication|datacenter-failed/);
 
   await secondary.process.stop('SIGKILL');
   expect(await findings('datacenter-')).toEqual([expect.stringMatching(/^dc2 does not respond/)]);
   await cli(server, 'force-leave', '-wan', '-prune', 'far.dc2');
-  await expect.poll(() => findings('datacenter-')).toEqual([]);
+  await expect.poll(() => findings('datacenter-'), { interval: 1000 }).toEqual([]);
 });
 
 // Mounting takes the same privilege as creating namespaces.
@@ -202,10 +202,12 @@ test.runIf(canUseNamespaces())(
     expect(() => writeFileSync(ballast, Buffer.alloc(2 ** 21))).toThrow('ENOSPC');
     await putJson(`${server.url}/v1/kv/large`, 'x'.repeat(100_000));
     await expect.poll(gauge).toBe('1');
-    await expect.poll(ownFindings).toEqual([expect.stringContaining('the Raft log cannot be written')]);
+    await expect
+      .poll(ownFindings, { interval: 1000 })
+      .toEqual([expect.stringContaining('the Raft log cannot be written')]);
     rmSync(ballast);
     await expect.poll(gauge).toBe('0');
-    await expect.poll(ownFindings).toEqual([]);
+    await expect.poll(ownFindings, { interval: 1000 }).toEqual([]);
   },
 );
 

@@ -11,6 +11,7 @@ import { Network, serverAddress } from '../chaos/network.ts';
 import { doctorRule } from '../doctor-rule/processes.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { fakeClockEnv, setFakeClock } from '../e2e/fake-clock.ts';
+import { TUNING_VARIABLES } from '../tuning.ts';
 
 /** Where `.ci/run` installs `jq`. */
 const CI_PROGRAMS = join(import.meta.dirname, '../../.cache/conda/programs/bin');
@@ -71,7 +72,7 @@ export class Machines implements Disposable {
   run(commands: string): Promise<string> {
     const { promise, resolve, reject } = Promise.withResolvers<string>();
     const args = ['netns', 'exec', this.#network.hub, 'sh', '-ec', this.#prelude + this.localize(commands)];
-    const env = { PATH: `${this.#folder.path}/bin:${process.env.PATH}:${CI_PROGRAMS}` };
+    const env = { PATH: `${this.#folder.path}/bin:${process.env.PATH}:${CI_PROGRAMS}`, ...TUNING_VARIABLES };
     execFile('ip', args, { cwd: this.#root, env }, (error, stdout, stderr) =>
       error === null ? resolve(stdout) : reject(new Error(`${commands}\n${stdout}${stderr}`)),
     );

@@ -27,7 +27,8 @@ function compile(packages: Record<string, string>, sources: Record<string, strin
   }
   symlinkSync(join(ROOT, 'node_modules/hono'), join(cwd, 'node_modules/hono'));
   for (const [file, source] of Object.entries(sources)) writeFileSync(join(cwd, file), source);
-  const options = '--noEmit --strict --exactOptionalPropertyTypes --module nodenext --target esnext';
+  const options =
+    '--noEmit --skipDefaultLibCheck --strict --exactOptionalPropertyTypes --module nodenext --target esnext';
   const tsc = join(ROOT, 'node_modules/.bin/tsc');
   const result = spawnSync(tsc, [...options.split(' '), ...Object.keys(sources)], { cwd, encoding: 'utf8' });
   return result.status === 0 ? '' : `${result.status}: ${result.stdout}${result.stderr}`;

@@ -86,7 +86,7 @@ async function pass(env: SimulatedEnv, ms: number): Promise<void> {
   }
 }
 
-const patterned = (length: number) => Uint8Array.from({ length }, (_, i) => (i * 7 + (i >> 12)) & 0xff);
+const patterned = (length: number) => new Uint8Array(length).map((_, i) => (i * 7 + (i >> 12)) & 0xff);
 
 describe('snapshot transfer', () => {
   it.each([0, 1, 256 * 1024, 3 * MIB + 5])('delivers %i bytes intact', async (size) => {

@@ -111,7 +111,7 @@ describe('messages', () => {
       try {
         decodeMessages(i % 3 === 0 ? noise : checked(noise));
       } catch (error) {
-        expect(error).toBeInstanceOf(FormatError);
+        if (!(error instanceof FormatError)) expect.fail(String(error));
       }
     }
   });

@@ -84,7 +84,7 @@ describe.each<
     const [one, other] = [filled(), filled()];
     write(one.harness, one.session);
     const { harness } = other;
-    const before = [seen(harness), await harness.snapshot()];
+    const before = [seen(harness), (await harness.snapshot()).toString('hex')];
     const handler = readHandler(kvList);
     const { index } = harness.read(kvList, { prefix: '' });
     const waiting = harness.readCache.block(
@@ -96,11 +96,12 @@ describe.each<
     const steps = harness.machine.apply(command, one.harness.index as LogIndex, 1 as Term) as Steps<unknown>;
     let count = 0;
     while (steps.next().done !== true)
-      if (count++ % 100 === 0) expect([seen(harness), await harness.snapshot()]).toEqual(before);
+      if (count++ % 100 === 0)
+        expect([seen(harness), (await harness.snapshot()).toString('hex')]).toEqual(before);
     expect(count).toBeGreaterThan(MANY / 2);
     expect((await waiting).index).toBe(one.harness.index);
     expect(seen(harness)).toEqual(seen(one.harness));
-    expect(await harness.snapshot()).toEqual(await one.harness.snapshot());
+    expect((await harness.snapshot()).equals(await one.harness.snapshot())).toBe(true);
   });
 
   it('has the same effect as a synchronous apply', async () => {
@@ -111,7 +112,7 @@ describe.each<
     store.change(one.harness.index, env.clock.nowMs(), (change) =>
       runToCompletion(inPlace(change, other.session, command)),
     );
-    expect(await other.harness.snapshot()).toEqual(await one.harness.snapshot());
+    expect((await other.harness.snapshot()).equals(await one.harness.snapshot())).toBe(true);
   });
 });
 
@@ -185,5 +186,5 @@ it('a large transaction that fails is rolled back', async () => {
   const before = await harness.snapshot();
   const ops = [txnKv('delete-tree', 'lock/1'), txnKv('get-tree', 'lock/'), txnKv('get', 'none')];
   expect(harness.write(txnApply, { ops })).toMatchObject({ Results: null, Errors: [{ OpIndex: 2 }] });
-  expect(await harness.snapshot()).toEqual(before);
+  expect((await harness.snapshot()).equals(before)).toBe(true);
 });

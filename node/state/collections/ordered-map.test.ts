@@ -10,8 +10,7 @@ class SortedArray {
 
   set(key: string, value: number): void {
     this.delete(key);
-    this.entries.push([key, value]);
-    this.entries.sort(([a], [b]) => (a < b ? -1 : 1));
+    this.entries.splice(this.entries.findLastIndex(([other]) => other < key) + 1, 0, [key, value]);
   }
 
   delete(key: string): void {
