@@ -27,9 +27,11 @@ export interface TargetsCluster extends Pick<LocalCluster, 'servers' | 'clients'
   readonly urls: readonly URL[];
   /** The agents and the front end. */
   readonly pids: readonly number[];
+  /** With the management token. `operatorHeaders` has only that of the latest cluster. */
+  readonly headers?: Record<string, string>;
 }
 
-export type Reachable = Pick<TargetsCluster, 'servers' | 'urls'>;
+export type Reachable = Pick<TargetsCluster, 'servers' | 'urls' | 'headers'>;
 
 /**
  * Resolves when every agent has joined. Until `cleanup` stops a secured cluster, `operatorHeaders` returns its
@@ -58,7 +60,7 @@ export async function startTargetsCluster(
     cleanup.defer(() => void delete process.env.PROCONSUL_OPERATOR_TOKEN);
   }
   const { servers, clients } = cluster;
-  const members = { servers, clients, leader: () => cluster.leader() };
+  const members = { servers, clients, leader: () => cluster.leader(), headers: operatorHeaders() };
   const pids = cluster.processes().flatMap(({ pid }) => [pid, ...childrenOf(pid)]);
   if (consul === undefined) return { ...members, pids, urls: [new URL(cluster.firstGateway.url)] };
   if (!isNginxInstalled()) return { ...members, pids, urls: clients.map(({ url }) => new URL(url)) };
@@ -119,9 +121,13 @@ export async function createToken(cluster: Reachable, Name: string, Rules: strin
 }
 
 /** GET, or PUT when there is a body. @throws Error on an error response */
-export async function call<T>({ urls }: Reachable, path: string, body?: object): Promise<T> {
+export async function call<T>(
+  { headers = operatorHeaders(), urls }: Reachable,
+  path: string,
+  body?: object,
+): Promise<T> {
   const response = await fetch(new URL(`/v1/${path}`, urls[0]), {
-    headers: operatorHeaders(),
+    headers,
     ...(body !== undefined && { method: 'PUT', body: JSON.stringify(body) }),
   });
   if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
