@@ -57,6 +57,8 @@ export interface PoolPollerOptions {
   readonly pollMs: number;
   /** Without it, a listing of any cluster is used. */
   readonly cluster?: ClusterChoice;
+  /** Also reaches other clusters. Without permission to list the pool, a survey needs it to find their leaders. */
+  readonly unfenced?: Transport;
   readonly awaited?: AwaitedServices;
   /** Keeps the listing across restarts. */
   readonly store?: PoolStore | undefined;
@@ -110,11 +112,10 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       ? createSavedPool(given.store, given.seeds, given.clock)
       : undefined;
   const savedCluster = given.store && createSavedCluster(given.store, given.seeds, given.clock);
+  const getAnywhere = getter({ ...given, transport: given.unfenced ?? given.transport }, NOT_A_POLL);
   const options: Polling = {
     ...given,
-    survey:
-      given.cluster &&
-      new ClusterSurvey({ ...given, cluster: given.cluster, get: getter(given, NOT_A_POLL) }),
+    survey: given.cluster && new ClusterSurvey({ ...given, cluster: given.cluster, get: getAnywhere }),
     isStopped: () => isStopped,
     presence: given.isLongRunning
       ? new Presence(given.name ?? randomUuid(given.random), given.pollMs)

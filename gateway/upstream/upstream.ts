@@ -39,7 +39,8 @@ export function createUpstream({
   const log = logger.named('pool');
   const cluster = new ClusterChoice(settings.clusterId || undefined, env.clock, log);
   const awaited = new AwaitedServices(settings.staleIfErrorMs, env.clock);
-  const transport = cluster.fence(isLongRunning ? given : relaying(given));
+  const unfenced = isLongRunning ? given : relaying(given);
+  const transport = cluster.fence(unfenced);
   // Workers provide no randomness in the global scope, and need no name.
   const name = withGroup(givenName ?? (isLongRunning ? randomUuid(env.random) : ''), settings.group);
   const common = {
@@ -51,7 +52,17 @@ export function createUpstream({
     pool: new NodePool(seeds, env.random),
   };
   transport.usePool?.(common.pool, store);
-  const poller = createPoolPoller({ ...common, seeds, discovery, pollMs, token, name, store, logger: log });
+  const poller = createPoolPoller({
+    ...common,
+    unfenced,
+    seeds,
+    discovery,
+    pollMs,
+    token,
+    name,
+    store,
+    logger: log,
+  });
   const get = getter({ token, transport });
   let probes: Timer | undefined;
   return {

@@ -455,3 +455,20 @@ test('a stopped client takes a newer cluster for a successor only if its own ser
   expect(await idOf(production, client)).toBe(newId);
   expect((await production.cli(server, ['doctor'])).output).not.toContain('foreign-cluster');
 });
+
+test('a gateway that may not list the pool follows a recovery and a loss of all disks', async () => {
+  await using cluster = await startCluster({ servers: 1, hasGateway: false, isSecured: true });
+  const [server] = cluster.servers;
+  const gateway = await cluster.gateway('gateway', { GATEWAY_TOKEN: '' });
+  await idOf(cluster, server);
+  await gateway.run(CURRENT);
+  const write = (state: string) => eventually(() => cluster.call(gateway, 'kv/state', state), state);
+  await write('first');
+  expect(gateway.process.output()).toContain('lacks permission to list the pool');
+  await server.crash();
+  await operator(cluster, server, 'raft', 'recover');
+  server.start();
+  await write('recovered');
+  await wipeServers(cluster);
+  await write('wiped');
+});
