@@ -36,13 +36,12 @@ test("a lookup during an outage is reported with its token's accessor, not with 
   expect(accessors).toEqual(['real']);
 });
 
-test('callers are reported without their secrets, and older servers get the report without them', async () => {
+test('callers are reported without their secrets, also to 0.6.0 servers', async () => {
   const env = simulatedEnv(1);
   const sent = [];
   const write = async (_, { report }) => {
     if ('counts' in report) throw upgradeRequired('this request', 7, ['s1']);
     sent.push(report.callers?.busiest);
-    if ('callers' in report) throw upgradeRequired('this request', 6, ['s1']);
   };
   const callerTable = new CallerTable(env.clock);
   callerTable.count('secret', '10.0.0.9', 5, 70);
@@ -51,7 +50,6 @@ test('callers are reported without their secrets, and older servers get the repo
   await env.clock.advanceAsync(30_000);
   expect(sent).toEqual([
     [{ accessor: 'a1', address: '10.0.0.9', requests: 5, bytes: 70, delayed: 0, watchers: 0 }],
-    undefined,
   ]);
 });
 

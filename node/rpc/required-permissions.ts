@@ -7,6 +7,7 @@ import {
   type FloatingCheckChange,
   type FloatingDeregistration,
   type FloatingRegistration,
+  NODE_ID_IN_USE,
   NOT_PLACED,
 } from '../../shared/model/floating.ts';
 import type { PreparedQuery } from '../../shared/model/prepared-query.ts';
@@ -64,7 +65,7 @@ export const writingNode = (node: string, facts: PermissionContext): AclPermissi
   writing('node', facts.nodeName(node) ?? node);
 
 const NODE_ID_TAKEN = permissionDenied(
-  "another node has this ID: use a new ID, or a token with 'node:write' on both nodes to rename that one",
+  `${NODE_ID_IN_USE}: use a new ID, or a token with 'node:write' on both nodes to rename that one`,
 );
 
 /** Storing a node replaces the one with its name, and deletes the one with its ID. */

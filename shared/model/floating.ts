@@ -239,6 +239,9 @@ export const NOT_PLACED = 'floating service is not placed so';
 export const CLAIM_HEADER = 'x-proconsul-claim';
 export const CLAIM_REFUSED = { status: 412, text: 'another agent may have this service ID' } as const;
 
+/** Denies a renamed agent's writes until the leader has renamed its node. Agents retry on it. */
+export const NODE_ID_IN_USE = 'another node has this ID';
+
 /** Refuses a registration before it is logged. Agents retry on the words `is reserved by node`. */
 export const NODE_RESERVED = "the agent's name or ID is reserved by node entries in the catalog";
 

@@ -1,4 +1,4 @@
-/** Health without the registering token, on a secured cluster whose server starts on 0.4.0 and is then upgraded. */
+/** Health without the registering token, on a secured cluster whose server starts on 0.6.0 and is then upgraded. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -27,7 +27,7 @@ let browser: Browser;
 let page: BrowserPage;
 
 beforeAll(async () => {
-  const previous = releaseBuild('0.4.0');
+  const previous = releaseBuild('0.6.0');
   await cluster.init(previous, 1);
   server = await cluster.agent('server1');
   client = await cluster.agent('client', { ui_config: { enabled: true } });
@@ -107,7 +107,7 @@ async function signIn({ url }: Member, path: string) {
   await shows(ADA);
 }
 
-test('beside a 0.4.0 server the history names the caller of a deregistration', async () => {
+test('beside a 0.6.0 server the history names the caller of a deregistration', async () => {
   const { AccessorID, SecretID } = await register('gone');
   const init = { method: 'PUT', headers: { 'X-Consul-Token': SecretID } };
   expect((await cluster.fetch(client, 'agent/service/deregister/gone', init)).status).toBe(200);
@@ -116,8 +116,9 @@ test('beside a 0.4.0 server the history names the caller of a deregistration', a
   ]);
 });
 
-test('beside a 0.4.0 server the UI says that the agent cannot sync, until the upgrade', async () => {
+test('without a valid agent token either, the UI says that the agent cannot sync', async () => {
   await revoke(await register('old'));
+  await cluster.call(client, 'agent/token/agent', { Token: 'lost-in-a-restore' });
   failing.add('old');
   for (const [front, path] of [
     [client, 'instances'],
@@ -128,8 +129,9 @@ test('beside a 0.4.0 server the UI says that the agent cannot sync, until the up
     expect(await violations(page)).toEqual([]);
   }
   expect(await statusIn('old')).toBe('passing');
-  await server.run(CURRENT, 'SIGKILL');
+  await cluster.call(client, 'agent/token/agent', { Token: client.settings.acl.tokens.agent });
   await becomes('old', 'critical');
+  await server.run(CURRENT, 'SIGKILL');
   await page.until('the warning to end', `!/sync/i.test(document.querySelector('main').innerText)`);
 });
 

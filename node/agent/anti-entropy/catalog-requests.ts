@@ -20,7 +20,6 @@ import { CheckReports } from './check-reports.ts';
 import { isRegistration, type Operation } from './core.ts';
 import { InventoryReader, type RemoteInventory } from './inventory-reader.ts';
 import {
-  checkReport,
   deregisterRequest,
   isDenied,
   type NodeEntry,
@@ -61,8 +60,7 @@ export class CatalogRequests {
   readonly #typedWaits: OptionalCall;
   readonly #requestedRemovals: OptionalCall;
 
-  /** @param onUnsupported called when a check's result is held back by servers that are too old to take a report */
-  constructor(options: CatalogRequestOptions, onUnsupported: () => void) {
+  constructor(options: CatalogRequestOptions) {
     this.#options = options;
     this.#requestedRemovals = new OptionalCall(options.env.clock);
     this.#inventory = new InventoryReader(options.backend, options.env.clock, options.state);
@@ -70,7 +68,6 @@ export class CatalogRequests {
       state: options.state,
       nodeName: () => options.node().nodeName,
       send: (report) => this.#sendReport(report),
-      onUnsupported,
     });
     this.#typedWaits = new OptionalCall(options.env.clock);
     this.#results = new ResultBatches(options.env.clock, (results) => this.#sendResults(results));
@@ -114,11 +111,6 @@ export class CatalogRequests {
       throw error;
     }
     if (reports.standInOf(service) !== undefined) await reports.ofService(service);
-  }
-
-  /** Sends an empty report. @throws ConsulError `Upgrade required` while the servers take none */
-  async probeReports(): Promise<void> {
-    await this.#sendReport(checkReport(this.#options.node().nodeName, undefined, []));
   }
 
   /** A floating check is defined by its placement, so its update needs nothing but the result. */

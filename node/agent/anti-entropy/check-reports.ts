@@ -11,8 +11,6 @@ export interface CheckReportOptions {
   readonly nodeName: () => string;
   /** Sends with the agent's token. @throws ConsulError */
   readonly send: (report: CheckReport) => Promise<CheckReportOutcome>;
-  /** Called when the servers are too old for a report. */
-  readonly onUnsupported: () => void;
 }
 
 /** Invariant: `#standIns` holds the stand-in that the servers chose in the last report of each service. */
@@ -65,8 +63,7 @@ export class CheckReports {
     try {
       return await this.#options.send(report);
     } catch (error) {
-      if (isUpgradeRequired(error)) this.#options.onUnsupported();
-      else if (!isDenied(error)) throw error;
+      if (!isUpgradeRequired(error) && !isDenied(error)) throw error;
       return undefined;
     }
   }

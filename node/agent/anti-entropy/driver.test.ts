@@ -567,27 +567,6 @@ it.each([
   expect(refusalReports).toEqual(expected);
 });
 
-it('reports a result that old servers held back within seconds of their upgrade', async () => {
-  setService('web');
-  setCheck('c', 'web', 'passing');
-  sync.start();
-  await settle();
-  backend.refuse = () => permissionDenied();
-  state.report('c', { status: 'critical', output: 'down' }, 0);
-  await env.clock.advanceAsync(20_000);
-  expect(lines.filter((line) => !line.startsWith('[INFO]'))).toHaveLength(1);
-  const write = backend.write.bind(backend);
-  const reported = [];
-  backend.write = async (endpoint, args, options) => {
-    if (endpoint.name !== 'Catalog.ReportChecks') return write(endpoint, args, options);
-    reported.push(...args.Checks.map(({ Status }) => [Status, options.token]));
-    return { IsInSync: true, StandIn: null };
-  };
-  await env.clock.advanceAsync(3000);
-  expect(reported).toEqual([['critical', 'agent']]);
-  expect(refusalReports).toEqual([true, false]);
-});
-
 describe('the reason for a failure', () => {
   /** Reports one output every 10 s. @returns the number of writes after the first */
   async function writesFor(outputs: string[], status = 'critical') {
@@ -621,4 +600,15 @@ describe('the reason for a failure', () => {
   it('stops causing writes if its words differ in every run', async () => {
     expect(await writesFor(runs((n) => `no ${'x'.repeat(n)}`))).toBe(4);
   });
+});
+
+it('a renamed agent registers its services within seconds after the leader has renamed its node', async () => {
+  backend.refuse = ({ args }) => permissionDenied(args.Service ? undefined : 'another node has this ID');
+  setService('web');
+  sync.start();
+  for (let second = 0; second < 20; second++) await env.clock.advanceAsync(1000);
+  expect(refusalReports).toEqual([true]);
+  backend.refuse = () => undefined;
+  await env.clock.advanceAsync(5000);
+  expect([...backend.services.keys()]).toEqual(['web']);
 });

@@ -7,7 +7,6 @@ import { toConsulError } from '../../../shared/errors.ts';
 import { isTransient } from '../../../shared/failure-log.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { Metrics } from '../../lib/metrics.ts';
-import { isUpgradeRequired } from '../../rpc/call-level.ts';
 import { wasInterrupted } from '../../rpc/rpc-errors.ts';
 import type { LocalChange } from '../local/local-state.ts';
 import { type CatalogRequestOptions, CatalogRequests } from './catalog-requests.ts';
@@ -16,14 +15,7 @@ import { isDenied, isMissingService, isNameReserved, isNotPlaced, outcomeOf } fr
 import { BLOCKED, logOutcome } from './outcome-reports.ts';
 import { ReasonChanges } from './reason-changes.ts';
 import { type SyncProblemOptions, SyncProblems } from './sync-problems.ts';
-import {
-  fullSyncDelayMs,
-  outputDelayMs,
-  probeDelayMs,
-  retryDelayMs,
-  scaleFactor,
-  serverJoinedDelayMs,
-} from './timing.ts';
+import { fullSyncDelayMs, outputDelayMs, probeDelayMs, retryDelayMs, serverJoinedDelayMs } from './timing.ts';
 
 /** Servers that are unavailable for this long are no longer just starting or electing a leader. */
 const LASTING_MS = 60_000;
@@ -67,8 +59,6 @@ export interface AntiEntropy {
 const MAX_IN_FLIGHT = 64;
 /** Time for the leader to hand the node's name to this agent. */
 const NAME_RETRY_MS = 3000;
-/** How often to ask whether the servers have been upgraded, while a check's result waits for that. */
-const UPGRADE_PROBE_MS = 2000;
 
 export function createAntiEntropy(options: AntiEntropyOptions): AntiEntropy {
   return new SyncDriver(options);
@@ -97,14 +87,13 @@ class SyncDriver implements AntiEntropy {
   #compareAgain = false;
   #timer: Timer | undefined;
   #timerDueMs = Number.POSITIVE_INFINITY;
-  #upgradeProbe: Timer | undefined;
 
   constructor(options: AntiEntropyOptions) {
     this.#options = options;
     this.#problems = new SyncProblems(options);
     this.#reasons = new ReasonChanges(options.env.clock);
     for (const definition of Object.values(BLOCKED)) options.metrics?.counter(definition);
-    this.#requests = new CatalogRequests(options, () => this.#awaitUpgrade());
+    this.#requests = new CatalogRequests(options);
     this.#unsubscribe = options.state.onChange((change) => this.#note(change));
   }
 
@@ -119,7 +108,6 @@ class SyncDriver implements AntiEntropy {
     this.#probeTimer?.cancel();
     this.#unsubscribe();
     this.#timer?.cancel();
-    this.#upgradeProbe?.cancel();
     this.#problems.stop();
     for (const timer of this.#deferred.values()) timer.cancel();
     this.#deferred.clear();
@@ -288,21 +276,6 @@ class SyncDriver implements AntiEntropy {
     else if (!isMisplaced && !isMissingService(failure)) this.#problems.refused(operation);
     if (outcome === 'refused') this.#onRefused(operation, failure);
     this.#flush();
-  }
-
-  /** Starts a full sync once the servers take reports. They refuse the probe without logging or storing it. */
-  #awaitUpgrade(): void {
-    if (this.#upgradeProbe !== undefined || this.#state !== 'running') return;
-    const { clusterSize, env } = this.#options;
-    this.#upgradeProbe = env.clock.setTimer(UPGRADE_PROBE_MS * scaleFactor(clusterSize()), async () => {
-      const isWaiting = await this.#requests.probeReports().then(
-        () => false,
-        (error) => isUpgradeRequired(error) || outcomeOf(error) === 'failed',
-      );
-      this.#upgradeProbe = undefined;
-      if (!isWaiting) this.#scheduleFullSync(0);
-      else if (this.#problems.isRefused) this.#awaitUpgrade();
-    });
   }
 
   /** Operations are idempotent, so one that a server failure interrupted is repeated once. */

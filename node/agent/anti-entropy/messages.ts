@@ -10,7 +10,7 @@ import type {
   Service,
 } from '../../../shared/model/catalog.ts';
 import type { CheckReport } from '../../../shared/model/check-report.ts';
-import { NOT_PLACED } from '../../../shared/model/floating.ts';
+import { NODE_ID_IN_USE, NOT_PLACED } from '../../../shared/model/floating.ts';
 import type { Outcome } from './core.ts';
 
 /** The node's own catalog entry. */
@@ -80,7 +80,7 @@ export function outcomeOf(thrown: unknown): Exclude<Outcome, 'done'> {
   const error = toConsulError(thrown);
   switch (error.code) {
     case 'permission-denied':
-      return 'given-up';
+      return isNameReserved(error) ? 'refused' : 'given-up';
     case 'refused':
     case 'bad-request':
     case 'too-large':
@@ -105,12 +105,13 @@ export function isNotPlaced(thrown: unknown): boolean {
 /** The token lacks a permission or no longer exists. */
 export function isDenied(thrown: unknown): boolean {
   const error = toConsulError(thrown);
-  return error.code === 'permission-denied' || isAclNotFound(error);
+  return (error.code === 'permission-denied' && !isNameReserved(error)) || isAclNotFound(error);
 }
 
-/** The catalog has this node's name under another ID, until the leader hands it to the live member. */
+/** The catalog has this node's name under another ID or its ID under another name, until the leader hands it to the live member. */
 export function isNameReserved(thrown: unknown): boolean {
-  return toConsulError(thrown).message.includes('is reserved by node');
+  const { message } = toConsulError(thrown);
+  return message.includes('is reserved by node') || message.includes(NODE_ID_IN_USE);
 }
 
 /** Sends with one token after the other until the servers accept one. @throws the last denial, or any other error */
