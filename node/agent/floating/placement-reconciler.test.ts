@@ -27,8 +27,10 @@ import {
   healthServiceNodes,
 } from '../../rpc/endpoints.ts';
 import { REFUSAL_MAX_AGE_MS } from '../../rpc/optional-call.ts';
+import { levelRaised } from '../../server/level-gate.ts';
 import { Harness, readHandler } from '../../server/testing/harness.ts';
 import { check, healthArgs, registration, service } from '../../server/testing/samples.ts';
+import { isSuccessor } from '../../state/table-indexes.ts';
 import { MIN_PLACEMENTS } from '../local/local-state.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
 import { createLocalAgent } from '../registrar/local-agent.ts';
@@ -441,4 +443,10 @@ it("accepts a long list that the agent's own writes overtake", async () => {
   harness.write(catalogDeregister, { Datacenter: '', Node: 'n2', ServiceID: 's0', CheckID: '' });
   for (let round = 0; round < 15; round++) await settle();
   expect([lists, n2.services().has('s0'), n2.services().has('new0')]).toEqual([1, false, true]);
+});
+
+it('does not mark the cluster as a successor when a caller creates a service', async () => {
+  harness.apply(levelRaised({ level: 7 }));
+  await n1.registerService(CALLER, web(), { ...FLOATING, replaceExistingChecks: true, cas: 0 });
+  expect([catalog(), isSuccessor(harness.store.tables)]).toEqual([['n1 alive=critical'], false]);
 });

@@ -172,7 +172,8 @@ export class PlacementReconciler {
     const registration = {
       node,
       parts,
-      replaceChecks,
+      // A new service has no checks to replace, and the servers take that combination for the offer of an orphan.
+      replaceChecks: replaceChecks && generation !== 0,
       ...cas,
       ...(stays && { stays }),
       ...(isClaim && { isClaim }),
@@ -417,8 +418,8 @@ export class PlacementReconciler {
       ({ checks, token }) =>
         token === HIDDEN_TOKEN || checks.some(({ definition }) => definition?.Token === HIDDEN_TOKEN),
     );
-    // The agent's own token reads the whole placement.
-    if (isRedacted) await this.refresh();
+    // The agent's own token reads the whole placement. The watch makes up for a failed read.
+    if (isRedacted) await this.#fetch([placed]).catch(() => undefined);
     else this.#apply(placed);
   }
 

@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest';
+import { PlacementReader } from '../../../node/agent/floating/placement-reader.ts';
 import { floatingChecks, floatingGet } from '../../../node/rpc/endpoints.ts';
 import { HTTP_PORT, HttpNetwork } from '../world/http.ts';
 import { agentToken, MANAGEMENT, SERVERS, SecuredCluster } from './cluster.ts';
@@ -114,4 +115,32 @@ test('the token that registered a floating service reaches only its agent', () =
     expect(local.checks().has('more')).toBe(true);
     await cluster.ok('PUT', 'agent/check/warn/service:b-db', { via: APPLICATION_HOST });
     await cluster.eventually(() => expect(local.checks().get('alias').Status).toBe('warning'));
+  }));
+
+test('a check that another token adds is at its agent when the request returns, also during other writes', () =>
+  restricted(async (cluster) => {
+    const token = (await createTeams(cluster)).a.SecretID;
+    const missing = [];
+    const addChecks = async (ServiceID) => {
+      for (let n = 0; n < 10; n++) {
+        const Name = `${ServiceID}-${n}`;
+        await cluster.ok('PUT', 'agent/check/register', { token, body: { Name, ServiceID, ...TTL } });
+        if (!cluster.agent('client1').local.checks().has(Name)) missing.push(Name);
+      }
+    };
+    // The response to a read arrives after those to later writes.
+    const read = PlacementReader.prototype.read;
+    using _ = vi.spyOn(PlacementReader.prototype, 'read').mockImplementation(async function (...args) {
+      const reply = await read.apply(this, args);
+      await cluster.sleep(200);
+      return reply;
+    });
+    const registerOthers = async () => {
+      for (let n = 0; n < 50; n++) {
+        await cluster.ok('PUT', 'agent/service/register', { body: { Name: `b-${n}` } });
+        await cluster.sleep(40);
+      }
+    };
+    await Promise.all([addChecks(IDS[0]), registerOthers()]);
+    expect(missing).toEqual([]);
   }));
