@@ -25,3 +25,11 @@ test.each([
   const path = { gateway: 'a#group=web', ttlMs: 15_000, wasDisconnected: false };
   expect(paths.waitMs('check', path, 90_000) > 0).toBe(waits);
 });
+
+test('an old peer is no replacement after a gap in its polls', () => {
+  const paths = new GatewayPaths();
+  for (const name of ['a#group=web', 'b#group=web']) paths.heard({ name, upMs: 600_000, holdingMs: 0 }, 0);
+  paths.heard({ name: 'b#group=web', upMs: 85_000, holdingMs: 0 }, 90_000);
+  const path = { gateway: 'a#group=web', ttlMs: 15_000, wasDisconnected: false };
+  expect(paths.waitMs('check', path, 90_000)).toBeGreaterThan(0);
+});

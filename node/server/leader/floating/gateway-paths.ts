@@ -22,7 +22,10 @@ interface Gateway {
   readonly group: string;
   readonly processes: string;
   readonly heardMs: number;
+  /** Since its last interruption. */
   readonly upSinceMs: number;
+  /** The earliest time at which its listener is known to have been up. */
+  readonly startedMs: number;
 }
 
 export class GatewayPaths {
@@ -35,9 +38,11 @@ export class GatewayPaths {
   heard({ name, upMs }: GatewayReport, nowMs: number): void {
     const { group, listener, processes } = decodeRoute(name);
     this.#firstHeardMs ??= nowMs;
+    const upSinceMs = nowMs - upMs;
+    const startedMs = Math.min(upSinceMs, this.#gateways.get(listener)?.startedMs ?? upSinceMs);
     for (const key of [name, listener]) {
       this.#gateways.delete(key);
-      this.#gateways.set(key, { group, processes, heardMs: nowMs, upSinceMs: nowMs - upMs });
+      this.#gateways.set(key, { group, processes, heardMs: nowMs, upSinceMs, startedMs });
     }
     for (const [oldest, { heardMs }] of this.#gateways) {
       if (this.#gateways.size <= MAX_GATEWAYS && nowMs - heardMs < FORGET_MS) break;
@@ -88,7 +93,7 @@ export class GatewayPaths {
     const failoverMs = silentSinceMs + FAILOVER_MS;
     // An older peer is no replacement: the silent gateway may only be cut off, and still receive the heartbeats.
     const peers = [...this.#gateways.values()].filter(
-      (each) => each.group === group && each.upSinceMs >= silentSinceMs - OVERLAP_MS,
+      (each) => each.group === group && each.startedMs >= silentSinceMs - OVERLAP_MS,
     );
     return [own, ...peers.map((each) => ({ ...each, upSinceMs: Math.max(each.upSinceMs, failoverMs) }))];
   }
