@@ -1,7 +1,9 @@
+import { availableParallelism } from 'node:os';
 import { basename } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { runSummary } from './test/run-summary.ts';
+import { SIMULATION_FLAGS } from './test/tuning.ts';
 
 /** The product's main job on a secured cluster behind the gateway: the part of `npm test` that spawns processes. */
 const SMOKE = ['test/e2e/core-workflow.test.ts'];
@@ -73,8 +75,8 @@ export default defineConfig({
     testTimeout: 300_000,
     hookTimeout: 300_000,
     expect: { poll: { timeout: 120_000 } },
-    // May exceed the core count, because e2e tests mostly wait.
-    maxWorkers: 4,
+    // One more than the cores, because some tests wait. Each worker compiles and optimizes the code again.
+    maxWorkers: Math.min(4, availableParallelism() + 1),
     sequence: { sequencer: LongestFirst },
     ...(summaryFolder !== undefined && { reporters: ['default', runSummary(summaryFolder)] }),
     tags: [
@@ -103,6 +105,7 @@ export default defineConfig({
         test: {
           name: 'compute',
           include: COMPUTE,
+          execArgv: SIMULATION_FLAGS,
           globalSetup,
           setupFiles: 'test/setup.ts',
           testTimeout: 3_600_000,
@@ -129,6 +132,7 @@ export default defineConfig({
           experimental: { viteModuleRunner: false, nodeLoader: false },
           // Starting a process takes longer than running most test files.
           isolate: false,
+          execArgv: SIMULATION_FLAGS,
         },
       },
       { extends: true, test: { name: 'unit-vite', include: TRANSFORMED, isolate: false } },

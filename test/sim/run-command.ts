@@ -3,6 +3,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
+import { SIMULATION_FLAGS } from '../tuning.ts';
 
 const MAX_OUTPUT_BYTES = 64 << 20;
 
@@ -15,7 +16,12 @@ export interface CommandResult {
 /** @param script relative to `test/sim` */
 export function runCommand(script: string, ...args: readonly string[]): Promise<CommandResult> {
   return new Promise((resolve) => {
-    const flags = ['--disable-warning=ExperimentalWarning', join(import.meta.dirname, script), ...args];
+    const flags = [
+      ...SIMULATION_FLAGS,
+      '--disable-warning=ExperimentalWarning',
+      join(import.meta.dirname, script),
+      ...args,
+    ];
     execFile(process.execPath, flags, { maxBuffer: MAX_OUTPUT_BYTES }, (error, stdout, stderr) =>
       resolve({ isSuccess: error === null, output: stdout + stderr }),
     );
