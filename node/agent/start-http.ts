@@ -31,7 +31,7 @@ export async function startHttp(
   lookups: LookupCounter | undefined,
 ): Promise<HttpServer | undefined> {
   // The RPC listener shares this limit.
-  limitRequestMemory();
+  limitRequestMemory((message) => log.warn(message));
   if (config.httpThreads > 0 && !canSharePorts)
     log.warn('Ignoring performance.http_threads, because threads cannot share a port on this system');
   const listen = listenAddresses(config);

@@ -92,7 +92,7 @@ describe('a server without memory for more requests', () => {
     return (call: RpcRequest) => pool.call(addressOf(listener), call);
   }
 
-  test('refuses blocking queries first, and still accepts writes', async () => {
+  test('refuses blocking queries first, and still accepts writes and the watches of agents', async () => {
     let waiting = 0;
     const send = await limited((call) => (call.minIndex > 0 && ++waiting ? never() : echo(call)));
     let refusal: ConsulError | undefined;
@@ -102,6 +102,9 @@ describe('a server without memory for more requests', () => {
     }
     expect([refusal.status, refusal.message]).toEqual([503, expect.stringContaining(MEMORY_EXHAUSTED)]);
     expect(await send(request('write', { n: 1 }))).toMatchObject({ result: { n: 1 } });
+    const before = waiting;
+    const watch = send({ ...request('read', {}, 1), name: 'Status.Leader' });
+    await Promise.race([watch, until(() => waiting > before)]);
   });
 
   test.each([300_000, 500_000])('reports a refused write of %d bytes as not applied', async (size) => {

@@ -92,10 +92,11 @@ async function serveCall(
     if (!(bytes instanceof Uint8Array)) throw badRequest('malformed RPC message');
     const request = unpackRequest(bytes);
     const mayWait = request.kind !== 'write' && request.minIndex > 0;
-    if (mayWait && !requestMemory.hasRoomToBlock)
+    const isScheduled = !ENDPOINTS.get(request.name)?.isBackground;
+    // Agents replace a refused background watch with polling, which would add load.
+    if (mayWait && isScheduled && !requestMemory.admitBlocking())
       throw new ConsulError('rate-limited', 503, MEMORY_EXHAUSTED);
     const pacer = mayWait ? blocking : short;
-    const isScheduled = !ENDPOINTS.get(request.name)?.isBackground;
     if (pacer.waiting + (isScheduled ? callers.scheduler.waiting : 0) >= MAX_WAITING_CALLS)
       throw new ConsulError('rate-limited', 429, 'too many queued RPCs');
     const batch = mayWait || !isScheduled ? pacer.admit() : undefined;

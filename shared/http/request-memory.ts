@@ -19,6 +19,7 @@ const BLOCKING = /[?&](?:index|hash)=/;
 export class RequestMemory {
   /** The memory of the process, or this thread's part of it. */
   limitBytes = Number.POSITIVE_INFINITY;
+  onRefusal: (() => void) | undefined;
   #smallBytes = 0;
   #largeBytes = 0;
   #unparsedBytes = 0;
@@ -30,19 +31,19 @@ export class RequestMemory {
    */
   admit(bytes: number, target: string): boolean {
     if (bytes > LARGE_REQUEST_BYTES) {
-      if (this.#largeBytes + bytes > SHARES.large * this.limitBytes) return false;
+      if (this.#largeBytes + bytes > SHARES.large * this.limitBytes) return this.#refuse();
       this.#largeBytes += bytes;
       return true;
     }
     const share = (this.#smallBytes + bytes) / this.limitBytes;
-    if (share > SHARES.blocking && (share > SHARES.small || BLOCKING.test(target))) return false;
+    if (share > SHARES.blocking && (share > SHARES.small || BLOCKING.test(target))) return this.#refuse();
     this.#smallBytes += bytes;
     return true;
   }
 
   /** For RPCs, which turn out to be blocking queries only after their admission. */
-  get hasRoomToBlock(): boolean {
-    return this.#smallBytes <= SHARES.blocking * this.limitBytes;
+  admitBlocking(): boolean {
+    return this.#smallBytes <= SHARES.blocking * this.limitBytes || this.#refuse();
   }
 
   release(bytes: number): void {
@@ -59,8 +60,14 @@ export class RequestMemory {
     this.#unparsedBytes += bytes - beforeBytes;
     return (
       bytes <= Math.max(beforeBytes, REQUEST_BYTES) ||
-      this.#unparsedBytes <= SHARES.unparsed * this.limitBytes
+      this.#unparsedBytes <= SHARES.unparsed * this.limitBytes ||
+      this.#refuse()
     );
+  }
+
+  #refuse(): false {
+    this.onRefusal?.();
+    return false;
   }
 }
 

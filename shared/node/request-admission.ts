@@ -4,6 +4,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { realEnv } from '../env.ts';
 import { MEMORY_EXHAUSTED, requestBytes, requestMemory } from '../http/request-memory.ts';
 import { memoryLimit } from './memory-limit.ts';
 
@@ -13,9 +14,20 @@ const MIN_LIMIT_BYTES = 128 * 1024 * 1024;
 const MEMORY_PER_HEAP_BYTE = 1.5;
 /** Agents and gateways have a separate budget for longer bodies. */
 const MAX_COUNTED_BODY_BYTES = 64 * 1024;
+const WARNING_INTERVAL_MS = 60_000;
 
-/** @param parts the number of processes or threads that share the memory */
-export function limitRequestMemory(parts = 1): void {
+/**
+ * @param warn reports refusals, which come before the access log and the metrics
+ * @param parts the number of processes or threads that share the memory
+ */
+export function limitRequestMemory(warn: (message: string) => void, parts = 1): void {
+  let warnedMs = Number.NEGATIVE_INFINITY;
+  requestMemory.onRefusal = () => {
+    const nowMs = realEnv.clock.monotonicMs();
+    if (nowMs - warnedMs < WARNING_INTERVAL_MS) return;
+    warnedMs = nowMs;
+    warn('refusing requests at the memory limit; see docs/operate/security.md#memory-limits');
+  };
   const heapBytes = process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit;
   requestMemory.limitBytes = Math.max(
     MIN_LIMIT_BYTES,

@@ -171,6 +171,9 @@ describe.runIf(process.platform === 'linux')('under a memory cap', () => {
     await expectBounded(cluster, 300, (load) => load.http1(url, 800, head(60_000)));
     const http2 = options.hasGateway ? url : `https://127.0.0.1:${server.settings.ports.https}`;
     await expectBounded(cluster, 500, (load) => load.http2(http2, 10));
+    expect((cluster.gateways[0] ?? server).process.output()).toMatch(
+      /WARN.*refusing requests at the memory limit/,
+    );
   });
 
   test('a restore refuses an implausible record before it reaches the log', async () => {

@@ -51,7 +51,7 @@ async function main(args: readonly string[]): Promise<number | undefined> {
   const cannotSharePorts = process.platform === 'win32' && settings.dnsListen !== 'none';
   const processes = settings.processes || (cannotSharePorts ? 1 : availableParallelism());
   if (processes > 1 && cluster.isPrimary) return runProcesses(processes, realEnv.clock, logger);
-  limitRequestMemory(processes);
+  limitRequestMemory((message) => logger.warn(message), processes);
   const starting = import('./start.ts').then(({ startGateway }) =>
     startGateway({ settings: settingsPerProcess(settings, processes), logger }),
   );

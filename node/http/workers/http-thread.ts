@@ -207,6 +207,6 @@ async function run(): Promise<void> {
 }
 
 keepTickShape();
-limitRequestMemory(task.threads);
+limitRequestMemory((text) => postToMain({ kind: 'warning', text }), task.threads);
 // A rejection terminates the worker, which the main thread detects.
 void run();

@@ -52,6 +52,7 @@ export type ToHttpWorker =
 
 export type FromHttpWorker =
   | WorkerLifecycleMessage
+  | { readonly kind: 'warning'; readonly text: string }
   | { readonly kind: 'served'; readonly requests: readonly CacheHits[] }
   /** Carries the `shared/wire` connection for forwarded requests. */
   | { readonly kind: 'requests'; readonly port: MessagePort }

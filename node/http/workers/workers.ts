@@ -75,6 +75,9 @@ export async function openWorkerListeners(
   };
   const onMessage = (message: Exclude<FromHttpWorker, WorkerLifecycleMessage>) => {
     switch (message.kind) {
+      case 'warning':
+        log.warn(message.text);
+        break;
       case 'served':
         for (const served of message.requests) options.served(served);
         break;
