@@ -165,8 +165,12 @@ export function floatingCheckChangePermissions(
   change: FloatingCheckChange,
   facts: PermissionContext,
 ): readonly RequiredPermission[] {
+  const { id, remove, set } = change;
+  const checkIds = [...remove, ...set.map(({ check }) => check.CheckID)];
+  // Any other check ID could be the sidecar's.
+  const isMaintenance = checkIds.every((checkId) => checkId === `_service_maintenance:${id}`);
   return orAnyWrite([
-    ...replacing(facts.placedServices(change.id)),
+    ...replacing(isMaintenance ? withoutOwnSidecar(id, facts) : facts.placedServices(id)),
     ...floatingCheckPermissions(change, facts),
   ]);
 }
@@ -201,9 +205,15 @@ export function floatingRemovalPermissions(
   { generation, id }: FloatingDeregistration,
   facts: PermissionContext,
 ): readonly RequiredPermission[] {
-  const required = replacing(facts.placedServices(id));
+  const required = replacing(withoutOwnSidecar(id, facts));
   const assigned = facts.assignedNode(id, generation);
   return assigned === undefined ? required : orNode(required, assigned);
+}
+
+/** The names of a placement's main service, and of its sidecar only if `id` may mean that one. */
+function withoutOwnSidecar(id: string, facts: PermissionContext): readonly string[] {
+  const names = facts.placedServices(id);
+  return facts.floatingService(id)?.Service === names[0] ? names.slice(0, 1) : names;
 }
 
 /** The denial omits the service's name, which the caller may have no permission to read. */

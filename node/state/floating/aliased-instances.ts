@@ -8,6 +8,9 @@ import { type QueryResult, resultFrom } from '../query-result.ts';
 import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 
+/** Only services of one agent, or floating ones, see each other's output without `service:read`. */
+const HIDDEN_OUTPUT = 'set AliasNode to see its output';
+
 /**
  * A floating service takes precedence over agents' own. Only a placed check names the target, so that an agent's token
  * cannot read other services this way.
@@ -32,9 +35,9 @@ export function aliasedInstances(
     .filter(({ service }) => service.ID === id)
     .map(({ nodeKey, checks }) => ({
       // A live agent does not list its own `serfHealth`.
-      checks: [...(tables.nodes.get(nodeKey)?.checks ?? []), ...checks].filter(
-        ({ CheckID, Status }) => nameKey(CheckID) !== SERF_HEALTH || Status !== 'passing',
-      ),
+      checks: [...(tables.nodes.get(nodeKey)?.checks ?? []), ...checks]
+        .filter(({ CheckID, Status }) => nameKey(CheckID) !== SERF_HEALTH || Status !== 'passing')
+        .map((check) => (placed ? check : { ...check, Name: id, Output: HIDDEN_OUTPUT })),
     }));
   const health = records.map(({ service }) => topic.serviceHealth(service.Service));
   // While a floating target exists, other services cannot change the result.

@@ -370,9 +370,10 @@ export function mergedParts(
     const old = known.find(({ service }) => nameKey(service.ID) === nameKey(part.service.ID))?.checks ?? [];
     const named = new Set(part.checks.map(({ check }) => nameKey(check.CheckID)));
     const isReplacing = replaceChecks || part.isSidecar;
+    const keepsMaintenance = cas !== undefined || (!replaceChecks && clusterLevel(tables) >= 7);
     const retained = old.filter(
       ({ check, definition }) =>
-        !named.has(nameKey(check.CheckID)) && (!isReplacing || (cas !== undefined && definition === null)),
+        !named.has(nameKey(check.CheckID)) && (!isReplacing || (keepsMaintenance && definition === null)),
     );
     const checks = part.checks.map((wanted) => {
       const same = old.find(({ check }) => nameKey(check.CheckID) === nameKey(wanted.check.CheckID));

@@ -156,3 +156,48 @@ test(
     },
   ),
 );
+
+test.each([
+  ['client1', 'web'],
+  ['gateway', 'web-floating'],
+])(
+  "at %s, a service's own permission suffices for its maintenance mode and removal, despite a sidecar",
+  (via, id) =>
+    as({ rules: 'service "web" { policy = "write" }' }, async (send) => {
+      const put = (path) => send(`PUT agent/${path}`, undefined, via);
+      const sidecar = `${id}-sidecar-proxy`;
+      for (const path of [
+        `service/maintenance/${sidecar}?enable=true`,
+        `check/deregister/service:${sidecar}`,
+        `service/deregister/${sidecar}`,
+      ])
+        expect(await put(path), path).toMatch(/^40[34] /);
+      for (const path of [
+        `maintenance/${id}?enable=true`,
+        `maintenance/${id}?enable=false`,
+        `deregister/${id}`,
+      ])
+        expect(await put(`service/${path}`), path).toMatch(OK);
+    })(),
+);
+
+test(
+  "a floating alias check shows the status of another agent's own service, but not its output",
+  as(ACTORS['a team'], async (send, cluster) => {
+    const via = 'server1';
+    await cluster.ok('PUT', 'agent/service/register', {
+      via,
+      body: { Name: 'other', Check: { ...TTL_CHECK, Name: 'private' } },
+    });
+    await cluster.ok('PUT', 'agent/check/warn/service:other?note=private', { via });
+    expect(
+      await send(REGISTER, { Name: 'web', ID: 'web-2', Check: { AliasService: 'other' } }, 'gateway'),
+    ).toMatch(OK);
+    await cluster.sleep(5000);
+    const checks = await cluster.ok('GET', 'health/checks/web');
+    expect(checks.find(({ ServiceID }) => ServiceID === 'web-2')).toMatchObject({
+      Status: 'warning',
+      Output: expect.not.stringContaining('private'),
+    });
+  }),
+);

@@ -132,3 +132,15 @@ test.each(['gateway', 'client1'])('a patch at %s refuses the fields that a sidec
     expect(await patch({ Tags: [] }, 'w1-sidecar-proxy')).toMatchObject({ status: 200 });
   }),
 );
+
+test.each(['gateway', 'client1'])("a repeated registration at %s keeps a sidecar's maintenance mode", (via) =>
+  SecuredCluster.run(async (cluster) => {
+    const body = { ...WEB, Connect: { SidecarService: { Check: { TTL: '1h', Status: 'passing' } } } };
+    await cluster.ok('PUT', 'agent/service/register', { via, body });
+    await cluster.ok('PUT', 'agent/service/maintenance/w1-sidecar-proxy?enable=true', { via });
+    await cluster.ok('PUT', 'agent/service/register', { via, body });
+    expect(await cluster.ok('GET', 'health/state/critical')).toMatchObject([
+      { CheckID: '_service_maintenance:w1-sidecar-proxy' },
+    ]);
+  }),
+);
