@@ -8,25 +8,33 @@ import { ReconcileQueue } from './reconcile-queue.ts';
 
 const ID = '9bde2b94-6ad3-bcb1-ef2e-000000000001';
 
-test('a leader that is alone in gossip reaps nodes only after it has had time to rejoin', async () => {
-  const [lan, harness] = [new FakeLan(), new Harness()];
-  for (const node of ['back', 'gone'])
-    harness.write(catalogRegister, registration(node, { Check: check('serfHealth', 'passing') }));
-  const parts = fakeLeaderContext({
-    lan: lan.pool('n1'),
-    tables: () => harness.store.tables,
-    state: {
-      read: (endpoint, args) => harness.value(endpoint, args),
-      write: async (endpoint, args) => harness.write(endpoint, args),
-    },
-  });
-  const nodes = () => harness.store.tables.nodes.values().map(({ key }) => key);
-  const queue = new ReconcileQueue(parts, { add: async () => {}, remove: async () => {} }, () => {});
-  queue.start();
-  await parts.env.clock.advanceAsync(1000);
-  expect(nodes()).toEqual(['back', 'gone']);
-  lan.set(fakeMember('back', clientTags(ID)));
-  await parts.env.clock.advanceAsync(10_000);
-  expect(nodes()).toEqual(['back']);
-  queue.stop();
-});
+test.each([[[]], [['early1', 'early2']]])(
+  'a new leader that knows %j reaps nodes only after they have had time to rejoin',
+  async (known) => {
+    const [lan, harness] = [new FakeLan(), new Harness()];
+    for (const name of known) lan.set(fakeMember(name, clientTags('')));
+    for (const node of ['back', 'gone'])
+      harness.write(catalogRegister, registration(node, { Check: check('serfHealth', 'passing') }));
+    const parts = fakeLeaderContext({
+      lan: lan.pool('n1'),
+      tables: () => harness.store.tables,
+      state: {
+        read: (endpoint, args) => harness.value(endpoint, args),
+        write: async (endpoint, args) => harness.write(endpoint, args),
+      },
+    });
+    const nodes = () =>
+      harness.store.tables.nodes
+        .values()
+        .map(({ key }) => key)
+        .filter((key) => !known.includes(key));
+    const queue = new ReconcileQueue(parts, { add: async () => {}, remove: async () => {} }, () => {});
+    queue.start();
+    await parts.env.clock.advanceAsync(1000);
+    expect(nodes()).toEqual(['back', 'gone']);
+    lan.set(fakeMember('back', clientTags(ID)));
+    await parts.env.clock.advanceAsync(10_000);
+    expect(nodes()).toEqual(['back']);
+    queue.stop();
+  },
+);

@@ -11,7 +11,7 @@ import { MEMBER_TIME, RECONCILE_TIME, startTiming } from './leader-metrics.ts';
 
 /** More events than that are replaced by one full reconciliation. */
 const MAX_QUEUED_EVENTS = 1024;
-/** Time for a restarted sole server to rejoin its client agents. */
+/** Time for the members to rejoin gossip after all servers have restarted. */
 const REJOIN_MS = 5000;
 
 interface Task {
@@ -27,7 +27,7 @@ export class ReconcileQueue {
   readonly #serverJoined: () => void;
   #unsubscribe: (() => void) | undefined;
   #timer: Timer | undefined;
-  /** Set while a leader that started alone may not know its members yet. */
+  /** Set while a new leader may not know its members yet. */
   #rejoining: Timer | undefined;
   #tasks: Task[] = [];
   #needsFull = false;
@@ -46,11 +46,10 @@ export class ReconcileQueue {
     const { env, lan, reconcileIntervalMs } = this.#options;
     this.#unsubscribe = lan.subscribe((event) => this.#onGossip(event));
     this.#timer = repeat(env.clock, reconcileIntervalMs, () => this.reconcileAll());
-    if (lan.members().length <= 1)
-      this.#rejoining = env.clock.setTimer(REJOIN_MS, () => {
-        this.#rejoining = undefined;
-        this.reconcileAll();
-      });
+    this.#rejoining = env.clock.setTimer(REJOIN_MS, () => {
+      this.#rejoining = undefined;
+      this.reconcileAll();
+    });
     this.reconcileAll();
   }
 
