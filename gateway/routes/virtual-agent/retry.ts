@@ -19,8 +19,7 @@ const BACKOFF: Backoff = { initialMs: 100, maxMs: 800, jitter: [0.5, 1.5] };
  * key.
  *
  * @param attempt receives whether an earlier attempt may have been applied, and whether this is the first
- * @returns at the deadline, the outcome of such an attempt if there was one, because a later "nothing was
- * changed" would be false
+ * @returns the outcome of such an attempt instead of a later server error, whose "nothing was changed" would be false
  */
 export async function retryOperation(
   { clock, random, retryDeadlineMs }: OperationRetryOptions,
@@ -38,7 +37,7 @@ export async function retryOperation(
       const text = await unwrappedError(response);
       // The service moved between the lookup and the commit. A key would only replay that refusal.
       const hasMoved = !hasKey && text.startsWith(NOT_PLACED);
-      if (!hasMoved && !(await isLeadershipLost(response))) return response;
+      if (!hasMoved && !(await isLeadershipLost(response))) return uncertain ?? response;
       if (!hasMoved && mayHaveApplied({ kind: 'answer', text })) {
         if (!hasKey) return response;
         uncertain = outcome;
