@@ -472,3 +472,31 @@ test('a gateway that may not list the pool follows a recovery and a loss of all 
   await wipeServers(cluster);
   await write('wiped');
 });
+
+test('a restore keeps the newer services that were reclaimed through a server', async () => {
+  await using cluster = await startCluster({ servers: 1, isSecured: true });
+  const [server] = cluster.servers;
+  const client = await cluster.agent('client', {}, 'client');
+  // The certificate that client agents share does not name this address.
+  client.address = '127.0.0.9';
+  await client.run(CURRENT);
+  const body = await (await cluster.fetch(server, 'snapshot')).arrayBuffer();
+  const { SecretID } = await cluster.call(server, 'acl/token', {
+    ServiceIdentities: [{ ServiceName: 'web' }],
+  });
+  await register(cluster, IDS, SecretID);
+  await expect.poll(async () => Object.keys(await cluster.call(client, 'agent/services'))).toEqual(IDS);
+  await wipeServers(cluster);
+  await eventually(async () =>
+    (await cluster.call(server, 'internal/proconsul/pool')).some(({ orphans }) => orphans),
+  );
+
+  const url = `https://127.0.0.1:${server.settings.ports.https}`;
+  const trust = `-ca-file=${join(cluster.folder, 'init/consul-agent-ca.pem')}`;
+  expect(await cluster.cli({ url }, ['services', 'reclaim', trust])).toEqual({
+    code: 0,
+    output: 'Reclaimed the services of client.\n',
+  });
+  expect((await cluster.fetch(server, 'snapshot', { method: 'PUT', body })).status).toBe(200);
+  expect(await cluster.call(server, 'catalog/service/web')).toHaveLength(IDS.length);
+});

@@ -172,8 +172,7 @@ export class PlacementReconciler {
     const registration = {
       node,
       parts,
-      // A new service has no checks to replace, and the servers take that combination for the offer of an orphan.
-      replaceChecks: replaceChecks && generation !== 0,
+      replaceChecks,
       ...cas,
       ...(stays && { stays }),
       ...(isClaim && { isClaim }),

@@ -104,7 +104,9 @@ export function createRegistrar({
       (options.isFloating === true || cas !== undefined) &&
       (placement !== undefined || registry.state.service(mainId) === undefined)
     ) {
-      await reconciler.register(floatingParts(prepared), options.replaceExistingChecks, caller, {
+      // A new service has no checks to replace, and the servers take that combination for the offer of an orphan.
+      const replacesChecks = options.replaceExistingChecks && cas !== 0;
+      await reconciler.register(floatingParts(prepared), replacesChecks, caller, {
         cas,
         stays: options.isRelayed === true && health.isSupported,
         isClaim: options.isClaim === true,

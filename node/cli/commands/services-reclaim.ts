@@ -10,6 +10,7 @@ const REMEDY = 'run this command against a gateway or that agent';
 interface PoolAgent {
   readonly id: string;
   readonly node: string;
+  readonly role: 'server' | 'client';
   readonly status: string;
   readonly orphans?: string;
   readonly httpAddress: string;
@@ -56,15 +57,20 @@ async function routeTo(agent: PoolAgent, client: ApiClient): Promise<ApiClient> 
     throw new Error(
       `tokens are restricted to chosen agents, so its announced address is not used; ${REMEDY}`,
     );
-  const addresses = [agent.httpsAddress, client.origin?.startsWith('https:') ? '' : agent.httpAddress];
-  const reasons: string[] = [];
-  for (const address of addresses.filter(Boolean)) {
+  const routes = [
+    { 'http-addr': agent.httpsAddress },
+    // The certificate that client agents share names none of their addresses.
+    { 'http-addr': agent.httpsAddress, 'tls-server-name': `${agent.role}.${Config.Datacenter}.consul` },
+    { 'http-addr': client.origin?.startsWith('https:') ? '' : agent.httpAddress },
+  ];
+  const reasons = new Set<string>();
+  for (const route of routes.filter((each) => each['http-addr'])) {
     try {
-      const direct = await client.with({ 'http-addr': address });
+      const direct = await client.with(route);
       if ((await selfAt(direct)).Config.NodeID === agent.id) return direct;
-      reasons.push(`${address} reaches a different agent`);
+      reasons.add(`${route['http-addr']} reaches a different agent`);
     } catch (error) {
-      reasons.push(messageOf(error));
+      reasons.add(messageOf(error));
     }
   }
   throw new Error([...reasons, REMEDY].join('; '));
