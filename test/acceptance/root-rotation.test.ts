@@ -1,4 +1,4 @@
-/** The Connect root expires beside 0.5.0 agents, and again through a restore. A gateway uses an `auto_encrypt` client. */
+/** The Connect root expires beside 0.6.0 agents, and again through a restore. A gateway uses an `auto_encrypt` client. */
 
 import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { COUNTING_OFF } from '../../../shared/consumers/describe.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { ApiError, type ApiRequest, type ApiResponse } from '../api.ts';
 import { type Watch, watchLive } from './live.ts';
@@ -75,9 +76,12 @@ describe('a watch', () => {
     expect(live.value).toBe('two');
   });
 
-  test('waits ten minutes before it asks older servers for a new endpoint again', async () => {
+  test.each([
+    [500, "rpc: can't find method Internal.UnknownHealth"],
+    [400, COUNTING_OFF],
+  ])('waits ten minutes after %i %s', async (status, text) => {
     watch();
-    await last().fail(new ApiError(500, "rpc: can't find method Internal.UnknownHealth"));
+    await last().fail(new ApiError(status, text));
     await env.clock.advanceAsync(590_000);
     expect(requests).toHaveLength(1);
     await env.clock.advanceAsync(20_000);

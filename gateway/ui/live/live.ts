@@ -3,6 +3,7 @@
 import type { Backoff } from '../../../shared/async/backoff.ts';
 import { runBlockingLoop } from '../../../shared/async/blocking-loop.ts';
 import { isEndpointUnsupported } from '../../../shared/callers/busiest.ts';
+import { COUNTING_OFF } from '../../../shared/consumers/describe.ts';
 import { type Env, pause } from '../../../shared/env.ts';
 import { ApiError, type ApiRequest, type ApiResponse, type CallApi, explain, NO_LEADER } from '../api.ts';
 
@@ -64,7 +65,7 @@ const STALE_POLL_MS = 2000;
 /** The minimum delay between requests, which limits the render rate. Larger responses add to it proportionally. */
 const GAP_MS = 250;
 const CHARACTERS_PER_MS = 500;
-/** Older servers respond to a new endpoint with 500, which counts towards a gateway's error rate. */
+/** Each request for an endpoint that the servers lack or have disabled is logged, and may count towards a gateway's error rate. */
 const UNSUPPORTED_PAUSE_MS = 600_000;
 const BACKOFF: Backoff = { initialMs: 1000, maxMs: 30_000, jitter: [1, 0.5] };
 
@@ -126,7 +127,8 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
       },
       onFailure(error, delayMs) {
         state.error = error instanceof ApiError ? error : new ApiError(0, String(error));
-        if (state.error.status >= 500 && isEndpointUnsupported(error)) extraPauseMs = UNSUPPORTED_PAUSE_MS;
+        const isUnsupported = state.error.status >= 500 && isEndpointUnsupported(error);
+        if (isUnsupported || state.error.message.includes(COUNTING_OFF)) extraPauseMs = UNSUPPORTED_PAUSE_MS;
         state.retryAtMs = env.clock.monotonicMs() + delayMs + (extraPauseMs ?? 0);
         // Data that only a leader has would name one that is gone.
         const isVoid = request.withoutLeader === 'fail' && state.error.message === NO_LEADER;

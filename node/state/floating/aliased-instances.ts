@@ -9,7 +9,7 @@ import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 
 /** Only services of one agent, or floating ones, see each other's output without `service:read`. */
-const HIDDEN_OUTPUT = 'set AliasNode to see its output';
+const HIDDEN_OUTPUT = 'is failing; set AliasNode to see why';
 
 /**
  * A floating service takes precedence over agents' own. Only a placed check names the target, so that an agent's token
@@ -37,7 +37,7 @@ export function aliasedInstances(
       // A live agent does not list its own `serfHealth`.
       checks: [...(tables.nodes.get(nodeKey)?.checks ?? []), ...checks]
         .filter(({ CheckID, Status }) => nameKey(CheckID) !== SERF_HEALTH || Status !== 'passing')
-        .map((check) => (placed ? check : { ...check, Name: id, Output: HIDDEN_OUTPUT })),
+        .map((check) => (placed ? check : { ...check, Name: id, Output: `${id} ${HIDDEN_OUTPUT}` })),
     }));
   const health = records.map(({ service }) => topic.serviceHealth(service.Service));
   // While a floating target exists, other services cannot change the result.
