@@ -132,6 +132,16 @@ export function setSuccessor(tables: Tables, isSet: boolean): void {
   else tables.indexes.delete(SUCCESSOR);
 }
 
+/** Whether a floating service came from another cluster's snapshot, and has not been registered here since. */
+export function isImported(tables: Tables, id: string): boolean {
+  return tables.indexes.get(importEntry(id)) !== undefined;
+}
+
+export function setImported(tables: Tables, id: string, isSet: boolean): void {
+  if (isSet) tables.indexes.set(importEntry(id), 1);
+  else if (isImported(tables, id)) tables.indexes.delete(importEntry(id));
+}
+
 /** The highest index of any change that the tables know of, ≥ 0. */
 export function highestIndex(tables: Tables): number {
   let highest = 0;
@@ -147,4 +157,8 @@ function nodeEntry(nodeKey: string): string {
 
 function serviceEntry(service: string): string {
   return ['service', nameKey(service)].join('.');
+}
+
+function importEntry(id: string): string {
+  return ['imported', nameKey(id)].join('.');
 }

@@ -89,3 +89,18 @@ test("a cluster that has received no orphan gets exactly the snapshot's services
   for (const saved of ['n1 first f passing', 'n1 second s passing'])
     expect(await restore(staging, clusterWith('a', [saved]))).toEqual([saved]);
 });
+
+test("a successor's second restore replaces the services of the first, except those registered since", async () => {
+  const target = clusterWith('b', ['n3 kept k passing']);
+  await restore(
+    target,
+    clusterWith('a', ['n1 web old passing', 'n1 gone g passing', 'n1 kept x critical', 'n1 again a passing']),
+  );
+  const parts = [floatingPart(service('again', 'again'), [])];
+  target.write(floatingRegister, { node: registration('n1'), parts, replaceChecks: true });
+  expect(await restore(target, clusterWith('a', ['n1 web new passing']))).toEqual([
+    'n1 again',
+    'n1 web new passing',
+    'n3 kept k passing',
+  ]);
+});

@@ -38,7 +38,7 @@ import { intern, internDeep, internLike } from '../collections/interning.ts';
 import { changedFields, record as recordHistory } from '../history/history.ts';
 import { replacementFields } from '../history/replacements.ts';
 import type { FloatingRecord, InstanceRecord } from '../records.ts';
-import { setSuccessor } from '../table-indexes.ts';
+import { isImported, setImported, setSuccessor } from '../table-indexes.ts';
 import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 import { captureFloating } from '../undo/capture.ts';
@@ -74,6 +74,7 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
   if (before !== undefined) captureFloating(change, before, record.parts);
   place(registration.cas ? { ...change, isEdit: true } : change, record, before);
   if (isOrphanOffer(registration) && clusterLevel(tables) >= 7) setSuccessor(tables, true);
+  setImported(tables, id, false);
   if (before !== undefined || !registration.isClaim) return placedService(tables, record);
   return { id, node, generation: index, since: index, parts: [] };
 }
@@ -215,10 +216,12 @@ export function deregisterFloating(change: Change, request: FloatingDeregistrati
   return change.index;
 }
 
-/** Copies every placement of another state with its health, generation and node, replacing whatever has one of its IDs. */
+/** Copies the placements that were registered in another state, with their health and node, replacing whatever has their IDs. */
 export function* copyFloating(from: Tables, change: Change): Steps<void> {
   const { tables } = change;
   for (const original of from.floating.values()) {
+    if (isImported(from, original.id)) continue;
+    setImported(tables, original.id, false);
     const nodeKey = nameKey(original.node);
     if (!tables.nodes.get(nodeKey)) yield* copyNode(from, change, nodeKey);
     const record = {

@@ -23,6 +23,7 @@ import {
   isSuccessor,
   markRestored,
   restoredIndex,
+  setImported,
   setSuccessor,
 } from '../table-indexes.ts';
 import type { Tables } from '../tables.ts';
@@ -168,7 +169,13 @@ export class Restore {
  */
 function* keepFloating(tables: Tables, restored: Tables, nowMs: number): Steps<void> {
   setSuccessor(restored, isSuccessor(tables));
-  if (!isSuccessor(tables) || clusterIdentity(restored)?.id === clusterIdentity(tables)?.id) return;
+  if (clusterLevel(tables) < 7 || clusterIdentity(restored)?.id === clusterIdentity(tables)?.id) return;
+  // Orphans may arrive later, and a better backup must still replace this one's services.
+  for (const { id } of restored.floating.values()) {
+    setImported(restored, id, true);
+    yield;
+  }
+  if (!isSuccessor(tables)) return;
   // A restore keeps no previous values, and wakes all watchers itself.
   restored.undoSettings.clear();
   const watches = new WatchRegistry();
