@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { catalogRegister } from '../../rpc/endpoints.ts';
+import { sleep } from '../../../shared/env.ts';
+import { catalogDeregister, catalogRegister } from '../../rpc/endpoints.ts';
 import { clientTags, FakeLan, fakeMember } from '../testing/fake-gossip.ts';
 import { Harness } from '../testing/harness.ts';
 import { fakeLeaderContext } from '../testing/leader-context.ts';
@@ -8,19 +9,28 @@ import { ReconcileQueue } from './reconcile-queue.ts';
 
 const ID = '9bde2b94-6ad3-bcb1-ef2e-000000000001';
 
-test.each([[[]], [['early1', 'early2']]])(
-  'a new leader that knows %j reaps nodes only after they have had time to rejoin',
-  async (known) => {
+test.each([
+  [[], 0],
+  [['early1', 'early2'], 0],
+  [['early1', 'early2'], 3000],
+])(
+  'a new leader that knows %j and needs %i ms per write reaps nodes only after they have had time to rejoin',
+  async (known, writeMs) => {
     const [lan, harness] = [new FakeLan(), new Harness()];
     for (const name of known) lan.set(fakeMember(name, clientTags('')));
     for (const node of ['back', 'gone'])
       harness.write(catalogRegister, registration(node, { Check: check('serfHealth', 'passing') }));
+    const removed = [];
     const parts = fakeLeaderContext({
       lan: lan.pool('n1'),
       tables: () => harness.store.tables,
       state: {
         read: (endpoint, args) => harness.value(endpoint, args),
-        write: async (endpoint, args) => harness.write(endpoint, args),
+        write: async (endpoint, args) => {
+          await sleep(parts.env.clock, writeMs);
+          if (endpoint === catalogDeregister) removed.push(args.Node);
+          return harness.write(endpoint, args);
+        },
       },
     });
     const nodes = () =>
@@ -33,8 +43,8 @@ test.each([[[]], [['early1', 'early2']]])(
     await parts.env.clock.advanceAsync(1000);
     expect(nodes()).toEqual(['back', 'gone']);
     lan.set(fakeMember('back', clientTags(ID)));
-    await parts.env.clock.advanceAsync(10_000);
-    expect(nodes()).toEqual(['back']);
+    for (let i = 0; i < 10; i++) await parts.env.clock.advanceAsync(1000 + writeMs);
+    expect([nodes(), removed]).toEqual([['back'], ['gone']]);
     queue.stop();
   },
 );

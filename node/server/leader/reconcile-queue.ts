@@ -98,12 +98,12 @@ export class ReconcileQueue {
 
   async #runFull(): Promise<void> {
     const reconciled = startTiming(this.#options, RECONCILE_TIME);
-    const members = this.#options.lan.members();
-    for (const member of members) await this.#runTask({ member, isReaped: false });
+    const { cluster, lan } = this.#options;
+    for (const member of lan.members()) await this.#runTask({ member, isReaped: false });
     // Reaping removes a node's services, and its agent cannot bring back those whose token is gone.
     if (this.#rejoining === undefined)
       await this.#attempt('failed to reconcile', {}, () =>
-        this.#reconciler.reapUnknownNodes(members, this.#options.cluster?.awaitsClients),
+        this.#reconciler.reapUnknownNodes(lan.members(), cluster?.awaitsClients),
       );
     await this.#sweep();
     reconciled();
