@@ -280,7 +280,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   catalogHolders: {
     filter: {
       by: ['node', 'service'],
-      keep({ Carrier, Instances, Nodes, Services }, aclFilter) {
+      keep({ Carrier, Instances, IsOtherCase, Nodes, Services }, aclFilter) {
         const seen = aclFilter.list([...Nodes.keys()], (i) => {
           const service = Services[i] ?? '';
           return (
@@ -298,6 +298,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
             Services[i] && !aclFilter.canRead('service', Services[i]) ? null : (Instances?.[i] ?? null),
           ),
           Carrier: Carrier !== null && names.includes(Carrier) ? Carrier : null,
+          ...(IsOtherCase && names.includes(Carrier ?? '') && { IsOtherCase }),
         };
       },
     },

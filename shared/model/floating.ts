@@ -87,6 +87,7 @@ export const Holders = struct('The nodes that have a service or check with a giv
     listOf(orNull(HeldInstance), 'In the same order. Null if the token cannot read the service.'),
   ),
   Carrier: orNull(text('Name of the assigned node, if the service is floating.')),
+  IsOtherCase: optional(bool('The floating service or check spells the ID in another case.')),
 });
 export type Holders = Static<typeof Holders>;
 

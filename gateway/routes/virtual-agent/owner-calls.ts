@@ -111,7 +111,7 @@ async function relayToAssigned(
 async function sendToFound(
   router: Router,
   call: OwnerCall,
-  { agents, assigned, assignedAgentState, holders }: OwnerResult,
+  { agents, assigned, assignedAgentState, holders, isOtherCase }: OwnerResult,
   { known }: FirstTry,
 ): Promise<UpstreamResponse> {
   const { dispatch, owners, sendKeyed } = router;
@@ -123,7 +123,7 @@ async function sendToFound(
   const isUnknown = await isUnknownId(response);
   if (agents.length > 0 && !isUnknown && response.status !== 403)
     owners.set(kind, id, node, node === assigned, holders.length > 1);
-  if (!isUnknown || assignedAgentState === undefined) return response;
+  if (!isUnknown || isOtherCase || assignedAgentState === undefined) return response;
   // The assigned agent may not have learned of the placement yet. Resend once it has.
   if (!(await agentHas(sendKeyed, node, kind, id, request))) throw reassignmentPending(call);
   return sendKeyed(node, request);

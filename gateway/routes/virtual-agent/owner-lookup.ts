@@ -50,6 +50,8 @@ export interface OwnerResult {
   readonly assignedAgentState: 'here' | 'away' | undefined;
   /** That agent, if the pool lists it. */
   readonly assigned?: PoolNode | undefined;
+  /** The catalog ignores case and agents do not, so the assigned agent will never know this ID. */
+  readonly isOtherCase?: boolean;
   /** A live agent outside the pool that has the ID, if it is neither floating nor in the pool. */
   readonly outsider?: string | undefined;
   /** Whether the result came from the servers, which makes `assignedAgentState` reliable. */
@@ -145,6 +147,7 @@ function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: () => nu
         assignedNode === undefined && !names.some((name) => pool.byName(name))
           ? names.find((name) => pool.excluded?.has(name.toLowerCase()))
           : undefined,
+      ...(holders.IsOtherCase === true && { isOtherCase: true }),
       knowsPlacements: true,
       isForbidden: isFiltered(response) && !isReadable,
     };

@@ -45,7 +45,12 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
     const send = senderFor(router, kind, found);
     const responses = await inParallel(nodes, width, (node) => send(node, request));
     // The assigned agent may not have learned of the placement yet.
-    if (kind === 'check' && assignedAgentState === 'here' && responses[0]?.status === 404)
+    if (
+      kind === 'check' &&
+      assignedAgentState === 'here' &&
+      !found.isOtherCase &&
+      responses[0]?.status === 404
+    )
       throw reassignmentPending(call);
     const removed = await removeAbandoned(router, call, found.abandoned);
     owners.delete(kind, id);

@@ -227,12 +227,15 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
     return { ID: service?.ID ?? '', Address: service?.Address ?? '', Port: service?.Port ?? 0 };
   };
   const placed = (isService ? tables.floatingByService : tables.floatingByCheck).get(key);
+  const hasExactId = ({ checks, service }: FloatingPart) =>
+    isService ? service.ID === id : checks.some(({ check }) => check.CheckID === id);
   const nodes = (isService ? tables.nodesByServiceId : tables.nodesByCheckId).values(keysUnder(key));
   const value = {
     Nodes: nodes.map((node) => tables.nodes.get(node)?.node.Node ?? node),
     Services: nodes.map((node) => nameOn(node) ?? ''),
     Instances: nodes.map(instanceOn),
     Carrier: placed?.node ?? null,
+    ...(placed && !placed.parts.some(hasExactId) && { IsOtherCase: true }),
   };
   return resultFrom(
     ['nodes', 'services', 'floating', ...(isService ? [] : (['checks'] as const))],

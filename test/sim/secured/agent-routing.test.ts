@@ -164,3 +164,20 @@ test('every list names an unreachable agent, also after the gateway has stopped 
         headerOf((await cluster.call('GET', 'agent/services')).headers, 'x-proconsul-missing-agents'),
       ).toBe('client1');
   }));
+
+test.each(['client1', 'gateway'])('an ID in another case is unknown at %s', (via) =>
+  SecuredCluster.run(async (cluster) => {
+    const body = { ID: 'Web1', Name: 'web', Check: { CheckID: 'Beat1', TTL: '1h' } };
+    await cluster.ok('PUT', 'agent/service/register', { via, body });
+    for (const request of [
+      'PUT check/pass/beat1',
+      'PUT check/deregister/beat1',
+      'PUT service/maintenance/web1?enable=true',
+      'GET service/web1',
+    ]) {
+      const [method, path] = request.split(' ');
+      expect.soft((await cluster.call(method, `agent/${path}`, { via })).status, request).toBe(404);
+    }
+    await cluster.ok('PUT', 'agent/check/pass/Beat1', { via });
+  }),
+);
