@@ -261,8 +261,11 @@ class Pool implements GossipPool {
 
   async rejoinFromSnapshot(): Promise<number> {
     const driver = this.#running();
-    const { nodeName } = this.#config;
-    const previous = [...(this.#snapshot?.previous.alive ?? [])].filter(([name]) => name !== nodeName);
+    const self = this.localMember();
+    // Containers can exchange their addresses in a restart.
+    const previous = [...(this.#snapshot?.previous.alive ?? [])].filter(
+      ([name, address]) => name !== self.name && address !== joinHostPort(self.address, self.port),
+    );
     for (const [name, address] of shuffle(this.#env.random, previous)) {
       if (!driver.isRunning || driver.serf.state !== 'alive') return 0;
       this.#serfLog.info(`serf: Attempting re-join to previously known node: ${name}: ${address}`);
@@ -281,10 +284,11 @@ class Pool implements GossipPool {
   /** @throws Error listing every failure if no address was reached */
   async #contact(addresses: readonly string[], ignoreOldEvents: boolean): Promise<number> {
     const failures: string[] = [];
-    const targets = (await Promise.all(addresses.map((address) => this.#resolve(address, failures)))).flat();
     let reached = 0;
-    const queue = [...targets];
+    let workers = 0;
+    const queue: Endpoint[] = [];
     const worker = async () => {
+      workers += 1;
       for (let to = queue.shift(); to !== undefined; to = queue.shift()) {
         try {
           await this.#exchange?.pushPull(to, { isJoin: true, ignoreOldEvents });
@@ -296,8 +300,15 @@ class Pool implements GossipPool {
           );
         }
       }
+      workers -= 1;
     };
-    await Promise.all(Array.from({ length: JOIN_PARALLELISM }, worker));
+    // A slow lookup must not delay the other addresses.
+    await Promise.all(
+      addresses.map(async (address) => {
+        queue.push(...(await this.#resolve(address, failures)));
+        await Promise.all(Array.from({ length: JOIN_PARALLELISM - workers }, worker));
+      }),
+    );
     if (reached === 0 && failures.length > 0) throw new Error(listErrors(failures));
     return reached;
   }

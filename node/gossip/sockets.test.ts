@@ -1,9 +1,13 @@
 /** Pools on real sockets, on loopback. */
 
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { afterEach, describe, expect, it, test } from 'vitest';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it, onTestFinished, test } from 'vitest';
 import { realEnv } from '../../shared/env.ts';
 import { eventuallyHolds } from '../../shared/testing/eventually.ts';
+import { freePorts } from '../../shared/testing/ports.ts';
 import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
 import { type TestPool, testConfig, testPool } from './testing/pool-fixture.ts';
 import { createSocketTransport } from './transport.ts';
@@ -145,4 +149,29 @@ test('a wildcard transport sends packets to IPv4 peers, which keep their plain a
   });
   transport.sendPacket(Uint8Array.of(1), { host: '127.0.0.1', port });
   expect(await sender.promise.finally(() => transport.close())).toBe('127.0.0.1');
+});
+
+test('a join contacts the other addresses while one name is still being resolved', async () => {
+  const a = await started('a');
+  const lookup = Promise.withResolvers<string[]>();
+  const b = testPool(
+    testConfig('b'),
+    env,
+    Object.assign(createSocketTransport(env.clock), { resolve: () => lookup.promise }),
+  );
+  running.push(b);
+  await b.pool.start();
+  const joined = b.pool.join(['slow.example', addressOf(a)], true);
+  await eventuallyHolds(() => expect(a.statuses()).toHaveProperty('b'));
+  lookup.reject(new Error('no such host'));
+  expect(await joined).toBe(1);
+});
+
+test("a member that has taken a known member's address does not rejoin through itself", async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'rejoin-test-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const [snapshotPath, [bindPort]] = [join(folder, 'local.snapshot'), await freePorts(1)];
+  writeFileSync(snapshotPath, `alive: former 127.0.0.1:${bindPort}\n`);
+  const { pool } = await started('a', { snapshotPath, bindPort });
+  expect(await pool.rejoinFromSnapshot()).toBe(0);
 });
