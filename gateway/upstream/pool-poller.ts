@@ -92,7 +92,7 @@ const MIN_SPACING_MS = 20;
 const NOT_A_POLL = [LOOKUP_HEADER, IGNORED];
 
 const HIDDEN =
-  'the gateway lacks permission to list the pool: set GATEWAY_TOKEN to a token with node_prefix "" read';
+  'the gateway lacks permission to list the pool, so heartbeats cannot reach services outside GATEWAY_NODES: set GATEWAY_TOKEN to a token with node_prefix "" read';
 
 /** In-flight polls, at most one per agent. */
 type PendingPolls = Map<PoolNode, Promise<PoolListing | undefined>>;

@@ -168,3 +168,10 @@ test('in a large pool, a client surveys nothing while all is well, and within 20
 test.each(['', 'null', '{}', '{"identity":"x","aliveMs":1}'])('the record %j is damaged', (text) => {
   expect(() => decodeRecord(text)).toThrow();
 });
+
+test('a refusal across a recovery warns against moving a listed survivor', async () => {
+  const survivor = await loaded(ServerCluster, optionsWith());
+  const warns = (identity) =>
+    survivor.raftProblem('b', 'b', formatIdentity(identity)).includes('recover it with the same file');
+  expect([FORK, NEW].map(warns)).toEqual([true, false]);
+});

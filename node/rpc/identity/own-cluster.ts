@@ -19,6 +19,9 @@ import { CLUSTER_TAG, type PoolMember, serverMember } from '../server-members.ts
 import { encodeRecord, type IdentityRecord, type IdentityStore } from './identity-store.ts';
 import type { Probe } from './probe.ts';
 
+const UNRECOVERED_SURVIVOR =
+  'Do not move a server that peers.json lists but that was not recovered: recover it with the same file, or writes can be lost. ';
+
 export type LanMember = PoolMember & { readonly port: number };
 
 /** See `GossipPool`. */
@@ -242,6 +245,7 @@ export abstract class OwnCluster implements ServerGuard {
     const [theirs, ours] = [clusterName(other), this.raftIdentity ? clusterName(this.raftIdentity) : 'none'];
     return (
       `${who} belongs to cluster ${theirs}, but this agent belongs to cluster ${ours}. ` +
+      (other.id === this.raftIdentity?.id ? UNRECOVERED_SURVIVOR : '') +
       `If they belong together, run "proconsul operator move -data-dir=PATH" there with -to=${ours}, or here with -to=${theirs}`
     );
   }

@@ -8,7 +8,7 @@ export const FOREIGN_CLUSTER: FindingKind = {
   severity: 'problem',
   when: 'A server refuses a running server of another cluster, such as the other side of a recovery. Or the queried agent or a server has refused a join in the last five minutes.',
   remedy:
-    'Both sides keep their data. Correct a wrong join address, and stop a copy. Otherwise choose a cluster, run `proconsul operator move` on the agents of the other, servers first, and restart them. See docs/operate/cluster-identity.md.',
+    'Both sides keep their data. Correct a wrong join address, and stop a copy. If `peers.json` lists a server that you have not recovered, recover it with the same file. Otherwise choose a cluster, run `proconsul operator move` on the agents of the other, servers first, and restart them. Writes that only the other has are not merged. See docs/operate/cluster-identity.md.',
   find: ({ agents }: ClusterFacts): string[] =>
     agents.flatMap(({ self: { Config, DebugConfig } }) =>
       DebugConfig.ClusterRefusal ? `${Config.NodeName}: ${DebugConfig.ClusterRefusal}` : [],
