@@ -10,6 +10,7 @@ import { ClusterChoice } from './cluster-choice.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
 import { internalRead } from './request.ts';
 import { createSavedCluster } from './saved-pool.ts';
+import { UpstreamError } from './transport.ts';
 
 const clock = new SimulatedClock();
 const listing = (digit: string, recoveries = 0, hasLeader = true) => ({
@@ -64,30 +65,42 @@ test('a restarted gateway still tells a rival from a successor', async () => {
 });
 
 test.each([
-  [['c1'], false],
-  [['c1', 'c2'], true],
-])('with the client agents %j of two in another cluster, the gateway moves: %s', async (moved, expected) => {
-  const cluster = new ClusterChoice(undefined, clock, silentLogger);
-  cluster.accepts('c1', listing('a'));
-  for (const url of moved) cluster.accepts(url, listing('b'));
-  const seeds = ['c1', 'c2'];
-  const nodes = seeds.map((url) => ({ url, name: url, role: 'client', isAlive: true, hasResponded: true }));
-  const get = async (url) => {
-    const isLeader = moved.includes(url);
-    const agents = [{ node: 's', role: 'server', status: 'alive', httpAddress: '', isLeader }];
-    const headers = [CLUSTER_HEADER, formatReport(listing(isLeader ? 'b' : 'a').cluster)];
-    return { ...textResponse(200, JSON.stringify(agents)), headers };
-  };
-  const survey = new ClusterSurvey({
-    cluster,
-    pool: { nodes: () => nodes },
-    seeds,
-    get,
-    isLongRunning: true,
-    clock,
-  });
-  expect(await survey.runIfDue(false)).toBe(expected);
-});
+  [['c1'], [], false],
+  [['c1', 'c2'], [], true],
+  [['c1'], ['c2'], true],
+])(
+  'with the client agents %j of two in another cluster and %j down, the gateway moves: %s',
+  async (moved, down, expected) => {
+    const cluster = new ClusterChoice(undefined, clock, silentLogger);
+    cluster.accepts('c1', listing('a'));
+    for (const url of moved) cluster.accepts(url, listing('b'));
+    const seeds = ['c1', 'c2'];
+    const nodes = seeds.map((url) => ({
+      url,
+      name: url,
+      role: 'client',
+      isAlive: true,
+      hasResponded: true,
+      pollError: down.includes(url) ? 'refused' : '',
+    }));
+    const get = async (url) => {
+      if (down.includes(url)) throw new UpstreamError('not-sent', 'refused');
+      const isLeader = moved.includes(url);
+      const agents = [{ node: 's', role: 'server', status: 'alive', httpAddress: '', isLeader }];
+      const headers = [CLUSTER_HEADER, formatReport(listing(isLeader ? 'b' : 'a').cluster)];
+      return { ...textResponse(200, JSON.stringify(agents)), headers };
+    };
+    const survey = new ClusterSurvey({
+      cluster,
+      pool: { nodes: () => nodes },
+      seeds,
+      get,
+      isLongRunning: true,
+      clock,
+    });
+    expect(await survey.runIfDue(false)).toBe(expected);
+  },
+);
 
 test('only stale reads of awaited names and of the service list fail, and only for a limited time', async () => {
   let nowMs = 0;
@@ -110,4 +123,21 @@ test('only stale reads of awaited names and of the service list fail, and only f
   expect(await statuses()).toEqual([503, 503, 200, 200, 200]);
   nowMs = 1000;
   expect(await statuses()).toEqual([200, 200, 200, 200, 200]);
+});
+
+test('a Worker whose recovered cluster has a leader does not wait for a lost server', async () => {
+  const cluster = new ClusterChoice(undefined, clock, silentLogger);
+  cluster.accepts('s1', listing('a', 1));
+  const [seeds, asked] = [['s1', 'lost'], []];
+  const nodes = seeds.map((url) => ({ url, name: url, role: 'server', isAlive: url === 's1' }));
+  const get = async (url) => asked.push(url) && textResponse(500, '');
+  await new ClusterSurvey({
+    cluster,
+    pool: { nodes: () => nodes },
+    seeds,
+    get,
+    isLongRunning: false,
+    clock,
+  }).runIfDue(true);
+  expect(asked).toEqual(['s1']);
 });

@@ -67,7 +67,10 @@ export class ClusterSurvey {
       ...pool.nodes().filter(({ role, url }) => role === 'server' || seeds.includes(url)),
       ...clients.filter(({ url }) => cluster.isForeign(url)).slice(0, MAX_EXTRA_AGENTS),
     ]);
-    const sightings = await Promise.all(Array.from(asked, (node) => this.#sight(node)));
+    const skipsDead = !isLongRunning && hasLeader && !hasForeign;
+    const sightings = await Promise.all(
+      [...asked].filter(({ isAlive }) => isAlive || !skipsDead).map((node) => this.#sight(node)),
+    );
     this.#isRunning = false;
     const former = cluster.surveyed(sightings.flat());
     if (former === undefined) return false;
@@ -102,8 +105,8 @@ export class ClusterSurvey {
     const staying = pool
       .nodes()
       .filter(
-        ({ hasResponded, isAlive, role, url }) =>
-          role === 'client' && isAlive && hasResponded && !cluster.isForeign(url),
+        ({ hasResponded, isAlive, pollError, role, url }) =>
+          role === 'client' && isAlive && hasResponded && !pollError && !cluster.isForeign(url),
       );
     return cluster.foreignAgents() > staying.length;
   }
