@@ -176,8 +176,15 @@ export const floatingHandlers = [
   }),
   {
     ownershipKeys: ({ id }: FloatingDeregistration) => keysOf(id, []),
-    ...writeByCommand(floatingDeregister, [deregistered], (request, { env }) =>
-      deregistered({ request, nowMs: env.clock.nowMs() }),
+    ...writeByCommand(
+      floatingDeregister,
+      [deregistered],
+      (request, { env }) => deregistered({ request, nowMs: env.clock.nowMs() }),
+      // The ID names an agent's own service, and a placement only if case is ignored.
+      ({ id }, _, tables) =>
+        tables.floatingByService.get(nameKey(id)) && holders(tables, 'service', id).value.Carrier === null
+          ? 0
+          : undefined,
     ),
   },
 ];

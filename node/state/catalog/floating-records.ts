@@ -229,13 +229,19 @@ export function holders(tables: Tables, kind: 'service' | 'check', id: string): 
   const placed = (isService ? tables.floatingByService : tables.floatingByCheck).get(key);
   const hasExactId = ({ checks, service }: FloatingPart) =>
     isService ? service.ID === id : checks.some(({ check }) => check.CheckID === id);
-  const nodes = (isService ? tables.nodesByServiceId : tables.nodesByCheckId).values(keysUnder(key));
+  const isOtherCase = placed !== undefined && !placed.parts.some(hasExactId);
+  const idOn = (node: string) =>
+    isService ? instanceOn(node).ID : tables.checks.get(compoundKey(node, key))?.CheckID;
+  const all = (isService ? tables.nodesByServiceId : tables.nodesByCheckId).values(keysUnder(key));
+  // Agents distinguish IDs by case, so an exact match takes precedence over the placement.
+  const exact = isOtherCase ? all.filter((node) => idOn(node) === id) : [];
+  const [nodes, carrier] = exact.length > 0 ? [exact, undefined] : [all, placed?.node];
   const value = {
     Nodes: nodes.map((node) => tables.nodes.get(node)?.node.Node ?? node),
     Services: nodes.map((node) => nameOn(node) ?? ''),
     Instances: nodes.map(instanceOn),
-    Carrier: placed?.node ?? null,
-    ...(placed && !placed.parts.some(hasExactId) && { IsOtherCase: true }),
+    Carrier: carrier ?? null,
+    ...(carrier !== undefined && isOtherCase && { IsOtherCase: true }),
   };
   return resultFrom(
     ['nodes', 'services', 'floating', ...(isService ? [] : (['checks'] as const))],

@@ -181,3 +181,27 @@ test.each(['client1', 'gateway'])('an ID in another case is unknown at %s', (via
     await cluster.ok('PUT', 'agent/check/pass/Beat1', { via });
   }),
 );
+
+test("a floating service does not shadow an agent's own whose ID differs in case", () =>
+  SecuredCluster.run(async (cluster) => {
+    for (const [ID, via] of [
+      ['web1', 'gateway'],
+      ['WEB1', 'server1'],
+    ])
+      await cluster.ok('PUT', 'agent/service/register', {
+        via,
+        body: { ID, Name: 'web', Check: { CheckID: ID, TTL: '1h' } },
+      });
+    await cluster.sleep(1000);
+    for (const path of [
+      'check/warn/WEB1',
+      'check/pass/web1',
+      'service/maintenance/WEB1?enable=true',
+      'service/deregister/WEB1',
+    ])
+      await cluster.ok('PUT', `agent/${path}`, { via: 'gateway' });
+    await cluster.sleep(1000);
+    expect(await cluster.ok('GET', 'health/checks/web')).toMatchObject([
+      { ServiceID: 'web1', Status: 'passing' },
+    ]);
+  }));
