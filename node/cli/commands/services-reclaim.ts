@@ -12,6 +12,7 @@ interface PoolAgent {
   readonly node: string;
   readonly role: 'server' | 'client';
   readonly status: string;
+  readonly cluster?: string;
   readonly orphans?: string;
   readonly httpAddress: string;
   readonly httpsAddress: string;
@@ -44,9 +45,21 @@ export const reclaim = clientCommand({
       }
     }
     if (failures > 0) throw new Error(`Services remain on ${failures} of ${holders.length} agents.`);
+    const late = inFormerCluster(pool);
+    if (late.length > 0)
+      throw new Error(
+        `These agents have not switched to the servers' cluster yet: ${late.join(', ')}. Repeat the command.`,
+      );
     return holders.length === 0 ? 'No live agent keeps services of a lost cluster.\n' : '';
   },
 });
+
+/** An agent announces the services that it keeps only after it has switched. @returns the agents' names */
+function inFormerCluster(pool: readonly PoolAgent[]): string[] {
+  const live = pool.filter(({ cluster, status }) => cluster && status === 'alive');
+  const current = live.find(({ role }) => role === 'server')?.cluster;
+  return live.flatMap(({ cluster, node }) => (current === undefined || cluster === current ? [] : node));
+}
 
 /** A gateway reaches every agent. Otherwise the agent's own address is used, but never HTTP in place of HTTPS. */
 async function routeTo(agent: PoolAgent, client: ApiClient): Promise<ApiClient> {
