@@ -68,20 +68,21 @@ test.each([
   [['c1'], [], false],
   [['c1', 'c2'], [], true],
   [['c1'], ['c2'], true],
+  [['c2'], ['c1'], false],
 ])(
   'with the client agents %j of two in another cluster and %j down, the gateway moves: %s',
   async (moved, down, expected) => {
     const cluster = new ClusterChoice(undefined, clock, silentLogger);
     cluster.accepts('c1', listing('a'));
     for (const url of moved) cluster.accepts(url, listing('b'));
-    const seeds = ['c1', 'c2'];
-    const nodes = seeds.map((url) => ({
+    const seeds = ['c1'];
+    const nodes = ['c1', 'c2'].map((url) => ({
       url,
       name: url,
       role: 'client',
       isAlive: true,
       hasResponded: true,
-      pollError: down.includes(url) ? 'refused' : '',
+      circuit: { state: down.includes(url) ? 'open' : 'closed' },
     }));
     const get = async (url) => {
       if (down.includes(url)) throw new UpstreamError('not-sent', 'refused');

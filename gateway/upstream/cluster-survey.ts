@@ -88,7 +88,7 @@ export class ClusterSurvey {
     const { agents, hasLeader, selfId, selfName = name } = listing;
     const isServer = (agents.find((agent) => agent.name === listing.selfName)?.role ?? role) === 'server';
     const isInPlace = seeds.includes(url) || (selfName === name && (isServer || isAlive));
-    const isAtHome = isInPlace && (isServer || this.#haveClientsMoved());
+    const isAtHome = isInPlace && (isServer || this.#haveClientsMoved(seeds.includes(url)));
     return [
       {
         identity: listing.cluster,
@@ -99,14 +99,22 @@ export class ClusterSurvey {
     ];
   }
 
-  /** Client agents lead the way to servers at new addresses, but a single one may have a wrong join address. */
-  #haveClientsMoved(): boolean {
+  /**
+   * Client agents lead the way to servers at new addresses, but a single one may have a wrong join address.
+   *
+   * @param isConfigured a configured agent is outvoted only by those that still respond
+   */
+  #haveClientsMoved(isConfigured: boolean): boolean {
     const { cluster, pool } = this.#options;
     const staying = pool
       .nodes()
       .filter(
-        ({ hasResponded, isAlive, pollError, role, url }) =>
-          role === 'client' && isAlive && hasResponded && !pollError && !cluster.isForeign(url),
+        ({ circuit, hasResponded, isAlive, role, url }) =>
+          role === 'client' &&
+          isAlive &&
+          hasResponded &&
+          (!isConfigured || circuit.state === 'closed') &&
+          !cluster.isForeign(url),
       );
     return cluster.foreignAgents() > staying.length;
   }
