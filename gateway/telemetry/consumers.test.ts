@@ -9,10 +9,9 @@ const headers = { 'X-Consul-Token': 'the-secret' };
 async function open(changes = {}) {
   const pool = await FakePool.start(['s1']);
   pool.tokens = new Map([['the-secret', '{"AccessorID":"the-accessor","SecretID":"the-secret"}']]);
-  const upstream = { marks: new Set(), reports: [] as string[], held: 0 };
+  const upstream = { marks: new Set(), reports: pool.reports, held: 0 };
   pool.override = (_, request, response) => {
-    if (request.method === 'PUT') void request.toArray().then((body) => upstream.reports.push(body.join('')));
-    else upstream.marks.add(request.headers['x-proconsul-lookup']);
+    upstream.marks.add(request.headers['x-proconsul-lookup']);
     if (request.url.includes('index=')) upstream.held++;
     else if (request.url.startsWith('/v1/catalog/services'))
       response.setHeader('X-Consul-Index', 7).end('{"a":[],"b":[]}');
@@ -80,7 +79,7 @@ test('a report has the accessor and not the secret', async () => {
   const { gateway, get, upstream } = await open({ consumerReportIntervalMs: 1000 });
   await get('/v1/health/service/web?token=the-secret', { headers: {} });
   gateway.start();
-  const report = await eventually(() => upstream.reports[0]);
+  const report = await eventually(() => upstream.reports.find((body) => 'counts' in JSON.parse(body)));
   expect(JSON.parse(report).counts.lookups).toMatchObject([
     { name: 'web', accessor: 'the-accessor', count: 1 },
   ]);

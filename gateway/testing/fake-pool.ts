@@ -4,6 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { WRITE_SESSION_PATH } from '../../shared/http/request-id.ts';
+import { MEMBER_REPORT_PATH } from '../../shared/model/member-report.ts';
 import { stallTolerantEnv } from '../../shared/testing/stall-tolerant-env.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
 import { LEADER_PROBE_TARGET } from '../upstream/leader-contact.ts';
@@ -30,6 +31,8 @@ export class FakePool {
   readonly env = stallTolerantEnv();
   readonly cluster = new FakeCluster(this.env.clock);
   readonly nodes: FakeNode[] = [];
+  /** The bodies of the gateway's periodic reports. Like its polls, they are not among a node's requests. */
+  readonly reports: string[] = [];
   override: Override = () => false;
   /** False simulates Consul, which has no pool endpoint. */
   hasPoolRoute = true;
@@ -130,6 +133,14 @@ export class FakePool {
       return;
     }
     if (target === '/v1/acl/token/self?stale') return this.#serveToken(request, response);
+    if (target === MEMBER_REPORT_PATH && this.hasPoolRoute) {
+      // A test may end while a report is on its way.
+      await readAll(request).then(
+        (body) => this.reports.push(body),
+        () => undefined,
+      );
+      return void response.end();
+    }
     node.requests.push(`${request.method} ${target}`);
     node.lastHeaders = request.headers;
     if (this.override(node, request, response)) return;
