@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { expect, test } from 'vitest';
 import { expectSync } from '../../../shared/testing/expect-sync.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';

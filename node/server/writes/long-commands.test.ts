@@ -1,3 +1,5 @@
+/** @module-tag long */
+
 import { describe, expect, it } from 'vitest';
 import type { RegisterRequest } from '../../../shared/model/catalog.ts';
 import { runToCompletion, type Steps } from '../../lib/steps.ts';

@@ -1,4 +1,8 @@
-/** Security fixes of Consul after 1.16.4, by the release that made them. docs/internals/testing.md lists those tested elsewhere. */
+/**
+ * Security fixes of Consul after 1.16.4, by the release that made them. docs/internals/testing.md lists those tested elsewhere.
+ *
+ * @module-tag long
+ */
 
 import { expect, test } from 'vitest';
 import { headerOf } from '../../../gateway/http/message.ts';

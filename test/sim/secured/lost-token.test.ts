@@ -1,4 +1,8 @@
-/** An agent's own service whose token is gone, and edits that must not replace that token. */
+/**
+ * An agent's own service whose token is gone, and edits that must not replace that token.
+ *
+ * @module-tag long
+ */
 
 import { describe, expect, test } from 'vitest';
 import { catalogReportChecks } from '../../../node/rpc/endpoints.ts';

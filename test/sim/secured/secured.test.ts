@@ -1,4 +1,8 @@
-/** Authorization and node identity on a simulated default-deny cluster: generated histories, then specific cases. */
+/**
+ * Authorization and node identity on a simulated default-deny cluster: generated histories, then specific cases.
+ *
+ * @module-tag long
+ */
 
 import { describe, expect, test, vi } from 'vitest';
 import { registerRequest } from '../../../node/agent/anti-entropy/messages.ts';
@@ -45,9 +49,8 @@ function scenario(
   test(title, () => SecuredCluster.run(async (cluster) => run(await fixtureOf(cluster))));
 }
 
-test('generated histories match the model', { tags: ['long'] }, () =>
-  checkHistories({ seed: 1, numRuns: 3, endOnFailure: true }),
-);
+test('generated histories match the model', () =>
+  checkHistories({ seed: 1, numRuns: 3, endOnFailure: true }));
 
 describe('a gateway that does not know an ID', () => {
   scenario('registers it without asking who has it', async ({ a, cluster, register }) => {

@@ -1,4 +1,8 @@
-/** Each workload runs twice, with sharing on and off. SHARING_SEEDS=1000 runs more of them. */
+/**
+ * Each workload runs twice, with sharing on and off. SHARING_SEEDS=1000 runs more of them.
+ *
+ * @module-tag long
+ */
 
 import { expect, test } from 'vitest';
 import { runTwin } from './twin.ts';
@@ -34,7 +38,7 @@ const steady = (address, perSecond, nameOf) =>
   }));
 
 const seeds = Array.from({ length: Number(process.env.SHARING_SEEDS ?? 100) }, (_, i) => i + 1);
-test.for(seeds)('no caller of workload %i fares worse with sharing', { tags: ['long'] }, (seed) =>
+test.for(seeds)('no caller of workload %i fares worse with sharing', (seed) =>
   expectNoHarm(generateWorkload(seed)),
 );
 
