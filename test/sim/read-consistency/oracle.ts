@@ -107,6 +107,8 @@ export class Oracle {
     lagMs: number,
     isExcused: (answer: Answer) => boolean,
   ): Promise<Mismatch | undefined> {
+    // A report that arrives between the reader's request and a later expected one would go unnoticed.
+    if (this.#deployment.patienceMs > 0 && FROM_REPORTS.test(reader.subject.read.target)) await first;
     for (let before = first; ; ) {
       if (lagMs > 0) await sleep(this.#deployment.clock, lagMs);
       const answers = await Promise.all(
@@ -121,6 +123,9 @@ export class Oracle {
     }
   }
 }
+
+/** These responses change with each periodic report of a real member. */
+const FROM_REPORTS = /^\/v1\/(consumers|operator\/load)\b/;
 
 interface Mismatch {
   readonly actual: Answer;
