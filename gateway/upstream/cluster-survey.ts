@@ -88,7 +88,7 @@ export class ClusterSurvey {
     const { agents, hasLeader, selfId, selfName = name } = listing;
     const isServer = (agents.find((agent) => agent.name === listing.selfName)?.role ?? role) === 'server';
     const isInPlace = seeds.includes(url) || (selfName === name && (isServer || isAlive));
-    const isAtHome = isInPlace && (isServer || this.#haveClientsMoved(seeds.includes(url)));
+    const isAtHome = isInPlace && (isServer || (await this.#haveClientsMoved(url)));
     return [
       {
         identity: listing.cluster,
@@ -101,11 +101,11 @@ export class ClusterSurvey {
 
   /**
    * Client agents lead the way to servers at new addresses, but a single one may have a wrong join address.
-   *
-   * @param isConfigured a configured agent is outvoted only by those that still respond
+   * A configured agent is outvoted only by those that still respond.
    */
-  #haveClientsMoved(isConfigured: boolean): boolean {
-    const { cluster, pool } = this.#options;
+  async #haveClientsMoved(witness: string): Promise<boolean> {
+    const { cluster, pool, seeds } = this.#options;
+    const isConfigured = seeds.includes(witness);
     const staying = pool
       .nodes()
       .filter(
@@ -116,7 +116,21 @@ export class ClusterSurvey {
           (!isConfigured || circuit.state === 'closed') &&
           !cluster.isForeign(url),
       );
-    return cluster.foreignAgents() > staying.length;
+    if (cluster.foreignAgents() > staying.length) return true;
+    if (!isConfigured || !cluster.isForeign(witness) || staying.length > MAX_EXTRA_AGENTS) return false;
+    const responses = await Promise.all(staying.map(({ url }) => this.#responds(url)));
+    return cluster.foreignAgents() > responses.filter(Boolean).length;
+  }
+
+  /** Needs no server. In an outage, a frozen client agent's circuit stays closed, as healthy ones miss polls too. */
+  async #responds(url: string): Promise<boolean> {
+    try {
+      await this.#options.get(url, '/v1/agent/version');
+      return true;
+    } catch (error) {
+      if (!(error instanceof UpstreamError)) throw error;
+      return false;
+    }
   }
 
   /** @returns undefined if the agent does not respond */

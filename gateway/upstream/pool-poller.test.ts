@@ -1,8 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { CLUSTER_HEADER, formatReport } from '../../shared/cluster-identity.ts';
 import { sleep } from '../../shared/env.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import type { UpstreamResponse } from '../http/message.ts';
+import { ClusterChoice } from './cluster-choice.ts';
 import { NodePool } from './node-pool.ts';
 import { POOL_PATH, parsePool } from './pool-listing.ts';
 import { createPoolPoller } from './pool-poller.ts';
@@ -30,8 +32,10 @@ function setUp(
   const { clock, random } = simulatedEnv(1);
   const pool = new NodePool(seeds, random);
   const requested: string[] = [];
+  const cluster = new ClusterChoice(undefined, clock, silentLogger);
   const poller = createPoolPoller({
     token: '',
+    cluster,
     pool,
     transport: {
       send: async (url, { target, timeoutMs }) => {
@@ -54,7 +58,7 @@ function setUp(
     random,
     logger: silentLogger,
   });
-  return { clock, pool, poller, asked: requested };
+  return { clock, cluster, pool, poller, asked: requested };
 }
 
 test('prefers a listing with a leader over one without', async () => {
@@ -198,4 +202,27 @@ test('listings are checked entry by entry', () => {
     ['z', ''],
   ]);
   expect(parsed?.hasLeader).toBe(false);
+});
+
+test.each([
+  ['is frozen', 'silence', 'b'],
+  ['only waits for its servers', json({}), 'a'],
+])('one of two configured client agents moves, and the other %s', async (_, localResponse, expected) => {
+  let id = 'a'.repeat(16);
+  const agents = [
+    entry('s', { isLeader: true, httpAddress: '' }),
+    ...['a', 'b'].map((node) => entry(node, { role: 'client' })),
+  ];
+  const { clock, cluster, poller } = setUp((url, target) => {
+    if (id[0] === 'b' && url === 'http://b')
+      return target === '/v1/agent/version' ? localResponse : 'silence';
+    const headers = [CLUSTER_HEADER, formatReport({ id, createdMs: 1, recoveries: 0, survivors: 0 })];
+    return target === POOL_PATH ? { ...json(agents), headers } : undefined;
+  });
+  poller.start();
+  await clock.advanceAsync(20_000);
+  id = 'b'.repeat(16);
+  await clock.advanceAsync(30_000);
+  poller.stop();
+  expect(cluster.known.identity.id[0]).toBe(expected);
 });
