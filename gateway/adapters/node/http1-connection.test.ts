@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer, request as httpRequest, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { requestMemory } from '../../../shared/http/request-memory.ts';
 import { createFastPath, type FastPath } from '../../../shared/node/http1/fast-path.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
@@ -356,4 +357,18 @@ test('the node:http client uses the fast path', async () => {
   let text = '';
   for await (const chunk of response) text += chunk;
   expect([text, fastPathRequests.length]).toEqual(['plain /v1/kv/a', 1]);
+});
+
+test('idle connections with large headers leave room for incomplete requests', async () => {
+  const { limitBytes } = requestMemory;
+  requestMemory.limitBytes = 256 * 1024;
+  onTestFinished(() => {
+    requestMemory.limitBytes = limitBytes;
+  });
+  const request = `GET /v1/a HTTP/1.1\r\nHost: x\r\nCookie: ${'x'.repeat(7000)}\r\n\r\n`;
+  for (let i = 0; i < 2; i++) await new Client().send(request).waitForText('plain /v1/a');
+  const upload = new Client().send(request.slice(0, -2));
+  await eventually(() => accepted.bytesRead === request.length - 2);
+  expect(accepted.writable).toBe(true);
+  await upload.send('\r\n').waitForText('plain /v1/a');
 });

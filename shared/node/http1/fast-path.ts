@@ -61,6 +61,8 @@ const RECEIVE_TIMEOUT_MS = 60_000;
 const SWEEP_MS = 5000;
 /** The socket is paused when pipelined requests exceed this size. */
 const MAX_PIPELINED_BYTES = 64 * 1024;
+/** Larger headers are parsed for each request, so that an idle connection holds little memory. */
+const MAX_KEPT_HEADER_BYTES = 3072;
 const REFUSAL = `HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nRetry-After: 1\r\nContent-Length: ${MEMORY_EXHAUSTED.length}\r\n\r\n${MEMORY_EXHAUSTED}`;
 
 export function createFastPath(options: FastPathOptions): FastPath {
@@ -126,14 +128,15 @@ class Http1Connection {
   readonly #clientAddress: string;
   #exchange: FastExchange | undefined;
   #unread: Buffer | undefined;
-  /** The headers of the last request, if there was one. */
+  /** The headers of the last request, unless they were large. */
   #block: HeaderBlock | undefined;
+  #hasServed = false;
   /** When the connection became idle, or the incomplete request began. */
   #sinceMs: number;
   /** Response bytes flushed so far, and the time of the last progress. */
   #flushedBytes = 0;
   #flushedAtMs = 0;
-  /** Reserved in `requestMemory` for `#exchange`, and for `#unread` with `#block`. */
+  /** Reserved in `requestMemory` for `#exchange` and for `#unread`. */
   #admittedBytes = 0;
   #unparsedBytes = 0;
 
@@ -173,7 +176,6 @@ class Http1Connection {
     this.#exchange?.abandon();
     this.#exchange = undefined;
     this.#unread = undefined;
-    this.#block = undefined;
     this.#countMemory();
   }
 
@@ -193,7 +195,7 @@ class Http1Connection {
     }
     if (this.#exchange !== undefined) return;
     const { idleMs, receiveTimeoutMs } = this.#shared;
-    const limitMs = this.#unread === undefined && this.#block !== undefined ? idleMs : receiveTimeoutMs;
+    const limitMs = this.#unread === undefined && this.#hasServed ? idleMs : receiveTimeoutMs;
     if (nowMs - this.#sinceMs < limitMs) return;
     if (this.#unread !== undefined)
       this.#socket.write('HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
@@ -203,8 +205,7 @@ class Http1Connection {
   #countMemory(): void {
     if (this.#exchange === undefined) this.#release();
     const beforeBytes = this.#unparsedBytes;
-    const blockBytes = this.#exchange === undefined ? (this.#block?.bytes.length ?? 0) : 0;
-    this.#unparsedBytes = (this.#unread?.length ?? 0) + blockBytes;
+    this.#unparsedBytes = this.#unread?.length ?? 0;
     if (!requestMemory.resizeUnparsed(beforeBytes, this.#unparsedBytes)) this.#stop();
   }
 
@@ -266,7 +267,8 @@ class Http1Connection {
     });
     exchange.closesAfter = this.#shared.isClosing;
     this.#exchange = exchange;
-    this.#block = request.block;
+    this.#hasServed = true;
+    this.#block = request.block.bytes.length > MAX_KEPT_HEADER_BYTES ? undefined : request.block;
     exchange.serve(() => this.#onResponseSent(exchange));
   }
 
