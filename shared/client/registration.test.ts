@@ -34,3 +34,20 @@ test('without a handler, failing heartbeats cause one warning a minute', async (
   const warning = expect.stringMatching(/registration of api-1: .* 403 ACL not found/);
   expect(warn.mock.calls).toEqual([[warning], [warning]]);
 });
+
+test.each([
+  ['own', 'rejected'],
+  ['other', 'fulfilled'],
+])('with hidden instances and the readable node %s, an unlisted registration is %s', async (Node, status) => {
+  const env = simulatedEnv(1);
+  const bodies = {
+    '/v1/catalog/nodes': [{ Node }],
+    '/v1/agent/checks': { a: { Node: 'own', ServiceID: 'api-1', Status: 'passing' } },
+  };
+  const headers = { 'X-Consul-Results-Filtered-By-ACLs': 'true' };
+  const fetch = async (url) => Response.json(bodies[new URL(url).pathname] ?? [], { headers });
+  const service = { Name: 'api', ID: 'api-1', Address: '10.0.0.1' };
+  const outcome = Promise.allSettled([createClient({ env, fetch }).register(service, { timeoutMs: 1000 })]);
+  await elapse(env, 2000);
+  expect(await outcome).toMatchObject([{ status }]);
+});

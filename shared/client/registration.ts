@@ -257,8 +257,11 @@ async function readChecks(
   // A fixed ID may also exist on other nodes, and only the agent knows which instance is this one.
   if (entries.length === 1) return entries[0]?.Checks ?? [];
   const isFiltered = response.headers.get('x-consul-results-filtered-by-acls') === 'true';
-  if (entries.length === 0 && !isFiltered && (await readNodes(calls, signal)).length > 0) return [];
-  return Object.values(
+  const nodes = entries.length === 0 ? await readNodes(calls, signal) : [];
+  if (!isFiltered && nodes.length > 0) return [];
+  const checks = Object.values(
     await createAgentClient(calls).checks.list(`ServiceID == ${JSON.stringify(id)}`, { signal }),
   );
+  // The header may refer to other instances. On a readable node, this one would be listed.
+  return nodes.some(({ Node }) => Node === checks[0]?.Node) ? [] : checks;
 }
