@@ -180,9 +180,9 @@ export const floatingHandlers = [
       floatingDeregister,
       [deregistered],
       (request, { env }) => deregistered({ request, nowMs: env.clock.nowMs() }),
-      // The ID names an agent's own service, and a placement only if case is ignored.
+      // Agents distinguish IDs by case, although the catalog does not.
       ({ id }, _, tables) =>
-        tables.floatingByService.get(nameKey(id)) && holders(tables, 'service', id).value.Carrier === null
+        tables.floatingByService.get(nameKey(id)) && floatingService(tables, id) === undefined
           ? 0
           : undefined,
     ),

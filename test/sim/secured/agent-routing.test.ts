@@ -174,6 +174,7 @@ test.each(['client1', 'gateway'])('an ID in another case is unknown at %s', (via
       'PUT check/deregister/beat1',
       'PUT service/maintenance/web1?enable=true',
       'GET service/web1',
+      'PUT service/deregister/web1',
     ]) {
       const [method, path] = request.split(' ');
       expect.soft((await cluster.call(method, `agent/${path}`, { via })).status, request).toBe(404);
