@@ -257,3 +257,15 @@ async function nodeId(agent: TestAgent): Promise<{ id: string }> {
   const self = await fetchJson<{ Config: { NodeID: string } }>(`${agent.url}/v1/agent/self`);
   return { id: self?.Config.NodeID ?? '' };
 }
+
+test('a requested leave that times out exits with status 0, so that systemd does not undo it', async () => {
+  const server = await start(
+    'slow',
+    '-server',
+    '-bootstrap',
+    '-hcl=performance { leave_drain_time = "20s" }',
+  );
+  await waitForLeader(server);
+  expect(await cli(server, 'leave')).toMatchObject({ code: 0 });
+  expect(await server.process.exited).toEqual({ code: 0, signal: null });
+});

@@ -58,7 +58,8 @@ export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {
       log.error('Error in agent', { error: error.message });
       void stopping.now(1);
     },
-    onLeaveRequested: () => void stopping.gracefully(),
+    // After any other status, a service manager would restart the agent, which would rejoin.
+    onLeaveRequested: () => void stopping.gracefully(0),
   }).catch(refuse);
   // The code is loaded, and the stored state is not yet.
   tuneV8();
@@ -171,11 +172,15 @@ function createStopper(log: Logger, exit: (code: number) => void) {
     exit(code);
   }
 
-  async function gracefully(): Promise<void> {
+  async function gracefully(timeoutCode = 1): Promise<void> {
     if (state !== 'running') return;
     state = 'leaving';
     log.info('Gracefully shutting down agent...');
-    const limit = realEnv.clock.setTimer(GRACEFUL_TIMEOUT_MS, () => void now(1), true);
+    const abandon = (): void => {
+      log.warn('Graceful leave timed out');
+      void now(timeoutCode);
+    };
+    const limit = realEnv.clock.setTimer(GRACEFUL_TIMEOUT_MS, abandon, true);
     try {
       await agent?.leave();
       log.info('Graceful exit completed');
