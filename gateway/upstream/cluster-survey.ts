@@ -18,6 +18,9 @@ export interface SurveyOptions {
   readonly clock: Clock;
 }
 
+/** Whether each client agent has responded in one survey, by URL. */
+type Probes = Map<string, Promise<boolean>>;
+
 /** The intervals between surveys without a leader: once another cluster has shown itself, and until then. */
 const REPLACED_MS = 500;
 const LEADERLESS_MS = 5000;
@@ -68,8 +71,9 @@ export class ClusterSurvey {
       ...clients.filter(({ url }) => cluster.isForeign(url)).slice(0, MAX_EXTRA_AGENTS),
     ]);
     const skipsDead = !isLongRunning && hasLeader && !hasForeign;
+    const probes: Probes = new Map();
     const sightings = await Promise.all(
-      [...asked].filter(({ isAlive }) => isAlive || !skipsDead).map((node) => this.#sight(node)),
+      [...asked].filter(({ isAlive }) => isAlive || !skipsDead).map((node) => this.#sight(node, probes)),
     );
     this.#isRunning = false;
     const former = cluster.surveyed(sightings.flat());
@@ -80,7 +84,7 @@ export class ClusterSurvey {
     return true;
   }
 
-  async #sight({ isAlive, name, role, url }: PoolNode): Promise<Sighting[]> {
+  async #sight({ isAlive, name, role, url }: PoolNode, probes: Probes): Promise<Sighting[]> {
     const { cluster, seeds } = this.#options;
     const listing = await this.#list(url);
     if (listing === undefined || listing.cluster === 'empty') return [];
@@ -88,7 +92,9 @@ export class ClusterSurvey {
     const { agents, hasLeader, selfId, selfName = name } = listing;
     const isServer = (agents.find((agent) => agent.name === listing.selfName)?.role ?? role) === 'server';
     const isInPlace = seeds.includes(url) || (selfName === name && (isServer || isAlive));
-    const isAtHome = isInPlace && (isServer || (await this.#haveClientsMoved(url)));
+    const isAtHome =
+      isInPlace &&
+      (isServer || (cluster.isForeign(url) && (await this.#haveClientsMoved(seeds.includes(url), probes))));
     return [
       {
         identity: listing.cluster,
@@ -103,26 +109,23 @@ export class ClusterSurvey {
    * Client agents lead the way to servers at new addresses, but a single one may have a wrong join address.
    * A configured agent is outvoted only by those that still respond.
    */
-  async #haveClientsMoved(witness: string): Promise<boolean> {
-    const { cluster, pool, seeds } = this.#options;
-    const isConfigured = seeds.includes(witness);
+  async #haveClientsMoved(isConfigured: boolean, probes: Probes): Promise<boolean> {
+    const { cluster, pool } = this.#options;
     const staying = pool
       .nodes()
-      .filter(
-        ({ circuit, hasResponded, isAlive, role, url }) =>
-          role === 'client' &&
-          isAlive &&
-          hasResponded &&
-          (!isConfigured || circuit.state === 'closed') &&
-          !cluster.isForeign(url),
-      );
+      .filter(({ isAlive, role, url }) => role === 'client' && isAlive && !cluster.isForeign(url));
     if (cluster.foreignAgents() > staying.length) return true;
-    if (!isConfigured || !cluster.isForeign(witness) || staying.length > MAX_EXTRA_AGENTS) return false;
-    const responses = await Promise.all(staying.map(({ url }) => this.#responds(url)));
-    return cluster.foreignAgents() > responses.filter(Boolean).length;
+    const votes = await Promise.all(
+      staying.map(async ({ circuit, hasResponded, url }) => {
+        if (hasResponded && !isConfigured) return true;
+        if (!probes.has(url) && probes.size < MAX_EXTRA_AGENTS) probes.set(url, this.#responds(url));
+        return probes.get(url) ?? (hasResponded && circuit.state === 'closed');
+      }),
+    );
+    return cluster.foreignAgents() > votes.filter(Boolean).length;
   }
 
-  /** Needs no server. In an outage, a frozen client agent's circuit stays closed, as healthy ones miss polls too. */
+  /** Needs no server. In an outage, healthy client agents miss their polls just as frozen ones do. */
   async #responds(url: string): Promise<boolean> {
     try {
       await this.#options.get(url, '/v1/agent/version');

@@ -205,20 +205,22 @@ test('listings are checked entry by entry', () => {
 });
 
 test.each([
-  ['is frozen', 'silence', 'b'],
-  ['only waits for its servers', json({}), 'a'],
-])('one of two configured client agents moves, and the other %s', async (_, localResponse, expected) => {
+  ['is frozen', 'silence', undefined, 'b'],
+  ['only waits for its servers', json({}), undefined, 'a'],
+  ['has never been used and is unreachable', 'silence', ['http://a'], 'b'],
+  ['has never been used and waits for its servers', json({}), ['http://a'], 'a'],
+])('a configured client agent moves, and the other %s', async (_, localResponse, seeds, expected) => {
   let id = 'a'.repeat(16);
   const agents = [
     entry('s', { isLeader: true, httpAddress: '' }),
     ...['a', 'b'].map((node) => entry(node, { role: 'client' })),
   ];
   const { clock, cluster, poller } = setUp((url, target) => {
-    if (id[0] === 'b' && url === 'http://b')
+    if ((id[0] === 'b' || seeds) && url === 'http://b')
       return target === '/v1/agent/version' ? localResponse : 'silence';
     const headers = [CLUSTER_HEADER, formatReport({ id, createdMs: 1, recoveries: 0, survivors: 0 })];
     return target === POOL_PATH ? { ...json(agents), headers } : undefined;
-  });
+  }, seeds);
   poller.start();
   await clock.advanceAsync(20_000);
   id = 'b'.repeat(16);
