@@ -142,3 +142,40 @@ test('a Worker whose recovered cluster has a leader does not wait for a lost ser
   }).runIfDue(true);
   expect(asked).toEqual(['s1']);
 });
+
+function surveyOfClients(count, movedCount) {
+  const cluster = new ClusterChoice(undefined, clock, silentLogger);
+  cluster.accepts('s', listing('a'));
+  const circuit = { state: 'closed' };
+  const nodes = Array.from({ length: count }, (_, i) => ({
+    url: `c${i}`,
+    name: `c${i}`,
+    role: 'client',
+    isAlive: true,
+    hasResponded: true,
+    circuit,
+  }));
+  for (const { url } of nodes.slice(0, movedCount)) cluster.accepts(url, listing('b'));
+  const asked = new Set();
+  const get = async (url) => {
+    asked.add(url);
+    const agents = [{ node: 's', role: 'server', status: 'alive', httpAddress: '', isLeader: true }];
+    const headers = [CLUSTER_HEADER, formatReport(listing('b').cluster)];
+    return { ...textResponse(200, JSON.stringify(agents)), headers };
+  };
+  const pool = { nodes: () => nodes };
+  return {
+    asked,
+    survey: new ClusterSurvey({ cluster, pool, seeds: ['c0'], get, isLongRunning: true, clock }),
+  };
+}
+
+test('a gateway follows more client agents than it can remember', async () => {
+  expect(await surveyOfClients(600, 600).survey.runIfDue(false)).toBe(true);
+});
+
+test('a gateway with a leader probes none of its client agents', async () => {
+  const { asked, survey } = surveyOfClients(3, 1);
+  await survey.runIfDue(true);
+  expect([...asked]).toEqual(['c0']);
+});

@@ -19,7 +19,7 @@ import { type Transport, UpstreamError } from './transport.ts';
 
 /** The interval between surveys while the cluster has a leader. */
 export const SURVEY_MS = 30_000;
-const MAX_FOREIGN = 256;
+export const MAX_FOREIGN = 256;
 
 export class ClusterChoice {
   readonly #pinnedId: string | undefined;

@@ -3,7 +3,7 @@
 import { type Sighting, serverKeys } from '../../shared/cluster-succession.ts';
 import { type Clock, sleep } from '../../shared/env.ts';
 import type { AwaitedServices } from './awaited-services.ts';
-import { type ClusterChoice, SURVEY_MS } from './cluster-choice.ts';
+import { type ClusterChoice, MAX_FOREIGN, SURVEY_MS } from './cluster-choice.ts';
 import type { NodePool, PoolNode } from './node-pool.ts';
 import { type Get, listPool, type PoolListing } from './pool-listing.ts';
 import { UpstreamError } from './transport.ts';
@@ -71,7 +71,8 @@ export class ClusterSurvey {
       ...clients.filter(({ url }) => cluster.isForeign(url)).slice(0, MAX_EXTRA_AGENTS),
     ]);
     const skipsDead = !isLongRunning && hasLeader && !hasForeign;
-    const probes: Probes = new Map();
+    // Client agents vote only while the gateway has no leader.
+    const probes: Probes | undefined = hasLeader ? undefined : new Map();
     const sightings = await Promise.all(
       [...asked].filter(({ isAlive }) => isAlive || !skipsDead).map((node) => this.#sight(node, probes)),
     );
@@ -84,7 +85,7 @@ export class ClusterSurvey {
     return true;
   }
 
-  async #sight({ isAlive, name, role, url }: PoolNode, probes: Probes): Promise<Sighting[]> {
+  async #sight({ isAlive, name, role, url }: PoolNode, probes?: Probes): Promise<Sighting[]> {
     const { cluster, seeds } = this.#options;
     const listing = await this.#list(url);
     if (listing === undefined || listing.cluster === 'empty') return [];
@@ -92,9 +93,9 @@ export class ClusterSurvey {
     const { agents, hasLeader, selfId, selfName = name } = listing;
     const isServer = (agents.find((agent) => agent.name === listing.selfName)?.role ?? role) === 'server';
     const isInPlace = seeds.includes(url) || (selfName === name && (isServer || isAlive));
+    const isWitness = probes !== undefined && cluster.isForeign(url);
     const isAtHome =
-      isInPlace &&
-      (isServer || (cluster.isForeign(url) && (await this.#haveClientsMoved(seeds.includes(url), probes))));
+      isInPlace && (isServer || (isWitness && (await this.#haveClientsMoved(seeds.includes(url), probes))));
     return [
       {
         identity: listing.cluster,
@@ -114,7 +115,7 @@ export class ClusterSurvey {
     const staying = pool
       .nodes()
       .filter(({ isAlive, role, url }) => role === 'client' && isAlive && !cluster.isForeign(url));
-    if (cluster.foreignAgents() > staying.length) return true;
+    if (cluster.foreignAgents() > Math.min(staying.length, MAX_FOREIGN - 1)) return true;
     const votes = await Promise.all(
       staying.map(async ({ circuit, hasResponded, url }) => {
         if (hasResponded && !isConfigured) return true;
