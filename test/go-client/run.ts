@@ -1,5 +1,6 @@
 /**
- * Runs the test suite of Consul's Go client against the built agent: `node test/go-client/run.ts [PATTERN]`.
+ * Runs the test suite of Consul's Go client against the built agent:
+ * `node test/go-client/run.ts [PATTERN [GO_TEST_FLAG...]]`.
  * `exceptions.txt` lists the expected failures with their reasons; a listed test that passes fails the run.
  */
 
@@ -132,6 +133,7 @@ exec "${agent[0]}" "${agent[1]}" "$@"
       '-timeout=15m',
       `-parallel=${PARALLEL}`,
       `-run=${process.argv[2] ?? '.'}`,
+      ...process.argv.slice(3),
     ],
     {
       cwd: join(work, 'api'),
