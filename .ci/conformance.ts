@@ -1,5 +1,5 @@
 // Replays the recorded cases against the packaged executable, as an agent and as a gateway:
-// `conformance.ts RUNNER [agent|gateway] [GROUP...]`.
+// `conformance.ts RUNNER [agent|gateway] [GROUP...]`. Needs root.
 // A failed step fails CI unless conformance-differences.json lists it under a case of docs/reference/compatibility.md, as
 // `group/case #1 #2` or `gateway:group/case #1 #2`.
 
@@ -67,7 +67,10 @@ async function failedSteps(title: string, start: string, selected: readonly stri
     const file = join(folder, 'report.json');
     const filters = selected.flatMap((group) => ['--only', `${group}/*`]);
     const args = [runner, '--start', start, '--cli', AGENT, ...filters, '--json', file];
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+    // The replayer does not reserve its ports, so two replays cannot share a network.
+    const child = spawn(join(ROOT, '.ci/own-network'), [process.execPath, ...args], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     const [output, [status]] = await Promise.all([text(child.stdout), once(child, 'close')]);
     const difference = /^FAIL ((\S+ #\d+) .*)\n/gm;
     for (const [, line = '', step = ''] of output.matchAll(difference)) explanations.set(step, line);

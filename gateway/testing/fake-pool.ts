@@ -69,7 +69,7 @@ export class FakePool {
       isInMaintenance: false,
     };
     this.nodes.push(node);
-    await this.#listen(node, 0);
+    await this.#listen(node);
     return node;
   }
 
@@ -94,20 +94,14 @@ export class FakePool {
     await closed;
   }
 
-  async revive(name: string): Promise<void> {
-    const node = this.node(name);
-    await this.#listen(node, Number(new URL(node.url).port));
-    node.status = 'alive';
-  }
-
   async stop(): Promise<void> {
     for (const node of this.nodes) if (node.state !== 'down') await this.kill(node.name);
     this.cluster.wakeAll();
   }
 
-  async #listen(node: FakeNode, port: number): Promise<void> {
+  async #listen(node: FakeNode): Promise<void> {
     const server = createServer((request, response) => void this.#serve(node, request, response));
-    await new Promise<void>((resolve) => server.listen(port, HOST, resolve));
+    await new Promise<void>((resolve) => server.listen(0, HOST, resolve));
     node.url = `http://${HOST}:${(server.address() as AddressInfo).port}`;
     node.state = 'up';
     this.#servers.set(node, server);

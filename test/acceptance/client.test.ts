@@ -13,6 +13,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { startDevAgent } from '../../launch/dev-agent.ts';
 import { startProcess } from '../../launch/process.ts';
 import { eventually, eventuallyHolds } from '../../shared/testing/eventually.ts';
+import { freePorts } from '../../shared/testing/ports.ts';
 import { createToken } from '../e2e/security.ts';
 import { findConsul } from '../e2e/tools.ts';
 import { TOKENS } from '../secured-config.ts';
@@ -48,9 +49,10 @@ afterAll(() => Promise.all(Object.values(servers).map((server) => server.close()
 
 async function listen(text: string) {
   const server = createServer((_, response) => response.setHeader('Connection', 'close').end(text));
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const [Port] = await freePorts(1);
+  await once(server.listen(Port, '127.0.0.1'), 'listening');
   onTestFinished(() => void server.close());
-  return { Port: server.address().port, stop: () => once(server.close(), 'close') };
+  return { Port, stop: () => once(server.close(), 'close') };
 }
 
 describe.each(Object.keys(REGISTRIES))('against %s', (name) => {

@@ -1,6 +1,6 @@
 /** Ports for tests of probes. */
 
-import { createServer, type Server } from 'node:net';
+import { freePorts } from '../../../shared/testing/ports.ts';
 
 interface Listening {
   listen(port: number, host: string, done: () => void): unknown;
@@ -27,10 +27,8 @@ export function closed(server: {
   });
 }
 
-/** Returns a port that has no listener. */
+/** Returns a port that has no listener, and that no other test can get. */
 export async function closedPort(): Promise<number> {
-  const server: Server = createServer();
-  const port = await listenOnLoopback(server);
-  await closed(server);
+  const [port = 0] = await freePorts(1);
   return port;
 }

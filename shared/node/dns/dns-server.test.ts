@@ -9,6 +9,7 @@ import { createResolver, type DnsResolver } from '../../dns/resolver.ts';
 import { buildQuery, FakeCatalog, plainAnswer, promised } from '../../dns/testing/fake-catalog.ts';
 import { realEnv } from '../../env.ts';
 import { silentLogger } from '../../log.ts';
+import { freePorts } from '../../testing/ports.ts';
 import { SeededRandom, simulatedEnv } from '../../testing/simulated-env.ts';
 import { type DnsServer, type DnsServerOptions, startDnsServer } from './dns-server.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';
@@ -228,10 +229,9 @@ describe('the DNS server', () => {
       'listen udp 192.0.2.1:0: bind: cannot assign requested address',
     );
     const taken = net.createServer();
-    await new Promise<void>((resolve) => taken.listen(0, '127.0.0.1', () => resolve()));
+    const [port] = await freePorts(1);
+    await new Promise<void>((resolve) => taken.listen(port, '127.0.0.1', () => resolve()));
     open.push(taken);
-    const address = taken.address();
-    const port = typeof address === 'object' && address !== null ? address.port : 0;
     await expect(start({ port })).rejects.toThrow(
       `listen tcp 127.0.0.1:${port}: bind: address already in use`,
     );
