@@ -51,3 +51,25 @@ test.each([
   await elapse(env, 2000);
   expect(await outcome).toMatchObject([{ status }]);
 });
+
+test.each([
+  ['a gateway lists the check of a hidden instance', 400, { a: { Node: 'other', Status: 'critical' } }],
+  ['a load balancer picks another agent', 404, {}],
+  ['a proxy refuses the gateway probe', 401, { a: { Node: 'other', Status: 'critical' } }],
+])('a registration that passes in the catalog resolves although %s', async (_, probeStatus, checks) => {
+  const env = simulatedEnv(1);
+  const entry = { Node: { Node: 'own' }, Checks: [{ ServiceID: 'api-1', Status: 'passing' }] };
+  const bodies = { '/v1/health/service/api': [entry], '/v1/agent/checks': checks };
+  const headers = { 'X-Consul-Results-Filtered-By-ACLs': 'true' };
+  const fetch = async (url) => {
+    const { pathname } = new URL(url);
+    return Response.json(bodies[pathname] ?? [], {
+      headers,
+      status: pathname === '/v1/watch' ? probeStatus : 200,
+    });
+  };
+  const service = { Name: 'api', ID: 'api-1', Address: '10.0.0.1' };
+  const outcome = Promise.allSettled([createClient({ env, fetch }).register(service, { timeoutMs: 1000 })]);
+  await elapse(env, 2000);
+  expect(await outcome).toMatchObject([{ status: 'fulfilled' }]);
+});

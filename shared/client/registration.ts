@@ -60,6 +60,12 @@ interface Registry extends Holder {
   readonly fetch: typeof fetch | undefined;
 }
 
+interface Instance {
+  readonly name: string;
+  readonly id: string;
+  readonly hasFixedId: boolean;
+}
+
 export async function register(
   calls: Calls,
   registry: Registry,
@@ -131,8 +137,9 @@ export async function register(
       held?.close();
     }
   });
+  const instance = { name: Name, id, hasFixedId: Boolean(service.ID) };
   try {
-    await withTimeout(clock, timeoutMs, options.signal, (signal) => untilPassing(calls, Name, id, signal));
+    await withTimeout(clock, timeoutMs, options.signal, (signal) => untilPassing(calls, instance, signal));
   } catch (error) {
     await registration.close();
     options.signal?.throwIfAborted();
@@ -172,14 +179,7 @@ async function defaultAddress(
     throw new TypeError(
       "a service registered through several addresses needs an Address, or it would get another machine's",
     );
-  // Only gateways have this endpoint.
-  const { status } = await calls.send({
-    method: 'GET',
-    path: '/v1/watch',
-    options: { signal },
-    accept: [400, 403, 404],
-  });
-  if (status === 404) return '';
+  if (!(await isGateway(calls, signal))) return '';
   if (isLocal) {
     const nodes = await readNodes(calls, signal);
     if (nodes.length > 0 && nodes.every(({ Address }) => isLoopback(Address))) return '127.0.0.1';
@@ -187,6 +187,17 @@ async function defaultAddress(
   throw new TypeError(
     "a service registered through a gateway needs an Address, or it would get another machine's",
   );
+}
+
+async function isGateway(calls: Calls, signal: AbortSignal | undefined): Promise<boolean> {
+  // Only gateways have this endpoint.
+  const { status } = await calls.send({
+    method: 'GET',
+    path: '/v1/watch',
+    options: { signal },
+    accept: [400, 403, 404],
+  });
+  return status !== 404;
 }
 
 function isLoopback(host: string): boolean {
@@ -221,12 +232,13 @@ function isUnknown(error: unknown): boolean {
   );
 }
 
-async function untilPassing(calls: Calls, name: string, id: string, signal: AbortSignal): Promise<void> {
+async function untilPassing(calls: Calls, instance: Instance, signal: AbortSignal): Promise<void> {
+  const { id } = instance;
   let problem = 'it is not in the catalog';
   for (let polls = 0; !signal.aborted; polls++) {
     await pause(calls.env.clock, backoffMs({ initialMs: 5, maxMs: RETRY_MS }, polls), signal);
     try {
-      const checks = await readChecks(calls, name, id, signal);
+      const checks = await readChecks(calls, instance, signal);
       const failing = checks.find(({ Status }) => Status !== 'passing');
       if (failing !== undefined) problem = `check "${failing.Name}" is ${failing.Status}: ${failing.Output}`;
       else if (checks.some(({ ServiceID }) => ServiceID === id)) return;
@@ -241,8 +253,7 @@ async function untilPassing(calls: Calls, name: string, id: string, signal: Abor
 /** Reads the catalog, which callers use, or the agent if the token lacks `node:read`. */
 async function readChecks(
   calls: Calls,
-  name: string,
-  id: string,
+  { name, id, hasFixedId }: Instance,
   signal: AbortSignal,
 ): Promise<readonly HealthCheck[]> {
   const query = { ...LOCAL_DATACENTER, filter: `Service.ID == ${JSON.stringify(id)}` };
@@ -254,14 +265,37 @@ async function readChecks(
     options: { signal },
   });
   const entries = decodeJsonResponse<HealthEntry[]>(response).value;
-  // A fixed ID may also exist on other nodes, and only the agent knows which instance is this one.
-  if (entries.length === 1) return entries[0]?.Checks ?? [];
   const isFiltered = response.headers.get('x-consul-results-filtered-by-acls') === 'true';
-  const nodes = entries.length === 0 ? await readNodes(calls, signal) : [];
+  // A fixed ID may also exist on other nodes, and only the agent knows which instance is this one.
+  const only = entries.length === 1 ? entries[0] : undefined;
+  if (only && !(hasFixedId && isFiltered && (await isOnOtherNode(calls, only, id, signal))))
+    return only.Checks ?? [];
+  const nodes = entries.length <= 1 ? await readNodes(calls, signal) : [];
   if (!isFiltered && nodes.length > 0) return [];
-  const checks = Object.values(
-    await createAgentClient(calls).checks.list(`ServiceID == ${JSON.stringify(id)}`, { signal }),
-  );
+  const checks = await readAgentChecks(calls, id, signal);
   // The header may refer to other instances. On a readable node, this one would be listed.
   return nodes.some(({ Node }) => Node === checks[0]?.Node) ? [] : checks;
+}
+
+/** Whether the agent shows that the entry is not its own. A gateway cannot, because it merges all agents' checks. */
+async function isOnOtherNode(
+  calls: Calls,
+  entry: HealthEntry,
+  id: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  try {
+    const [own] = (await isGateway(calls, signal)) ? [] : await readAgentChecks(calls, id, signal);
+    return own !== undefined && own.Node.toLowerCase() !== entry.Node.Node.toLowerCase();
+  } catch (error) {
+    if (signal.aborted || isRetryable(error)) throw error;
+    // A proxy may refuse these requests, which must not remove an instance that passes in the catalog.
+    return false;
+  }
+}
+
+async function readAgentChecks(calls: Calls, id: string, signal: AbortSignal): Promise<HealthCheck[]> {
+  return Object.values(
+    await createAgentClient(calls).checks.list(`ServiceID == ${JSON.stringify(id)}`, { signal }),
+  );
 }

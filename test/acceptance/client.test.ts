@@ -255,6 +255,31 @@ test('registration needs only service:write', async () => {
   expect(Object.keys(await client.agent.services.list()).sort()).toEqual([floating.id, local.id].sort());
 });
 
+test.each([
+  ['other', 'passing', 'critical', 'rejected'],
+  ['other', 'critical', 'passing', 'fulfilled'],
+  ['test', 'passing', 'critical', 'rejected'],
+  ['test', 'critical', 'passing', 'fulfilled'],
+])(
+  'with node %s readable and the same ID %s elsewhere, a %s registration is %s',
+  async (node, Status, own, status) => {
+    const { agentAddress: address } = servers['a secured gateway'];
+    const Name = `twin-${node}-${own}`;
+    await clients['a secured gateway'].catalog.register({
+      Node: 'other',
+      Address: '127.0.0.2',
+      Service: { Service: Name },
+      Check: { Name, ServiceID: Name, Status },
+    });
+    const rules = `service "${Name}" { policy = "write" } node "${node}" { policy = "read" }`;
+    const client = createClient({ address, token: (await createToken(address, rules)).secret });
+    const options = { health: () => own, timeoutMs: own === 'passing' ? 60_000 : 1000 };
+    const [outcome] = await Promise.allSettled([client.register({ Name, ID: Name }, options)]);
+    await outcome.value?.close();
+    expect(outcome).toMatchObject({ status });
+  },
+);
+
 test('the instances of crashed processes are removed, while live registrations and locks last', async () => {
   await Promise.all(
     Object.values(clients).map(async (client) => {
