@@ -36,6 +36,13 @@ const COMPUTE = [
 /** Unit tests that need Vite's module runner, for JSX or to reload modules. Node runs the others faster by itself. */
 const TRANSFORMED = ['gateway/ui/**/*.test.{ts,tsx}', 'test/docs/metrics.test.ts'];
 
+/** Unit tests that limit the process's `requestMemory`, in which other files leave the requests of abandoned simulations. */
+const ISOLATED = [
+  'gateway/adapters/node/http1-connection.test.ts',
+  'node/rpc/connection.test.ts',
+  'shared/node/request-admission.test.ts',
+];
+
 /** These files start first, so that no run ends with one of them on an otherwise idle machine. */
 const LONGEST = [
   'routine-work',
@@ -128,7 +135,7 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: ['{gateway,node,shared,bench,test}/**/*.test.ts'],
-          exclude: [...E2E, ...ACCEPTANCE, ...COMPUTE, ...TRANSFORMED],
+          exclude: [...E2E, ...ACCEPTANCE, ...COMPUTE, ...TRANSFORMED, ...ISOLATED],
           experimental: { viteModuleRunner: false, nodeLoader: false },
           // Starting a process takes longer than running most test files.
           isolate: false,
@@ -136,6 +143,7 @@ export default defineConfig({
         },
       },
       { extends: true, test: { name: 'unit-vite', include: TRANSFORMED, isolate: false } },
+      { extends: true, test: { name: 'unit-isolated', include: ISOLATED } },
     ],
   },
 });
