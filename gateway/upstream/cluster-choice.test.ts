@@ -2,12 +2,13 @@ import { expect, test } from 'vitest';
 import { CLUSTER_HEADER, formatReport } from '../../shared/cluster-identity.ts';
 import { nameFilter } from '../../shared/collections/name-filter.ts';
 import { silentLogger } from '../../shared/log.ts';
-import { SimulatedClock } from '../../shared/testing/simulated-env.ts';
+import { SeededRandom, SimulatedClock } from '../../shared/testing/simulated-env.ts';
 import { createMemoryState } from '../cache/store.ts';
 import { textResponse } from '../http/message.ts';
 import { AwaitedServices } from './awaited-services.ts';
 import { ClusterChoice } from './cluster-choice.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
+import { NodePool } from './node-pool.ts';
 import { internalRead } from './request.ts';
 import { createSavedCluster } from './saved-pool.ts';
 import { UpstreamError } from './transport.ts';
@@ -178,4 +179,34 @@ test('a gateway with a leader probes none of its client agents', async () => {
   const { asked, survey } = surveyOfClients(3, 1);
   await survey.runIfDue(true);
   expect([...asked]).toEqual(['c0']);
+});
+
+test.each([
+  ['one of three has moved, and the others are cut off', 3, ['c0'], ['c1', 'c2'], false],
+  ['one of two has moved, and the other is cut off', 2, ['c0'], ['c1'], false],
+  ['two of three have moved', 3, ['c0', 'c1'], ['c2'], true],
+  ['one of two has moved, and is also configured by name', 2, ['c0', 'seed'], [], false],
+  ['all are reachable only through a configured name', 2, ['seed'], ['c0', 'c1'], true],
+])('client agents that a gateway has not used: %s', async (_, count, moved, down, expected) => {
+  const cluster = new ClusterChoice(undefined, clock, silentLogger);
+  cluster.accepts('seed', listing('a'));
+  for (const url of moved) cluster.accepts(url, listing('b'));
+  const pool = new NodePool(['seed'], new SeededRandom(1));
+  const names = Array.from({ length: count }, (_, i) => `c${i}`);
+  pool.apply(
+    names.map((name) => ({ name, url: name, role: 'client', isAlive: true })),
+    0,
+  );
+  const get = async (url) => {
+    if (names.includes(url) && ![...moved, ...down].includes(url)) return textResponse(200, '{}');
+    if (!moved.includes(url)) throw new UpstreamError('not-sent', 'timeout');
+    const agents = [
+      { node: 's', role: 'server', status: 'alive', httpAddress: '', isLeader: true },
+      { node: url, role: 'client', status: 'alive', httpAddress: '', isLeader: false, isSelf: true },
+    ];
+    const headers = [CLUSTER_HEADER, formatReport(listing('b').cluster)];
+    return { ...textResponse(200, JSON.stringify(agents)), headers };
+  };
+  const survey = new ClusterSurvey({ cluster, pool, seeds: ['seed'], get, isLongRunning: true, clock });
+  expect(await survey.runIfDue(false)).toBe(expected);
 });

@@ -112,18 +112,19 @@ export class ClusterSurvey {
    */
   async #haveClientsMoved(isConfigured: boolean, probes: Probes): Promise<boolean> {
     const { cluster, pool } = this.#options;
-    const staying = pool
-      .nodes()
-      .filter(({ isAlive, role, url }) => role === 'client' && isAlive && !cluster.isForeign(url));
-    if (cluster.foreignAgents() > Math.min(staying.length, MAX_FOREIGN - 1)) return true;
+    const clients = pool.nodes().filter(({ role }) => role === 'client');
+    const staying = clients.filter(({ isAlive, url }) => isAlive && !cluster.isForeign(url));
+    // A seed may be a second address of a listed agent, so it counts only on its own.
+    const moved = Math.max(1, clients.filter(({ url }) => cluster.isForeign(url)).length);
+    if (moved > staying.length || cluster.foreignAgents() >= MAX_FOREIGN) return true;
+    if (!isConfigured) return false;
     const votes = await Promise.all(
       staying.map(async ({ circuit, hasResponded, url }) => {
-        if (hasResponded && !isConfigured) return true;
         if (!probes.has(url) && probes.size < MAX_EXTRA_AGENTS) probes.set(url, this.#responds(url));
         return probes.get(url) ?? (hasResponded && circuit.state === 'closed');
       }),
     );
-    return cluster.foreignAgents() > votes.filter(Boolean).length;
+    return moved > votes.filter(Boolean).length;
   }
 
   /** Needs no server. In an outage, healthy client agents miss their polls just as frozen ones do. */
