@@ -10,9 +10,14 @@ const LINES_PER_END = 8;
 const MAX_LINE_LENGTH = 300;
 
 export function runSummary(folder: string): Reporter {
-  const record = (title: string, [first]: readonly { readonly message: string }[] = []) => {
+  const record = (
+    title: string,
+    [first]: readonly { readonly message: string; readonly diff?: unknown }[] = [],
+  ) => {
     if (first === undefined) return;
-    const lines = stripVTControlCharacters(first.message).trimEnd().split('\n');
+    const lines = stripVTControlCharacters(`${first.message}\n${first.diff ?? ''}`)
+      .trimEnd()
+      .split('\n');
     if (lines.length > 2 * LINES_PER_END) lines.splice(LINES_PER_END, lines.length - 2 * LINES_PER_END, '…');
     const message = lines.map((line) => `    ${line.slice(0, MAX_LINE_LENGTH)}\n`).join('');
     appendFileSync(join(folder, 'failures'), `FAIL ${title}\n${message}`);
