@@ -259,7 +259,8 @@ groups:
         expr: |
           sum by (instance) (rate(proconsul_gateway_requests_total{code="5xx"}[5m]))
             / sum by (instance) (rate(proconsul_gateway_requests_total[5m])) > 0.01
-        for: 5m
+        # A burst stays in the range for five minutes, and successive reboots can cause several.
+        for: 15m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} returns 5xx for {{ $value | humanizePercentage }} of requests.'

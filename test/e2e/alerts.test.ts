@@ -182,6 +182,9 @@ describe.runIf(prometheus !== undefined)('alerts', () => {
   test('a bulk change that is delayed for three minutes fires no alert', () =>
     check({ [`consul_callers_delayed${agent}`]: '0x26 600+600x2 1800' }, []));
 
+  test('short bursts of gateway errors during three successive reboots fire no alert', () =>
+    check({ [`proconsul_gateway_requests_total{code="5xx",${gateway}}`]: '0x21 100x2 200x2 300x5' }, []));
+
   test('agents that failed long ago fire no alert', () =>
     check({ [`consul_members_failed${agent}`]: '9x60' }, []));
 
