@@ -8,6 +8,7 @@ export const FIRST_RELEASE = {
   5: '0.5.0',
   6: '0.6.0',
   7: '0.7.0',
+  8: '0.8.0',
 } as const;
 
 export type ProtocolLevel = keyof typeof FIRST_RELEASE;
@@ -16,7 +17,7 @@ export type ProtocolLevel = keyof typeof FIRST_RELEASE;
 export const BASE_LEVEL: ProtocolLevel = 2;
 
 /** The highest level that this release supports. */
-export const SUPPORTED_LEVEL: ProtocolLevel = 7;
+export const SUPPORTED_LEVEL: ProtocolLevel = 8;
 
 /** Identifies a level error by its text, because 0.2.0 agents relay only the error codes that they know. */
 export const UPGRADE_REQUIRED = 'Upgrade required: ';

@@ -99,7 +99,7 @@ test('the keys of a 0.3.0 cluster leak nothing from the moment its leader is upg
     await server.run(CURRENT);
     await cluster.waitForAgents();
   }
-  await eventually(async () => levelOfSnapshot(await stateOf(cluster, first)) === 7);
+  await eventually(async () => levelOfSnapshot(await stateOf(cluster, first)) === 8);
   for (const stored of all) await expectNoLeak(stored);
   await expectGatewayWorks('upgraded');
   const upgraded = await writeAsA('upgraded');

@@ -17,14 +17,14 @@ import { releaseBuild } from '../releases.ts';
 import { pace } from '../timing.ts';
 import { stateOf } from './server-state.ts';
 
-const [FIRST, PREVIOUS] = [releaseBuild('0.1.0'), releaseBuild('0.6.0')];
+const [FIRST, PREVIOUS] = [releaseBuild('0.1.0'), releaseBuild('0.7.0')];
 /** Keeps a stopped server in the Raft configuration, and a busy machine from causing elections. */
 const SERVER = {
   autopilot: { cleanup_dead_servers: false },
   performance: { raft_multiplier: 5, rpc_hold_timeout: '30s' },
 };
 
-test('a secured 0.6.0 cluster is upgraded under writes, with a leader of each release', async () => {
+test('a secured 0.7.0 cluster is upgraded under writes, with a leader of each release', async () => {
   await using cluster = new LocalCluster();
   await cluster.init(PREVIOUS, 3);
   const servers = [];
@@ -67,7 +67,7 @@ test('a secured 0.6.0 cluster is upgraded under writes, with a leader of each re
     if (n === 3) return;
     await cluster.transferLeader(n === 1 ? first : last);
     await exercise(`upgraded${n}`);
-    await writer.paused(async () => expect(await commonLevel(cluster, servers)).toBe(6));
+    await writer.paused(async () => expect(await commonLevel(cluster, servers)).toBe(7));
     if (n === 1) return;
     // A rollback is possible until the last server is upgraded.
     for (const build of [PREVIOUS, CURRENT]) {
@@ -76,13 +76,13 @@ test('a secured 0.6.0 cluster is upgraded under writes, with a leader of each re
     }
   });
 
-  await eventually(async () => levelOfSnapshot(await stateOf(cluster, last)) === 7);
+  await eventually(async () => levelOfSnapshot(await stateOf(cluster, last)) === 8);
   await exercise('servers');
   for (const machine of [client, gateway]) await machine.run(CURRENT);
   await eventually(async () => (await cluster.call(gateway, 'health/state/critical')).length === 0);
   await exercise('after');
   const acknowledged = await writer.stop();
-  expect(await commonLevel(cluster, servers)).toBe(7);
+  expect(await commonLevel(cluster, servers)).toBe(8);
   const stored = new Set(await cluster.call(gateway, 'kv/ledger/?keys&consistent'));
   expect(acknowledged.length).toBeGreaterThan(20);
   expect(acknowledged.filter((key) => !stored.has(key))).toEqual([]);
