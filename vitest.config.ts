@@ -1,65 +1,22 @@
 import { availableParallelism } from 'node:os';
-import { basename } from 'node:path';
-import { defineConfig } from 'vitest/config';
-import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { defineConfig, type TestProjectConfiguration } from 'vitest/config';
+import { BaseSequencer, type ProjectConfig, type TestSpecification } from 'vitest/node';
 import { runSummary } from './test/run-summary.ts';
+import { PROJECTS, type Project, testFiles } from './test/suites.ts';
 import { SIMULATION_FLAGS } from './test/tuning.ts';
 
-/** The product's main job on a secured cluster behind the gateway: the part of `npm test` that spawns processes. */
-const SMOKE = ['test/e2e/core-workflow.test.ts'];
+const files = testFiles();
 
-/** Tests that spawn processes. */
-const E2E = [
-  'test/{e2e,chaos}/**/*.test.ts',
-  'gateway/adapters/node/server.test.ts',
-  'node/main.test.ts',
-  'node/gossip/serf-interop.test.ts',
-];
-
-/** Acceptance tests, which run documented procedures on whole installations, and other slow tests: `npm run test:acceptance`. */
-const ACCEPTANCE = [
-  'test/acceptance/**/*.test.ts',
-  'test/e2e/{chaos,consul-elections,docker,fuzz,import,majority-recovery,migration,packages,replacement-recovery,runbook,securing,ui,upgrade}.test.ts',
-  'test/e2e/{lifecycle,prometheus-discovery,workers-limits}.test.ts',
-];
-
-/** Scenarios that allow no failed request while they inject faults, and therefore run apart from all other tests. */
-const FAULTS = ['test/acceptance/{broken-links,cut-links,outage}.test.ts', 'test/e2e/chaos.test.ts'];
-
-/** Slow tests that only compute, build or install. They measure no time, so CI runs them at a low priority. */
-const COMPUTE = [
-  'test/acceptance/{install,released-types}.test.ts',
-  'test/acceptance/{floating-scale,identity-model,reachability-model,read-consistency,secured-model}.test.ts',
-  'test/sim/{world,reachability/reachability,replicas/replicas}.test.ts',
-];
-
-/** Unit tests that need Vite's module runner, for JSX or to reload modules. Node runs the others faster by itself. */
-const TRANSFORMED = ['gateway/ui/**/*.test.{ts,tsx}', 'test/docs/metrics.test.ts'];
-
-/** Unit tests that limit the process's `requestMemory`, in which other files leave the requests of abandoned simulations. */
-const ISOLATED = [
-  'gateway/adapters/node/http1-connection.test.ts',
-  'node/rpc/connection.test.ts',
-  'shared/node/request-admission.test.ts',
-];
-
-/** These files start first, so that no run ends with one of them on an otherwise idle machine. */
-const LONGEST = [
-  'routine-work',
-  'helm',
-  'docker',
-  'packages',
-  'install',
-  'programs',
-  'migration',
-  'broken-links',
-  'outage',
-];
+function project(name: Project, options: ProjectConfig = {}): TestProjectConfiguration {
+  const include = files.filter((file) => file.project === name).map(({ path }) => path);
+  return { extends: true, test: { name, include, ...options } };
+}
 
 class LongestFirst extends BaseSequencer {
-  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const isLong = ({ moduleId }: TestSpecification) => LONGEST.includes(basename(moduleId, '.test.ts'));
-    return (await super.sort(files)).sort((a, b) => Number(isLong(b)) - Number(isLong(a)));
+  override async sort(specifications: TestSpecification[]): Promise<TestSpecification[]> {
+    const longest = files.filter(({ tags }) => tags.includes('starts-first'));
+    const isLong = ({ moduleId }: TestSpecification) => longest.some(({ path }) => moduleId.endsWith(path));
+    return (await super.sort(specifications)).sort((a, b) => Number(isLong(b)) - Number(isLong(a)));
   }
 }
 
@@ -87,63 +44,34 @@ export default defineConfig({
     sequence: { sequencer: LongestFirst },
     ...(summaryFolder !== undefined && { reporters: ['default', runSummary(summaryFolder)] }),
     tags: [
-      {
-        name: 'long',
-        description: 'Simulates, fuzzes or fills memory for long; not in `npm test`.',
-      },
+      { name: 'long', description: 'Simulates, fuzzes or fills memory for long; not in `npm test`.' },
+      { name: 'starts-first', description: 'Would otherwise run alone at the end of its suite.' },
+      ...PROJECTS.map((name) => ({ name, description: `Moves a file to the ${name} project.` })),
     ],
     projects: [
-      { extends: true, test: { name: 'smoke', include: SMOKE, ...withProcesses } },
-      {
-        extends: true,
-        test: { name: 'e2e', include: E2E, exclude: [...SMOKE, ...ACCEPTANCE, ...COMPUTE], ...withProcesses },
-      },
-      {
-        extends: true,
-        test: {
-          name: 'acceptance',
-          include: ACCEPTANCE,
-          exclude: [...FAULTS, ...COMPUTE],
-          ...withInstallations,
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: 'compute',
-          include: COMPUTE,
-          execArgv: SIMULATION_FLAGS,
-          globalSetup,
-          setupFiles: 'test/setup.ts',
-          testTimeout: 3_600_000,
-          hookTimeout: 3_600_000,
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: 'faults',
-          include: FAULTS,
-          // `broken-links` occupies one of them, and mostly waits for timers.
-          maxWorkers: 2,
-          sequence: { groupOrder: 1 },
-          ...withInstallations,
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: 'unit',
-          include: ['{gateway,node,shared,bench,test}/**/*.test.ts'],
-          exclude: [...E2E, ...ACCEPTANCE, ...COMPUTE, ...TRANSFORMED, ...ISOLATED],
-          experimental: { viteModuleRunner: false, nodeLoader: false },
-          // Starting a process takes longer than running most test files.
-          isolate: false,
-          execArgv: SIMULATION_FLAGS,
-        },
-      },
-      { extends: true, test: { name: 'unit-vite', include: TRANSFORMED, isolate: false } },
-      { extends: true, test: { name: 'unit-isolated', include: ISOLATED } },
+      // The part of `npm test` that spawns processes.
+      project('smoke', withProcesses),
+      project('e2e', withProcesses),
+      project('acceptance', withInstallations),
+      // These only compute, build or install. They measure no time, so CI runs them at a low priority.
+      project('compute', {
+        ...withInstallations,
+        execArgv: SIMULATION_FLAGS,
+        testTimeout: 3_600_000,
+        hookTimeout: 3_600_000,
+      }),
+      // These allow no failed request, and therefore run apart from all other tests.
+      project('faults', { ...withInstallations, maxWorkers: 2, sequence: { groupOrder: 1 } }),
+      project('unit', {
+        experimental: { viteModuleRunner: false, nodeLoader: false },
+        // Starting a process takes longer than running most test files.
+        isolate: false,
+        execArgv: SIMULATION_FLAGS,
+      }),
+      // These need Vite's module runner, for JSX or to reload modules. Node runs the others faster by itself.
+      project('unit-vite', { isolate: false }),
+      // These limit the process's `requestMemory`, in which other files leave the requests of abandoned simulations.
+      project('unit-isolated'),
     ],
   },
 });

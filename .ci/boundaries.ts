@@ -121,7 +121,7 @@ const FORBIDDEN =
 const WAITING =
   /(?<![.\w])set(?:Timeout|Interval)\(|\bwaitFor\(|\bsleep\(realEnv|\btimers\/promises\b|AbortSignal\.timeout/;
 /** Exempt from the delay rule: the polling helpers, the timers of load generators, and a program that tests spawn. */
-const MAY_WAIT = ['shared/testing/', 'test/timing.ts', 'test/e2e/lock-contender.ts'];
+const MAY_WAIT = ['shared/testing/', 'test/timing.ts', 'test/e2e/cluster/lock-contender.ts'];
 /** Files that may use the real clock. */
 const MAY_USE_CLOCK = ['shared/env.ts', 'tsup.config.ts'];
 

@@ -1,4 +1,8 @@
-/** Process exit and signal handling of the CLI. */
+/**
+ * Process exit and signal handling of the CLI.
+ *
+ * @module-tag e2e
+ */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

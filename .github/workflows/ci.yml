@@ -106,4 +106,4 @@ jobs:
           npm install ./proconsul-*.tgz
           node_modules/.bin/proconsul version
           node_modules/.bin/proconsul-gateway -h
-          node "$GITHUB_WORKSPACE/test/acceptance/smoke.ts"
+          node "$GITHUB_WORKSPACE/test/compute/package/smoke.ts"

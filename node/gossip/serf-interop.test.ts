@@ -1,4 +1,8 @@
-/** Interoperability with a real Serf agent (Debian's `serf`, or `SERF_BIN`). Skipped if none is installed. */
+/**
+ * Interoperability with a real Serf agent (Debian's `serf`, or `SERF_BIN`). Skipped if none is installed.
+ *
+ * @module-tag e2e
+ */
 
 import { afterEach, describe, expect, it } from 'vitest';
 import { realEnv } from '../../shared/env.ts';

@@ -1,3 +1,5 @@
+/** @module-tag unit-isolated */
+
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { afterEach, describe, expect, test } from 'vitest';

@@ -1,3 +1,5 @@
+/** @module-tag unit-isolated */
+
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { connect } from 'node:net';

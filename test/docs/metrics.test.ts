@@ -1,4 +1,8 @@
-/** Generates docs/reference/metrics.md from the agent's and gateway's metric definitions, and compares them with Consul's. */
+/**
+ * Generates docs/reference/metrics.md from the agent's and gateway's metric definitions, and compares them with Consul's.
+ *
+ * @module-tag unit-vite
+ */
 
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -2,6 +2,7 @@
  * Runs whole-cluster simulations and regression seeds, and verifies that planted bugs are detected.
  *
  * @module-tag long
+ * @module-tag compute
  */
 
 import { describe, expect, it } from 'vitest';

@@ -1,3 +1,5 @@
+/** @module-tag unit-isolated */
+
 import { once } from 'node:events';
 import { createServer, request as httpRequest, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';

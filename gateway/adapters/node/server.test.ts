@@ -1,3 +1,5 @@
+/** @module-tag e2e */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** The parts of the `oidc` auth method that need no provider. `test/acceptance/oidc.test.ts` runs whole logins. */
+/** The parts of the `oidc` auth method that need no provider. `test/acceptance/security/oidc.test.ts` runs whole logins. */
 
 import { expect, test } from 'vitest';
 import { AuthMethodRequest } from '../../../shared/model/acl.ts';

@@ -1,4 +1,7 @@
-/** @module-tag long */
+/**
+ * @module-tag long
+ * @module-tag compute
+ */
 
 import { describe, expect, test } from 'vitest';
 import { critical, passing } from '../../../node/agent/checks/types.ts';

@@ -1,4 +1,8 @@
-/** The simulation of damaged replicas, and proof that it finds planted bugs. */
+/**
+ * The simulation of damaged replicas, and proof that it finds planted bugs.
+ *
+ * @module-tag compute
+ */
 
 import { describe, expect, test } from 'vitest';
 import { simulate, testPlantedBugs } from '../run-command.ts';

@@ -1,0 +1,85 @@
+/** Data directories and archives written by the real builds of earlier releases open whole. */
+
+import { expect, test } from 'vitest';
+import { LocalCluster } from '../../../launch/local-cluster.ts';
+import { CURRENT } from '../../../launch/member.ts';
+import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
+import { RELEASES, releaseBuild } from '../../releases.ts';
+
+const STATE = ['kv/?recurse', 'health/service/db', 'session/list', 'query', 'config/service-defaults'];
+const ACLS = ['acl/tokens', 'acl/policies', 'acl/roles'];
+const AGENT = ['agent/services', 'agent/checks'];
+const HISTORY = 'history?kind=key';
+const SNAPSHOTTING = { raft_snapshot_threshold: 1, raft_snapshot_interval: '1s', raft_trailing_logs: 1 };
+
+const cases = Object.keys(RELEASES).flatMap((version) => [
+  [version, 'log'],
+  [version, 'snapshot'],
+]);
+
+test.each(cases)(
+  'the archive and the data directory of %s, with the state in the %s',
+  async (version, place) => {
+    await using cluster = new LocalCluster();
+    const hasAcls = version !== '0.1.0';
+    if (hasAcls) await cluster.init(releaseBuild(version), 1);
+    const single = { server: true, bootstrap_expect: 1, retry_join: [] };
+    const server = await cluster.agent('server1', { ...single, ...(place === 'snapshot' && SNAPSHOTTING) });
+    await server.run(releaseBuild(version));
+    await fill(cluster, server, hasAcls);
+    const state = [...STATE, ...(hasAcls ? ACLS : [])];
+    const all = [...state, ...AGENT, ...(hasAcls ? [HISTORY] : [])];
+    const read = async (machine, paths) =>
+      Object.fromEntries(
+        await Promise.all(paths.map(async (path) => [path, await cluster.call(machine, path)])),
+      );
+    const written = await read(server, all);
+    for (const path of all) expect(Object.keys(written[path]), path).not.toEqual([]);
+    const body = await (await cluster.fetch(server, 'snapshot')).arrayBuffer();
+    if (place === 'snapshot') {
+      const raft = async () => (await cluster.call(server, 'agent/self')).Stats.raft;
+      const applied = Number((await raft()).applied_index);
+      await eventually(async () => Number((await raft()).last_snapshot_index) >= applied);
+    }
+
+    await server.run(CURRENT, 'SIGKILL');
+    await eventually(async () => 'floating' in (await cluster.call(server, 'agent/services')));
+    expect(await eventually(() => read(server, all))).toMatchObject(written);
+
+    const empty = await cluster.agent('empty', single, 'server1');
+    await empty.run(CURRENT);
+    await eventually(() => cluster.call(empty, 'kv/replaced', 1));
+    expect((await cluster.fetch(empty, 'snapshot', { method: 'PUT', body })).status).toBe(200);
+    expect(await read(empty, state)).toEqual(await read(server, state));
+    await eventuallyHolds(async () =>
+      expect(await cluster.call(empty, 'catalog/service/floating')).toMatchObject([{ Node: 'empty' }]),
+    );
+  },
+);
+
+async function fill(cluster, server, hasAcls) {
+  const call = (...args) => cluster.call(server, ...args);
+  await eventually(async () => (await call('catalog/nodes')).length === 1);
+  await call('catalog/register', {
+    Node: 'external',
+    Address: '127.0.0.9',
+    Service: { Service: 'db', Port: 5432, Tags: ['a'], Meta: { 'team-name': '数据' } },
+    Check: { CheckID: 'db', Name: 'db', ServiceID: 'db', Status: 'warning', Output: 'slow' },
+  });
+  const session = await call('session/create', { Node: 'external', Checks: ['db'], NodeChecks: [] });
+  await call(`kv/lock?acquire=${session.ID}`, 'holder');
+  await call('kv/café/large?flags=42', 'x'.repeat(100_000));
+  await call('query', { Name: 'q', Service: { Service: 'db' } }, 'POST');
+  await call('config', { Kind: 'service-defaults', Name: 'db', Protocol: 'http' });
+  await call('agent/service/register', { Name: 'local', Port: 80, Check: { TTL: '1h' } });
+  await call('agent/check/pass/service:local?note=fine', {});
+  const headers = { 'X-Consul-Token': cluster.token, 'X-Proconsul-Floating': '1' };
+  const body = JSON.stringify({ Name: 'floating', Address: '127.0.0.9', Port: 81 });
+  expect(
+    (await cluster.fetch(server, 'agent/service/register', { method: 'PUT', headers, body })).status,
+  ).toBe(200);
+  if (!hasAcls) return;
+  await call('acl/policy', { Name: 'p', Rules: 'key "lock" { policy = "read" }' });
+  await call('acl/role', { Name: 'r', Policies: [{ Name: 'p' }] });
+  await call('acl/token', { Roles: [{ Name: 'r' }], ServiceIdentities: [{ ServiceName: 'db' }] });
+}

@@ -1,0 +1,115 @@
+/** Follows the README's quick start: `npm start`, the example, a second start and `npm run cluster`. */
+
+import { execFileSync } from 'node:child_process';
+import { existsSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { startProcess } from '../../../launch/process.ts';
+import manifest from '../../../package.json' with { type: 'json' };
+import { eventually } from '../../../shared/testing/eventually.ts';
+import { Network } from '../../chaos/network.ts';
+import { temporaryFolder } from '../agent-process.ts';
+import { documentedCommands } from '../documented-commands.ts';
+import { canUseNamespaces, hasTool } from '../tools.ts';
+
+const ROOT = join(import.meta.dirname, '../../..');
+
+describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network namespace', () => {
+  const folder = temporaryFolder();
+  let network: Network;
+  beforeAll(() => {
+    network = Network.create(0);
+  });
+  afterAll(() => {
+    network[Symbol.dispose]();
+    folder.remove();
+  });
+
+  const inside = () => ['ip', 'netns', 'exec', network.hub];
+  const launch = (name: string, ...flags: string[]) =>
+    startProcess({ name, args: [join(ROOT, 'launch', `${name}.ts`), ...flags], wrapper: inside() });
+  const shell = (script: string) => {
+    const [program = '', ...args] = [...inside(), 'sh', '-c', script];
+    return execFileSync(program, args, { cwd: folder.path, encoding: 'utf8', stdio: 'pipe' });
+  };
+
+  const followWalkThrough = async () => {
+    const [register = '', lookUp = ''] = documentedCommands('start/walk-through.md');
+    expect(shell(`curl() { command curl -i "$@"; }\n${register}`)).not.toMatch(/proconsul-warning/i);
+    await eventually(() => /\sSRV\s+1 10 8500 /.test(shell(lookUp)), 'the healthy instance in DNS');
+  };
+
+  test('the README example and the walk-through work, and a second start reports the port conflict', async () => {
+    const first = launch('start');
+    await eventually(() => first.output().includes('Proconsul is running'), 'the start');
+    const [, exporter = '', , example = ''] = documentedCommands(
+      '../README.md',
+      'Register and discover services',
+    );
+    expect(shell(exporter + example)).toMatch(/^1 1 8080 /);
+    await followWalkThrough();
+    for (const port of [8500, 8501]) {
+      const put = (flags: string) =>
+        shell(`curl -s -o /dev/null -w '%{http_code}' -X PUT ${flags} http://127.0.0.1:${port}/v1/kv/a`);
+      const foreign = '-H Origin:http://app.example';
+      const requests = [
+        foreign,
+        `${foreign} -H Host:app.example`,
+        '-H Host:app.example',
+        `-H Origin:http://127.0.0.1:${port}`,
+      ];
+      expect(requests.map(put)).toEqual(['403', '403', '200', '200']);
+    }
+    for (const name of ['start', 'cluster']) {
+      const second = launch(name);
+      expect(await second.exited).toMatchObject({ code: 1 });
+      expect(second.output()).toMatch(/^Port 8500 is taken\..*Stop it first\.\n$/);
+    }
+    await first.stop('SIGINT');
+    expect(await first.exited).toMatchObject({ code: 0 });
+  });
+
+  test('a start whose agent fails reports no success', async () => {
+    writeFileSync(join(folder.path, 'server_metadata.json'), '{"last_seen_unix":1}');
+    const failed = launch('start', `-data-dir=${folder.path}`, '-hcl=server_rejoin_age_max = "168h"');
+    expect(await failed.exited).toMatchObject({ code: 1 });
+    expect(failed.output()).toContain('raise or remove the setting');
+    expect(failed.output()).not.toContain('Proconsul is running');
+  });
+
+  test('SIGTERM to npm alone stops every process', async () => {
+    // The build is stubbed out, because it would replace the files that other tests are running.
+    const scripts = { build: 'true', start: manifest.scripts.start };
+    writeFileSync(join(folder.path, 'package.json'), JSON.stringify({ scripts }));
+    symlinkSync(join(ROOT, 'launch'), join(folder.path, 'launch'));
+    const args = ['start', `--prefix=${folder.path}`, '--no-update-notifier'];
+    const npm = startProcess({ name: 'npm', program: 'npm', args, wrapper: inside() });
+    await eventually(() => npm.output().includes('Proconsul is running'), 'the start');
+    npm.kill('SIGTERM');
+    await eventually(() => execFileSync('ip', ['netns', 'pids', network.hub]).length === 0);
+  });
+
+  test('the walk-through works on a cluster', async () => {
+    const cluster = launch('cluster');
+    try {
+      await eventually(() => cluster.output().includes('Ctrl-C stops everything'), 'the start');
+      expect(cluster.output()).toMatch(/Web UI: http:\/\/127.0.0.1:8500\/ui\/.*data is temporary/s);
+      await followWalkThrough();
+    } finally {
+      await cluster.stop('SIGINT', 120_000);
+    }
+  });
+
+  test('a cluster leaves neither processes nor files', async () => {
+    const cluster = launch('cluster');
+    const dataRoot = () => /data in (\S+)/.exec(cluster.output())?.[1];
+    const path = await eventually(dataRoot, 'the folder');
+    await eventually(() => existsSync(join(path, 'server1/raft')), 'data');
+    // Both the terminal and npm send the signal.
+    cluster.kill('SIGINT');
+    cluster.kill('SIGINT');
+    expect(await cluster.exited).toMatchObject({ code: 0 });
+    expect(existsSync(path)).toBe(false);
+    expect(execFileSync('ip', ['netns', 'pids', network.hub], { encoding: 'utf8' })).toBe('');
+  });
+});

@@ -1,0 +1,77 @@
+/** Tests systemd `Type=notify` support against a datagram socket that receives sender credentials. */
+
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { startProcess } from '../../../launch/process.ts';
+import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from '../../../launch/programs.ts';
+import { eventually } from '../../../shared/testing/eventually.ts';
+import { cli, temporaryFolder } from '../agent-process.ts';
+import { hasTool } from '../tools.ts';
+
+const folder = temporaryFolder();
+afterAll(() => folder.remove());
+
+/** Prints the sender's PID and the quoted payload of each datagram. */
+const LISTENER = `
+import json, socket, struct, sys
+name = sys.argv[1]
+listener = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+listener.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+listener.bind('\\0' + name[1:] if name[0] == '@' else name)
+print('listening', flush=True)
+while True:
+    data, notes, _, _ = listener.recvmsg(4096, 256)
+    print(struct.unpack('iii', notes[0][2])[0], json.dumps(data.decode()), flush=True)
+`;
+
+const addresses = [join(folder.path, 'notify'), `@proconsul-test-${process.pid}`];
+
+test.skipIf(!hasTool('python3') || process.platform !== 'linux').each(addresses)(
+  'sends ready, reloading, watchdog and stopping notifications to %s',
+  async (address) => {
+    const listener = spawn('python3', ['-c', LISTENER, address], { stdio: ['ignore', 'pipe', 'inherit'] });
+    let received = '';
+    listener.stdout.on('data', (chunk: Buffer) => {
+      received += chunk;
+    });
+    await eventually(async () => received.startsWith('listening'), 'the listener');
+    const ports = (await freePorts(1))(0);
+    const url = `http://127.0.0.1:${ports.http}`;
+    const agent = startProcess({
+      name: 'notifying',
+      args: [AGENT_PROGRAM, 'agent', '-dev', ...portFlags(ports)],
+      env: { NOTIFY_SOCKET: address, WATCHDOG_USEC: '400000' },
+    });
+    const messages = () =>
+      received
+        .split('\n')
+        .slice(1, -1)
+        .map((line) => line.replace(`${agent.pid} `, ''))
+        .filter((line) => line !== '"WATCHDOG=1"')
+        .map((line) => line.replace(/USEC=\d+/, 'USEC=…'));
+    try {
+      await eventually(async () => messages().includes('"READY=1"'), 'READY=1');
+      expect(await fetchJson(`${url}/v1/agent/self`)).toHaveProperty('Config');
+      await eventually(
+        async () => received.split(`${agent.pid} "WATCHDOG=1"`).length > 3,
+        'watchdog notifications',
+      );
+      expect(await cli({ url }, 'reload')).toMatchObject({ code: 0 });
+      await agent.stop();
+      await eventually(async () => messages().includes('"STOPPING=1"'), 'the end');
+      expect(messages()).toEqual([
+        '"READY=1"',
+        '"RELOADING=1\\nMONOTONIC_USEC=…"',
+        '"READY=1"',
+        '"STOPPING=1"',
+      ]);
+    } finally {
+      await agent.stop('SIGKILL');
+      const ended = once(listener, 'exit');
+      listener.kill();
+      await ended;
+    }
+  },
+);

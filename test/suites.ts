@@ -1,0 +1,42 @@
+/** Assigns each test file to a Vitest project, by its folder or by a `@module-tag` with the project's name. */
+
+import { globSync, readFileSync } from 'node:fs';
+import { join, sep } from 'node:path';
+
+const ROOT = join(import.meta.dirname, '..');
+
+/** Each project's folders. The first match counts. */
+const FOLDERS = {
+  smoke: ['test/smoke'],
+  e2e: ['test/e2e', 'test/chaos'],
+  acceptance: ['test/acceptance'],
+  compute: ['test/compute'],
+  faults: ['test/faults'],
+  'unit-vite': ['gateway/ui'],
+  'unit-isolated': [],
+  unit: ['bench', 'gateway', 'launch', 'node', 'packaging', 'shared', 'test'],
+};
+
+export type Project = keyof typeof FOLDERS;
+
+export const PROJECTS = Object.keys(FOLDERS) as Project[];
+
+export interface TestFile {
+  /** Relative to the repository, with forward slashes. */
+  readonly path: string;
+  readonly tags: readonly string[];
+  readonly project: Project | undefined;
+}
+
+export function testFiles(): TestFile[] {
+  const patterns = FOLDERS.unit.map((folder) => `${folder}/**/*.test.{ts,tsx}`);
+  return globSync(patterns, { cwd: ROOT }).map((path) => readTestFile(path.replaceAll(sep, '/')));
+}
+
+function readTestFile(path: string): TestFile {
+  const tags: string[] = readFileSync(join(ROOT, path), 'utf8').match(/(?<=\* @module-tag )[\w-]+/g) ?? [];
+  const project =
+    PROJECTS.find((name) => tags.includes(name)) ??
+    PROJECTS.find((name) => FOLDERS[name].some((folder) => path.startsWith(`${folder}/`)));
+  return { path, tags, project };
+}
