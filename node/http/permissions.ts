@@ -59,7 +59,7 @@ export const HTTP_PERMISSIONS = {
   agentMembers: { shows: (filter: AclFilter, { Name }: Member) => filter.canRead('node', Name) },
   agentMaintenance: { needs: (node: string) => [writing('node', node)] },
   agentReload: AGENT_WRITE,
-  agentJoin: AGENT_WRITE,
+  agentJoin: { about: (_: undefined, node: string) => AGENT_WRITE.needs(node) },
   // The servers also require `service:write` for each service.
   agentReclaim: AGENT_WRITE,
   agentLeave: AGENT_WRITE,

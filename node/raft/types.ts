@@ -163,6 +163,11 @@ export interface RaftNode {
   isCongested(): boolean;
   /** Whether there is any log entry, snapshot or vote on disk. */
   hasState(): boolean;
+  /**
+   * Whether nothing may be decided from the state: the log began empty, in this run or an earlier one, and has not caught
+   * up with a leader since. Also true while the log is being loaded.
+   */
+  isNew(): boolean;
   /** Writes the first configuration. Refused when `hasState()`. */
   bootstrap(peers: readonly RaftPeer[]): Promise<void>;
   /** Leader only; one at a time. Resolves when committed. Adding a known id changes its address or suffrage. */

@@ -35,6 +35,8 @@ const named = (...endpoints: readonly { readonly name: string }[]) =>
 
 const OF_PRIMARY = named(aclPolicySet, aclPolicyDelete, aclRoleSet, aclRoleDelete);
 const TOKEN_READS = named(aclTokenList, aclTokenRead, aclTokenExpanded, aclTokenSelf);
+/** The writes whose datacenter depends on a stored token. */
+export const ROUTED_BY_STATE: ReadonlySet<string> = named(aclTokenClone, aclTokenDelete, aclLogout);
 /** The endpoints involved in logins, which create local tokens. */
 const LOGINS = named(
   aclAuthMethodDelete,

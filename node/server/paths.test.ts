@@ -20,7 +20,7 @@ import { createServerMetrics } from './server-metrics.ts';
 import { FakeLan } from './testing/fake-gossip.ts';
 import { FakeRaft } from './testing/fake-raft.ts';
 import { requestDigest } from './writes/idempotency.ts';
-import { WritePath } from './writes/write-path.ts';
+import { WritePath, type WritePathOptions } from './writes/write-path.ts';
 
 const WRITE: AnyWriteHandler = {
   endpoint: { kind: 'write', name: 'Test.Write' },
@@ -52,6 +52,7 @@ let env: SimulatedEnv;
 let raft: FakeRaft;
 let leadership: Leadership;
 let writes: WritePath;
+let writeOptions: WritePathOptions;
 let reads: ReadPath;
 let applied: string[];
 let store: Store;
@@ -82,7 +83,7 @@ beforeEach(() => {
     guard: undefined,
     aclRouter: undefined,
   };
-  writes = new WritePath({
+  writeOptions = {
     ...shared,
     store,
     quota: { admit() {} },
@@ -92,7 +93,8 @@ beforeEach(() => {
     handlers: new Map([['Test.Write', WRITE]]),
     operations: new Map(),
     onApplied: (name) => void applied.push(name),
-  });
+  };
+  writes = new WritePath(writeOptions);
   const queryCache = new ReadCache(store, env);
   reads = new ReadPath({
     ...shared,
@@ -113,6 +115,20 @@ const notLeader = () => new ConsulError('not-leader', 500, 'node is not the lead
 const lost = () => new ConsulError('outcome-unknown', 500, 'leadership lost while committing log');
 
 describe('writes', () => {
+  test("to a token wait for the leader, if only a new server's state could tell its datacenter", async () => {
+    const name = 'ACL.TokenDelete';
+    raft.isNew = () => true;
+    const aclRouter = () => (raft.isNew() ? 'primary' : 'dc1');
+    const path = new WritePath({ ...writeOptions, aclRouter, handlers: new Map([[name, WRITE]]) });
+    const write = path.apply({ ...WRITE_CALL, name });
+    await env.clock.advanceAsync(1000);
+    raft.isNew = () => false;
+    become('leader');
+    leadership.markReady();
+    await env.clock.advanceAsync(1000);
+    expect(await write).toBe(true);
+  });
+
   test('are retried if they were not appended', async () => {
     become('leader');
     leadership.markReady();

@@ -1,6 +1,7 @@
 /** Wires together a server's state store, Raft, read and write paths and leader tasks. Opens no sockets. */
 
 import { repeat, type Timer } from '../../shared/env.ts';
+import { noClusterLeader } from '../../shared/errors.ts';
 import { logRetried } from '../../shared/failure-log.ts';
 import type { AutopilotSettings } from '../../shared/model/autopilot.ts';
 import { AgentTokens } from '../acl/agent-tokens.ts';
@@ -19,6 +20,7 @@ import { clusterIdentity } from '../state/cluster/cluster-identity.ts';
 import { Store } from '../state/store.ts';
 import { topic } from '../state/topics.ts';
 import { Guard } from './access/guard.ts';
+import { type LeaderTokensOptions, resolveAtLeader } from './access/leader-tokens.ts';
 import { PERMISSION_TOPICS, StoredTokens } from './access/stored-tokens.ts';
 import { aclOperations } from './acl-operations.ts';
 import { createAclRouter } from './acl-routing.ts';
@@ -264,7 +266,21 @@ export class ServerCore {
     const authorizers = new AuthorizerCache(datacenter, acl.defaultPolicy);
     const fromPrimary = acl.enableTokenReplication ? createUnreplicatedTokens : createRemoteTokens;
     const fetchToken = tokenLookup({ read: this.#read }, { datacenter, primaryDatacenter, log });
+    const leaderTokens: LeaderTokensOptions = {
+      knowsLeader: () => this.leadership.leaderAddress !== '',
+      read: this.#read,
+      otherServers: () =>
+        this.datacenters
+          .localServers()
+          .flatMap(({ address, name, status }) => (status === 'alive' && name !== nodeName ? address : [])),
+      isOpen: () => acl.defaultPolicy === 'allow' && this.raft.status().appliedIndex === 0,
+      pool: this.#pool,
+      authorizers,
+      clock: env.clock,
+    };
     return new Guard({
+      isNew: () => this.raft.isNew(),
+      resolveAtLeader: (secret) => resolveAtLeader(leaderTokens, secret),
       store: this.#store,
       tokens: new StoredTokens(this.#store, authorizers, env.clock),
       nodeName,
@@ -355,7 +371,13 @@ export class ServerCore {
     if (security === undefined) return [];
     const { tlsProfile } = security;
     const options = { config, clock: env.clock, tables: () => this.#store.tables, tlsProfile };
-    return [operation(autoEncryptSign, false, (request) => signAgent(options, request))];
+    return [
+      operation(autoEncryptSign, false, async (request) => {
+        // A partial log can hold a CA that has been replaced. The agent tries the next server.
+        if (this.raft.isNew()) throw noClusterLeader();
+        return signAgent(options, request);
+      }),
+    ];
   }
 
   #endDuties(): void {

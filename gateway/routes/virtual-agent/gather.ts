@@ -5,6 +5,7 @@ import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/http/placement-hea
 import { headerOf, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
+import { isLeadershipLost } from '../../upstream/retry-rules.ts';
 import { LOCAL_TIMEOUT_MS, type SendToAgent } from './agents.ts';
 
 export interface Gathered {
@@ -36,6 +37,8 @@ export async function gather(
       // The caller reports unreachable agents.
       const response = await sendTo(node, asking, LOCAL_TIMEOUT_MS).catch(() => undefined);
       if (response === undefined) return;
+      // A new server that reaches no leader cannot resolve the token. It must not fail the other agents' lists.
+      if (request.kind.isRead && nodes.length > 1 && (await isLeadershipLost(response))) return;
       const former = latest.get(node);
       if (former !== undefined) superseded.push(former);
       latest.set(node, response);

@@ -6,6 +6,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { inspectRaft } from '../../raft/inspect.ts';
 import { type Defect, type FileReport, type Integrity, integrityOf } from '../../raft/inspect-report.ts';
 import type { RaftPeer } from '../../raft/types.ts';
+import { CATCH_UP_MARK } from '../../raft/wal/catch-up-mark.ts';
 import { createNodeDisk } from '../../raft/wal/node-disk.ts';
 import { decodeCommand } from '../../server/commands/commands.ts';
 import { knownCommand } from '../../server/writes/fsm.ts';
@@ -127,6 +128,7 @@ function isInside(path: string, checked: readonly FileReport[]): boolean {
 
 function kindOf(path: string): string {
   if (path === 'raft/peers.info') return 'explanation of peers.json';
+  if (path === `raft/${CATCH_UP_MARK}`) return 'mark of a server that has not caught up yet';
   if (path.startsWith('raft.dropped-')) return 'set aside after a recovery, not checked';
   if (path.startsWith('agent.lock.')) return 'lock of the agent';
   if (/^gateway\/.*\.tmp$/.test(path)) return 'temporary file of the gateway, never read';

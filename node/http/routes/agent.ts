@@ -1,12 +1,12 @@
 /** `/v1/agent/*` routes for agent status and control. Services, checks and health have their own files. */
 
-import { badRequest, ConsulError, refused } from '../../../shared/errors.ts';
+import { badRequest, ConsulError, refused, toConsulError } from '../../../shared/errors.ts';
 import { RESTART_HEADER } from '../../../shared/http/restart-header.ts';
 import { type AgentSelf, BUILD_DATE, CONSUL_API_VERSION, Member } from '../../../shared/model/agent.ts';
 import type { AGENT_OPERATIONS } from '../../../shared/model/api/agent-operations.ts';
 import { applyFilter } from '../../lib/filter/apply.ts';
 import { memberJson, sortedByKey, sortedDeep } from '../agent-json.ts';
-import { agentCaller, filterByAcl } from '../authorize.ts';
+import { agentCaller, filterByAcl, permit } from '../authorize.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import type { Handlers } from '../router.ts';
@@ -32,7 +32,14 @@ export const agentHandlers: Handlers<keyof typeof AGENT_OPERATIONS> = {
     return { status: 200, headers: keys.length === 0 ? [] : [RESTART_HEADER, keys.join(', ')], body: '' };
   },
   agentReclaim: (request) => done(agentOf(request).reclaimOrphans(request.token())),
-  agentJoin: (request) => done(agentOf(request).join(request.rest, request.query.text('wan') !== '')),
+  async agentJoin(request) {
+    await permit(request, 'agentJoin', undefined).catch((error: unknown) => {
+      // A new server resolves no token until it has joined. Like a client agent without servers, it applies the default policy.
+      const isUnresolved = toConsulError(error).code === 'no-leader' && request.token() === '';
+      if (!isUnresolved || request.context.config.acl.defaultPolicy !== 'allow') throw error;
+    });
+    return done(agentOf(request).join(request.rest, request.query.text('wan') !== ''));
+  },
   agentLeave: (request) => done(agentOf(request).leave()),
   agentForceLeave: (request) => {
     const { query, rest } = request;

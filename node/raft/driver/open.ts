@@ -7,6 +7,7 @@ import { asIndex } from '../core/entry.ts';
 import { deletePeersFile, findPeersFile, PeersFileError, parsePeersFile } from '../recovery.ts';
 import { createSnapshotStore, type SnapshotStore, type StoredSnapshot } from '../snapshots/snapshot-store.ts';
 import type { StateMachine } from '../types.ts';
+import { openCatchUpMark, removeCatchUpMark } from '../wal/catch-up-mark.ts';
 import type { Disk } from '../wal/disk.ts';
 import { findLostLogEnd, type LogEndMarker, markLogEnd, readLogEnd } from '../wal/log-end.ts';
 import { createVolatileLog, type LogStorage, type StoredLog } from '../wal/log-storage.ts';
@@ -15,6 +16,7 @@ import { createNodeDisk } from '../wal/node-disk.ts';
 import { LogGapError, type Restored, restoreState } from '../wal/restore.ts';
 import { salvageLog } from '../wal/salvage.ts';
 import { LogDamagedError, Wal } from '../wal/wal.ts';
+import { FirstCatchUp } from './first-catch-up.ts';
 import type { ResolvedOptions } from './options.ts';
 
 export interface OpenedStorage {
@@ -23,6 +25,8 @@ export interface OpenedStorage {
   /** Holds the state that the last repair replaced. */
   readonly diverged?: SnapshotStore;
   readonly restored: Restored;
+  /** Undefined if this server has caught up in an earlier run. */
+  readonly firstCatchUp: FirstCatchUp | undefined;
   /** Starts maintaining the marks of the log's end. */
   readonly markEnd?: (safeIndex: () => number) => LogEndMarker;
 }
@@ -43,7 +47,12 @@ export async function openStorage(options: ResolvedOptions): Promise<OpenedStora
       retain: 1,
     });
     const storage = createVolatileLog();
-    return { storage, snapshots, restored: restoreState(await storage.load(), undefined) };
+    return {
+      storage,
+      snapshots,
+      restored: restoreState(await storage.load(), undefined),
+      firstCatchUp: new FirstCatchUp(),
+    };
   }
   const disk = options.disk ?? createNodeDisk();
   await disk.makeDirectory(directory);
@@ -78,7 +87,9 @@ export async function openStorage(options: ResolvedOptions): Promise<OpenedStora
   const markEnd = (safeIndex: () => number): LogEndMarker =>
     markLogEnd(disk, directory, env.clock, safeIndex, () => storage.sequence);
   const diverged = createSnapshotStore({ disk, directory: `${directory}/diverged`, nowMs, retain: 1 });
-  return { storage, snapshots, diverged, restored, ...(options.marksLogEnd && { markEnd }) };
+  const isNew = await openCatchUpMark(disk, directory, restored.log.lastIndex === 0);
+  const firstCatchUp = isNew ? new FirstCatchUp(() => removeCatchUpMark(disk, directory)) : undefined;
+  return { storage, snapshots, diverged, restored, firstCatchUp, ...(options.marksLogEnd && { markEnd }) };
 }
 
 /** @returns '' if nothing precedes the damage */

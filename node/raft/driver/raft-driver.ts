@@ -21,6 +21,7 @@ import type { LogEndMarker } from '../wal/log-end.ts';
 import { assemble, type Running } from './components.ts';
 import { CoreObserver } from './core-observer.ts';
 import { leadershipLost, notLeader, shuttingDown, tooLarge } from './errors.ts';
+import type { FirstCatchUp } from './first-catch-up.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
 import { Freshness } from './freshness.ts';
 import { logCondition, logFollower, logInitialConfiguration, logNotice } from './log-lines.ts';
@@ -44,6 +45,8 @@ export class RaftDriver implements RaftNode {
   #condition: ReplicaCondition = 'ok';
   #running: Running | undefined;
   #logEnd: LogEndMarker | undefined;
+  #firstCatchUp: FirstCatchUp | undefined;
+  #isLoaded = false;
   #isEnded = false;
   #failure: Error | undefined;
   #stopping: Promise<void> | undefined;
@@ -92,6 +95,7 @@ export class RaftDriver implements RaftNode {
       fail: (error) => this.#fail(error),
     });
     this.#running = running;
+    this.#firstCatchUp = opened.firstCatchUp;
     const { address, log } = this.#options;
     logInitialConfiguration(log, running.core.state.configurations.current);
     logFollower(log, address, '');
@@ -100,6 +104,7 @@ export class RaftDriver implements RaftNode {
       await new Promise<void>((resolve) => this.#options.endOfTurn(resolve));
       if (this.#isEnded) throw shuttingDown();
     }
+    this.#isLoaded = true;
     running.snapshots.start();
     const { core } = running;
     this.#logEnd = opened.markEnd?.(() => Math.min(core.state.commitIndex, core.state.outbox.durableIndex));
@@ -150,6 +155,10 @@ export class RaftDriver implements RaftNode {
     return state !== undefined && (state.term > 0 || state.log.lastIndex > 0);
   }
 
+  isNew(): boolean {
+    return !this.#isLoaded || this.#firstCatchUp?.isPending === true;
+  }
+
   async bootstrap(peers: readonly RaftPeer[]): Promise<void> {
     const running = this.#live();
     if (!peers.some((peer) => peer.isVoter)) throw refused('need at least one voter in configuration');
@@ -187,7 +196,7 @@ export class RaftDriver implements RaftNode {
     const { core, applier, peers } = this.#running;
     const disk = this.#running.disk.condition;
     const nowMs = this.#nowMs();
-    const stateAgeMs = this.#freshness.ageMs(nowMs);
+    const stateAgeMs = this.isNew() ? undefined : this.#freshness.ageMs(nowMs);
     const local = { appliedIndex: applier.appliedIndex, disk, replica: this.#condition, stateAgeMs } as const;
     const status = raftStatus(core, local, nowMs, (id) =>
       id === this.#options.id ? this.#options.address : peers.addressOf(id),
@@ -254,6 +263,7 @@ export class RaftDriver implements RaftNode {
 
   #announceCondition({ applier, core }: Running): void {
     this.#freshness.update(core.state, applier.appliedIndex);
+    this.#firstCatchUp?.update(core.state, applier.appliedIndex, this.#freshness.ageMs(core.state.nowMs));
     const lag = this.#freshness.isBehind ? 'behind' : 'ok';
     const condition = core.state.isDiverged ? 'diverged' : lag;
     if (condition !== 'ok') this.#requests.abandonConfirmedReads();
@@ -374,6 +384,7 @@ export class RaftDriver implements RaftNode {
     await running.writer.close();
     await running.snapshots.idle();
     await running.repair.end();
+    await this.#firstCatchUp?.idle();
     await running.storage.close();
     return this.#logEnd?.close();
   }

@@ -3,7 +3,7 @@
 import type { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { authorizationError, type Caller, type RequiredPermission } from '../../acl/caller.ts';
-import { type CallerResolver, createCallerResolver } from '../../acl/caller-resolver.ts';
+import { aclNotFound, type CallerResolver, createCallerResolver } from '../../acl/caller-resolver.ts';
 import { timedResolver } from '../../acl/token-metrics.ts';
 import type { Metrics } from '../../lib/metrics.ts';
 import { type AclView, aclViewOf, actingToken, admit, isOpen } from '../../rpc/access.ts';
@@ -24,6 +24,10 @@ export interface GuardOptions {
   readonly resolveRemote: CallerResolver | undefined;
   /** Applies the leader's latest commits, if this server may lack some. Never rejects. */
   readonly catchUp: () => Promise<void> | undefined;
+  /** Whether the state is too incomplete to resolve tokens; see `RaftNode.isNew`. */
+  readonly isNew: () => boolean;
+  /** Replaces the state on a new server. Resolves to undefined for an unknown token. */
+  readonly resolveAtLeader: (secret: string) => Promise<Caller | undefined>;
   readonly enableKeyListPolicy: boolean;
   readonly metrics: Metrics;
   readonly clock: Clock;
@@ -44,7 +48,7 @@ export class Guard {
   #cachedFacts: { readonly tables: Tables; readonly facts: PermissionContext } | undefined;
   /**
    * @throws ConsulError, synchronously or as a rejection: 403 `ACL not found`, or 500 before the first leader
-   * has stored tokens
+   * has stored tokens, or if a new server reaches no leader
    */
   readonly callers: CallerResolver;
 
@@ -56,10 +60,20 @@ export class Guard {
       if (caller === undefined) throw unknownToken(store.tables, isBootstrapConfigured);
       return caller;
     };
+    const whileNew = async (secret: string): Promise<Caller> => {
+      const caller = await options.resolveAtLeader(secret);
+      if (caller !== undefined) return caller;
+      if (resolveRemote !== undefined) return resolveRemote(secret);
+      // The first leader of a cluster may still be creating the initial tokens.
+      await catchUp();
+      if (options.isNew()) throw aclNotFound();
+      return required(secret);
+    };
     const resolve = createCallerResolver({
       nodeName,
       recoveryToken,
       stored(secret) {
+        if (options.isNew()) return whileNew(secret);
         const caller = tokens.callerOf(secret);
         if (caller !== undefined) return caller;
         if (resolveRemote !== undefined) return resolveRemote(secret);

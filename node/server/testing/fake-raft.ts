@@ -53,6 +53,10 @@ export class FakeRaft implements RaftNode {
     return this.lease ? 400 : 0;
   }
 
+  isNew(): boolean {
+    return false;
+  }
+
   hasState(): boolean {
     return this.peers.length > 0;
   }

@@ -12,7 +12,7 @@ import { aclLogout } from '../../rpc/endpoints.ts';
 import type { RpcRequest } from '../../rpc/messages.ts';
 import type { Store } from '../../state/store.ts';
 import type { Guard } from '../access/guard.ts';
-import type { AclRouter } from '../acl-routing.ts';
+import { type AclRouter, ROUTED_BY_STATE } from '../acl-routing.ts';
 import { type Command, encodeCommand, resultOf } from '../commands/commands.ts';
 import type { AnyWriteHandler, HandlerContext } from '../handlers.ts';
 import { type Leadership, notLeader } from '../leadership.ts';
@@ -80,7 +80,14 @@ export class WritePath {
 
   /** @throws ConsulError */
   async apply(given: RpcRequest): Promise<unknown> {
-    const { handlers, aclRouter, operations, routing } = this.#options;
+    const { handlers, aclRouter, operations, raft, routing } = this.#options;
+    if (
+      aclRouter !== undefined &&
+      raft.isNew() &&
+      ROUTED_BY_STATE.has(given.name) &&
+      routing.isOwn(given.datacenter)
+    )
+      return this.#routeAtLeader(given);
     // A deleted local token would be looked for in the primary datacenter.
     const call =
       aclRouter === undefined || this.#hasSucceeded(given) ? given : routing.routeAcl(given, aclRouter);
@@ -89,7 +96,8 @@ export class WritePath {
     const operation = operations.get(call.name);
     if (operation?.needsLeader === false) {
       await this.#options.guard?.admit(call.name, call.args, call.token);
-      this.#options.levels.requireCall(call.name, call.args);
+      // A new server does not know the cluster's level, and these operations log nothing.
+      if (!raft.isNew()) this.#options.levels.requireCall(call.name, call.args);
       return operation.run(call.args as never);
     }
     if (call.isForwarded) return await this.asLeader(call);
@@ -143,6 +151,16 @@ export class WritePath {
       return this.#retries.run([write.requestId], () => this.#commit(write));
     const keys = guard && handlers.get(write.name)?.ownershipKeys?.(write.args as never);
     return keys === undefined ? this.#commit(write) : this.#ownership.run(keys, () => this.#commit(write));
+  }
+
+  async #routeAtLeader(call: RpcRequest): Promise<unknown> {
+    const { raft, routing } = this.#options;
+    if (call.isForwarded) throw notLeader();
+    return routing.viaLeader(
+      () => (raft.isNew() ? Promise.reject(notLeader()) : this.apply(call)),
+      (address) => this.#forward(address, call, true),
+      { as: call.requestId === undefined ? 'write' : 'keyed-write' },
+    );
   }
 
   async #commit(write: LeaderWrite, startMs = this.#options.env.clock.monotonicMs()): Promise<unknown> {

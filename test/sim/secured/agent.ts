@@ -19,7 +19,8 @@ import { Metrics } from '../../../node/lib/metrics.ts';
 import { raftTiming } from '../../../node/raft/driver/options.ts';
 import { RaftDriver } from '../../../node/raft/driver/raft-driver.ts';
 import type { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
-import type { StateMachine } from '../../../node/raft/types.ts';
+import { decodeMessages, encodeMessages, type WireMessage } from '../../../node/raft/transport/codec.ts';
+import type { PeerNetwork, StateMachine } from '../../../node/raft/types.ts';
 import type { JsonReply } from '../../../node/rpc/backend.ts';
 import { createClientBackend } from '../../../node/rpc/client-backend.ts';
 import type { OwnCluster } from '../../../node/rpc/identity/own-cluster.ts';
@@ -64,6 +65,7 @@ interface Machine {
   readonly createProbe: LocalAgentOptions['createProbe'];
   readonly createConnection?: LocalAgentOptions['createConnection'];
   readonly hasCa: boolean;
+  readonly replicationLimit?: (() => number) | undefined;
   readonly watchesTokens?: boolean | undefined;
 }
 
@@ -122,7 +124,7 @@ export async function startAgent(machine: Machine): Promise<SimulatedAgent> {
 }
 
 async function startServer(
-  { around, cluster, config, disk, env, hasCa, host, lan }: Machine,
+  { around, cluster, config, disk, env, hasCa, host, lan, replicationLimit }: Machine,
   log: Logger,
   replica: Replica,
   metrics: Metrics,
@@ -149,6 +151,7 @@ async function startServer(
         replica.machine = options.stateMachine;
         return new RaftDriver({
           ...options,
+          ...(replicationLimit && { network: limitedNetwork(options.network, replicationLimit) }),
           disk: disk.connect(),
           segmentBytes: around.sizes.segmentBytes,
           endOfTurn: (run) => void env.clock.setTimer(0, run),
@@ -162,6 +165,29 @@ async function startServer(
       throw new Error(`false alarm: ${host.name} repairs a state that was not altered`);
   });
   return server;
+}
+
+/** Drops the incoming log entries above an index. */
+function limitedNetwork(network: PeerNetwork, maxIndex: () => number): PeerNetwork {
+  const limited = (bytes: Uint8Array) =>
+    decodeMessages(bytes).flatMap((message): WireMessage[] => {
+      if (message.kind !== 'append') return [message];
+      const room = maxIndex() - message.prevIndex;
+      return room > 0 || message.prevIndex > maxIndex()
+        ? [{ ...message, entries: message.entries.slice(0, Math.max(0, room)) }]
+        : [];
+    });
+  return {
+    connect: (peer, closed) => network.connect(peer, closed),
+    join: (self, accept) =>
+      network.join(self, (inbound) => {
+        const receiver = accept(inbound);
+        return {
+          closed: () => receiver.closed(),
+          message: (bytes) => receiver.message(Buffer.concat(encodeMessages(limited(bytes)))),
+        };
+      }),
+  };
 }
 
 function startClient(

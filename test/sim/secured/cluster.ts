@@ -74,6 +74,8 @@ export interface ClusterOptions {
   readonly hasAllFeatures?: boolean;
   /** Lets agents check their own tokens periodically, as real ones do. */
   readonly watchesTokens?: boolean;
+  /** The highest log index that a server receives. */
+  readonly replicationLimit?: (node: string) => number;
   /** Replaces the probes of all agents. */
   readonly probe?: (node: string, definition: CheckDefinition) => CheckProbe;
   /** Replaces their held connections. */
@@ -91,6 +93,7 @@ export class SecuredCluster {
   readonly #user: Host;
   readonly #doctor: SimulatedDoctor;
   readonly #gateways = new Map<string, Gateway>();
+  readonly #readReplicas = new Set<string>();
   #hosts = 0;
 
   /** Starts a cluster and advances its clock until the scenario has finished. */
@@ -310,6 +313,12 @@ export class SecuredCluster {
     });
   }
 
+  /** Starts a killed server with an empty data directory, and does not wait for it to join. */
+  startEmpty(node: string, isReadReplica: boolean): Promise<void> {
+    if (isReadReplica) this.#readReplicas.add(node);
+    return this.#boot(node);
+  }
+
   changeLeader(): Promise<void> {
     return this.eventually(() => this.#leader().raft.transferLeadership());
   }
@@ -373,6 +382,7 @@ export class SecuredCluster {
     const nodeId = kept?.nodeId ?? randomUuid(this.#random);
     const config = {
       ...configOf(host, nodeId, isServer),
+      readReplica: this.#readReplicas.has(node),
       disableCoordinates: !hasAllFeatures,
       ...this.#options.agentSettings,
     };
@@ -382,6 +392,7 @@ export class SecuredCluster {
       : clientTags(config.nodeId);
     const lan = this.#join(host, {
       ...tags,
+      ...(config.readReplica && { read_replica: '1' }),
       [VERSION_TAG]: PRODUCT_VERSION,
       pc_http: `${host.ip}:${HTTP_PORT}`,
     });
@@ -402,6 +413,7 @@ export class SecuredCluster {
         createProbe,
         createConnection: this.#options.connection?.bind(undefined, node),
         hasCa: hasAllFeatures,
+        replicationLimit: this.#options.replicationLimit?.bind(undefined, node),
         watchesTokens: this.#options.watchesTokens,
       }),
     );
