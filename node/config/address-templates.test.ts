@@ -100,3 +100,23 @@ test('a loopback-only host has no private or public address', () => {
     'No default interface found',
   );
 });
+
+test.each([
+  ['{{ GetInterfaceIP "docker0" }}', false, '172.17.0.1', 0],
+  ['{{ GetInterfaceIP "docker0" }}:8301', false, '172.17.0.1:8301', 0],
+  ['{{ GetPublicIP }} {{ GetInterfaceIP "docker0" }}', true, '203.1.114.5 172.17.0.1', 0],
+  ['{{ GetPrivateIPs }}', true, '100.70.1.1 192.168.7.9 10.1.2.3 fd00::5', 0],
+  ['{{ GetInterfaceIP "docker0" }}{{ GetPublicIP }}', true, '203.1.114.5', 0],
+  ['{{ GetInterfaceIP "docker0" }} {{- GetPublicIP }}', true, '203.1.114.5', 0],
+  ['{{ GetInterfaceIP "docker0" }} {{ GetPublicIP }}', false, ' 203.1.114.5', 0],
+  ['127.0.0.1 {{ GetInterfaceIP "eth9" }}', true, '127.0.0.1 ', 1],
+])('beside an interface without a carrier, %s (list: %s) is %j', (text, isList, expected, warnings) => {
+  const unmatched = [];
+  const host = {
+    ...HOST,
+    carrierless: () => [{ name: 'docker0', address: '172.17.0.1', prefixBits: 16 }],
+    onUnmatched: (template) => unmatched.push(template),
+  };
+  expect(expandTemplates(text, host, isList)).toBe(expected);
+  expect(unmatched).toHaveLength(warnings);
+});

@@ -11,11 +11,19 @@ import { messageOf } from '../../shared/errors.ts';
 import { formatIp, parseIp } from '../../shared/formats/ip.ts';
 import { SchemaError } from '../../shared/model/read-tree.ts';
 import { type Interfaces, inNetworks } from './addresses.ts';
+import type { NamedAddress } from './carrierless-interfaces.ts';
 
 export interface HostNetwork {
   readonly interfaces: Interfaces;
   /** Name of the interface that carries the default route. */
   readonly defaultInterface?: string | undefined;
+  /** The addresses of interfaces without a carrier, for a template that matches no other. */
+  readonly carrierless?: () => readonly NamedAddress[];
+  readonly onUnmatched?: (template: string) => void;
+}
+
+interface Scope extends Pick<HostNetwork, 'defaultInterface'> {
+  readonly addresses: readonly InterfaceAddress[];
 }
 
 /** An interface address, stored as an integer for arithmetic. */
@@ -29,12 +37,31 @@ interface InterfaceAddress {
 
 type Value = string | readonly InterfaceAddress[];
 
+const TEMPLATE = /(?:\s*\{\{-(?=\s)|\{\{)(.*?)(?:\s-\}\}\s*|\}\}|$)/gs;
+const LIST_ITEM = new RegExp(`(?:${TEMPLATE.source}|\\S)+`, 'gs');
+
 /**
  * Replaces each template in `text` with its result, or with '' if no address matches.
+ *
+ * @param isList whether whitespace separates several addresses
  * @throws ShapeError naming the invalid template and the reason
  */
-export function expandTemplates(text: string, host: HostNetwork): string {
-  return text.replace(/(?:\s*\{\{-(?=\s)|\{\{)(.*?)(?:\s-\}\}\s*|\}\}|$)/gs, (whole, expression: string) => {
+export function expandTemplates(text: string, host: HostNetwork, isList = false): string {
+  if (!text.includes('{{')) return text;
+  if (isList) return text.replace(LIST_ITEM, (item) => expandTemplates(item, host));
+  // Several templates for one address are alternatives, of which one has to match.
+  const unmatched = text.replace(TEMPLATE, '');
+  const addresses = allOf(host);
+  const usual = expand(text, { ...host, addresses });
+  if (usual !== unmatched) return usual;
+  const others = (host.carrierless?.() ?? []).map((each) => interfaceAddress(each, false));
+  const wider = expand(text, { ...host, addresses: [...addresses, ...others] });
+  if (wider === unmatched) host.onUnmatched?.(text.trim());
+  return wider;
+}
+
+function expand(text: string, host: Scope): string {
+  return text.replace(TEMPLATE, (whole, expression: string) => {
     try {
       if (!whole.trimEnd().endsWith('}}')) throw new Error('}} is missing');
       const value = evaluate(tokensOf(expression), host);
@@ -62,7 +89,7 @@ function tokensOf(expression: string): Token[] {
 }
 
 /** Consumes and evaluates one pipeline, up to the end of `tokens` or a closing parenthesis. */
-function evaluate(tokens: Token[], host: HostNetwork): Value {
+function evaluate(tokens: Token[], host: Scope): Value {
   let piped: Value[] = [];
   while (true) {
     const values: Value[] = [];
@@ -84,7 +111,7 @@ function evaluate(tokens: Token[], host: HostNetwork): Value {
   }
 }
 
-function call(name: string, given: readonly Value[], host: HostNetwork): Value {
+function call(name: string, given: readonly Value[], host: Scope): Value {
   const called = FUNCTIONS[name];
   if (called === undefined)
     throw new Error(`unknown function ${name}: use ${Object.keys(FUNCTIONS).slice(1).join(', ')}`);
@@ -99,7 +126,7 @@ function call(name: string, given: readonly Value[], host: HostNetwork): Value {
     throw new Error(
       `${name} takes ${arity} argument${arity === 1 ? '' : 's'}${isFilter ? ' and a list' : ''}`,
     );
-  return called.run(list ?? allOf(host), host, ...words);
+  return called.run(list ?? host.addresses, host, ...words);
 }
 
 interface TemplateFunction {
@@ -107,7 +134,7 @@ interface TemplateFunction {
   readonly arity: number;
   /** A filter also takes an address list. Other functions start from all host addresses. */
   readonly isFilter: boolean;
-  readonly run: (list: readonly InterfaceAddress[], host: HostNetwork, a?: string, b?: string) => Value;
+  readonly run: (list: readonly InterfaceAddress[], host: Scope, a?: string, b?: string) => Value;
 }
 
 const source = (takes: number, run: TemplateFunction['run']): TemplateFunction => ({
@@ -174,16 +201,22 @@ const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
 function allOf({ interfaces }: HostNetwork): InterfaceAddress[] {
   return Object.entries(interfaces).flatMap(([name, list]) =>
     (list ?? []).map(({ address, internal, cidr }) => {
-      const bytes = parseIp(address) ?? new Uint8Array(4);
-      const isV4 = isIPv4(address);
-      const prefixBits = Number(cidr?.split('/')[1] ?? (isV4 ? 32 : 128));
-      return { name, isLoopback: internal, isV4, value: numberOf(bytes), prefixBits };
+      const prefixBits = Number(cidr?.split('/')[1] ?? (isIPv4(address) ? 32 : 128));
+      return interfaceAddress({ name, address, prefixBits }, internal);
     }),
   );
 }
 
+function interfaceAddress(
+  { address, name, prefixBits }: NamedAddress,
+  isLoopback: boolean,
+): InterfaceAddress {
+  const value = numberOf(parseIp(address) ?? new Uint8Array(4));
+  return { name, isLoopback, isV4: isIPv4(address), value, prefixBits };
+}
+
 /** Forwardable addresses in order of preference. */
-const usable = (all: readonly InterfaceAddress[], { defaultInterface }: HostNetwork) =>
+const usable = (all: readonly InterfaceAddress[], { defaultInterface }: Scope) =>
   sorted(all.filter(isForwardable), 'default,type,size', defaultInterface);
 
 const NETWORKS: Readonly<Record<string, readonly string[]>> = {

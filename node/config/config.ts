@@ -13,6 +13,7 @@ import type { ServiceDefinition } from '../../shared/model/definitions.ts';
 import { fromTree, isTree, mergeTrees, SchemaError, setIn, valueIn } from '../../shared/model/read-tree.ts';
 import type { Schema, Static } from '../../shared/model/schema.ts';
 import { defaultInterface, detectAdvertiseAddress } from './addresses.ts';
+import { carrierlessAddresses } from './carrierless-interfaces.ts';
 import { withLocations } from './config-error.ts';
 import type { LoadedConfig } from './load.ts';
 import { type HostFacts, isIgnoredCaSetting, type SettingNotes } from './setting-kinds.ts';
@@ -30,9 +31,11 @@ export interface Config extends Settings {
 }
 
 export function realHostFacts(): HostFacts {
+  const interfaces = networkInterfaces();
   return {
     hostname: hostname(),
-    interfaces: networkInterfaces(),
+    interfaces,
+    carrierless: () => carrierlessAddresses(interfaces),
     defaultInterface: defaultInterface(),
     dataDirProblem,
   };
@@ -42,10 +45,20 @@ export function realHostFacts(): HostFacts {
 export function buildConfig(loaded: LoadedConfig, host: HostFacts): Config {
   return withLocations(loaded.sources, '', () => {
     const tree = mergeTrees(impliedBy(loaded.tree, host), loaded.tree);
-    const config = withDerivedValues(settingsFrom(tree, loaded.isDev, host), loaded.isDev, host);
+    const unmatched = new Set<string>();
+    const onUnmatched = (template: string) =>
+      unmatched.add(`address template ${template} matches no address`);
+    const config = withDerivedValues(
+      settingsFrom(tree, loaded.isDev, { ...host, onUnmatched }),
+      loaded.isDev,
+      host,
+    );
     rejectConflicts(config, loaded.tree, host);
     rejectUnsupportedSecurity(loaded.tree);
-    return deepFreeze({ ...config, warnings: [...loaded.warnings, ...warningsFor(config, loaded.tree)] });
+    return deepFreeze({
+      ...config,
+      warnings: [...loaded.warnings, ...unmatched, ...warningsFor(config, loaded.tree)],
+    });
   });
 }
 

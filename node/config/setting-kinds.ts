@@ -109,7 +109,7 @@ export const orDefault = (field: Schema<number>) =>
 /** Space-separated addresses or address templates. */
 export const addresses: Kind<string[]> = (doc, notes) =>
   transformed(text(doc, notes), (given, host: HostFacts, key) => {
-    const found = expandTemplates(given, host).split(/\s+/).filter(Boolean).map(withoutBrackets);
+    const found = expandTemplates(given, host, true).split(/\s+/).filter(Boolean).map(withoutBrackets);
     const invalid = found.find((each) => !each.startsWith('unix://') && isIP(each) === 0);
     if (invalid !== undefined) throw new Error(`${key}: invalid ip address: ${invalid}`);
     // 0.0.0.0 also listens on IPv6, so binding an IPv6 address beside it would fail.
@@ -132,7 +132,7 @@ export const address: Kind<string> = (doc, notes) =>
 export const joinAddresses: Kind<string[]> = (doc, notes) =>
   transformed(stringList(doc, notes), (given, host: HostFacts, key) =>
     given.flatMap((each) => {
-      const expanded = expandTemplates(each, host);
+      const expanded = expandTemplates(each, host, true);
       try {
         if (readDiscovery(expanded) !== undefined) return expanded;
       } catch (error) {

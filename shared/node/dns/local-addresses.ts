@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { formatIp } from '../../formats/ip.ts';
 
 /** A router's routing table can take hundreds of megabytes. */
-const MAX_TABLE_BYTES = 4 << 20;
+export const MAX_TABLE_BYTES = 4 << 20;
 
 /**
  * Lists the addresses of all interfaces. Link-local IPv6 addresses come last, as `address%interface`.
@@ -18,10 +18,7 @@ export async function listLocalAddresses(): Promise<string[]> {
   const [routes, ipv6] = await Promise.all([readTable('fib_trie'), readTable('if_inet6')]);
   const all = new Set([
     ...runningInterfaceAddresses(),
-    // `fib_trie` lists each address above its routes. A local address has this one, possibly after others:
-    //   |-- 192.0.2.2
-    //      /32 host LOCAL
-    ...Array.from(routes.matchAll(/-- ([\d.]+)\n(?: +\/.*\n)*? +\/32 host LOCAL/g), ([, ip = '']) => ip),
+    ...localIpv4Addresses(routes),
     // `if_inet6` has the address, interface index, prefix length, scope, flags and interface name:
     //   fe800000000000000000000000000001 04 40 20 80     eth0
     ...Array.from(ipv6.matchAll(/^([\da-f]{32}) .* (\S+)$/gm), ([, hex = '', name = '']) =>
@@ -29,6 +26,13 @@ export async function listLocalAddresses(): Promise<string[]> {
     ),
   ]);
   return [...all].sort((a, b) => Number(a.includes('%')) - Number(b.includes('%')));
+}
+
+export function localIpv4Addresses(routes: string): string[] {
+  // `fib_trie` lists each address above its routes. A local address has this one, possibly after others:
+  //   |-- 192.0.2.2
+  //      /32 host LOCAL
+  return Array.from(routes.matchAll(/-- ([\d.]+)\n(?: +\/.*\n)*? +\/32 host LOCAL/g), ([, ip = '']) => ip);
 }
 
 /** Returns the loopback addresses to which local UDP sockets are connected on `port`, by their own port. */
