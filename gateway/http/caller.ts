@@ -1,6 +1,7 @@
 /** Identifies a request's caller for rate limiting: its ACL token and its address behind trusted proxies. */
 
 import { formatIp, parseIp } from '../../shared/formats/ip.ts';
+import { forwardedAddress } from '../../shared/http/forwarded-for.ts';
 import { type HeaderList, headerOf } from './message.ts';
 import { queryValue, splitTarget } from './target.ts';
 
@@ -62,7 +63,7 @@ export function addressOf(connected: string, headers: HeaderList, trusted: Addre
   const forwarded = headers.filter(
     (_, i) => i % 2 === 1 && headers[i - 1]?.toLowerCase() === 'x-forwarded-for',
   );
-  const hops = forwarded.flatMap((value) => value.split(',')).map((hop) => hop.trim());
+  const hops = forwarded.flatMap((value) => value.split(',')).map(forwardedAddress);
   const isAClient = (hop: string) => hop !== '' && !trusted.has(hop);
   return hops.slice(-MAX_HOPS).findLast(isAClient) ?? connected;
 }

@@ -106,6 +106,9 @@ describe('caller identification', () => {
     ['192.0.2.8', '1.1.1.1', '192.0.2.8'],
     ['10.1.1.1', '10.2.2.2', '10.1.1.1'],
     ['10.1.1.1', '', '10.1.1.1'],
+    ['10.1.1.1', '1.1.1.1:50123, 10.2.2.2:443', '1.1.1.1'],
+    ['10.1.1.1', '[2001:db8::1]:50123', '2001:db8::1'],
+    ['10.1.1.1', '2001:db8::1:443', '2001:db8::1:443'],
     ['::ffff:10.1.1.1', '1.1.1.1', '1.1.1.1'],
   ])('address of %s with X-Forwarded-For %j', (connected, forwarded, address) => {
     expect(addressOf(connected, ['X-Forwarded-For', forwarded], trusted)).toBe(address);

@@ -5,6 +5,7 @@ import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import { CLUSTER_HEADER, WRONG_CLUSTER_STATUS } from '../../shared/cluster-identity.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
 import { plainAddress } from '../../shared/formats/ip.ts';
+import { withoutPorts } from '../../shared/http/forwarded-for.ts';
 import { HeldRequests } from '../../shared/http/held-requests.ts';
 import { endsInId } from '../../shared/http/id-paths.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
@@ -235,7 +236,10 @@ function admit(
   const isBuffered = 'body' in incoming && incoming.body instanceof Uint8Array;
   const bodyBytes = method === 'GET' ? 0 : declaredBytes(request.header('content-length'));
   const admission = callers.admit(
-    callers.of(request.token(), forwardedFor ?? (request.remoteAddress || '127.0.0.1')),
+    callers.of(
+      request.token(),
+      forwardedFor === undefined ? request.remoteAddress || '127.0.0.1' : withoutPorts(forwardedFor),
+    ),
     {
       isForwarded: isFromGateway,
       isWatcher: route.isEndless || isBlockingQuery(method, rawTarget),

@@ -4,6 +4,7 @@ import { isIP } from 'node:net';
 import { unescape as unescapeQuery } from 'node:querystring';
 import { badRequest, ConsulError, INDEX_IS_STALE, messageOf, refused } from '../../../shared/errors.ts';
 import { plainAddress } from '../../../shared/formats/ip.ts';
+import { forwardedAddress } from '../../../shared/http/forwarded-for.ts';
 import { APPLIED_HEADER, MOVED_HEADER } from '../../../shared/http/placement-headers.ts';
 import { GATEWAY_HEADER, REQUEST_ID_HEADER } from '../../../shared/http/request-id.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
@@ -122,7 +123,7 @@ export function gatewayReportOf(request: HttpRequest): GatewayReport | undefined
 /** The client address: the first X-Forwarded-For entry, or else the peer. */
 export function sourceAddress(request: HttpRequest): string {
   const chain = request.header('x-forwarded-for') ?? '';
-  const forwarded = (chain.includes(',') ? chain.slice(0, chain.indexOf(',')) : chain).trim();
+  const forwarded = forwardedAddress(chain.includes(',') ? chain.slice(0, chain.indexOf(',')) : chain);
   return isIP(forwarded) === 0 ? request.remoteAddress : plainAddress(forwarded);
 }
 
