@@ -11,7 +11,12 @@ RUN npm ci --ignore-scripts --no-audit --no-fund
 FROM dependencies AS production-dependencies
 RUN npm prune --omit=dev --ignore-scripts --no-audit --no-fund
 
+FROM dependencies AS locked-node
+COPY docker/locked-node ./
+RUN sh locked-node /locked
+
 FROM ${BASE_IMAGE} AS runtime
+COPY --from=locked-node /locked/ /usr/local/bin/
 ENV NODE_ENV=production
 WORKDIR /opt/proconsul
 COPY --from=production-dependencies /src/node_modules ./node_modules

@@ -30,6 +30,10 @@ jobs:
       - run: npm ci
       - name: Check that the tag matches the version
         run: test "$GITHUB_REF_NAME" = "v$(node -p 'require("./package.json").version')"
+      - name: Check that the runtime is current
+        run: curl --fail --silent --show-error --retry 3 https://nodejs.org/dist/index.json | node packaging/check-runtime.ts
+      # Includes the development dependencies, because the web UI bundles some.
+      - run: npm audit --audit-level=high
       - name: Check that the public surface is recorded
         run: npm run surface -- --update && git diff --exit-code
       - name: Extract the release notes
@@ -64,7 +68,8 @@ jobs:
           registry="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" version="${GITHUB_REF_NAME#v}"
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          docker buildx build --push --platform linux/amd64,linux/arm64 --tag "$registry/proconsul:$version" .
+          docker buildx build --push --platform linux/amd64,linux/arm64 --tag "$registry/proconsul:$version" \
+            --build-arg "SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)" .
           sed -i "s|^  repository: \"\"|  repository: $registry/proconsul|" packaging/helm/values.yaml
           helm package packaging/helm --destination "$RUNNER_TEMP"
           helm template "$RUNNER_TEMP/proconsul-$version.tgz" | grep -F "$registry/proconsul:$version"
