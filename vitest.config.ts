@@ -1,11 +1,13 @@
 import { availableParallelism } from 'node:os';
-import { defineConfig, type TestProjectConfiguration } from 'vitest/config';
+import { configDefaults, defineConfig, type TestProjectConfiguration } from 'vitest/config';
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from 'vitest/node';
 import { runSummary } from './test/run-summary.ts';
+import { skipSummary } from './test/skip-summary.ts';
 import { PROJECTS, type Project, testFiles } from './test/suites.ts';
+import { TIER } from './test/tier.ts';
 import { SIMULATION_FLAGS } from './test/tuning.ts';
 
-const files = testFiles();
+const files = testFiles(TIER);
 
 function project(name: Project, options: ProjectConfig = {}): TestProjectConfiguration {
   const include = files.filter((file) => file.project === name).map(({ path }) => path);
@@ -42,9 +44,15 @@ export default defineConfig({
     // One more than the cores, because some tests wait. Each worker compiles and optimizes the code again.
     maxWorkers: Math.min(4, availableParallelism() + 1),
     sequence: { sequencer: LongestFirst },
-    ...(summaryFolder !== undefined && { reporters: ['default', runSummary(summaryFolder)] }),
+    reporters: [
+      ...configDefaults.reporters,
+      skipSummary(),
+      ...(summaryFolder === undefined ? [] : [runSummary(summaryFolder)]),
+    ],
     tags: [
       { name: 'long', description: 'Simulates, fuzzes or fills memory for long; not in `npm test`.' },
+      { name: 'default-tier', description: 'Adds an acceptance file to the default tier of `.ci/run`.' },
+      { name: 'nightly', description: 'Removes a file from that tier.' },
       { name: 'starts-first', description: 'Would otherwise run alone at the end of its suite.' },
       ...PROJECTS.map((name) => ({ name, description: `Moves a file to the ${name} project.` })),
     ],

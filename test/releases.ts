@@ -3,6 +3,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { TIER } from './tier.ts';
 
 export const RELEASES = {
   '0.1.0': 'f958578',
@@ -16,6 +17,9 @@ export const RELEASES = {
 
 /** The releases whose behaviour is compared with the current build's. */
 export const LAST_RELEASES = Object.keys(RELEASES).slice(-2);
+
+/** The default tier builds only the last release. */
+export const TIER_RELEASES = Object.keys(RELEASES).slice(TIER === 'all' ? 0 : -1);
 
 export interface ReleaseBuild {
   readonly root: string;
@@ -66,5 +70,4 @@ function build(commit: string, target: string): void {
   }
 }
 
-if (import.meta.main)
-  for (const version of Object.keys(RELEASES)) releaseBuild(version as keyof typeof RELEASES);
+if (import.meta.main) for (const version of TIER_RELEASES) releaseBuild(version as keyof typeof RELEASES);

@@ -1,11 +1,12 @@
-/** Assigns each test file to a Vitest project, by its folder or by a `@module-tag` with the project's name. */
+/** Assigns each test file to a Vitest project and a tier, by its folder or by a `@module-tag`. */
 
 import { globSync, readFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
+import type { Tier } from './tier.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
-/** Each project's folders. The first match counts. */
+/** Each project's folders. The first match counts, unless a tag names a project. */
 const FOLDERS = {
   smoke: ['test/smoke'],
   e2e: ['test/e2e', 'test/chaos'],
@@ -28,9 +29,16 @@ export interface TestFile {
   readonly project: Project | undefined;
 }
 
-export function testFiles(): TestFile[] {
+export function testFiles(tier: Tier): TestFile[] {
   const patterns = FOLDERS.unit.map((folder) => `${folder}/**/*.test.{ts,tsx}`);
-  return globSync(patterns, { cwd: ROOT }).map((path) => readTestFile(path.replaceAll(sep, '/')));
+  return globSync(patterns, { cwd: ROOT })
+    .map((path) => readTestFile(path.replaceAll(sep, '/')))
+    .filter((file) => tier === 'all' || isInDefaultTier(file));
+}
+
+function isInDefaultTier({ project, tags }: TestFile): boolean {
+  if (tags.includes('nightly') || tags.includes('long')) return false;
+  return project === 'acceptance' ? tags.includes('default-tier') : project !== 'compute';
 }
 
 function readTestFile(path: string): TestFile {

@@ -4,24 +4,45 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '17 2 * * *'
   workflow_call:
+    inputs:
+      tier:
+        description: default or all
+        type: string
+        default: all
 
 permissions:
   contents: read
 
 jobs:
+  plan:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      tier: ${{ inputs.tier || (github.event_name == 'schedule' && 'all' || 'default') }}
+      seed: ${{ steps.seed.outputs.seed }}
+    steps:
+      - name: Choose the night's seed
+        id: seed
+        if: github.event_name == 'schedule'
+        run: |
+          seed=$(shuf -i 2-999999999 -n 1)
+          echo "seed=$seed" >>"$GITHUB_OUTPUT"
+          echo "To repeat this run: PROCONSUL_SEED=$seed .ci/run all" | tee -a "$GITHUB_STEP_SUMMARY"
+
   linux:
     name: ${{ matrix.suites }} ${{ matrix.shard }}
+    needs: plan
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - suites: source test go-client
-          - suites: compute
-          - suites: faults
-          - { suites: processes, shard: 1/3 }
-          - { suites: processes, shard: 2/3 }
-          - { suites: processes, shard: 3/3 }
+        include: >-
+          ${{ fromJSON(needs.plan.outputs.tier == 'default'
+          && '[{"suites": "source test"}, {"suites": "faults"}, {"suites": "processes"}]'
+          || '[{"suites": "source test go-client"}, {"suites": "faults"}, {"suites": "compute"}, {"suites": "sequences"},
+          {"suites": "processes", "shard": "1/3"}, {"suites": "processes", "shard": "2/3"}, {"suites": "processes", "shard": "3/3"}]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
@@ -38,18 +59,19 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: .cache
-          key: peers-${{ hashFiles('.ci/run', 'test/releases.ts', 'test/acceptance/programs/spring/**', 'test/go-client/**/go.sum') }}
-          restore-keys: peers-
+          key: peers-${{ needs.plan.outputs.tier }}-${{ matrix.suites }}-${{ hashFiles('.ci/run', 'test/releases.ts', 'test/acceptance/programs/spring/**', 'test/go-client/**/go.sum') }}
+          restore-keys: peers-${{ needs.plan.outputs.tier }}-${{ matrix.suites }}-
       # .ci/run needs Debian, and its tests create network namespaces and containers.
       # /tmp is a volume because those containers cannot stack overlayfs on overlayfs.
       # The Helm test creates its cgroup below the root, the only one that has both processes and controllers to pass on.
       - name: Run the suites
         env:
-          SUITES: ${{ matrix.suites }}
+          PROCONSUL_SEED: ${{ needs.plan.outputs.seed }}
+          SUITES: ${{ needs.plan.outputs.tier }} ${{ matrix.suites }}
           SHARD: ${{ matrix.shard }}
         run: |
           mkdir -p .cache
-          docker run --rm --init --privileged --cgroupns host --env CI --env SUITES --env SHARD --volume /tmp --tmpfs /run:exec \
+          docker run --rm --init --privileged --cgroupns host --env CI --env SUITES --env SHARD --env PROCONSUL_SEED --volume /tmp --tmpfs /run:exec \
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" \
             --volume "$PWD:/src" --workdir /src node:26-bookworm \
             sh -c 'git config --global safe.directory "*" && .ci/run $SUITES'

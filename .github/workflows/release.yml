@@ -13,6 +13,8 @@ jobs:
   ci:
     if: github.event_name == 'push'
     uses: ./.github/workflows/ci.yml
+    with:
+      tier: all
 
   release:
     needs: ci

@@ -5,13 +5,14 @@
  */
 
 import { describe, expect, it } from 'vitest';
+import { SEED } from '../seed.ts';
 import { runWorld } from './raft-world.ts';
 
 const SEEDS = 100;
 const BATCH = 25;
 
 describe('raft under faults', () => {
-  it.each(Array.from({ length: SEEDS / BATCH }, (_, batch) => 1 + batch * BATCH))(
+  it.each(Array.from({ length: SEEDS / BATCH }, (_, batch) => SEED + batch * BATCH))(
     `satisfies its invariants for ${BATCH} seeds from %i`,
     async (first) => {
       let acknowledged = 0;

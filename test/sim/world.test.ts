@@ -6,13 +6,14 @@
  */
 
 import { describe, expect, it } from 'vitest';
+import { SEED } from '../seed.ts';
 import { BUGS } from './bugs.ts';
 import { regressionSeeds } from './regression-seeds.ts';
 import { simulate, testPlantedBugs } from './run-command.ts';
 import { shrink } from './shrink.ts';
 import { runWorld } from './world/world.ts';
 
-/** The tests use fixed seeds, and `npm run sim` explores others. A failure names its seed. */
+/** `npm run sim` explores more. A failure names its seed. */
 const SEEDS = 12;
 
 /** @returns the number of client operations in all histories */
@@ -23,7 +24,7 @@ async function operationsOf(...flags: readonly string[]): Promise<number> {
 
 describe('a cluster under faults', () => {
   it(`satisfies its invariants for ${SEEDS} seeds`, async () => {
-    expect(await operationsOf('--seed=1', `--seeds=${SEEDS}`)).toBeGreaterThan(SEEDS * 20);
+    expect(await operationsOf(`--seed=${SEED}`, `--seeds=${SEEDS}`)).toBeGreaterThan(SEEDS * 20);
   });
 
   it('satisfies its invariants for the regression seeds', async () => {

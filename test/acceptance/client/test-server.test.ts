@@ -1,4 +1,8 @@
-/** `proconsul/testing`, as built. */
+/**
+ * `proconsul/testing`, as built.
+ *
+ * @module-tag default-tier
+ */
 
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';

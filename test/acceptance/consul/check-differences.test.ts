@@ -11,12 +11,12 @@ import { requestText } from '../../../shared/testing/request.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { findConsul } from '../../e2e/tools.ts';
 import { Dice } from '../../fuzz/dice.ts';
+import { SEED } from '../../seed.ts';
 import { http2, redirect, request, response, type Scenario, tlsHost } from './check-differences/generated.ts';
 import { differences, sinceConsul116 } from './check-differences/listed.ts';
 import { startTargets, type Targets } from './check-differences/targets.ts';
 
 const consul = findConsul('1.');
-const SEED = Number(process.env.PROCONSUL_SEED ?? 1);
 
 interface Result {
   readonly Status: string;

@@ -21,9 +21,10 @@ import { freePorts } from '../../../shared/testing/ports.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
 import { startTestGateway } from '../../e2e/gateway-process.ts';
 import { findConsul } from '../../e2e/tools.ts';
+import { SEED } from '../../seed.ts';
 
 const consul = findConsul('1.');
-const random = new SeededRandom(Number(process.env.PROCONSUL_SEED ?? 1));
+const random = new SeededRandom(SEED);
 const between = (min: number, max: number) => min + randomInt(random, max - min + 1);
 
 const OPT_BYTES = 11;

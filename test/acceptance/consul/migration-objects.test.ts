@@ -13,10 +13,10 @@ import { request } from '../../../shared/testing/request.ts';
 import { findConsul } from '../../e2e/tools.ts';
 import { Dice } from '../../fuzz/dice.ts';
 import { releaseBuild } from '../../releases.ts';
+import { SEED } from '../../seed.ts';
 import { type Call, Editor, KINDS, objectsOf } from './migration-objects.ts';
 
 const consul = findConsul('1.');
-const SEED = Number(process.env.PROCONSUL_SEED ?? 1);
 const ROUNDS = 3;
 const OLD_TOKEN = '11111111-1111-1111-1111-111111111111';
 const NEW_TOKEN = '33333333-1111-1111-1111-111111111111';

@@ -4,6 +4,7 @@
  * host's Node and npm, Prometheus and Redis.
  *
  * @module-tag starts-first
+ * @module-tag default-tier
  */
 
 import { execFile, execFileSync } from 'node:child_process';

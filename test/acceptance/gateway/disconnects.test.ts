@@ -13,9 +13,9 @@ import { freePorts } from '../../../shared/testing/ports.ts';
 import { startPrometheusWith } from '../../e2e/prometheus.ts';
 import { findPrometheus, hasTool } from '../../e2e/tools.ts';
 import { Dice } from '../../fuzz/dice.ts';
+import { SEED } from '../../seed.ts';
 import { abandon, type Disconnect, type Exchange, randomDisconnect } from './disconnects/abandon.ts';
 
-const SEED = Number(process.env.PROCONSUL_SEED ?? 1);
 const LARGE_REQUESTS = Number(process.env.PROCONSUL_STEPS ?? 240);
 const CONNECTIONS = 20;
 const TOKEN = '5ec7e700-0000-0000-0000-000000000000';

@@ -1,6 +1,8 @@
 /**
  * Consul and HTTP service discovery give Prometheus the same targets, with one upstream blocking query per
  * service.
+ *
+ * @module-tag default-tier
  */
 
 import http from 'node:http';

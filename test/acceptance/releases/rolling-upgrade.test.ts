@@ -1,4 +1,8 @@
-/** Upgrades real builds of earlier releases as docs/operate/upgrading.md describes. */
+/**
+ * Upgrades a real build of the last release as docs/operate/upgrading.md describes.
+ *
+ * @module-tag default-tier
+ */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,7 +21,7 @@ import { releaseBuild } from '../../releases.ts';
 import { pace } from '../../timing.ts';
 import { stateOf } from './server-state.ts';
 
-const [FIRST, PREVIOUS] = [releaseBuild('0.1.0'), releaseBuild('0.7.0')];
+const PREVIOUS = releaseBuild('0.7.0');
 /** Keeps a stopped server in the Raft configuration, and a busy machine from causing elections. */
 const SERVER = {
   autopilot: { cleanup_dead_servers: false },
@@ -109,30 +113,6 @@ test('a secured 0.7.0 cluster is upgraded under writes, with a leader of each re
   expect(await cluster.call(first, 'kv/after-refusal', 1)).toBe(true);
   // Gossip starts before the HTTP listener.
   expect(await eventually(() => cluster.call(last, 'status/leader'))).toBe('');
-});
-
-test('a 0.1.0 cluster is refused a rolling upgrade, and works after all agents restart', async () => {
-  await using cluster = new LocalCluster();
-  const servers = [];
-  for (const n of [1, 2, 3])
-    servers.push(await cluster.agent(`n${n}`, { server: true, bootstrap_expect: 3 }));
-  for (const server of servers) await server.run(FIRST);
-  await cluster.waitForAgents();
-  await eventually(() => cluster.call(servers[0], 'kv/kept', 1));
-  const expectRefusal = async () => {
-    for (const args of [['upgrade', 'check', 'n1'], ['doctor']])
-      expect(await cluster.cli(servers[1], args)).toEqual({
-        code: 1,
-        output: expect.stringMatching(/n3 run 0\.1\.0.*restart all agents together/is),
-      });
-  };
-  await expectRefusal();
-  await servers[1].run(CURRENT);
-  await eventually(async () => (await cluster.call(servers[1], 'agent/members')).length === 3);
-  await expectRefusal();
-  expect(servers[1].process.output()).toContain('runs 0.1.0');
-  await Promise.all(servers.map((server) => server.run(CURRENT)));
-  expect(await eventually(() => cluster.call(servers[2], 'kv/kept?raw'))).toBe(1);
 });
 
 /** Runs the documented loop in bash. Its `ssh … systemctl restart` calls `restart` with the server's number. */

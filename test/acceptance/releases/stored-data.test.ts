@@ -1,10 +1,14 @@
-/** Data directories and archives written by the real builds of earlier releases open whole. */
+/**
+ * Data directories and archives written by the real builds of earlier releases open whole.
+ *
+ * @module-tag default-tier
+ */
 
 import { expect, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
-import { RELEASES, releaseBuild } from '../../releases.ts';
+import { releaseBuild, TIER_RELEASES } from '../../releases.ts';
 
 const STATE = ['kv/?recurse', 'health/service/db', 'session/list', 'query', 'config/service-defaults'];
 const ACLS = ['acl/tokens', 'acl/policies', 'acl/roles'];
@@ -12,7 +16,7 @@ const AGENT = ['agent/services', 'agent/checks'];
 const HISTORY = 'history?kind=key';
 const SNAPSHOTTING = { raft_snapshot_threshold: 1, raft_snapshot_interval: '1s', raft_trailing_logs: 1 };
 
-const cases = Object.keys(RELEASES).flatMap((version) => [
+const cases = TIER_RELEASES.flatMap((version) => [
   [version, 'log'],
   [version, 'snapshot'],
 ]);

@@ -4,13 +4,14 @@ import { expect, test } from 'vitest';
 import { fetchJson } from '../../../launch/programs.ts';
 import { fuzz, PROTOCOLS } from '../../fuzz/fuzz.ts';
 import { startTarget } from '../../fuzz/target.ts';
+import { SEED } from '../../seed.ts';
 
 test('a server, a client agent and a gateway survive fuzzed input', async () => {
   const target = await startTarget();
   try {
-    expect(await fuzz(target, { seed: 1, batches: { first: 0, count: 60 }, protocols: PROTOCOLS })).toEqual(
-      [],
-    );
+    expect(
+      await fuzz(target, { seed: SEED, batches: { first: 0, count: 60 }, protocols: PROTOCOLS }),
+    ).toEqual([]);
     // Some inputs must have been accepted and committed.
     const self = await fetchJson<{ Stats: { raft: { applied_index: string } } }>(
       `http://127.0.0.1:${target.http[0]}/v1/agent/self?token=${target.token}`,

@@ -1,6 +1,7 @@
 /** Every way of reading gives the leader's answer, and the test that shows it finds a fault in each response cache. */
 
 import { describe, expect, test } from 'vitest';
+import { SEED } from '../../seed.ts';
 import { BUGS } from '../../sim/read-consistency/bugs.ts';
 import { documentedCaches, HIT_COUNTERS } from '../../sim/read-consistency/caches.ts';
 import { simulate, testPlantedBugs } from '../../sim/run-command.ts';
@@ -26,7 +27,7 @@ test('every response cache in the architecture page has a hit counter and a plan
 });
 
 test('in the simulator, every answer is right and every cache has a hit', async () => {
-  expect(await simulate(RUN, '--seed=1')).toMatch(/no violation in \d{5,} comparisons/);
+  expect(await simulate(RUN, `--seed=${SEED}`)).toMatch(/no violation in \d{5,} comparisons/);
 });
 
 describe('the planted bug', () => testPlantedBugs(RUN, SIMULATED_BUGS));

@@ -1,4 +1,8 @@
-/** Hands an agent's files to a real Consul, as `move -back` does, with every field that they can have. */
+/**
+ * Hands an agent's files to a real Consul, as `move -back` does, with every field that they can have.
+ *
+ * @module-tag nightly
+ */
 
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';

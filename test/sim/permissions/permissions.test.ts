@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { SEED } from '../../seed.ts';
 import { ORDINARY } from './requests.ts';
 import { judge } from './run.ts';
 import { ACTORS } from './teams.ts';
 
-const SEED = Number(process.env.PROCONSUL_SEED ?? 1);
 const STEPS = Number(process.env.PROCONSUL_STEPS ?? 1000);
 
 for (const [i, [scope, actor]] of Object.entries(ACTORS).entries())

@@ -5,13 +5,14 @@
  */
 
 import { describe, expect, test } from 'vitest';
+import { SEED } from '../../seed.ts';
 import { simulate, testPlantedBugs } from '../run-command.ts';
 import { BUGS } from './bugs.ts';
 
 const RUN = 'replicas/run.ts';
 
 test('the cluster survives every mistake', async () => {
-  expect(await simulate(RUN, '--seed=1', '--seeds=3')).toContain('no violation');
+  expect(await simulate(RUN, `--seed=${SEED}`, '--seeds=3')).toContain('no violation');
 });
 
 describe('the planted bug', () => testPlantedBugs(RUN, BUGS));

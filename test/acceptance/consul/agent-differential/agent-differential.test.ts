@@ -10,13 +10,13 @@ import { type LocalCluster, startCluster } from '../../../../launch/local-cluste
 import { eventually } from '../../../../shared/testing/eventually.ts';
 import { SeededRandom } from '../../../../shared/testing/simulated-env.ts';
 import { findConsul } from '../../../e2e/tools.ts';
+import { SEED } from '../../../seed.ts';
 import { CONSUL_1_8, CONSUL_1_16 } from './differences.ts';
 import { ConsulRegistry, isSettled, type Outcome, Registry, type State } from './registry.ts';
 import { type ApiRequest, type Step, stepGenerator } from './requests.ts';
 import { startTargets } from './targets.ts';
 
 const program = findConsul('1.');
-const SEED = Number(process.env.PROCONSUL_SEED ?? 1);
 const STEPS = Number(process.env.PROCONSUL_STEPS ?? 150);
 const LIST: ApiRequest = { method: 'GET', path: 'agent/services' };
 
@@ -69,7 +69,7 @@ test.runIf(program)(`a gateway behaves like one Consul agent (seed ${SEED})`, as
     for (const { Type } of state.catalog) seen.add(Type);
     if (state.locks.length > 0) seen.add('lock');
   }
-  if (process.env.PROCONSUL_SEED === undefined)
+  if (SEED === 1)
     expect([...seen].sort().join(' ')).toBe(
       'alias docker grpc h2ping http lock maintenance move os_service refusal script tcp ttl udp',
     );
