@@ -3,15 +3,14 @@
 /// <reference lib="es2022" preserve="true" />
 
 import { randomUUID } from 'node:crypto';
-import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient } from 'proconsul/client';
 import type { Client, ProconsulClient } from '../shared/client/client.ts';
 import { type Resource, requirePositive, resource } from '../shared/client/resource.ts';
 import type { ServiceRegistration } from '../shared/model/requests.ts';
+import { type PortReservation, reservePorts } from '../shared/testing/ports.ts';
 import { TetheredProcess } from './tethered-process.ts';
 
 export interface ServerOptions {
@@ -56,7 +55,7 @@ export interface TestServer extends Resource {
  */
 export interface RestartableServer extends TestServer {
   readonly client: ProconsulClient;
-  /** Stops the agent and the gateway, if they are running. */
+  /** Stops the agent and the gateway, if they are running. Their ports refuse connections, and stay reserved. */
   stop(): Promise<void>;
   /** Starts them again on the same ports, also after a crash. Unless the server is `persistent`, it has only the seed data. */
   start(): Promise<void>;
@@ -120,7 +119,8 @@ class Installation {
   readonly #timeoutMs: number;
   readonly #directory: string | undefined;
   #state: 'stopped' | 'running' | 'removed' = 'stopped';
-  #ports: readonly number[] | undefined;
+  #reservation: PortReservation | undefined;
+  #gatewayPort = 0;
   #processes: TetheredProcess[] = [];
 
   constructor(options: ServerOptions, token: string, timeoutMs: number) {
@@ -136,7 +136,7 @@ class Installation {
     // One of the processes may have crashed or been killed.
     await this.stop();
     const signal = AbortSignal.timeout(this.#timeoutMs);
-    const hasData = this.#directory !== undefined && this.#ports !== undefined;
+    const hasData = this.#directory !== undefined && this.#reservation !== undefined;
     this.#state = 'running';
     process.off('exit', this.#removeDirectory);
     try {
@@ -161,6 +161,7 @@ class Installation {
   async remove(): Promise<void> {
     await this.stop();
     this.#state = 'removed';
+    this.#reservation?.release();
     process.off('exit', this.#removeDirectory);
     this.#removeDirectory();
   }
@@ -179,8 +180,8 @@ class Installation {
     const acl = `-hcl=acl { enabled = true, default_policy = "deny", tokens { initial_management = ${secret}, agent = ${secret} } }`;
     const directory = this.#directory;
     for (let attempt = 1; ; attempt++) {
-      const ports = this.#ports ?? (await ephemeralPorts(5));
-      const [http, dnsPort = 0, server, lan, wan] = ports;
+      const reservation = this.#reservation ?? (await reservePorts(6));
+      const [http, dnsPort = 0, server, lan, wan, gatewayPort = 0] = reservation.ports;
       const args = [
         'agent',
         ...(directory === undefined ? ['-dev'] : [...PERSISTENT_FLAGS, `-data-dir=${directory}`]),
@@ -195,24 +196,26 @@ class Installation {
       const agent = new TetheredProcess('agent', args, { TETHERED_DIRECTORY: directory ?? '' });
       this.#processes = [agent];
       try {
-        // Until this line, the port could belong to another worker's server.
+        // Until this line, the port could belong to another program.
         await agent.until(() => agent.output.includes('agent running!'), signal);
-        this.#ports = ports;
+        this.#reservation = reservation;
+        this.#gatewayPort = gatewayPort;
         this.agentAddress = `http://127.0.0.1:${http}`;
         this.dnsPort = dnsPort;
         return agent;
       } catch (error) {
         await agent.stop();
+        if (this.#reservation === undefined) reservation.release();
         if (attempt === PORT_ATTEMPTS || !/EADDRINUSE|already in use/.test(agent.output)) throw error;
         // Raft may already have stored the server's address.
-        if (this.#ports === undefined) this.#removeDirectory();
+        if (this.#reservation === undefined) this.#removeDirectory();
       }
     }
   }
 
   async #startGateway(signal: AbortSignal): Promise<string> {
     const env = { GATEWAY_TOKEN: this.#token, GATEWAY_PROCESSES: '1', GATEWAY_LOCAL_ONLY: 'true' };
-    const listen = this.address === '' ? '127.0.0.1:0' : new URL(this.address).host;
+    const listen = `127.0.0.1:${this.#gatewayPort}`;
     const gateway = new TetheredProcess('gateway', [`-nodes=${this.agentAddress}`, `-listen=${listen}`], env);
     this.#processes.push(gateway);
     const address = await gateway.until(
@@ -222,17 +225,6 @@ class Installation {
     await gateway.until(async () => (await fetch(`${address}/ready`, { method: 'HEAD', signal })).ok, signal);
     return address;
   }
-}
-
-/** Another process can take these ports before the agent binds them. */
-async function ephemeralPorts(count: number): Promise<number[]> {
-  const listeners = Array.from({ length: count }, () =>
-    createServer().listen({ port: 0, host: '127.0.0.1', exclusive: true }),
-  );
-  await Promise.all(listeners.map((listener) => once(listener, 'listening')));
-  const ports = listeners.map((listener) => (listener.address() as AddressInfo).port);
-  await Promise.all(listeners.map((listener) => once(listener.close(), 'close')));
-  return ports;
 }
 
 async function seed(

@@ -1,40 +1,62 @@
 /** Allocates ports for tests without collisions between concurrent test processes. */
 
+import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 
-/** The range lies above common service ports and below Linux's ephemeral ports (32768). */
-const FIRST_PORT = 10_500;
+/**
+ * The range lies above common service ports and below Linux's ephemeral ports (32768). Blocks start away from the round
+ * numbers that applications choose.
+ */
+const FIRST_PORT = 10_561;
 const BLOCK_SIZE = 100;
 const BLOCKS = 220;
+
+export interface PortReservation {
+  readonly ports: readonly number[];
+  release(): void;
+}
 
 /** The unallocated ports of this process's blocks. */
 const own: number[] = [];
 
-/** @returns `count` non-ephemeral ports that are currently free for TCP and UDP */
+/** @returns `count` non-ephemeral ports that are currently free for TCP and UDP, reserved until this process ends */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {
     const port = own.shift();
-    if (port === undefined) await takeBlock();
+    if (port === undefined) own.push(...(await takeBlock()).ports);
     else if (await isFree(port)) ports.push(port);
   }
   return ports;
 }
 
-/**
- * Reserves a block for this process's lifetime by listening on its first port. A restarted program therefore
- * finds its ports free.
- */
-async function takeBlock(): Promise<void> {
-  for (let i = 0; i < BLOCKS; i++) {
-    const first = FIRST_PORT + ((process.pid + i) % BLOCKS) * BLOCK_SIZE;
-    const guard = createServer().unref();
-    if (!(await listens(guard, first))) continue;
-    for (let port = first + 1; port < first + BLOCK_SIZE; port++) own.push(port);
-    return;
+/** Like `freePorts`, for a few ports that the caller releases. */
+export async function reservePorts(count: number): Promise<PortReservation> {
+  for (let attempt = 0; attempt < BLOCKS; attempt++) {
+    const block = await takeBlock();
+    const ports: number[] = [];
+    for (const port of block.ports) {
+      if (await isFree(port)) ports.push(port);
+      if (ports.length === count) return { ...block, ports };
+    }
+    block.release();
   }
-  throw new Error('no ports are left for tests');
+  throw new Error(`no block of ports has ${count} free ones`);
+}
+
+/** Reserves a block by listening on its first port. A restarted program therefore finds its ports free. */
+async function takeBlock(): Promise<PortReservation> {
+  // The clients of a closed server should not reach the next one.
+  const start = randomInt(BLOCKS);
+  for (let i = 0; i < BLOCKS; i++) {
+    const first = FIRST_PORT + ((start + i) % BLOCKS) * BLOCK_SIZE;
+    const guard = createServer((socket) => socket.destroy()).unref();
+    if (!(await listens(guard, first))) continue;
+    const ports = Array.from({ length: BLOCK_SIZE - 1 }, (_, n) => first + 1 + n);
+    return { ports, release: () => void guard.close() };
+  }
+  throw new Error(`no ports are left for tests: cannot listen on 127.0.0.1 in any of ${BLOCKS} blocks`);
 }
 
 async function isFree(port: number): Promise<boolean> {
@@ -44,7 +66,7 @@ async function isFree(port: number): Promise<boolean> {
   const packets = createSocket('udp4');
   const isPacketFree = await new Promise<boolean>((resolve) => {
     packets.once('error', () => resolve(false));
-    packets.bind(port, '127.0.0.1', () => resolve(true));
+    packets.bind({ port, address: '127.0.0.1', exclusive: true }, () => resolve(true));
   });
   packets.close();
   return isStreamFree && isPacketFree;
@@ -53,6 +75,6 @@ async function isFree(port: number): Promise<boolean> {
 function listens(server: ReturnType<typeof createServer>, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     server.once('error', () => resolve(false));
-    server.listen(port, '127.0.0.1', () => resolve(true));
+    server.listen({ port, host: '127.0.0.1', exclusive: true }, () => resolve(true));
   });
 }

@@ -7,6 +7,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { Server } from 'node:net';
+import { join } from 'node:path';
 import { createClient, RegistryUnavailableError } from 'proconsul/client';
 import { startServer } from 'proconsul/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -15,6 +16,7 @@ import { startProcess } from '../../../launch/process.ts';
 import { GATEWAY_PROGRAM } from '../../../launch/programs.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
+import { canUseNamespaces } from '../../e2e/tools.ts';
 
 function isRunning(pid: number): boolean {
   try {
@@ -95,7 +97,6 @@ test('a port that is taken before the agent binds it causes a retry', async () =
   // Keeping the first probe's listener open has the same effect as another worker taking its port.
   const close = vi.spyOn(Server.prototype, 'close').mockImplementationOnce(function () {
     onTestFinished(() => void this.close());
-    queueMicrotask(() => this.emit('close'));
     return this;
   });
   onTestFinished(() => close.mockRestore());
@@ -130,6 +131,33 @@ test.each([
   await expect(server.start()).rejects.toThrow('closed');
   expect(childrenOf(process.pid)).toEqual([]);
 });
+
+test.runIf(canUseNamespaces())(
+  'a stopped server keeps its ports while others take all that they can get',
+  () => {
+    const script = `import { once } from 'node:events';
+    import { writeFileSync } from 'node:fs';
+    import { createServer } from 'node:net';
+    import { startServer } from 'proconsul/testing';
+    import { reservePorts } from '${import.meta.resolve('../../../shared/testing/ports.ts')}';
+    const setEphemeralRange = (range) => writeFileSync('/proc/sys/net/ipv4/ip_local_port_range', range);
+    const listen = (port) => once(createServer().listen(port, '127.0.0.1').unref(), 'listening');
+    const exhaust = async (take) => { while (await take().catch(() => false)); };
+    setEphemeralRange('40000 40199');
+    const server = await startServer({ gateway: true, kv: { a: 'restarted' } });
+    await server.stop();
+    await exhaust(() => listen(0));
+    await exhaust(async () => listen((await reservePorts(1)).ports[0]));
+    setEphemeralRange('50000 50999');
+    await server.start();
+    console.log(await server.client.kv.text('a'));
+    await server.close();
+    await (await startServer()).close();`;
+    const ownNetwork = join(import.meta.dirname, '../../../.ci/own-network');
+    const args = [process.execPath, '--input-type=module', '-e', script];
+    expect(execFileSync(ownNetwork, args, { encoding: 'utf8' })).toBe('restarted\n');
+  },
+);
 
 test.each([false, true])('start() replaces a killed process (gateway: %s)', async (gateway) => {
   await using server = await startServer({ gateway, persistent: true });
