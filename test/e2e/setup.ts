@@ -12,6 +12,7 @@ const CONFIGURE_SECURITY_THEMSELVES = [
   'openapi',
   'overload',
   'request-memory',
+  'sharing-switch',
   'tls',
   'without-token',
 ];

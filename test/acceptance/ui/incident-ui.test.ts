@@ -140,12 +140,17 @@ describe.skipIf(program === undefined || !hasTool('chromium'))('the web UI durin
     });
     await shows('Based on the lookups of the last');
     const PARTS = ['.totals', '.chart', '.failing', '.causes', '.dependents', '.latest'];
+    // A slow response on a busy machine adds the connection banner, which is no part of this layout.
     const edges = (edge: string) =>
-      page.evaluate<number[]>(
-        `${JSON.stringify(PARTS)}.map((part) => document.querySelector(part).getBoundingClientRect().${edge})`,
-      );
-    // A banner about the connection can move the page down for a moment.
-    await eventuallyHolds(async () => expect(Math.max(...(await edges('bottom')))).toBeLessThanOrEqual(768));
+      page.evaluate<number[]>(`{
+        const banner = document.querySelector('.outdated');
+        const placeholder = new Comment();
+        banner?.replaceWith(placeholder);
+        const edges = ${JSON.stringify(PARTS)}.map((part) => document.querySelector(part).getBoundingClientRect().${edge});
+        if (banner) placeholder.replaceWith(banner);
+        edges;
+      }`);
+    expect(Math.max(...(await edges('bottom')))).toBeLessThanOrEqual(768);
     const background = (selector: string) =>
       page.evaluate(`getComputedStyle(document.querySelector('.failing ${selector}')).backgroundColor`);
     expect(await background('.down')).not.toBe(await background('.service:not(.down)'));

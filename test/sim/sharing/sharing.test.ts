@@ -5,6 +5,7 @@
  */
 
 import { expect, test } from 'vitest';
+import { NOTABLE_WAIT_MS, OVERLOAD_MS } from '../../../shared/callers/scheduler.ts';
 import { runTwin } from './twin.ts';
 import { generateWorkload, OPERATIONS } from './workloads.ts';
 
@@ -68,10 +69,18 @@ test.each([
   const requests = [...steady('flood', rate, () => flood), ...steady('bystander', 4, () => own)];
   const workload = { roundTripMs: 1, diskMs: 1, requests };
   const [on, off] = [await runTwin(workload, 'on'), await runTwin(workload, 'off')];
-  const settled = (result) =>
-    summary(workload, result, ({ address, atMs }) => address === 'bystander' && atMs >= 2500);
-  expect(summary(workload, on, ({ address }) => address === 'bystander').failed).toBe(0);
-  expect(settled(on).p99Ms).toBeLessThan(settled(off).p99Ms / 5);
+  const bystander = (result, fromMs = 0) =>
+    summary(workload, result, ({ address, atMs }) => address === 'bystander' && atMs >= fromMs);
+  expect(bystander(on).failed).toBe(0);
+  expect(bystander(on).p99Ms).toBeLessThan(bystander(off).p99Ms / 10);
+  for (const [i, { address, atMs }] of requests.entries())
+    if (address === 'bystander')
+      expect(on.latenciesMs[i], `at ${atMs} ms`).toBeLessThanOrEqual(off.latenciesMs[i]);
+  // A bystander's long reads also wait for each other.
+  if (own !== 'long') {
+    expect(bystander(on).p99Ms).toBeLessThan(OVERLOAD_MS);
+    expect(bystander(on, 1000).p99Ms).toBeLessThan(NOTABLE_WAIT_MS);
+  }
   expect(on.delayedAddresses).toEqual(['flood']);
 });
 
