@@ -111,7 +111,7 @@ export class SnapshotReceiver {
     this.#work = this.#work
       .then(() => this.#write(incoming, chunk))
       .catch((error: unknown) => {
-        this.abort();
+        if (this.#incoming === incoming) this.abort();
         this.#options.reply(incoming.from, incoming.transfer, -1);
         this.#options.onFailure(error instanceof Error ? error : new Error(String(error)));
       });
