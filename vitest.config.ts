@@ -49,6 +49,11 @@ export default defineConfig({
       skipSummary(),
       ...(summaryFolder === undefined ? [] : [runSummary(summaryFolder)]),
     ],
+    coverage: {
+      include: ['{gateway,node,shared}/**/*.{ts,tsx}'],
+      exclude: ['**/testing/**', '**/*.test.*', '**/*.d.ts'],
+      reporter: ['text-summary', 'html', 'json'],
+    },
     tags: [
       { name: 'long', description: 'Simulates, fuzzes or fills memory for long; not in `npm test`.' },
       { name: 'default-tier', description: 'Adds an acceptance file to the default tier of `.ci/run`.' },

@@ -73,6 +73,22 @@ test.each([
   expect(await canRead()).toBe(isAllowed);
 });
 
+test.each([
+  ['allow', true],
+  ['deny', false],
+  ['extend-cache', false],
+  ['async-cache', false],
+] as const)(
+  'down_policy %s decides about an unknown token only during the outage',
+  async (policy, isAllowed) => {
+    const { canRead, server } = setUp(policy);
+    server.respond = unreachable;
+    expect(await canRead()).toBe(isAllowed);
+    server.respond = async () => null;
+    await expect(canRead()).rejects.toThrow('ACL not found');
+  },
+);
+
 test('an unresponsive server delays requests for one second only', async () => {
   const { callers, canRead, clock, server } = setUp();
   await canRead();
