@@ -33,11 +33,13 @@ const SPECIFIC: readonly (readonly [RegExp, ...Mask[]])[] = [
   // The lowercase tables and the files are those of the storage format.
   [/^snapshot inspect/, drop(/^ ([a-z]|Coordinate).*\n/gm), hideNumbers, sortLines],
   [/^operator storage check/, drop(/^(\S*\/|manifest ).* sound .*\n/gm), hideNumbers],
+  [/^operator move/, hide(/\b[0-9a-f]{16}\b/g)],
+  [/doctor/, hide(/(?<=backup that loaded is |"AgeSeconds": )\S+/g)],
   // A loaded machine adds findings.
   [/^! doctor/, drop(/^(slow-disk|clocks-differ|late-gossip).*\n.*\n/gm)],
   [/^! doctor -format/, drop(/,\s*\{\s*"Name": "(slow-disk|clocks-differ|late-gossip)[^}]*\}/g)],
   [/consumers/, drop(/^Lookups at .*\n|(?<="Gaps":\[)[^\]]*/gm), hide(/\(.* ago\)/g)],
-  [/^dig /m, hide(/(?<=id: |Query time: |WHEN: ).*/g), sortLines],
+  [/^dig /m, hide(/(?<=id: |Query time: |WHEN: ).*/g), hide(/(?<=hostmaster\.consul\. )\d+/g), sortLines],
   // The first probe starts after a random delay.
   [/health\/checks\//, hide(/(?<="(Status|Output)": ).*/g)],
   [/pprof\/cmdline/, hide(/^.*(?=\/packaging\/)/g)],

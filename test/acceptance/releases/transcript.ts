@@ -58,6 +58,10 @@ await eventually(() => requestText(`${GATEWAY}/v1/operator/autopilot/health`, { 
 
 const results: Result[] = [];
 let lastId = '';
+await eventually(
+  async () => (await runCommand('doctor -format=json')).out.includes('AgeSeconds'),
+  'the first backup',
+);
 for (const input of commands) {
   if (input === 'EXAMPLES') results.push(...runExamples());
   else results.push(await runCommand(input));
