@@ -70,6 +70,8 @@ export async function parseFile({ name, bytes, text }: InputFile, sheet = ''): P
       );
     if (format === 'env' || format === 'properties' || format === 'settings')
       return { ...ofEntries(name, settingEntries(content, name, format)), isSettings: true };
+    if (format === 'yaml' && isIniInventory(content, name))
+      return failed(`${name}: this is an INI inventory; rename it, for example to hosts.ini`);
     return await ofDocuments(content, name, format);
   } catch (error) {
     return failedWith(name, error);
@@ -107,6 +109,13 @@ function formatOfText(text: string, name: string): Format | LineFormat {
   if (/^(services?|keys)\s*(\{|=\s*[{[])/.test(start)) return 'hcl';
   if (/^(---|%YAML |-\s+\{?\w+:|(services?|keys|x-[\w-]+):)/.test(start)) return 'yaml';
   return settings ?? (looksLikeYamlInventory(start) ? 'yaml' : (lineFormatOf(text, name) ?? 'csv'));
+}
+
+/** Judges by the first line too, because a value in a YAML document may hold an inventory. */
+function isIniInventory(text: string, name: string): boolean {
+  const [first = ''] = /^[^#;\s].*/m.exec(text.slice(0, 10_000)) ?? [];
+  const isHeadingOrHost = /^\[[\w.:-]+\]\s*(#|$)|^\w[\w.-]*(:\d+)?(\s+\w+=|\s*$)/.test(first);
+  return isHeadingOrHost && lineFormatOf(text, name) === 'inventory';
 }
 
 async function ofDocuments(text: string, name: string, format: 'json' | 'yaml' | 'hcl'): Promise<ParsedFile> {

@@ -220,3 +220,20 @@ test('Spring profiles get a warning, and a line of dashes does not', async () =>
     expect.stringContaining('line 3: "#---" in line 2 separates Spring profiles'),
   ]);
 });
+
+test('a YAML inventory may name its only host without a map', async () => {
+  expect(await read('hosts.yml', 'all:\n  hosts: web1\n')).toMatchObject({
+    problems: [],
+    hosts: ['x-web1 web1'],
+  });
+});
+
+test.each([
+  ['all:\n  hosts:\n    web1\n    web2\n', 'write each entry as "NAME:"'],
+  ['all:\n  children:\n    web:\n      hosts: web1,web2\n', 'write each entry as "NAME:"'],
+  ['web:\n  hosts:\n    web1\n    web2\n', 'write each entry as "NAME:"'],
+  ['[web]\n127.0.9.1\n', 'an INI inventory; rename it'],
+  ['# hosts\nweb1 ansible_host=127.0.9.1\n', 'an INI inventory; rename it'],
+])('names the mistake in a hosts.yml with %j', async (text, problem) => {
+  expect((await read('hosts.yml', text)).problems).toEqual([expect.stringContaining(problem)]);
+});

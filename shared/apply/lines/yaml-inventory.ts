@@ -16,9 +16,18 @@ export function yamlInventoryRows(documents: readonly Node[]): TableRow[] | unde
   const [first, second] = documents.filter(({ kind }) => kind !== 'null');
   const groups = first?.kind === 'map' ? first.items : [];
   const hasMembers = ({ name, items }: Node): boolean =>
-    !OWN_SECTION.test(name) &&
-    items.some((item) => item.kind !== 'text' && /^(hosts|children)$/.test(item.name));
+    !OWN_SECTION.test(name) && items.some((item) => /^(hosts|children)$/.test(item.name));
   if (!groups.every(isMap) || !groups.some(hasMembers)) return undefined;
+  // `elasticsearch: {hosts: HOST}` is also an application's setting.
+  const isCertain = (group: Node): boolean =>
+    hasMembers(
+      group.name === 'all' ? group : { ...group, items: group.items.filter(({ kind }) => kind !== 'text') },
+    );
+  if (!groups.some(isCertain))
+    throw new DocumentError(
+      groups.find(hasMembers)?.line ?? 1,
+      'if this is an Ansible inventory, write each entry as "NAME:" on its own line; settings belong under "keys"',
+    );
   if (second) throw new DocumentError(second.line, 'an Ansible inventory has one document; remove "---"');
   return groups.flatMap((group) => [...groupRows(group)]);
 }
@@ -47,7 +56,9 @@ function* groupRows(group: Node): Generator<TableRow> {
 
 /** Ansible accepts a single name in place of a map. */
 function membersOf(section: Node): readonly Node[] {
-  return section.kind === 'text' ? [{ ...section, kind: 'null', name: section.text }] : itemsOf(section);
+  // YAML joins names that lack their colons into one text.
+  const isOneName = section.kind === 'text' && !/[\s,]/.test(section.text);
+  return isOneName ? [{ ...section, kind: 'null', name: section.text }] : itemsOf(section);
 }
 
 function assignmentsOf(variables: Node): string[] {

@@ -169,3 +169,15 @@ test.runIf(isPosix)('names a missing file and a broken link in a directory', asy
   symlinkSync('missing', path);
   await expect(readInput([directory])).rejects.toMatchObject(expected);
 });
+
+test("a directory's Ansible variables are skipped, but not a list of services among them", async () => {
+  const root = join(folder, 'inventory');
+  for (const name of ['group_vars', 'host_vars/a']) mkdirSync(join(root, name), { recursive: true });
+  writeFileSync(join(root, 'hosts.yml'), 'all:\n  hosts:\n    a:\n');
+  writeFileSync(join(root, 'group_vars/all.yml'), 'ansible_user: deploy\n');
+  writeFileSync(join(root, 'group_vars/own.yml'), 'services:\n- name: web\n');
+  writeFileSync(join(root, 'host_vars/a/main.json'), '{"ansible_port": 22}');
+  const { problems, services, warnings } = await readInput([root], { service: 'node' });
+  expect([problems, services.length]).toEqual([[], 2]);
+  expect(warnings.filter((each) => each.endsWith('Ansible variables'))).toHaveLength(2);
+});

@@ -151,6 +151,10 @@ async function readFiles(
     const bytes = await buffer(createReadStream(name, { end: remainingBytes }));
     remainingBytes -= bytes.length;
     if (remainingBytes < 0) throw new Error(`${name}: ${TOO_LARGE}`);
+    if (!paths.includes(name) && isAnsibleVariables(name, bytes)) {
+      warnings.push(`Skipped ${name}: Ansible variables`);
+      continue;
+    }
     files.set(statSync(name).isFile() ? realpathSync(name) : name, {
       name,
       bytes,
@@ -164,6 +168,12 @@ async function readFiles(
     flags: 0,
   }));
   return { files: [...files.values()], keys };
+}
+
+/** A file with a section of `apply` is read, because `-prune` would otherwise remove its entries. */
+function isAnsibleVariables(path: string, bytes: Buffer): boolean {
+  if (!/(^|[/\\])(group|host)_vars[/\\].*\.(ya?ml|json)$/.test(path)) return false;
+  return !/(^|")(services?|keys)"?\s*:/im.test(new TextDecoder(declaredEncoding(bytes)).decode(bytes));
 }
 
 /** Binary files and text of several lines stay as they are. */
