@@ -3,7 +3,7 @@ import { OUTAGES_PATH } from '../../../shared/health/outages.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { describeRow } from '../history/changes.tsx';
 import { Overview } from '../pages/overview.tsx';
-import { showPage } from '../testing/show-page.tsx';
+import { responseOf, showPage } from '../testing/show-page.tsx';
 import { pValue } from './exact-test.ts';
 import { findFlapping } from './flapping.ts';
 import { anchorOf, NO_ANCHOR, precedingRows } from './preceding.ts';
@@ -189,4 +189,33 @@ test('tokens appear by description, below changes to services', () => {
       (row) => describeRow(row).subject,
     );
   expect(subjects(3)).toEqual([expect.stringContaining('web'), 'Token “job 2”', 'Token “job 1”']);
+});
+
+test('the overview names a failed rack of hosts with their own service names, and each of them once', async () => {
+  const hosts = Array.from({ length: 37 }, (_, n) => ({ Name: `host-${n}`, n, isUp: n % 6 !== 2 }));
+  const stateOf = (isUp) => (isUp ? 'passing' : 'critical');
+  const page = await showPage(<Overview />);
+  await page.respond(OUTAGES_PATH, []);
+  await page.respond(
+    '/v1/internal/ui/services',
+    hosts.map(({ Name, isUp }) => ({ Name, InstanceCount: 1, InstanceStates: { [stateOf(isUp)]: 1 } })),
+  );
+  page.nextResponse = responseOf(
+    hosts.map(({ Name, n, isUp }) => ({
+      Node: 'n',
+      Source: 'floating',
+      State: stateOf(isUp),
+      Definition: { Name, Address: `10.0.0.${n}`, Port: 9100, Meta: { rack: `r${n % 6}` } },
+    })),
+  );
+  const failure = { Node: 'n', Status: 'critical', Output: 'no route to host' };
+  await page.respond(
+    '/v1/health/state/critical',
+    hosts.flatMap(({ Name, isUp }) =>
+      isUp ? [] : { ...failure, CheckID: `up${Name.slice(5)}`, ServiceID: Name, ServiceName: Name },
+    ),
+  );
+  await page.respond('/v1/health/state/warning', []);
+  expect(page.text()).toMatch(/rack=r2 ?: 6 of 6 instances failing, 0 of 31 elsewhere/);
+  expect(page.text().match(/host-\d+/g)).toHaveLength(6);
 });

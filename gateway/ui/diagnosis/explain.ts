@@ -1,5 +1,6 @@
 /** Regroups causes by the labels that separate their instances from healthy ones. */
 
+import { isUnreachable } from '../../../shared/health/output-summary.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import type { Check, ServiceRow } from '../model.ts';
 import {
@@ -16,6 +17,7 @@ import type { Flapping } from './flapping.ts';
 import type { Label, LabelledInstance } from './labels.ts';
 import { isDeployEntry } from './rollouts.ts';
 import { byLabel, type Evidence, findSeparation, isHost, type Separation } from './separation.ts';
+import { separateSingleInstances } from './single-instances.ts';
 
 export interface Context {
   readonly services: readonly ServiceRow[];
@@ -50,6 +52,17 @@ export function explainCauses(causes: readonly Cause[], context: Context): Cause
     established,
     failedAfterDeploy: (instance) => deployed.has(instance),
   };
+  const byService = Map.groupBy(labelled, ({ service }) => service);
+  const isSingle = ({ host, service }: LabelledInstance) =>
+    host !== '' && byService.get(service)?.length === 1;
+  const healthySingles = healthy.filter(isSingle);
+  // Some hosts of a failed rack time out, and others have no route. Each error alone may be too rare.
+  const silent = causes
+    .flatMap(({ checks }) => checks)
+    .filter(({ output }) => isUnreachable(output))
+    .flatMap(instancesOf);
+  const place = separateSingleInstances([...new Set(silent)].filter(isSingle), healthySingles, evidence);
+  if (place !== undefined) established.add(place.label);
   const pools = Map.groupBy(causes, ({ example, kind, status }) =>
     [kind === 'node', status, errorOf(example)].join(),
   );
@@ -60,7 +73,9 @@ export function explainCauses(causes: readonly Cause[], context: Context): Cause
       const explained: Cause[] = [];
       let rest = pool;
       while (at < MAX_ERRORS && explained.length < MAX_LABELS_PER_ERROR) {
-        const separation = findSeparation([...failing], evidence);
+        const separation =
+          findSeparation([...failing], evidence) ??
+          separateSingleInstances([...failing].filter(isSingle), healthySingles, evidence);
         if (separation === undefined) break;
         if (new Set(separation.failing.map(({ service }) => service)).size > 1)
           established.add(separation.label);

@@ -10,7 +10,7 @@ import { readLabelled } from './labels.ts';
 import { anchorOf, precedingRows, relevantRuns } from './preceding.ts';
 import { describeValues } from './rollouts.ts';
 import { isFailing, NOW_MS } from './testing/fleet.ts';
-import { generateIncident } from './testing/incidents.ts';
+import { generateExporterIncident, generateIncident } from './testing/incidents.ts';
 
 const [FIRST, COUNT] = (process.env.INCIDENT_SEEDS ?? '100000,600').split(',').map(Number);
 /** The number of causes and of changes on the first screen. */
@@ -78,40 +78,48 @@ const isListedRollout = (changes, { kind, members, value }, fleet) =>
       Service === members[0].service && rollout?.includes(`${value} on ${members.length} instance`),
   );
 
-test('the planted causes are named in 95 of 100 incidents, and a false one in at most 1', {
-  tags: ['long'],
-}, async () => {
-  const [missed, wrong] = [[], []];
-  let withCause = 0;
-  for (let seed = FIRST; seed < FIRST + COUNT; seed++) {
-    const { flapping, fleet, planted } = generateIncident(seed);
-    const { causes, changes, labelled, ...found } = await diagnose(fleet);
-    expect(found.flapping.map(({ serviceId }) => serviceId).sort()).toEqual(
-      flapping.map(({ id }) => id).sort(),
-    );
-    const unnamed = planted.filter(
-      (plant) =>
-        !causes.slice(0, SHOWN).some((cause) => names(cause, plant, labelled)) &&
-        !isListedRollout(changes, plant, fleet),
-    );
-    const blamed = causes.filter(
-      (cause) =>
-        blameOf(cause) && !planted.some((plant) => names(cause, plant, labelled) || isHostIn(cause, plant)),
-    );
-    const plants = planted.map(({ kind, members, value }) => `${kind} ${value} ×${members.length}`);
-    const rows = causes.map((cause) => `${blameOf(cause) ?? cause.reason} ×${cause.instances}`);
-    if (planted.length > 0) withCause++;
-    if (unnamed.length > 0) missed.push(`${seed}: missed ${unnamed[0].kind} of ${plants}: ${rows}`);
-    if (blamed.length > 0) wrong.push(`${seed}: blamed ${blameOf(blamed[0])} for ${plants}: ${rows}`);
-  }
-  if (process.env.INCIDENT_SEEDS)
-    process.stdout.write(
-      [
-        ...missed,
-        ...wrong,
-        `named ${withCause - missed.length} of ${withCause}, false ${wrong.length} of ${COUNT}\n`,
-      ].join('\n'),
-    );
-  expect(missed.length / withCause).toBeLessThanOrEqual(0.05);
-  expect(wrong.length / COUNT).toBeLessThanOrEqual(0.01);
-});
+test.each([
+  ['replicated services', generateIncident],
+  ['one service name per host', generateExporterIncident],
+])(
+  'with %s, the planted causes are named in 95 of 100 incidents, and a false one in at most 1',
+  {
+    tags: ['long'],
+  },
+  async (_, generate) => {
+    const [missed, wrong] = [[], []];
+    let withCause = 0;
+    for (let seed = FIRST; seed < FIRST + COUNT; seed++) {
+      const { flapping, fleet, planted } = generate(seed);
+      const { causes, changes, labelled, ...found } = await diagnose(fleet);
+      expect(found.flapping.map(({ serviceId }) => serviceId).sort()).toEqual(
+        flapping.map(({ id }) => id).sort(),
+      );
+      const required = planted.filter(({ isOptional }) => !isOptional);
+      const unnamed = required.filter(
+        (plant) =>
+          !causes.slice(0, SHOWN).some((cause) => names(cause, plant, labelled)) &&
+          !isListedRollout(changes, plant, fleet),
+      );
+      const blamed = causes.filter(
+        (cause) =>
+          blameOf(cause) && !planted.some((plant) => names(cause, plant, labelled) || isHostIn(cause, plant)),
+      );
+      const plants = planted.map(({ kind, members, value }) => `${kind} ${value} ×${members.length}`);
+      const rows = causes.map((cause) => `${blameOf(cause) ?? cause.reason} ×${cause.instances}`);
+      if (required.length > 0) withCause++;
+      if (unnamed.length > 0) missed.push(`${seed}: missed ${unnamed[0].kind} of ${plants}: ${rows}`);
+      if (blamed.length > 0) wrong.push(`${seed}: blamed ${blameOf(blamed[0])} for ${plants}: ${rows}`);
+    }
+    if (process.env.INCIDENT_SEEDS)
+      process.stdout.write(
+        [
+          ...missed,
+          ...wrong,
+          `named ${withCause - missed.length} of ${withCause}, false ${wrong.length} of ${COUNT}\n`,
+        ].join('\n'),
+      );
+    expect(missed.length / withCause).toBeLessThanOrEqual(0.05);
+    expect(wrong.length / COUNT).toBeLessThanOrEqual(0.01);
+  },
+);

@@ -12,6 +12,7 @@ export interface LabelledInstance {
   readonly node: string;
   /** Its node, or the address of an instance without an agent of its own. */
   readonly host: string;
+  readonly port: number;
   readonly labels: readonly Label[];
   readonly isHealthy: boolean;
 }
@@ -32,6 +33,7 @@ export function readLabelled(definitions: unknown, nodes: unknown): LabelledInst
         service: text(definition.Name),
         node,
         host: (Source !== 'agent' && text(definition.Address)) || node,
+        port: Number(definition.Port ?? 0),
         labels: [...labelsOf(definition), ...(ofNode.get(node) ?? [])],
         isHealthy: State === 'passing',
       };

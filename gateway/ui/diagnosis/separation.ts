@@ -35,13 +35,13 @@ interface Candidate extends Separation {
   readonly isBadDeploy: boolean;
 }
 
-const MIN_FAILING_SHARE = 0.5;
+export const MIN_FAILING_SHARE = 0.5;
 /** How many times more often instances must fail with the label than without. */
-const MIN_RISK_RATIO = 3;
+export const MIN_RISK_RATIO = 3;
 /** The accepted probability of a coincidence, for the usual suspects and for all other labels together. */
-const SIGNIFICANCE = { usual: 0.01, other: 0.002 };
+export const SIGNIFICANCE = { usual: 0.01, other: 0.002 };
 /** Bounds the exact tests. */
-const MAX_TESTED = 10;
+export const MAX_TESTED = 10;
 
 /** Returns undefined if no label stands out. */
 export function findSeparation(

@@ -206,7 +206,7 @@ export function ServiceLink({ service, isBrief = false }: { service: ServiceRow;
   const share = instances === 0 ? 'removed' : `${healthy} of ${instances} healthy`;
   return (
     <a class={down ? 'service down' : 'service'} href={useScope().href('services', name)}>
-      <b>{name}</b> {(down || !isBrief) && `${down ? 'down, ' : ''}${share}`}
+      <b>{name}</b> {((down && instances !== 1) || !isBrief) && `${down ? 'down, ' : ''}${share}`}
     </a>
   );
 }

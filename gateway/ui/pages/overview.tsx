@@ -6,7 +6,14 @@ import { useServices } from '../catalog/services.ts';
 import { SERVER_POLL_MS, usePeers } from '../cluster/leader.ts';
 import { Loaded, PageHead, Since, StatusBadge, StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
-import { causesOf, classify, instanceKeyOf, isDown, worstServiceFirst } from '../diagnosis/causes.ts';
+import {
+  type Cause,
+  causesOf,
+  classify,
+  instanceKeyOf,
+  isDown,
+  worstServiceFirst,
+} from '../diagnosis/causes.ts';
 import { withoutFlapping } from '../diagnosis/flapping.ts';
 import { type Anchor, anchorOf } from '../diagnosis/preceding.ts';
 import { useDiagnosis } from '../diagnosis/use-diagnosis.ts';
@@ -119,7 +126,7 @@ function Problems({
     <div class="overview">
       <Totals current={current} />
       <FailureChart current={current} />
-      <FailingServices services={services} />
+      <FailingServices services={services} causes={causes} />
       <section class="causes">
         <h2>Causes</h2>
         <Loaded live={warnings}>
@@ -187,10 +194,25 @@ function Totals({ current }: { current: CurrentFailures }) {
 
 /** Limits the degraded services, to leave room for the causes. Services that are down are always shown. */
 const SHOWN_DEGRADED = 10;
+/** This many services with one instance are listed here as well as with their cause. */
+const MAX_REPEATED = 2;
 
-function FailingServices({ services }: { services: readonly ServiceRow[] }) {
+function FailingServices({
+  causes,
+  services,
+}: {
+  causes: readonly Cause[];
+  services: readonly ServiceRow[];
+}) {
   const { href } = useScope();
-  const failing = services.filter(({ state }) => state === 'critical').sort(worstServiceFirst);
+  // With one service name per host, this list would repeat the causes and push them off the screen.
+  const singles = causes
+    .filter(({ status }) => status === 'critical')
+    .flatMap((cause) => cause.services.filter((row) => row.instances === 1 && isDown(row)));
+  const named = new Set(singles.length > MAX_REPEATED ? singles.map(({ name }) => name) : []);
+  const failing = services
+    .filter(({ name, state }) => state === 'critical' && !named.has(name))
+    .sort(worstServiceFirst);
   if (failing.length === 0) return null;
   const shown = failing.slice(0, failing.filter(isDown).length + SHOWN_DEGRADED);
   return (

@@ -18,6 +18,7 @@ export interface Member {
   readonly service: string;
   readonly team: string;
   readonly host: Host;
+  readonly port?: number;
   version: string;
   /** Empty while its check passes. */
   output: string;
@@ -43,21 +44,52 @@ export class GeneratedFleet {
   /** The items of `/v1/undo`. */
   readonly previous: object[] = [];
 
-  constructor(random: SeededRandom) {
+  /** @param hasNamePerHost each host has exporters with service names of their own */
+  constructor(random: SeededRandom, hasNamePerHost = false) {
     this.#random = random;
     this.hasAgents = this.chance(0.35);
     this.zoneKey = this.pick(['zone', 'az', 'site', 'hall']);
     this.versionKey = this.pick(['version', 'version', 'app_version', 'image', 'artifact', '']);
     const zones = this.pick([2, 3, 3, 3, 4]);
-    this.hosts = Array.from({ length: zones * this.between(3, 14) }, (_, n) => ({
-      name: `host-${n}`,
-      address: `10.0.${n % zones}.${n + 1}`,
-      zone: `eu-1${'abcd'[n % zones]}`,
-      rack: `r${n % zones}${this.between(1, 3)}`,
-      machine: this.pick(['m5', 'm5', 'm6', 'c6']),
-      isAgentDown: false,
-    }));
-    this.services = NAMES.slice(0, this.between(6, NAMES.length)).map((service) => {
+    this.hosts = Array.from(
+      { length: zones * (hasNamePerHost ? this.between(10, 30) : this.between(3, 14)) },
+      (_, n) => ({
+        name: `host-${n}`,
+        address: `10.0.${n % zones}.${n + 1}`,
+        zone: `eu-1${'abcd'[n % zones]}`,
+        rack: `r${n % zones}${this.between(1, 3)}`,
+        machine: this.pick(['m5', 'm5', 'm6', 'c6']),
+        isAgentDown: false,
+      }),
+    );
+    this.services = hasNamePerHost ? this.#exporters() : this.#replicatedServices();
+  }
+
+  #exporters(): Member[][] {
+    return this.hosts.flatMap((host, n) => {
+      const kinds = [
+        { name: 'node', port: 9100, team: this.pick(['red', 'green', 'blue']) },
+        { name: 'mysql', port: 9104, team: 'db' },
+      ];
+      return kinds
+        .slice(
+          ...this.pick([
+            [0, 1],
+            [0, 1],
+            [0, 1],
+            [0, 2],
+            [1, 2],
+          ]),
+        )
+        .map(({ name, port, team }) => {
+          const [id, version] = [`${name}-${n}`, `2.${this.between(10, 12)}.0`];
+          return [{ id, service: id, team, port, host, version, output: '' }];
+        });
+    });
+  }
+
+  #replicatedServices(): Member[][] {
+    return NAMES.slice(0, this.between(6, NAMES.length)).map((service) => {
       const [first, isSpread] = [this.between(0, 99), this.chance(0.6)];
       const [team, version] = [this.pick(['red', 'green', 'blue']), `2.${this.between(10, 14)}.0`];
       return Array.from({ length: this.pick(SIZES) }, (_, n) => {
@@ -178,7 +210,7 @@ export class GeneratedFleet {
       Node: this.#names(member).Node,
       Source: this.hasAgents ? 'agent' : 'floating',
       State: isFailing(member) ? 'critical' : 'passing',
-      Definition: { ID: id, Name: service, Address: host.address, Meta, Tags },
+      Definition: { ID: id, Name: service, Address: host.address, Port: member.port, Meta, Tags },
     };
   }
 }

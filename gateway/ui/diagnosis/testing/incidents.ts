@@ -9,6 +9,8 @@ export interface Planted {
   readonly value: string;
   /** The instances that have this value. Not all need fail. */
   readonly members: readonly Member[];
+  /** Naming it is correct, but not required. */
+  readonly isOptional?: boolean;
 }
 
 const [TIMEOUT, REFUSED, NO_ROUTE] = [
@@ -26,6 +28,23 @@ export function generateIncident(seed: number) {
   const faults = FAULTS.filter((fault, at) => (seed % 6 === 4 ? pair.includes(fault) : seed % 6 === at));
   const planted = faults.map((plant, at) => plant(fleet, fleet.between(400, 700) - 300 * at));
   if (planted.length === 0) overload(fleet);
+  return { fleet, planted, flapping: addNoise(fleet, planted) };
+}
+
+/** Consecutive seeds cycle through a rack, a zone, hosts that fail by chance, and one kind of exporter. */
+export function generateExporterIncident(seed: number) {
+  const fleet = new GeneratedFleet(new SeededRandom(seed), true);
+  const place = (['rack', 'zone'] as const)[seed % 4];
+  const planted = place === undefined ? [] : [plantZone(fleet, 500, place)];
+  const share = seed % 4 === 2 ? fleet.pick([0.05, 0.15, 0.3, 0.6]) : 0;
+  for (const [host, members] of Map.groupBy(fleet.members, (member) => member.host)) {
+    if (!fleet.chance(share)) continue;
+    for (const member of members) fleet.report(member, 500, NO_ROUTE);
+    planted.push({ kind: 'host', value: host.address, members, isOptional: true });
+  }
+  if (seed % 4 === 3)
+    for (const member of fleet.members)
+      if (member.team === 'db') fleet.report(member, 500, '500 access denied');
   return { fleet, planted, flapping: addNoise(fleet, planted) };
 }
 
@@ -85,10 +104,10 @@ function plantHost(fleet: GeneratedFleet, secondsAgo: number): Planted {
 }
 
 /** A blackout, or packet loss that spares some instances. Routers report some hosts as unreachable. */
-function plantZone(fleet: GeneratedFleet, secondsAgo: number): Planted {
-  const { zone } = fleet.pick(fleet.members).host;
+function plantZone(fleet: GeneratedFleet, secondsAgo: number, place: 'zone' | 'rack' = 'zone'): Planted {
+  const zone = fleet.pick(fleet.members).host[place];
   const [share, isMixed] = [fleet.pick([1, 1, 1, 0.9, 0.7]), fleet.chance(0.3)];
-  const members = fleet.members.filter(({ host }) => host.zone === zone);
+  const members = fleet.members.filter(({ host }) => host[place] === zone);
   for (const [host, all] of Map.groupBy(members, (member) => member.host)) {
     const error = isMixed && fleet.chance(0.3) ? NO_ROUTE : TIMEOUT;
     host.isAgentDown ||= fleet.hasAgents && share === 1;
