@@ -1,13 +1,16 @@
 /** Follows the README's quick start: `npm start`, the example, a second start and `npm run cluster`. */
 
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { startCluster } from '../../../launch/local-cluster.ts';
 import { startProcess } from '../../../launch/process.ts';
 import manifest from '../../../package.json' with { type: 'json' };
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { Network } from '../../chaos/network.ts';
+import { pace } from '../../timing.ts';
 import { temporaryFolder } from '../agent-process.ts';
 import { documentedCommands } from '../documented-commands.ts';
 import { canUseNamespaces, hasTool } from '../tools.ts';
@@ -113,3 +116,28 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network na
     expect(execFileSync('ip', ['netns', 'pids', network.hub], { encoding: 'utf8' })).toBe('');
   });
 });
+
+test.each([false, true])(
+  "the README's requests and stale reads log no warning (ACLs: %s)",
+  async (isSecured) => {
+    await using cluster = await startCluster({ servers: 1, clients: 1, isSecured });
+    const gateway = cluster.firstGateway;
+    const logs = () => [...cluster.agents, gateway].map((member) => member.process.output());
+    const started = logs();
+    const [, exporter, , example] = documentedCommands('../README.md', 'Register and discover services');
+    // The gateway stands in for the exporter, so that the check passes.
+    const script = (exporter + example)
+      .replace(/^(API=|AUTH=|dig ).*/gm, '')
+      .replace(/http:\/\/\S+:9100\/metrics/, `${gateway.url}/health`);
+    const env = { ...process.env, API: `${gateway.url}/v1`, AUTH: `X-Consul-Token: ${cluster.token}` };
+    await promisify(execFile)('sh', ['-ec', script], { env });
+    for (let n = 0; n < 10; n++) {
+      await cluster.call(gateway, 'catalog/services?stale');
+      await pace(500);
+    }
+    expect(await cluster.call(gateway, 'health/service/node')).toHaveLength(1);
+    expect(
+      logs().flatMap((log, i) => log.slice(started[i].length).match(/.*\[(WARN|ERROR)\].*/g) ?? []),
+    ).toEqual([]);
+  },
+);
