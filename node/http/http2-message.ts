@@ -1,6 +1,7 @@
 /** Adapts HTTP/2 streams to the request and response interfaces of the routes. */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import { escapeNonAscii } from '../../shared/http/unescaped-target.ts';
 import { loadHttp2 } from '../lib/builtin-http.ts';
 import type { Outgoing, WireRequest } from './message.ts';
 
@@ -24,7 +25,7 @@ export function http2Request(stream: ServerHttp2Stream, headers: IncomingHttpHea
     rawHeaders.push('Transfer-Encoding', 'chunked');
   return {
     method: String(headers[':method']),
-    url: String(headers[':path']),
+    url: escapeNonAscii(String(headers[':path'])),
     rawHeaders,
     socket: stream.session?.socket ?? {},
     body: stream.endAfterHeaders ? NO_BYTES : stream,

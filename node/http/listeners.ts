@@ -11,9 +11,10 @@ import { HOLD_PREFIX } from '../../shared/http/held-requests.ts';
 import { inOrder } from '../../shared/http/http-pipelining.ts';
 import { bindTcp } from '../../shared/node/bind-tcp.ts';
 import type { FastPath } from '../../shared/node/http1/fast-path.ts';
+import { rejectMalformedRequest } from '../../shared/node/http1/malformed-requests.ts';
 import { admitting, closeAccount } from '../../shared/node/request-admission.ts';
 import { UPGRADE_PATH } from '../../shared/wire/http.ts';
-import { createServer, STATUS_CODES } from '../lib/builtin-http.ts';
+import { createServer } from '../lib/builtin-http.ts';
 import { ConnectionLimit, type CountConnections } from '../rpc/listener.ts';
 import { isWireUpgrade } from './gateways.ts';
 import { enableFastPath } from './http1-exchange.ts';
@@ -118,24 +119,7 @@ const SERVER_OPTIONS = {
   keepAlive: true,
   keepAliveInitialDelay: TCP_KEEP_ALIVE_MS,
   noDelay: true,
-};
-
-/** Responds to malformed requests like Go's server. */
-function rejectMalformedRequest(error: Error & { code?: string }, socket: Duplex): void {
-  if (!socket.writable || error.code === 'ECONNRESET') {
-    socket.destroy();
-    return;
-  }
-  const status = BROKEN_REQUEST_STATUS[error.code ?? ''] ?? 400;
-  const text = `${status} ${STATUS_CODES[status]}`;
-  socket.end(
-    `HTTP/1.1 ${text}\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n${text}`,
-  );
-}
-
-const BROKEN_REQUEST_STATUS: Readonly<Record<string, number>> = {
-  HPE_HEADER_OVERFLOW: 431,
-  ERR_HTTP_REQUEST_TIMEOUT: 408,
+  requireHostHeader: false,
 };
 
 async function bindAll(

@@ -1,9 +1,10 @@
 /** The root page and the files of the web UI. */
 
+import { notFound } from '../../shared/errors.ts';
 import { isUnchanged, UI_HEADERS, withRelativeBase } from '../../shared/http/ui-bundle.ts';
 import { findHeader, type Incoming } from './message.ts';
 import type { HttpConfig } from './options.ts';
-import { NOT_FOUND, type Reply, textReply } from './reply.ts';
+import { errorReply, type Reply, textReply } from './reply.ts';
 import { redirectReply } from './respond.ts';
 
 const UI_DISABLED =
@@ -39,7 +40,7 @@ function assetReply(
   incoming: Incoming,
 ): Reply {
   const asset = config.uiAssets?.(name) ?? (fallback === undefined ? undefined : config.uiAssets?.(fallback));
-  if (asset === undefined) return NOT_FOUND;
+  if (asset === undefined) return errorReply(notFound('404 page not found'));
   const { contentType, etag } = asset;
   // The files of a custom UI have their own headers, and are served unchanged.
   const isBuiltInPage = asset.headers === undefined && contentType.startsWith('text/html');

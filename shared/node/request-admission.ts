@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { realEnv } from '../env.ts';
 import { MEMORY_EXHAUSTED, requestBytes, requestMemory } from '../http/request-memory.ts';
+import { rejectsMissingHost } from './http1/malformed-requests.ts';
 import { memoryLimit } from './memory-limit.ts';
 
 /** Leaves room for the largest requests, however many share the machine. */
@@ -95,7 +96,14 @@ export function closeAccount(socket: Duplex): void {
 
 type RequestListener = (incoming: IncomingMessage, response: ServerResponse) => void;
 
-/** Responds with 503 to the requests that do not fit. Their connections need `openAccount`. */
+/** Whether a response has begun on a connection of node:http, so that no other bytes may be written to it. */
+export function isResponding(socket: Duplex): boolean {
+  return [...(accounts.get(socket)?.requests.keys() ?? [])].some(
+    ({ headersSent, writableFinished }) => headersSent && !writableFinished,
+  );
+}
+
+/** Responds with 503 to the requests that do not fit, and with 400 to those without a host. Their connections need `openAccount`. */
 export function admitting(serve: RequestListener): RequestListener {
   return (incoming, response) => {
     const { rawHeaders, socket, url = '' } = incoming;
@@ -108,7 +116,7 @@ export function admitting(serve: RequestListener): RequestListener {
     if (requestMemory.admit(bytes, url)) {
       account.requests.set(response, bytes);
       response.once('close', () => account.requests.delete(response) && requestMemory.release(bytes));
-      return serve(incoming, response);
+      return rejectsMissingHost(incoming, response) ? undefined : serve(incoming, response);
     }
     // Behind a blocking query, refused requests would pile up.
     if (account.requests.size > 0) socket.destroy();

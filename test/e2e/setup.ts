@@ -14,6 +14,7 @@ const CONFIGURE_SECURITY_THEMSELVES = [
   'request-memory',
   'sharing-switch',
   'tls',
+  'unescaped-urls',
   'without-token',
 ];
 const NEED_AN_OPEN_CLUSTER = [

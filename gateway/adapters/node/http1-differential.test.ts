@@ -8,6 +8,7 @@ import * as fc from 'fast-check';
 import { Hono } from 'hono';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { inOrder } from '../../../shared/http/http-pipelining.ts';
+import { rejectMalformedRequest, rejectsMissingHost } from '../../../shared/node/http1/malformed-requests.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { exchangeOf, respond, routingPath } from '../../http/context.ts';
 import { textResponse } from '../../http/message.ts';
@@ -38,7 +39,14 @@ app.all('*', async (c) => {
 });
 app.onError((_error, c) => c.body(null, 400));
 
-const reference = createServer({ keepAliveTimeout: 120_000 }, inOrder(createRequestListener(app.fetch)));
+const serve = inOrder(createRequestListener(app.fetch));
+const reference = createServer(
+  { keepAliveTimeout: 120_000, requireHostHeader: false },
+  (incoming, response) => rejectsMissingHost(incoming, response) || serve(incoming, response),
+).on('clientError', (error, socket) => {
+  if (!socket._httpMessage?.headersSent) rejectMalformedRequest(error, socket);
+  socket.destroy();
+});
 let listener: Listener;
 let ports: number[];
 
@@ -70,7 +78,7 @@ const pathPart = mostly(
   '\\',
   '#',
   ' ',
-  '\xe9',
+  '\x7f',
   '\t',
 );
 const field = mostly(

@@ -9,7 +9,8 @@ import type { Clock } from '../../../shared/env.ts';
 import { inOrder } from '../../../shared/http/http-pipelining.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
-import { admitStream, admitting, openAccount } from '../../../shared/node/request-admission.ts';
+import { rejectMalformedRequest } from '../../../shared/node/http1/malformed-requests.ts';
+import { admitStream, admitting, isResponding, openAccount } from '../../../shared/node/request-admission.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
 import { createRequestListener, type RequestListener } from './node-exchange.ts';
@@ -60,6 +61,11 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     serve(incoming, outgoing);
   };
   const server = openHttp1Server(options, onRequest);
+  server.on('clientError', (error, socket) => {
+    if (!isResponding(socket)) rejectMalformedRequest(error, socket);
+    // Nothing else would close the connection of a client that keeps its side open.
+    socket.destroy();
+  });
   const http2Server = openHttp2Server(options, onRequest, sessions);
   const isTls = options.tls !== undefined;
   const event = isTls ? 'secureConnection' : 'connection';
@@ -118,6 +124,7 @@ function openHttp1Server(
     maxHeaderSize: maxHeaderBytes,
     keepAliveTimeout: KEEP_ALIVE_MS,
     noDelay: true,
+    requireHostHeader: false,
     requestTimeout: requestTimeoutMs,
     headersTimeout: Math.min(HEADERS_TIMEOUT_MS, requestTimeoutMs),
     connectionsCheckingInterval: Math.min(30_000, requestTimeoutMs),

@@ -9,6 +9,7 @@ import type { Socket } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { Cancellation } from '../../../shared/async/cancellation.ts';
+import { escapeNonAscii } from '../../../shared/http/unescaped-target.ts';
 import { EXCHANGE, type Exchange, type ExchangeBindings, type Fetch } from '../../http/exchange.ts';
 import { type HeaderList, NO_BODY, type UpstreamResponse } from '../../http/message.ts';
 import { isEndless } from '../../http/streams.ts';
@@ -68,7 +69,7 @@ function watchHalfClose(socket: Socket, outgoing: ServerResponse, exchange: Exch
 }
 
 function openExchange(incoming: AnyRequest, outgoing: AnyResponse): Exchange {
-  const target = incoming.url ?? '/';
+  const target = escapeNonAscii(incoming.url ?? '/');
   const gone = new Cancellation();
   outgoing.once('close', () => {
     if (!isResponseComplete(outgoing)) gone.cancel();

@@ -8,6 +8,7 @@ import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../env.ts';
 import { MEMORY_EXHAUSTED, requestBytes, requestMemory } from '../../http/request-memory.ts';
 import { ConnectionBursts } from './connection-bursts.ts';
+import { REQUEST_TIMEOUT } from './malformed-requests.ts';
 import { type HeaderBlock, Http1Parser, type Http1Request } from './parser.ts';
 
 export interface Http1Parts {
@@ -197,8 +198,7 @@ class Http1Connection {
     const { idleMs, receiveTimeoutMs } = this.#shared;
     const limitMs = this.#unread === undefined && this.#hasServed ? idleMs : receiveTimeoutMs;
     if (nowMs - this.#sinceMs < limitMs) return;
-    if (this.#unread !== undefined)
-      this.#socket.write('HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
+    if (this.#unread !== undefined) this.#socket.write(REQUEST_TIMEOUT);
     this.#socket.destroySoon();
   }
 

@@ -74,7 +74,7 @@ describe('unsupported requests, left to node:http', () => {
     ['a target with a space', `GET /v1/kv/a b HTTP/1.1\r\n${HOST}\r\n`],
     ['a target with a fragment', `GET /v1/kv/a#b HTTP/1.1\r\n${HOST}\r\n`],
     ['a target with a backslash', `GET /v1/kv/a\\b HTTP/1.1\r\n${HOST}\r\n`],
-    ['a target beyond ASCII', `GET /v1/kv/\u00fc HTTP/1.1\r\n${HOST}\r\n`],
+    ['a control character in the target', `GET /v1/kv/\x7f HTTP/1.1\r\n${HOST}\r\n`],
     ['another method', `HEAD /v1/kv/a HTTP/1.1\r\n${HOST}\r\n`],
     ['a method in lower case', `get /v1/kv/a HTTP/1.1\r\n${HOST}\r\n`],
     ['an empty line before', `\r\n${GET}${HOST}\r\n`],

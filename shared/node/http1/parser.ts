@@ -1,7 +1,9 @@
 /**
- * Parses a strict subset of HTTP/1.1 that every parser interprets identically. All other requests are
- * reported as unsupported and left to node:http.
+ * Parses a strict subset of HTTP/1.1 that every parser interprets identically, and unescaped non-ASCII targets, which
+ * Consul accepts. All other requests are reported as unsupported and left to node:http.
  */
+
+import { escapeNonAscii } from '../../http/unescaped-target.ts';
 
 export interface Http1Request {
   readonly method: string;
@@ -29,7 +31,7 @@ const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 const HEAD_END = '\r\n\r\n';
 const LINE_END = bytesOf(' HTTP/1.1\r\n');
-const STARTS = ['GET', 'PUT', 'POST', 'DELETE'].map((method) => ({
+const STARTS = ['GET', 'PUT', 'POST', 'DELETE', 'PATCH'].map((method) => ({
   method,
   prefix: bytesOf(`${method} /v1/`),
 }));
@@ -81,7 +83,8 @@ export class Http1Parser {
   read(bytes: Buffer, previous?: HeaderBlock): ReadOutcome {
     const { method, prefix } = STARTS.find((start) => hasAt(bytes, 0, start.prefix)) ?? {};
     let targetEnd = prefix?.length ?? 0;
-    while (targetEnd < bytes.length && isTargetByte(bytes[targetEnd] ?? 0)) targetEnd++;
+    let bits = 0;
+    while (targetEnd < bytes.length && isTargetByte(bytes[targetEnd] ?? 0)) bits |= bytes[targetEnd++] ?? 0;
     const hasLine = method !== undefined && hasAt(bytes, targetEnd, LINE_END);
     const blockStart = targetEnd + LINE_END.length;
     const isRepeated = hasLine && previous !== undefined && hasAt(bytes, blockStart, previous.bytes);
@@ -100,7 +103,7 @@ export class Http1Parser {
     if (end > bytes.length) return 'incomplete';
     // A substring of the decoded head would be several times slower as the key of a map.
     const target = bytes.toString('latin1', method.length + 1, targetEnd);
-    return { method, target, headers, block, bodyStart, end };
+    return { method, target: bits < 0x80 ? target : escapeNonAscii(target), headers, block, bodyStart, end };
   }
 
   #block(text: string): HeaderBlock | 'unsupported' {
@@ -129,9 +132,9 @@ function hasAt(bytes: Buffer, at: number, part: Uint8Array): boolean {
   return true;
 }
 
-/** Whether no URL parser rewrites or rejects the character: visible ASCII other than `#` and `\`. */
+/** Excludes what URL parsers rewrite or reject: spaces, control characters, `#` and `\`. */
 function isTargetByte(byte: number): boolean {
-  return byte > 0x20 && byte < 0x7f && byte !== 0x23 && byte !== 0x5c;
+  return byte > 0x20 && byte !== 0x7f && byte !== 0x23 && byte !== 0x5c;
 }
 
 /** A request with bare LF line endings would never appear complete. */
