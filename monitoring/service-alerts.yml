@@ -54,8 +54,17 @@ groups:
             )
           )
 
+      # A failing service was deregistered on request, and no client looks it up. The last value bridges an election.
+      - record: service:proconsul_instances:retired
+        expr: |
+          (
+            min without (instance) (proconsul_service_retired)
+            or (service:proconsul_instances:retired and max without (instance) (count_over_time(proconsul_service_retired[5m])))
+          )
+          unless service:proconsul_instances:healthy
+
       - alert: ServiceDown
-        expr: service:proconsul_instances:down or service:proconsul_instances:outage
+        expr: service:proconsul_instances:down or (service:proconsul_instances:outage unless service:proconsul_instances:retired == 1)
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -89,13 +98,13 @@ groups:
 
       - alert: ServiceVanished
         expr: |
-          (service:proconsul_instances:last_active > 0 unless service:proconsul_instances:healthy)
+          (service:proconsul_instances:last_active > 0 unless service:proconsul_instances:healthy unless service:proconsul_instances:retired == 1)
           and ignoring (service_name) max without (instance) (instance:proconsul_health:current)
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.service_name }} is no longer in the catalog.'
-          description: The timeline in the web UI shows who deregistered it. To retire a service silently, put it in maintenance first.
+          description: The timeline in the web UI shows who deregistered it. To retire a healthy service silently, put it in maintenance first.
 
       - alert: ServiceHealthUnknown
         expr: |

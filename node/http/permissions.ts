@@ -195,6 +195,7 @@ export const HTTP_PERMISSIONS = {
   internalUiGatewayServices: 'servers',
   internalUiUnknownHealth: 'servers',
   internalUiOutages: 'servers',
+  internalUiRetirements: 'servers',
   internalUiLocks: 'servers',
   internalFloatingService: 'servers',
   internalFloatingCheck: 'servers',

@@ -73,7 +73,7 @@ import {
 import { ServiceUpdate } from '../../shared/model/service-patch.ts';
 import { SESSION_FIELDS, Session } from '../../shared/model/session.ts';
 import { TxnOp, type TxnOutcome } from '../../shared/model/txn.ts';
-import { Lock, NodeInfo, Outage, ServiceSummary } from '../../shared/model/ui.ts';
+import { Lock, NodeInfo, Outage, Retirement, ServiceSummary } from '../../shared/model/ui.ts';
 import { UndoItem, UndoQuery, UndoStatus } from '../../shared/model/undo.ts';
 import { UnknownHealth } from '../../shared/model/unknown-health.ts';
 import type { ResolvedToken } from '../acl/authorizer-cache.ts';
@@ -364,6 +364,7 @@ export const internalServiceDump = readEndpoint(
 /** All keys locked by sessions. */
 export const internalLocks = readEndpoint('Internal.Locks', {}, listOf(Lock));
 export const internalOutages = readEndpoint('Internal.Outages', {}, listOf(Outage), 6);
+export const internalRetirements = readEndpoint('Internal.Retirements', {}, listOf(Retirement), 8);
 export const internalUnknownHealth = readEndpoint('Internal.UnknownHealth', {}, listOf(UnknownHealth), 7);
 /** `Internal.ServiceDump` summarized by service and ordered by name. The filter applies to its entries. */
 export const internalServiceSummary = readEndpoint(

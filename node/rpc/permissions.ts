@@ -473,6 +473,8 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   },
   // The leader filters while it merges its records; see `listConsumers`.
   consumersList: { needs: ({ service }) => (service === '' ? [] : [reading('service', service)]) },
+  // Likewise; see `Consumers.retirements`.
+  internalRetirements: { needs: () => [] },
 
   internalServiceDump: { filter: { by: ['node', 'service'], keep: visibleEntries } },
   internalOutages: { filter: { by: ['node', 'service'], keep: visibleByInstance } },

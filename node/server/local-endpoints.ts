@@ -30,6 +30,7 @@ import {
   internalEventFire,
   internalKeyringOperation,
   internalKeyringRelay,
+  internalRetirements,
   memberConditions,
   memberReport,
   operatorClocks,
@@ -131,6 +132,10 @@ export function localReads(options: LocalEndpointsOptions): readonly LiveRead[] 
     live(operatorLoad, LEADER_ONLY, (_, caller) => {
       levels.requireCall(operatorLoad.name, {});
       return leading(duties).reports.load(caller);
+    }),
+    live(internalRetirements, LEADER_ONLY, (_, caller) => {
+      levels.requireCall(internalRetirements.name, {});
+      return leading(duties).reports.consumers.retirements(caller);
     }),
     live(consumersList, LEADER_ONLY, (args, caller) => {
       levels.requireCall(consumersList.name, args);

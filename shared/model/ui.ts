@@ -42,6 +42,16 @@ export const ServiceSummary = struct(
 );
 export type ServiceSummary = Static<typeof ServiceSummary>;
 
+export const Retirement = struct(
+  'A service that was down when its last instance was deregistered on request.',
+  {
+    Service: text(),
+    IsInUse: optional(bool('Whether clients still look it up. Absent if that is unknown.')),
+  },
+  { name: 'UiRetirement' },
+);
+export type Retirement = Static<typeof Retirement>;
+
 export const Outage = struct(
   'A service without a healthy instance. It is down from `FromMs` on, and before `Removal.UntilMs`. Times are Unix milliseconds.',
   {

@@ -33,7 +33,7 @@ function setUp(options: Partial<HealthMetricsOptions> = {}) {
     concurrency: 2,
     live: async ({ target }) => {
       agent.asked.push(target);
-      return json(['10.0.0.1:8300']);
+      return json(target.includes('peers') ? ['10.0.0.1:8300'] : []);
     },
     poller: { hasLeader: () => true, isPlainConsul: () => false },
     clock: agent.env.clock,
@@ -52,7 +52,12 @@ test('scrapes of an unchanged catalog cause no upstream read', async () => {
     expect(await scrape(i % 2 === 0 ? '' : 'summary')).toContain('{service_name="web",status="passing"} 1');
     await clock.advanceAsync(5000);
   }
-  expect(agent.asked).toEqual([DUMP, '/v1/status/peers?stale', `${DUMP}&index=5&wait=55000ms`]);
+  expect(agent.asked).toEqual([
+    DUMP,
+    '/v1/status/peers?stale',
+    '/v1/internal/ui/retirements?',
+    `${DUMP}&index=5&wait=55000ms`,
+  ]);
 });
 
 test('the view of a changing catalog is paced by its size, never expires, and serves no other reader', async () => {
@@ -96,6 +101,17 @@ test.each([
   const text = await setUp(options).scrape();
   expect(text).toMatch(/^consul_up 0$.*status="passing"} 1$/ms);
   expect(text).not.toContain('consul_raft_peers');
+});
+
+test.each([
+  ['an older agent', async () => textResponse(404, '')],
+  ['an unreachable leader', () => Promise.reject(noKnownServers())],
+  ['unknown lookups', async () => json([{ Service: 'old' }])],
+])('with %s, a scrape succeeds and retires nothing', async (_, retirements) => {
+  const live = async ({ target }) => (target.includes('peers') ? json([]) : retirements());
+  const text = await setUp({ live }).scrape();
+  expect(text).toContain('\nconsul_up 1\n');
+  expect(text).not.toContain('retired');
 });
 
 test('reads a catalog that arrives as a stream', async () => {

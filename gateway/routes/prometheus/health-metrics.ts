@@ -27,8 +27,10 @@ import {
   catalogSeries,
   clusterSeries,
   type Instance,
+  retirementSeries,
   type SeriesOptions,
 } from './health-series.ts';
+import { retirementReader } from './retired-services.ts';
 import {
   catalogRoute,
   expectOk,
@@ -44,7 +46,7 @@ export interface HealthMetricsOptions {
   readonly read: ReadFromView;
   /** Concurrent reads per scrape. */
   readonly concurrency: number;
-  /** For the Raft peers, which have no blocking query. */
+  /** For the Raft peers and retired services, which have no blocking query. */
   readonly live: Dispatch;
   readonly poller: Pick<PoolPoller, 'hasLeader' | 'isPlainConsul'>;
   readonly clock: Clock;
@@ -67,6 +69,7 @@ const encoder = new TextEncoder();
 export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRoute {
   const { clock, concurrency, poller } = options;
   const countPeers = peerCounter(options);
+  const readRetirements = retirementReader(options.live);
   const renderDump = dumpRenderer(clock);
 
   return catalogRoute(options.read, async (parameters, readAny, select, credentials) => {
@@ -97,7 +100,14 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
       selection.datacenter === ''
         ? poller.hasLeader()
         : headerOf(nodes.headers, 'x-consul-knownleader') === 'true';
-    const head = encoder.encode(clusterSeries({ isUp: peerCount !== undefined, hasLeader, peerCount }));
+    const isUp = peerCount !== undefined;
+    const retirements =
+      isUp && hasLeader && !poller.isPlainConsul()
+        ? await readRetirements(selection, credentials, selection.isEverything ? nodes.body : undefined)
+        : [];
+    const head = encoder.encode(
+      clusterSeries({ isUp, hasLeader, peerCount }) + retirementSeries(retirements),
+    );
     const body = concatChunks([head, series], head.length + series.length);
     return { status: 200, headers: ['Content-Type', CONTENT_TYPE], body };
   });

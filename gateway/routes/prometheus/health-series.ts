@@ -8,6 +8,7 @@ import {
   type InstanceState,
   instanceHealth,
 } from '../../../shared/model/instance-state.ts';
+import type { Retirement } from '../../../shared/model/ui.ts';
 
 export interface Instance {
   readonly node: string;
@@ -43,6 +44,8 @@ export const HEALTH_METRICS = {
   consul_up: 'Whether the data is current. 0 if it is the last known state.',
   consul_raft_leader: 'Whether the cluster has a leader.',
   consul_raft_peers: 'Servers in the Raft configuration.',
+  proconsul_service_retired:
+    'For a failing service that was deregistered on request: whether no client looks it up.',
   consul_serf_lan_members: 'Nodes in the catalog.',
   consul_catalog_services: 'Services in the catalog.',
   proconsul_service_instances: 'Instances by state. One in maintenance counts as such even if it fails.',
@@ -72,6 +75,13 @@ export function clusterSeries({ isUp, hasLeader, peerCount }: ClusterHealth): st
     ...scalar('consul_raft_leader', hasLeader),
     ...(peerCount === undefined ? [] : scalar('consul_raft_peers', peerCount)),
   ].join('');
+}
+
+export function retirementSeries(retirements: readonly Retirement[]): string {
+  const chunks = gauge('proconsul_service_retired', retirements, ({ IsInUse, Service }) =>
+    IsInUse === undefined ? [] : [[`{${label('service_name', Service)}}`, !IsInUse]],
+  );
+  return [...chunks].join('');
 }
 
 export function* catalogSeries(catalog: CatalogHealth, options: SeriesOptions): Chunks {

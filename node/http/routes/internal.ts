@@ -24,6 +24,7 @@ import {
   internalNodeDump,
   internalNodeInfo,
   internalOutages,
+  internalRetirements,
   internalServiceSummary,
   internalUnknownHealth,
   memberConditions,
@@ -76,6 +77,7 @@ export const internalHandlers: Handlers<keyof typeof INTERNAL_OPERATIONS> = {
     },
     internalUiOutages: (request) => serveRead(request, internalOutages, {}, UI_READ),
     internalUiUnknownHealth: (request) => serveRead(request, internalUnknownHealth, {}, UI_READ),
+    internalUiRetirements: (request) => leaderList(request, internalRetirements, {}),
     internalUiLocks: (request) => serveRead(request, internalLocks, {}, UI_READ),
   }),
   internalPool: async (request) => {

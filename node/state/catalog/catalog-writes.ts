@@ -14,6 +14,7 @@ import {
   prefixedSteps,
   Refusal,
 } from '../change.ts';
+import { clusterLevel } from '../cluster-level.ts';
 import { compoundKey, keysUnder, nameKey } from '../collections/byte-text.ts';
 import { isSameData } from '../collections/interning.ts';
 import { changedFields, record } from '../history/history.ts';
@@ -339,7 +340,12 @@ export function* removeEntry(change: Change, nodeKey: string, serviceId: string)
   const { ID: ServiceID, Service } = instance.service;
   // An external monitor, such as consul-esm, removes failed instances with an ordinary request.
   const isMonitored = instance.checks.some(({ Definition }) => Definition.DeregisterCriticalServiceAfter);
-  const IsRequested = !change.mayBeAutomatic && !isMonitored && !isOrchestrated(instance.service);
+  // HashiCorp's own integrations mark their instances this way.
+  const isSynced =
+    clusterLevel(tables) >= 8 &&
+    ['kubernetes', 'nomad'].includes(instance.service.Meta?.['external-source'] ?? '');
+  const IsRequested =
+    !change.mayBeAutomatic && !isMonitored && !isSynced && !isOrchestrated(instance.service);
   record(change, 'service', 'deleted', { Node: node.node.Node, Service, ServiceID, IsRequested });
 }
 

@@ -1,6 +1,6 @@
 /**
  * Finds the services that are down, by the rules of the `ServiceDown` alert in `monitoring/service-alerts.yml`. A requested
- * deregistration also ends an outage here, whereas Prometheus cannot tell it from an automatic one.
+ * deregistration also ends an outage. Prometheus learns of that from `retiredServices`.
  */
 
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
@@ -11,7 +11,7 @@ import { keysUnder, nameKey } from '../collections/byte-text.ts';
 import { ALL } from '../collections/ordered-map.ts';
 import { entriesOf, recentEntries } from '../history/history.ts';
 import { type QueryResult, resultFrom } from '../query-result.ts';
-import type { StoredHistoryEntry } from '../records.ts';
+import type { HistoryRecord, StoredHistoryEntry } from '../records.ts';
 import type { Tables } from '../tables.ts';
 import { topic } from '../topics.ts';
 import { nodeOf } from './catalog-queries.ts';
@@ -23,6 +23,16 @@ const PENDING_MS = 600_000;
 /** A shorter failure ends with the removal, as when a process stops just before its deregistration. */
 const CONFIRMED_MS = 30_000;
 const OUTLASTS_MS = 3_600_000;
+/** Longer than the alerts that a retirement ends. */
+export const RETIRED_MS = OUTLASTS_MS + PENDING_MS;
+
+export interface RetiredService extends Pick<StoredHistoryEntry, 'Node' | 'Service' | 'TimeMs'> {
+  /** The instance was removed with its node, which had no failed agent. */
+  readonly isWithLiveNode: boolean;
+}
+
+/** The result depends only on the history up to the last registration or removal. */
+const knownRetirements = new WeakMap<HistoryRecord, readonly RetiredService[]>();
 
 /** Returns the outages by service name, including some that have ended or not yet begun. */
 export function* outages(tables: Tables): Steps<QueryResult<Outage[]>> {
@@ -41,18 +51,9 @@ export function* outages(tables: Tables): Steps<QueryResult<Outage[]>> {
     }
     // Without a history, it is unknown for how long an instance has been pending.
     if (tables.history.size === 0) continue;
-    health ??= Map.groupBy(yield* latestEntries(tables, 'health'), (each) =>
-      each.Service === '' ? `node ${nameKey(each.Node)}` : `service ${each.Service}`,
-    );
+    health ??= yield* healthBySubject(tables);
     const own = registrations.get(Service) ?? [];
-    const nodes = new Set(
-      [...instances.map(({ Node }) => Node.Node), ...own.flatMap(({ From, Node }) => [From, Node])].map(
-        nameKey,
-      ),
-    );
-    const subjects = [`service ${Service}`, ...[...nodes].map((node) => `node ${node}`)];
-    const changes = [...subjects.flatMap((subject) => health?.get(subject) ?? []), ...own];
-    changes.sort((a, b) => b.Index - a.Index);
+    const changes = changesOf(Service, own, instances, health);
     const { FromMs, removedMs } = outageOf(yield* pastPeriods(tables, instances, changes));
     if (FromMs === undefined && removedMs === undefined) continue;
     const Node = (own.find(({ Action }) => Action === 'deleted') ?? instances[0]?.Node)?.Node ?? '';
@@ -72,8 +73,62 @@ export function* outages(tables: Tables): Steps<QueryResult<Outage[]>> {
   };
 }
 
+/** Returns the services that were down when their last instance was deregistered on request. */
+export function* retiredServices(tables: Tables): Steps<readonly RetiredService[]> {
+  const record = tables.history.get('service');
+  if (record === undefined) return [];
+  const known = knownRetirements.get(record);
+  if (known !== undefined) return known;
+  const retired: RetiredService[] = [];
+  let health: Map<string, StoredHistoryEntry[]> | undefined;
+  let nodeRemovals: Set<number> | undefined;
+  for (const [Service, own] of Map.groupBy(yield* latestEntries(tables, 'service'), (each) => each.Service)) {
+    const [last] = own;
+    if (!last?.IsRequested || (yield* unavailableInstances(tables, Service))?.length !== 0) continue;
+    const { Index, Node, TimeMs } = last;
+    health ??= yield* healthBySubject(tables);
+    const changes = changesOf(Service, own, [], health);
+    if (!endsOutage(yield* pastPeriods(tables, [], changes))) continue;
+    nodeRemovals ??= new Set(
+      (yield* latestEntries(tables, 'node')).flatMap((each) => (each.Action === 'deleted' ? each.Index : [])),
+    );
+    const hadFailedAgent = changes.some((each) => each.Index === Index && each.CheckID === 'serfHealth');
+    retired.push({ Node, Service, TimeMs, isWithLiveNode: nodeRemovals.has(Index) && !hadFailedAgent });
+  }
+  knownRetirements.set(record, retired);
+  return retired;
+}
+
+/** Whether an outage would have outlasted the last requested deregistration, had that been automatic. */
+function endsOutage(periods: readonly Period[]): boolean {
+  const untilRemoval = periods.slice(0, periods.findLastIndex(({ isRetirement }) => isRetirement) + 1);
+  return outageOf(untilRemoval.map((each) => ({ ...each, isRetirement: false }))).removedMs !== undefined;
+}
+
+function* healthBySubject(tables: Tables): Steps<Map<string, StoredHistoryEntry[]>> {
+  return Map.groupBy(yield* latestEntries(tables, 'health'), (each) =>
+    each.Service === '' ? `node ${nameKey(each.Node)}` : `service ${each.Service}`,
+  );
+}
+
+/** A service's registrations, and the health changes of it and its nodes, newest first. */
+function changesOf(
+  service: string,
+  registrations: readonly StoredHistoryEntry[],
+  instances: readonly HealthEntry[],
+  health: ReadonlyMap<string, readonly StoredHistoryEntry[]>,
+): StoredHistoryEntry[] {
+  const nodes = [
+    ...instances.map(({ Node }) => Node.Node),
+    ...registrations.flatMap(({ From, Node }) => [From, Node]),
+  ];
+  const subjects = [`service ${service}`, ...new Set(nodes.map((node) => `node ${nameKey(node)}`))];
+  const changes = [...subjects.flatMap((subject) => health.get(subject) ?? []), ...registrations];
+  return changes.sort((a, b) => b.Index - a.Index);
+}
+
 /** Returns the entries that can matter to a current outage, newest first. */
-function* latestEntries(tables: Tables, kind: 'health' | 'service'): Steps<StoredHistoryEntry[]> {
+function* latestEntries(tables: Tables, kind: 'health' | 'node' | 'service'): Steps<StoredHistoryEntry[]> {
   const record = tables.history.get(kind);
   if (record === undefined) return [];
   const entries = recentEntries(record).reverse();

@@ -11,7 +11,7 @@ import { CONDITIONS_PATH, GatewayCondition, MEMBER_REPORT_PATH, MemberReport } f
 import { LedgerEntry, MIGRATION_PATH, Migration, MigrationOutcome, MigrationUpdate } from '../migration.ts';
 import { BATCH_PATH, BatchResult } from '../read-batch.ts';
 import { anything, bool, int, listOf, mapOf, optional, struct, text } from '../schema.ts';
-import { Lock, NodeInfo, Outage, ServiceSummary } from '../ui.ts';
+import { Lock, NodeInfo, Outage, Retirement, ServiceSummary } from '../ui.ts';
 import { UnknownHealth } from '../unknown-health.ts';
 import { ACL_OPERATIONS } from './acl-operations.ts';
 import { AGENT_OPERATIONS } from './agent-operations.ts';
@@ -61,6 +61,13 @@ export const INTERNAL_OPERATIONS = {
     'The services that are down.',
     listOf(Outage),
     READ,
+  ),
+  internalUiRetirements: get(
+    '/v1/internal/ui/retirements',
+    'no-store',
+    'The services that were retired in the last 70 minutes.',
+    listOf(Retirement),
+    ['dc'],
   ),
   internalUiUnknownHealth: get(
     '/v1/internal/ui/unknown-health',

@@ -305,6 +305,43 @@ describe.runIf(prometheus !== undefined)('service alerts', () => {
     });
   });
 
+  describe('a failing service that is removed after ten minutes', () => {
+    const ALERTS = '1 * ALERTS{alertstate="firing"}';
+    const BOTH = ['ServiceDown', 'ServiceVanished'].map(labelsOf);
+    const removed = (retired, later = '') => ({
+      ...instances(
+        { critical: `1x9 stale ${later}`.trim() },
+        `${GONE} ${later.replaceAll('1x', '0x')}`.trim(),
+      ),
+      [`proconsul_service_retired{${WEB},instance="g1"}`]: `_x10 ${retired}`,
+    });
+
+    test.each([
+      ['is retired', '_ 1x69 stale'],
+      ['is retired, with a gap during an election', '1x10 stale _x2 1x55 stale'],
+    ])('stops paging if it %s', (_, retired) => {
+      check(removed(retired), ALERTS, { 9: [labelsOf('ServiceDown')], 11: [] });
+      check(removed(retired), 'max_over_time(ALERTS{alertstate="firing"}[78m])', { 90: [] });
+    });
+
+    test.each([
+      ['is still looked up', '_ 0x69'],
+      ['is looked up again', '1x5 0x64'],
+      ['is no longer reported as retired', '1x5 stale'],
+    ])('pages if it %s', (_, retired) => check(removed(retired), ALERTS, { 25: BOTH }));
+
+    test('pages if it returns, fails and is removed automatically', () =>
+      check(
+        removed('1x2 stale', '_x2 1x1 stale'),
+        '1 * ALERTS{alertname="ServiceDown",alertstate="firing"}',
+        {
+          12: [],
+          14: [labelsOf('ServiceDown')],
+          16: [labelsOf('ServiceDown')],
+        },
+      ));
+  });
+
   test('ServiceVanished resolves after an hour', () => {
     const expected = { 65: [labelsOf('ServiceVanished')], 75: [] };
     check(instances({ passing: '2x9 stale' }, GONE), '1 * ALERTS{alertstate="firing"}', expected);

@@ -7,17 +7,21 @@ import { badRequest, permissionDenied } from '../../../../shared/errors.ts';
 import { plainAddress } from '../../../../shared/formats/ip.ts';
 import type { ConsumerList, ConsumerReport } from '../../../../shared/model/consumers.ts';
 import type { Source } from '../../../../shared/model/member-report.ts';
+import type { Retirement } from '../../../../shared/model/ui.ts';
 import { AclFilter, type Caller } from '../../../acl/caller.ts';
 import type { Steps } from '../../../lib/steps.ts';
+import { canReadInstance } from '../../../rpc/visible.ts';
+import { RETIRED_MS, retiredServices } from '../../../state/catalog/outages.ts';
 import { keysUnder, nameKey } from '../../../state/collections/byte-text.ts';
 import { snapshotOf, type Tables } from '../../../state/tables.ts';
 import { executedQuery } from '../../access/facts.ts';
 import { TimeSlicer } from '../../reads/time-slicer.ts';
 import type { LeaderContext } from '../leader-context.ts';
-import { gapsIn } from '../members/gaps.ts';
-import type { MemberTable } from '../members/member-table.ts';
+import { gapsIn, hasLookupsOfLiveMembers } from '../members/gaps.ts';
+import { CURRENT_INTERVALS, type MemberTable } from '../members/member-table.ts';
 import { addressIndexer, addressOnNode, callersOf } from './callers.ts';
 import { type ConsumerRecord, decay, listConsumers } from './listing.ts';
+import { withUse } from './retirements.ts';
 
 /** About 600 bytes each. */
 export const CAPACITY = { registered: 50_000, missing: 1000 };
@@ -76,6 +80,30 @@ export class Consumers {
       Gaps.push('Monitors, which watch nearly every service, do not count as dependencies.');
     if (omitted > 0) Gaps.push(`${omitted} entries are omitted.`);
     return { ...list, Since: timeOf(Math.max(this.#startMs, oldestMs)), Gaps };
+  }
+
+  async retirements({ authorizer }: Caller): Promise<Retirement[]> {
+    const { consumerReportIntervalMs: intervalMs, env, lan } = this.#context;
+    const tables = snapshotOf(this.#context.tables());
+    const filter = new AclFilter(authorizer);
+    const agents = new Set(lan.members().map(({ name }) => nameKey(name)));
+    const retired = (await this.#slices.run(retiredServices(tables))).filter(
+      ({ Node, Service, TimeMs, isWithLiveNode }) =>
+        env.clock.nowMs() - TimeMs < RETIRED_MS &&
+        canReadInstance(filter, Node, Service) &&
+        // An agent also leaves for a reboot.
+        !(isWithLiveNode && agents.has(nameKey(Node))),
+    );
+    if (retired.length === 0) return [];
+    const nowMs = env.clock.monotonicMs();
+    const records = [...this.#registered.values(), ...this.#missing.values()];
+    const isComplete =
+      intervalMs > 0 &&
+      nowMs - Math.max(this.#startMs, this.#droppedMs) >= CURRENT_INTERVALS * intervalMs &&
+      hasLookupsOfLiveMembers(this.#members, this.#context);
+    return this.#slices.run(
+      withUse(retired, tables, { records, isComplete, nowMs, originMs: env.clock.nowMs() - nowMs }),
+    );
   }
 
   *#record(source: Source, report: ConsumerReport, nowMs: number): Steps<void> {

@@ -23,7 +23,7 @@ import { findMonitors } from './monitors.ts';
 const MINUTE_MS = 60_000;
 const MAX_CONSUMERS = 1000;
 const MAX_DEPENDENCIES = 10_000;
-const ACTIVE_MS = 600_000;
+export const ACTIVE_MS = 600_000;
 /** Covers a delayed report, and Prometheus, which by default watches a removed service for up to 30 s. */
 const REACTION_INTERVALS = 1.5;
 /** The time constant of the moving average. */
@@ -156,7 +156,7 @@ export function* listConsumers(
 }
 
 /** Whether the client keeps looking up a service after its removal. A single lookup may only verify that. */
-function stillDepends(
+export function stillDepends(
   tables: Tables,
   { intervalMs, lookup, previousSeenMs, seenMs }: ConsumerRecord,
   removedMs: number,

@@ -21,14 +21,27 @@ export function* gapsIn(
     .map(({ name }) => name)
     .filter((name) => !table.get({ source: 'agent', name }, fact));
   yield* unreported(TITLES[fact], 'agent', agents, (name) => filter.canRead('node', name));
-  // A gateway that has stopped was still reporting when it was last seen.
-  const gateways = table
-    .current('polls')
-    .filter((poll) => !table.get(poll, fact, poll.receivedMs))
-    .map(({ name }) => gatewayNameOf(name));
-  yield* unreported(TITLES[fact], 'gateway', [...new Set(gateways)], () => filter.canRead('operator', ''));
+  yield* unreported(TITLES[fact], 'gateway', unreportedGateways(table, fact), () =>
+    filter.canRead('operator', ''),
+  );
   if (wan?.members().some(({ status, tags }) => status === 'alive' && tags.dc !== datacenter))
     yield `${TITLES[fact]} from other datacenters are not counted.`;
+}
+
+/** Leaves out failed agents, because one of them is usually the dead host in question. */
+export function hasLookupsOfLiveMembers(table: MemberTable, { lan }: LeaderContext): boolean {
+  return (
+    lan
+      .members()
+      .every(({ name, status }) => status !== 'alive' || table.get({ source: 'agent', name }, 'lookups')) &&
+    unreportedGateways(table, 'lookups').length === 0
+  );
+}
+
+function unreportedGateways(table: MemberTable, fact: keyof typeof TITLES): string[] {
+  // A gateway that has stopped was still reporting when it was last seen.
+  const polls = table.current('polls').filter((poll) => !table.get(poll, fact, poll.receivedMs));
+  return [...new Set(polls.map(({ name }) => gatewayNameOf(name)))];
 }
 
 function* unreported(what: string, source: Source, names: string[], isVisible: (name: string) => boolean) {
