@@ -109,13 +109,14 @@ test.each([
   ['{{ GetInterfaceIP "docker0" }}{{ GetPublicIP }}', true, '203.1.114.5', 0],
   ['{{ GetInterfaceIP "docker0" }} {{- GetPublicIP }}', true, '203.1.114.5', 0],
   ['{{ GetInterfaceIP "docker0" }} {{ GetPublicIP }}', false, ' 203.1.114.5', 0],
+  ['{{ GetPrivateInterfaces | exclude "name" "eth" | attr "address" }}', false, '172.17.0.1', 1],
   ['127.0.0.1 {{ GetInterfaceIP "eth9" }}', true, '127.0.0.1 ', 1],
 ])('beside an interface without a carrier, %s (list: %s) is %j', (text, isList, expected, warnings) => {
   const unmatched = [];
   const host = {
     ...HOST,
     carrierless: () => [{ name: 'docker0', address: '172.17.0.1', prefixBits: 16 }],
-    onUnmatched: (template) => unmatched.push(template),
+    warn: (template) => unmatched.push(template),
   };
   expect(expandTemplates(text, host, isList)).toBe(expected);
   expect(unmatched).toHaveLength(warnings);

@@ -19,7 +19,7 @@ export interface HostNetwork {
   readonly defaultInterface?: string | undefined;
   /** The addresses of interfaces without a carrier, for a template that matches no other. */
   readonly carrierless?: () => readonly NamedAddress[];
-  readonly onUnmatched?: (template: string) => void;
+  readonly warn?: (message: string) => void;
 }
 
 interface Scope extends Pick<HostNetwork, 'defaultInterface'> {
@@ -56,7 +56,12 @@ export function expandTemplates(text: string, host: HostNetwork, isList = false)
   if (usual !== unmatched) return usual;
   const others = (host.carrierless?.() ?? []).map((each) => interfaceAddress(each, false));
   const wider = expand(text, { ...host, addresses: [...addresses, ...others] });
-  if (wider === unmatched) host.onUnmatched?.(text.trim());
+  if (wider === unmatched) host.warn?.(`address template ${text.trim()} matches no address`);
+  // Without a name or network, the intended interface may only lack its address so far.
+  else if (!/GetInterfaceIP|include\s+["`](name|network|address)/.test(text))
+    host.warn?.(
+      `address template ${text.trim()} matches only ${wider.trim()}, whose interface has no carrier`,
+    );
   return wider;
 }
 

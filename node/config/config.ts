@@ -45,19 +45,14 @@ export function realHostFacts(): HostFacts {
 export function buildConfig(loaded: LoadedConfig, host: HostFacts): Config {
   return withLocations(loaded.sources, '', () => {
     const tree = mergeTrees(impliedBy(loaded.tree, host), loaded.tree);
-    const unmatched = new Set<string>();
-    const onUnmatched = (template: string) =>
-      unmatched.add(`address template ${template} matches no address`);
-    const config = withDerivedValues(
-      settingsFrom(tree, loaded.isDev, { ...host, onUnmatched }),
-      loaded.isDev,
-      host,
-    );
+    const ofTemplates = new Set<string>();
+    const warn = (message: string) => ofTemplates.add(message);
+    const config = withDerivedValues(settingsFrom(tree, loaded.isDev, { ...host, warn }), loaded.isDev, host);
     rejectConflicts(config, loaded.tree, host);
     rejectUnsupportedSecurity(loaded.tree);
     return deepFreeze({
       ...config,
-      warnings: [...loaded.warnings, ...unmatched, ...warningsFor(config, loaded.tree)],
+      warnings: [...loaded.warnings, ...ofTemplates, ...warningsFor(config, loaded.tree)],
     });
   });
 }
