@@ -37,8 +37,6 @@ export async function gather(
       // The caller reports unreachable agents.
       const response = await sendTo(node, asking, LOCAL_TIMEOUT_MS).catch(() => undefined);
       if (response === undefined) return;
-      // A new server that reaches no leader cannot resolve the token. It must not fail the other agents' lists.
-      if (request.kind.isRead && nodes.length > 1 && (await isLeadershipLost(response))) return;
       const former = latest.get(node);
       if (former !== undefined) superseded.push(former);
       latest.set(node, response);
@@ -46,10 +44,22 @@ export async function gather(
     });
     behind = nodes.filter((node) => (indexIn(latest.get(node), APPLIED_HEADER) ?? moved) < moved);
   }
+  if (request.kind.isRead) for (const node of await undecided(latest)) latest.delete(node);
   const responses = nodes
     .map((node) => latest.get(node))
     .map((response) => response && { ...response, headers: withoutHeaders(response.headers, INTERNAL) });
   return { responses, behind, superseded: behind.length > 0 ? superseded : [] };
+}
+
+/** A new server that reaches no leader cannot resolve the token. It counts as missing, unless that would leave only "not found". */
+async function undecided(responses: ReadonlyMap<PoolNode, UpstreamResponse>): Promise<PoolNode[]> {
+  const nodes: PoolNode[] = [];
+  let hasResult = false;
+  for (const [node, response] of responses) {
+    if (await isLeadershipLost(response)) nodes.push(node);
+    else hasResult ||= response.status !== 404;
+  }
+  return hasResult ? nodes : [];
 }
 
 /** Undefined for commands, errors and Consul. */
