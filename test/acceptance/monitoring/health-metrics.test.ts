@@ -25,6 +25,7 @@ const exporter = findConsulExporter();
 const prometheus = findPrometheus();
 const SHARED = new RegExp(
   `^(?:${Object.keys(HEALTH_METRICS)
+    .filter((each) => each !== 'proconsul_service_retired')
     .filter((name) => name.startsWith('consul_'))
     .join('|')})[{ ]`,
 );

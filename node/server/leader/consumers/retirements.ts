@@ -41,7 +41,14 @@ export function* withUse(
     const clients = recent.get(Service.toLowerCase())?.filter((record) => !isMonitor(record)) ?? [];
     if (clients.some((record) => stillDepends(tables, record, removedMs, nowMs)))
       return { Service, IsInUse: true };
-    const isTooEarly = clients.some(({ intervalMs }) => nowMs - removedMs < CURRENT_INTERVALS * intervalMs);
+    const isTooEarly = clients.some((record) => nowMs - removedMs < verdictDelayMs(record));
     return isComplete && !isTooEarly ? { Service, IsInUse: false } : { Service };
   });
+}
+
+/** The time in which this client would make two more lookups, and they would be reported. */
+function verdictDelayMs({ intervalMs, previousSeenMs, seenMs }: ConsumerRecord): number {
+  const periodMs = seenMs - (previousSeenMs ?? seenMs);
+  // After a longer pause, the lookup was probably a person's.
+  return Math.max(CURRENT_INTERVALS * intervalMs, periodMs < ACTIVE_MS ? 2 * periodMs + intervalMs : 0);
 }
