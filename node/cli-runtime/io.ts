@@ -10,6 +10,8 @@ export interface CliIo {
   readonly flush?: () => Promise<void>;
   /** Writes text to standard error without adding a newline. */
   readonly err: (text: string) => void;
+  /** Whether standard output is a TTY. */
+  readonly isOutTerminal?: boolean;
   /** Whether standard error is a TTY. */
   readonly isErrTerminal?: boolean;
   /** Reads standard input to the end. */

@@ -31,6 +31,7 @@ const io: CliIo = {
     for await (const line of createInterface({ input: process.stdin })) return line;
     return '';
   },
+  isOutTerminal: process.stdout.isTTY === true,
   isErrTerminal: process.stderr.isTTY === true,
   env: process.env,
   clock: realEnv.clock,

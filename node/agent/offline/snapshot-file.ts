@@ -1,6 +1,7 @@
-/** Verifies and inspects snapshot archives on disk. */
+/** Verifies and inspects snapshot archives without a server. */
 
 import { open } from 'node:fs/promises';
+import { Readable } from 'node:stream';
 import { clusterName } from '../../../shared/cluster-identity.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ObjectSelectors } from '../../../shared/undo/selection.ts';
@@ -11,9 +12,12 @@ import { SnapshotStats } from '../../state/snapshots/snapshot-stats.ts';
 import type { Tables } from '../../state/tables.ts';
 import { selectedObjects } from '../../state/undo/objects.ts';
 
-/** Reads the file in one pass. @throws the errors of `readArchive`, or a file system error */
-export async function verifySnapshot(path: string): Promise<ArchiveMeta> {
-  return readArchive((await open(path)).createReadStream(), async () => {});
+/** A file's path, or the chunks of an archive. */
+export type SnapshotSource = string | readonly Uint8Array[];
+
+/** Reads the archive in one pass. @throws the errors of `readArchive`, or a file system error */
+export async function verifySnapshot(source: SnapshotSource): Promise<ArchiveMeta> {
+  return readArchive(await streamOf(source), async () => {});
 }
 
 /**
@@ -23,9 +27,9 @@ export async function verifySnapshot(path: string): Promise<ArchiveMeta> {
  * @throws like `verifySnapshot`, or Error if the snapshot is from another program or a newer release
  */
 export async function dryRunRestore(
-  path: string,
+  source: SnapshotSource,
 ): Promise<{ meta: ArchiveMeta; counts: Record<string, number> }> {
-  const { meta, tables } = await loadSnapshot(path);
+  const { meta, tables } = await loadSnapshot(source);
   return {
     meta,
     counts: {
@@ -54,7 +58,7 @@ let lastTrial: Promise<unknown> = Promise.resolve();
 export function trialLoad(path: string): Promise<string | undefined> {
   const trial = lastTrial.then(async () => {
     const reader = new SnapshotReader(trialLoaderOf);
-    await readArchive((await open(path)).createReadStream(), async (chunk) => reader.push(chunk));
+    await readArchive(await streamOf(path), async (chunk) => reader.push(chunk));
     const identity = clusterIdentity(reader.finish());
     return identity && clusterName(identity);
   });
@@ -74,9 +78,9 @@ export async function readSnapshotObjects(
   return selectedObjects(tables, selectors);
 }
 
-async function loadSnapshot(path: string): Promise<{ meta: ArchiveMeta; tables: Tables }> {
+async function loadSnapshot(source: SnapshotSource): Promise<{ meta: ArchiveMeta; tables: Tables }> {
   const reader = new SnapshotReader();
-  const meta = await readArchive((await open(path)).createReadStream(), async (chunk) => reader.push(chunk));
+  const meta = await readArchive(await streamOf(source), async (chunk) => reader.push(chunk));
   return { meta, tables: reader.finish() };
 }
 
@@ -94,7 +98,7 @@ export interface SnapshotContents {
  * @throws like `verifySnapshot`
  */
 export async function inspectSnapshot(
-  path: string,
+  source: SnapshotSource,
   partOf?: (key: string) => string | undefined,
 ): Promise<SnapshotContents> {
   const sums = new SnapshotStats(partOf);
@@ -106,8 +110,12 @@ export async function inspectSnapshot(
       problem = messageOf(error);
     }
   };
-  const archive = (await open(path)).createReadStream();
+  const archive = await streamOf(source);
   const meta = await readArchive(archive, async (chunk) => take(() => sums.push(chunk)));
   take(() => sums.finish());
   return { meta, sums, problem };
+}
+
+async function streamOf(source: SnapshotSource): Promise<Readable> {
+  return typeof source === 'string' ? (await open(source)).createReadStream() : Readable.from(source);
 }

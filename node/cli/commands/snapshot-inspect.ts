@@ -2,9 +2,11 @@
 
 import { messageOf } from '../../../shared/errors.ts';
 import { systemText } from '../../../shared/formats/go-errors.ts';
-import type { SnapshotContents } from '../../agent/offline/snapshot-file.ts';
+import type { SnapshotContents, SnapshotSource } from '../../agent/offline/snapshot-file.ts';
+import type { CliIo } from '../../cli-runtime/io.ts';
 import { spacedTable } from '../../cli-runtime/table.ts';
 import { bool, command as defineCommand, int, text } from '../command.ts';
+import { readData } from '../data-argument.ts';
 
 /** Consul's record type names. Other tables are listed under their own names. */
 const RECORDS: Readonly<Record<string, string>> = {
@@ -30,7 +32,8 @@ export const command = defineCommand({
   synopsis: 'Describes a snapshot file',
   usage: `Usage: proconsul snapshot inspect [options] FILE
 
-  Verifies a snapshot file and prints its metadata and record sizes.
+  Verifies a snapshot file and prints its metadata and record sizes. The FILE
+  "-" is standard input.
 
       $ proconsul snapshot inspect backup.snap`,
   flags: {
@@ -49,7 +52,8 @@ export const command = defineCommand({
       flags.kvdetails && key.startsWith(flags.kvfilter)
         ? key.split('/').slice(0, flags.kvdepth).join('/')
         : undefined;
-    const { meta, problem, sums } = await inspectSnapshot(path, partOf).catch((error: unknown) => {
+    const source = await sourceOf(path, io);
+    const { meta, problem, sums } = await inspectSnapshot(source, partOf).catch((error: unknown) => {
       const isUnopened = error instanceof Error && 'syscall' in error && error.syscall === 'open';
       throw new Error(
         isUnopened
@@ -117,4 +121,8 @@ function byteSize(bytes: number): string {
 export function fileOf([file]: readonly string[]): string {
   if (file === undefined) throw new Error('Missing FILE argument');
   return file;
+}
+
+export async function sourceOf(file: string, io: CliIo): Promise<SnapshotSource> {
+  return file === '-' ? [await readData(file, io)] : file;
 }

@@ -1,9 +1,11 @@
+import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterEach, expect, test } from 'vitest';
-import { reportedMode } from '../../../shared/testing/platform.ts';
+import { isPosix, reportedMode } from '../../../shared/testing/platform.ts';
 import { stateWithKeys } from '../../agent/testing/snapshot-state.ts';
 import { type FakeAgent, startFakeAgent } from '../testing/fake-agent.ts';
 import { runCli } from '../testing/run-cli.ts';
@@ -209,4 +211,44 @@ test('save closes the response when the file cannot be written', async () => {
     `Error writing unverified snapshot file: open ${path}.unverified: no such file or directory\n`,
   );
   await expect.poll(() => agent?.open.size).toBe(0);
+});
+
+test('"-" is standard output or input, and messages go to standard error', async () => {
+  const body = snapshotArchive({ state: await stateWithKeys(['a']) });
+  agent = await startFakeAgent({
+    'GET /v1/snapshot': { body },
+    'PUT /v1/snapshot': { headers: { 'X-Proconsul-Warning': 'a token is missing' } },
+  });
+  const options = { address: agent.address, stdin: undefined };
+  const onBytes = (bytes) => Object.assign(options, { stdin: bytes });
+  expect(await runCli(['snapshot', 'save', '-'], { ...options, onBytes })).toMatchObject({
+    code: 0,
+    err: 'Saved and verified snapshot to index 16\n',
+  });
+  expect((await runCli(['snapshot', 'verify', '-'], options)).out).toMatch(/^Keys +1$/m);
+  expect((await runCli(['snapshot', 'inspect', '-'], options)).out).toMatch(/^ KVS +1 /m);
+  expect(await runCli(['snapshot', 'restore', '-'], options)).toEqual({
+    code: 0,
+    out: 'Restored snapshot\n',
+    err: 'Warning: a token is missing\n',
+  });
+  expect(agent.requests.at(-1)?.body).toEqual(body);
+});
+
+test.each([
+  ['unexpected EOF', [], false],
+  ['A terminal would damage', [], true],
+  ['needs the name of a regular file', ['-append-filename=dc'], false],
+])('save writes nothing to standard output after the error "%s"', async (text, flags, isOutTerminal) => {
+  agent = await startFakeAgent({ 'GET /v1/snapshot': { body: whole.subarray(0, 200) } });
+  const run = await runCli(['snapshot', 'save', ...flags, '-'], { address: agent.address, isOutTerminal });
+  expect(run).toEqual({ code: 1, out: '', err: expect.stringContaining(text) });
+});
+
+test.runIf(isPosix)('save writes to a named pipe instead of replacing it', async () => {
+  agent = await startFakeAgent({ 'GET /v1/snapshot': { body: whole } });
+  const path = join(folder, 'pipe');
+  execFileSync('mkfifo', [path]);
+  const [bytes, { code }] = await Promise.all([readFile(path), runCli(['snapshot', 'save', path], agent)]);
+  expect([bytes, code, statSync(path).isFIFO()]).toEqual([whole, 0, true]);
 });

@@ -1,14 +1,21 @@
 /** `snapshot`: saves, restores and inspects the servers' state. */
 
-import { open, rename, rm } from 'node:fs/promises';
+import { open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join, parse } from 'node:path';
+import type { Readable } from 'node:stream';
 import { withErrorPrefix } from '../../../shared/errors.ts';
 import { systemText } from '../../../shared/formats/go-errors.ts';
-import type { ApiClient } from '../../cli-runtime/api-client.ts';
+import { WARNING_HEADER } from '../../../shared/http/warning-header.ts';
+import { type ApiClient, readChunks } from '../../cli-runtime/api-client.ts';
+import type { CliIo } from '../../cli-runtime/io.ts';
 import { table } from '../../cli-runtime/table.ts';
 import { clientCommand } from '../client-command.ts';
 import { type CommandGroup, command as defineCommand, text } from '../command.ts';
-import { fileOf, command as inspect } from './snapshot-inspect.ts';
+import { readData } from '../data-argument.ts';
+import { fileOf, command as inspect, sourceOf } from './snapshot-inspect.ts';
+
+const STANDARD_OUTPUT = ['-', '/dev/stdout'];
+const SAVED = 'Saved and verified snapshot to index';
 
 const save = clientCommand({
   synopsis: 'Writes the cluster state to a file',
@@ -16,6 +23,7 @@ const save = clientCommand({
 
   Downloads a consistent copy of the cluster state, verifies it and writes it
   to FILE. The file contains ACL tokens and KV data, so keep it private.
+  The FILE "-" is standard output.
 
   With ACLs, use a management token.
 
@@ -31,12 +39,17 @@ const save = clientCommand({
     ),
   },
   maxArgs: 1,
-  async run({ args, client, flags }) {
+  async run({ args, client, flags, io }) {
     const requested = flags['append-filename'].split(',').filter((part) => part !== '');
+    if (await isStream(fileOf(args))) {
+      if (requested.length > 0) throw new Error('-append-filename needs the name of a regular file');
+      io.err(`${SAVED} ${await saveToStream(fileOf(args), client, io)}\n`);
+      return 0;
+    }
     const file = requested.length === 0 ? fileOf(args) : await describedName(fileOf(args), requested, client);
     const unverified = `${file}.unverified`;
     try {
-      return `Saved and verified snapshot to index ${await saveTo(file, unverified, client)}\n`;
+      return `${SAVED} ${await saveTo(file, unverified, client)}\n`;
     } catch (error) {
       await rm(unverified, { force: true });
       throw error;
@@ -48,7 +61,8 @@ const restore = clientCommand({
   synopsis: 'Replaces the cluster state with a snapshot',
   usage: `Usage: proconsul snapshot restore [options] FILE
 
-  Replaces the whole cluster state with the contents of FILE.
+  Replaces the whole cluster state with the contents of FILE, or of standard
+  input if FILE is "-".
 
   Writes made since the snapshot was taken are lost, including new tokens.
   Save a snapshot of the current state first if you may need it.
@@ -58,12 +72,12 @@ const restore = clientCommand({
       $ proconsul snapshot restore backup.snap`,
   maxArgs: 1,
   failure: 'Error restoring snapshot',
-  async run({ args, client }) {
+  async run({ args, client, io }) {
     const path = fileOf(args);
-    const file = await open(path).catch((error: unknown) => {
-      throw new Error(`Error opening snapshot file: open ${path}: ${systemText(error)}`);
-    });
-    await client.open({ method: 'PUT', path: '/v1/snapshot', body: file.createReadStream() });
+    const body = await (path === '-' ? readData(path, io) : openArchive(path));
+    const response = await client.open({ method: 'PUT', path: '/v1/snapshot', body });
+    for (const warning of response.headersDistinct[WARNING_HEADER.toLowerCase()] ?? [])
+      io.err(`Warning: ${warning}\n`);
     return 'Restored snapshot\n';
   },
 });
@@ -73,16 +87,17 @@ const verify = defineCommand({
   usage: `Usage: proconsul snapshot verify FILE
 
   Restores a snapshot file in memory, as a server would, and summarizes its
-  contents. Works offline and changes nothing.
+  contents. Works offline and changes nothing. The FILE "-" is standard input.
 
       $ proconsul snapshot verify backup.snap`,
   maxArgs: 1,
-  async run({ args }) {
+  async run({ args, io }) {
     const path = fileOf(args);
     const { dryRunRestore: rehearseRestore } = await import('../../agent/offline/snapshot-file.ts');
-    const { counts, meta } = await withErrorPrefix('Error verifying snapshot', rehearseRestore(path));
+    const source = await sourceOf(path, io);
+    const { counts, meta } = await withErrorPrefix('Error verifying snapshot', rehearseRestore(source));
     const rows = Object.entries(counts).map(([what, count]) => [what, String(count)]);
-    return `${path} can be restored, to index ${meta.Index}\n\n${table(['Type', 'Count'], ...rows)}`;
+    return `${path === '-' ? 'The snapshot' : path} can be restored, to index ${meta.Index}\n\n${table(['Type', 'Count'], ...rows)}`;
   },
 });
 
@@ -119,6 +134,41 @@ async function describedName(file: string, requested: readonly string[], client:
   );
   const { dir, ext, name } = parse(file);
   return join(dir, `${name}${described.join('')}${ext}`);
+}
+
+async function openArchive(path: string): Promise<Readable> {
+  const file = await open(path).catch((error: unknown) => {
+    throw new Error(`Error opening snapshot file: open ${path}: ${systemText(error)}`);
+  });
+  return file.createReadStream();
+}
+
+/** A rename would replace a pipe or device instead of writing to it. */
+async function isStream(file: string): Promise<boolean> {
+  if (STANDARD_OUTPUT.includes(file)) return true;
+  // The attempt to write reports any other error than a missing file.
+  const found = await stat(file).catch(() => undefined);
+  return found !== undefined && (found.isFIFO() || found.isCharacterDevice());
+}
+
+/** Holds the archive in memory, so that the reader gets no unverified byte. @returns the snapshot's index */
+async function saveToStream(file: string, client: ApiClient, io: CliIo): Promise<number> {
+  const isOutput = STANDARD_OUTPUT.includes(file);
+  if (isOutput && io.isOutTerminal)
+    throw new Error(
+      'A terminal would damage the snapshot. Redirect the output, and pass -T to docker compose exec.',
+    );
+  const chunks: Buffer[] = [];
+  const download = client
+    .open({ method: 'GET', path: '/v1/snapshot' })
+    .then((response) => readChunks(response, (chunk) => chunks.push(chunk)));
+  await withErrorPrefix('Error saving snapshot', download);
+  const { verifySnapshot } = await import('../../agent/offline/snapshot-file.ts');
+  const { Index } = await withErrorPrefix('Error verifying snapshot', verifySnapshot(chunks));
+  if (isOutput) for (const chunk of chunks) io.out(chunk);
+  else await withErrorPrefix('Error writing snapshot', writeFile(file, chunks));
+  await io.flush?.();
+  return Index;
 }
 
 /** `file` appears only once it is complete, verified and synced. @returns the snapshot's index */

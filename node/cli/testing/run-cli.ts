@@ -16,7 +16,8 @@ export interface RunOptions {
   /** The value of `CONSUL_HTTP_ADDR`. Defaults to a closed port. */
   readonly address?: string;
   readonly env?: Readonly<Record<string, string>>;
-  readonly stdin?: string;
+  readonly stdin?: string | Buffer;
+  readonly isOutTerminal?: boolean;
   readonly interrupted?: AbortSignal;
   readonly clock?: Clock;
   /** Called with the accumulated standard output after each write. */
@@ -37,7 +38,8 @@ export async function runCli(args: readonly string[], options: RunOptions = {}):
       err += text;
     },
     readStdin: async () => Buffer.from(options.stdin ?? ''),
-    readLine: async () => options.stdin ?? '',
+    readLine: async () => String(options.stdin ?? ''),
+    isOutTerminal: options.isOutTerminal === true,
     env: {
       PATH: process.env.PATH,
       CONSUL_HTTP_ADDR: options.address ?? '127.0.0.1:1',
