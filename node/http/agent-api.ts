@@ -116,7 +116,7 @@ export interface AgentApi extends LocalOperations {
 
   /** Rejects with a `ConsulError` before any archive data is produced or read. See `SnapshotAccess`. */
   saveSnapshot(options: SnapshotOptions): Promise<SavedSnapshot>;
-  restoreSnapshot(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void>;
+  restoreSnapshot(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<string[]>;
 
   /** Applies to the WAN pool and every LAN pool, or with `isLocalOnly` to the local LAN pool. */
   keyring(args: KeyringArgs, isLocalOnly: boolean, token: string): Promise<readonly KeyringResult[]>;

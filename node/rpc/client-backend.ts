@@ -184,13 +184,16 @@ class RemoteBackend implements ClientBackend {
     );
   }
 
-  async restoreSnapshot(snapshotOptions: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
+  async restoreSnapshot(
+    snapshotOptions: SnapshotOptions,
+    archive: AsyncIterable<Uint8Array>,
+  ): Promise<string[]> {
     const request: SnapshotRequest = { ...snapshotOptions, kind: 'restore', isForwarded: false };
     // A server rejects the request before the upload starts, so it can be retried on another.
     const target = await this.#withFailover('Snapshot.Restore', 'write', (address) =>
       remoteSnapshots(address, this.#pool).restore(request),
     );
-    await target.take(archive);
+    return target.take(archive);
   }
 
   #call(request: RpcRequest, signal: AbortSignal | undefined): Promise<RpcReply> {

@@ -20,7 +20,7 @@ import {
   sendReply,
   unpackRequest,
 } from './messages.ts';
-import { readSnapshotHead, type SnapshotService } from './snapshots.ts';
+import { readSnapshotHead, restoredHead, type SnapshotService } from './snapshots.ts';
 
 /** Handles requests from other agents. */
 export interface RpcService {
@@ -160,8 +160,7 @@ async function serveSnapshot(
     return;
   }
   stream.send(100, '', '', false);
-  await target.take(body);
-  stream.send(200, '', '');
+  stream.send(200, restoredHead(await target.take(body)), '');
 }
 
 /** Cancels a stalled stream, so that it neither pins a snapshot nor blocks other restores. */

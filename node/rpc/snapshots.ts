@@ -29,8 +29,11 @@ export interface SavedSnapshot {
 
 /** A server that has accepted a restore and awaits the archive. */
 export interface RestoreTarget {
-  /** Resolves when every later read sees the restored state. Rejects with a `ConsulError`; nothing is applied then. */
-  take(archive: AsyncIterable<Uint8Array>): Promise<void>;
+  /**
+   * Resolves with warnings for the operator, when every later read sees the restored state. Rejects with a
+   * `ConsulError`; nothing is applied then.
+   */
+  take(archive: AsyncIterable<Uint8Array>): Promise<string[]>;
   /** Called instead of `take` when there will be no archive. */
   abandon(): void;
 }
@@ -44,7 +47,7 @@ export interface SnapshotService {
 /** Saving and restoring as the agent's HTTP API needs it. */
 export interface SnapshotAccess {
   saveSnapshot(options: SnapshotOptions): Promise<SavedSnapshot>;
-  restoreSnapshot(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void>;
+  restoreSnapshot(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<string[]>;
 }
 
 const NO_BYTES = new Uint8Array(0);
@@ -68,7 +71,7 @@ export function remoteSnapshots(address: string, pool: ConnectionPool): Snapshot
             // Race both, so that a rejection does not wait for the upload, nor a failed upload for the
             // response.
             await Promise.race([response, stream.writeAll(archive)]);
-            await response;
+            return new URLSearchParams((await response).head).getAll('warning');
           } finally {
             stream.cancel();
           }
@@ -86,6 +89,11 @@ async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
 function snapshotHead({ datacenter, isForwarded, isStale, kind, token }: SnapshotRequest): string {
   const flags = { stale: String(isStale), forwarded: String(isForwarded) };
   return new URLSearchParams({ kind, dc: datacenter, token, ...flags }).toString();
+}
+
+/** Encodes the response head of a restore. Releases before 0.8.0 send an empty one, and ignore it. */
+export function restoredHead(warnings: readonly string[]): string {
+  return new URLSearchParams(warnings.map((text): [string, string] => ['warning', text])).toString();
 }
 
 /** @throws ConsulError 400 if the head is malformed */

@@ -7,6 +7,7 @@ import type { AutopilotSettings } from '../../shared/model/autopilot.ts';
 import { AgentTokens } from '../acl/agent-tokens.ts';
 import { AuthorizerCache } from '../acl/authorizer-cache.ts';
 import { ALLOW_ALL_RESOLVER, type CallerResolver } from '../acl/caller-resolver.ts';
+import { initialTokens } from '../acl/initial-tokens.ts';
 import { createRemoteTokens, createUnreplicatedTokens } from '../acl/remote-tokens.ts';
 import type { RaftEvent, RaftNode, RaftRole, StateMachine } from '../raft/types.ts';
 import type { Backend } from '../rpc/backend.ts';
@@ -215,7 +216,12 @@ export class ServerCore {
       env,
       log: options.log.named('snapshot'),
       propose: (command) => this.writes.propose(command),
-      restored: () => this.#duties?.stateReplaced(),
+      restored: async () => this.#duties?.stateReplaced(),
+      tables: () => store.tables,
+      initialTokens: () =>
+        options.acl.enabled && options.datacenter === options.primaryDatacenter
+          ? initialTokens(this.#tokens.initial)
+          : [],
     });
     this.snapshots = new SnapshotPath({ ...shared, pool, store, restoreRun: this.#restoreRun });
     this.backups = monitorBackups(

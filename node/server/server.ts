@@ -180,7 +180,7 @@ class RunningServer implements Server {
     return this.#core().snapshots.saveSnapshot(options);
   }
 
-  async restoreSnapshot(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
+  async restoreSnapshot(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<string[]> {
     return this.#core().snapshots.restoreSnapshot(options, archive);
   }
 

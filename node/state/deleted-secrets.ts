@@ -1,4 +1,4 @@
-/** Remembers deleted management tokens by the digest of their secret, so that a configuration file cannot revive one. */
+/** Remembers deleted initial and management tokens by the digest of their secret, so that a configuration file cannot revive one. */
 
 import { hash } from 'node:crypto';
 import { type AclToken, MANAGEMENT_POLICY } from '../../shared/model/acl.ts';
@@ -7,10 +7,14 @@ import { clusterLevel } from './cluster-level.ts';
 import type { Tables } from './tables.ts';
 
 export const INITIAL_TOKEN_DESCRIPTION = 'Initial Management Token';
+/** With a policy's name, the description of the other initial tokens. */
+export const SCOPED_TOKEN_PREFIX = 'Initial token: ';
 
 /** Separate prefixes in `indexes`, so that a program that issues many management tokens cannot displace the configured ones. */
 const INITIAL = 'deleted-initial-token.';
 const OTHER = 'deleted-management-token.';
+const SCOPED = 'deleted-scoped-token.';
+const PREFIXES = [INITIAL, OTHER, SCOPED];
 const MAX_PER_PREFIX = 1000;
 
 /** Any server's file may name the secret, so the decision rests on the token alone. */
@@ -20,8 +24,9 @@ export function recordDeletedSecret({ index, tables }: Change, token: AclToken):
     token.CreateIndex === tables.indexes.get('acl-bootstrap');
   const isManagement =
     token.AuthMethod === undefined && token.Policies?.some(({ ID }) => ID === MANAGEMENT_POLICY);
-  if (clusterLevel(tables) < 7 || !(isInitial || isManagement)) return;
-  const prefix = isInitial ? INITIAL : OTHER;
+  const isScoped = clusterLevel(tables) >= 8 && token.Description.startsWith(SCOPED_TOKEN_PREFIX);
+  if (clusterLevel(tables) < 7 || !(isInitial || isManagement || isScoped)) return;
+  const prefix = isInitial ? INITIAL : isManagement ? OTHER : SCOPED;
   tables.indexes.set(prefix + digestOf(token.SecretID), index);
   let [count, oldest, oldestIndex] = [0, '', Number.POSITIVE_INFINITY];
   tables.indexes.scanPrefix(prefix, (deletedAt, key) => {
@@ -32,7 +37,18 @@ export function recordDeletedSecret({ index, tables }: Change, token: AclToken):
 }
 
 export function isDeletedSecret({ indexes }: Tables, secret: string): boolean {
-  return [INITIAL, OTHER].some((prefix) => indexes.get(prefix + digestOf(secret)) !== undefined);
+  return PREFIXES.some((prefix) => indexes.get(prefix + digestOf(secret)) !== undefined);
+}
+
+/** Copies the record of a deletion, if there is one, from the state that a restore has replaced. */
+export function keepDeletedSecret({ index, tables }: Change, replaced: Tables, secret: string): void {
+  for (const prefix of PREFIXES) {
+    const key = prefix + digestOf(secret);
+    if (replaced.indexes.get(key) === undefined) continue;
+    tables.indexes.set(key, index);
+    // The token will not bootstrap a snapshot without ACLs, and anybody else could.
+    if (prefix !== SCOPED && !tables.indexes.get('acl-bootstrap')) tables.indexes.set('acl-bootstrap', index);
+  }
 }
 
 function digestOf(secret: string): string {

@@ -1,5 +1,6 @@
 /** `/v1/snapshot`: saves and restores the server state as an archive. */
 
+import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import type { SnapshotOptions } from '../../rpc/snapshots.ts';
 import { EMPTY_OK, errorReply, metaHeaders, type Reply, type StreamReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -19,8 +20,8 @@ async function save(request: HttpRequest): Promise<StreamReply> {
 async function restore(request: HttpRequest): Promise<Reply> {
   const { agent } = request.context.dependencies;
   try {
-    await agent.restoreSnapshot(optionsOf(request), request.bodyStream());
-    return EMPTY_OK;
+    const warnings = await agent.restoreSnapshot(optionsOf(request), request.bodyStream());
+    return { ...EMPTY_OK, headers: [...EMPTY_OK.headers, ...warningHeaders(warnings)] };
   } catch (error) {
     await request.dropBody();
     return { ...errorReply(error), closes: true };

@@ -294,11 +294,12 @@ export class FakeAgent implements AgentApi {
     return { meta: { index: 7, knownLeader: true, lastContactMs: 3 }, archive: pieces() };
   }
 
-  async restoreSnapshot(_options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
+  async restoreSnapshot(_options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<string[]> {
     if (this.snapshotFailure !== undefined) throw this.snapshotFailure;
     const parts: Uint8Array[] = [];
     for await (const part of archive) parts.push(part);
     this.archive = Buffer.concat(parts);
+    return [];
   }
 
   async keyring(args: KeyringArgs, isLocalOnly: boolean): Promise<readonly KeyringResult[]> {

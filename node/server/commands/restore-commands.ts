@@ -2,6 +2,7 @@
 
 import type { Steps } from '../../lib/steps.ts';
 import { record } from '../../state/history/history.ts';
+import { carryInitialTokens } from './carried-tokens.ts';
 import { type Stamp, storeCommand } from './commands.ts';
 
 /** Discards any restore in progress. `id` is a UUID chosen by the leader. */
@@ -25,15 +26,17 @@ export const restorePiece = storeCommand(
 
 /**
  * Replaces the state and returns the index of that change. `snapshotIndex` comes from the archive's metadata.
+ * From level 8, the leader adds the secrets of its configured initial tokens.
  */
 export const finishRestore = storeCommand(
   'restore-finish',
   2,
   function* (
     store,
-    fields: { id: string; pieces: number; snapshotIndex: number } & Stamp,
+    fields: { id: string; pieces: number; snapshotIndex: number; initialSecrets?: readonly string[] } & Stamp,
     index,
   ): Steps<number> {
+    const replaced = store.tables;
     const restored = yield* store.finishRestore(
       fields.id,
       fields.pieces,
@@ -41,9 +44,10 @@ export const finishRestore = storeCommand(
       index,
       fields.nowMs,
     );
-    store.change(index, fields.nowMs ?? 0, (change) =>
-      record(change, 'config', 'changed', { Key: 'snapshot', Detail: 'restored' }),
-    );
+    store.change(index, fields.nowMs ?? 0, (change) => {
+      record(change, 'config', 'changed', { Key: 'snapshot', Detail: 'restored' });
+      carryInitialTokens(change, replaced, fields.initialSecrets ?? []);
+    });
     return restored;
   },
 );

@@ -8,6 +8,7 @@ import { logRetried } from '../../../shared/failure-log.ts';
 import { ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, MANAGEMENT_POLICY } from '../../../shared/model/acl.ts';
 import { BUILT_IN_POLICIES } from '../../acl/built-in.ts';
 import { policyHash } from '../../acl/content-hash.ts';
+import { initialTokens } from '../../acl/initial-tokens.ts';
 import { newToken } from '../../acl/new-token.ts';
 import {
   bootstrapIndex,
@@ -17,7 +18,11 @@ import {
   withId,
   withName,
 } from '../../state/acl.ts';
-import { INITIAL_TOKEN_DESCRIPTION, isDeletedSecret } from '../../state/deleted-secrets.ts';
+import {
+  INITIAL_TOKEN_DESCRIPTION,
+  isDeletedSecret,
+  SCOPED_TOKEN_PREFIX,
+} from '../../state/deleted-secrets.ts';
 import { bootstrapped, setObjects } from '../commands/acl-commands.ts';
 import { resultOf } from '../commands/commands.ts';
 import type { LeaderContext } from './leader-context.ts';
@@ -61,19 +66,16 @@ async function makeScopedTokens({
   tables,
 }: LeaderContext): Promise<void> {
   if (bootstrapIndex(tables()) !== 0) return;
-  const readsNodes = 'node_prefix "" { policy = "read" }';
-  const readsServices = 'service_prefix "" { policy = "read" }';
-  for (const [secret, Name, ...rules] of [
-    [tokens.initialAgent, 'agents', 'node_prefix "" { policy = "write" }', readsServices],
-    [tokens.initialGateway, 'gateways', readsNodes, 'session "gateway" { policy = "write" }'],
-    // Prometheus asks an agent for its datacenter.
-    [tokens.initialDiscovery, 'discovery', readsNodes, readsServices, 'agent_prefix "" { policy = "read" }'],
-  ] as const) {
-    if (secret === '' || tokenBySecret(tables(), secret) !== undefined) continue;
+  for (const { policy: initial, secret } of initialTokens(tokens)) {
+    if (initial === undefined || tokenBySecret(tables(), secret) || isDeletedSecret(tables(), secret))
+      continue;
+    const { Name, Rules } = initial;
     const ID = withName(tables(), POLICIES, Name)?.ID ?? randomUuid(env.random);
-    const policy = { ID, Name, Description: '', Rules: rules.join('\n') };
+    const policy = { ID, Name, Description: '', Rules };
     resultOf(await propose(setObjects('acl-policies', { ...policy, Hash: policyHash(policy) })));
-    resultOf(await propose(setObjects('acl-tokens', newToken(env, secret, `Initial token: ${Name}`, [ID]))));
+    resultOf(
+      await propose(setObjects('acl-tokens', newToken(env, secret, SCOPED_TOKEN_PREFIX + Name, [ID]))),
+    );
     log.info('Created ACL token from configuration', { policy: Name });
   }
 }

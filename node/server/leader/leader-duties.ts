@@ -196,19 +196,22 @@ export class LeaderDuties {
     return found;
   }
 
-  /** After a snapshot restore, restarts the session timers and reconciles the restored catalog. */
-  stateReplaced(): void {
+  /**
+   * After a snapshot restore, restarts the session timers and reconciles the restored catalog. Resolves once the
+   * configured management token is valid again.
+   */
+  async stateReplaced(): Promise<void> {
     if (this.#isStopped || !this.#leadership.isReady) return;
     this.#sessions.forgetAll();
     this.#startSessions();
     this.#tombstones.noteDeletion();
     this.#members.reconcileAll();
+    await initializeAcls(this.#options);
     void this.#resumeAfterRestore();
   }
 
-  /** Keeps the configured management token valid, and makes every agent compare its services with the catalog. */
+  /** Makes every agent compare its services with the catalog. */
   async #resumeAfterRestore(): Promise<void> {
-    await initializeAcls(this.#options);
     await sleep(this.#options.env.clock, RESYNC_DELAY_MS);
     if (!this.#isStopped) this.#announce();
   }

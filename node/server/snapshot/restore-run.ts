@@ -5,8 +5,11 @@ import { deflateRaw } from 'node:zlib';
 import { type Env, randomUuid } from '../../../shared/env.ts';
 import { ConsulError, refused, toConsulError } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import type { InitialToken } from '../../acl/initial-tokens.ts';
+import { hasExpired, tokenBySecret } from '../../state/acl.ts';
 import { FrameLengths } from '../../state/snapshots/frames.ts';
 import { levelOfSnapshot } from '../../state/snapshots/snapshot.ts';
+import type { Tables } from '../../state/tables.ts';
 import { type Command, isRefused } from '../commands/commands.ts';
 import { abortRestore, beginRestore, finishRestore, restorePiece } from '../commands/restore-commands.ts';
 import type { LevelGate } from '../level-gate.ts';
@@ -33,7 +36,10 @@ export interface RestoreRunOptions {
   /** Proposes a command and resolves with the result of `apply`. */
   readonly propose: (command: Command) => Promise<unknown>;
   /** Called after a snapshot has replaced the state. */
-  readonly restored: () => void;
+  readonly restored: () => Promise<void>;
+  readonly tables: () => Tables;
+  /** None without ACLs, or in a secondary datacenter. */
+  readonly initialTokens: () => readonly InitialToken[];
 }
 
 /** Invariant: one restore at a time; the log holds pieces of a restore only between its begin and its end. */
@@ -45,8 +51,12 @@ export class RestoreRun {
     this.#options = options;
   }
 
-  /** Rejects with a `ConsulError` if the archive is invalid, leaving the state unchanged. */
-  async restore(archive: AsyncIterable<Uint8Array>): Promise<void> {
+  /**
+   * Rejects with a `ConsulError` if the archive is invalid, leaving the state unchanged.
+   *
+   * @returns the manual step for each initial token that the restore has removed
+   */
+  async restore(archive: AsyncIterable<Uint8Array>): Promise<string[]> {
     if (this.#isBusy) throw new ConsulError('conflict', 500, 'another snapshot is being restored');
     this.#isBusy = true;
     const upload = new PieceUpload(randomUuid(this.#options.env.random), this.#options, (command) =>
@@ -54,9 +64,15 @@ export class RestoreRun {
     );
     try {
       const meta = await readArchive(archive, (chunk) => upload.take(chunk));
-      await upload.finish(meta.Index);
-      this.#options.restored();
+      const configured = this.#options.initialTokens();
+      const valid = configured.filter((token) => this.#isValid(token));
+      const secrets = configured.map(({ secret }) => secret);
+      await upload.finish(meta.Index, secrets);
+      await this.#options.restored();
       this.#options.log.info('restored user snapshot', { id: meta.ID, index: meta.Index });
+      const steps = valid.filter((token) => !this.#isValid(token)).map(manualStep);
+      for (const step of steps) this.#options.log.warn(step);
+      return steps;
     } catch (error) {
       await upload.settled();
       if (upload.hasStarted) await this.#abort(upload.id);
@@ -69,6 +85,11 @@ export class RestoreRun {
   /** Discards the pieces of a restore that an earlier leader did not finish. */
   async dropLeftover(id: string): Promise<void> {
     if (!this.#isBusy) await this.#abort(id);
+  }
+
+  #isValid({ secret }: InitialToken): boolean {
+    const token = tokenBySecret(this.#options.tables(), secret);
+    return token !== undefined && !hasExpired(token, this.#options.env.clock.nowMs());
   }
 
   async #apply(command: Command): Promise<void> {
@@ -86,6 +107,11 @@ export class RestoreRun {
       });
     }
   }
+}
+
+function manualStep({ policy, setting }: InitialToken): string {
+  const name = policy?.Name ?? 'global-management';
+  return `the restored state lacks the token in the servers' acl.tokens.${setting}, so its users are refused. Unless it was deleted on purpose, check the policy with "proconsul acl policy read -name=${name}", and run "proconsul acl token create -policy-name=${name} -secret=SECRET" with that setting's value. See "Tokens after a restore" in docs/operate/backups.md`;
 }
 
 /** Splits the state into pieces. Nothing is proposed until the format marker has been verified. */
@@ -119,10 +145,11 @@ class PieceUpload {
     if (this.#heldBytes >= PIECE_BYTES) await this.#flush();
   }
 
-  async finish(snapshotIndex: number): Promise<void> {
+  async finish(snapshotIndex: number, initialSecrets: readonly string[]): Promise<void> {
     if (this.#heldBytes > 0 || !this.hasStarted) await this.#flush();
     await this.#inFlight;
-    await this.#apply(finishRestore({ id: this.id, pieces: this.#sequence, snapshotIndex }));
+    const tokens = this.#levels.level >= 8 && { initialSecrets };
+    await this.#apply(finishRestore({ id: this.id, pieces: this.#sequence, snapshotIndex, ...tokens }));
   }
 
   async #flush(): Promise<void> {

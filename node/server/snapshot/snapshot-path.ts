@@ -47,9 +47,12 @@ export class SnapshotPath implements SnapshotService, SnapshotAccess {
     return this.save({ ...snapshotOptions, kind: 'save', isForwarded: false });
   }
 
-  async restoreSnapshot(snapshotOptions: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
+  async restoreSnapshot(
+    snapshotOptions: SnapshotOptions,
+    archive: AsyncIterable<Uint8Array>,
+  ): Promise<string[]> {
     const target = await this.restore({ ...snapshotOptions, kind: 'restore', isForwarded: false });
-    await target.take(archive);
+    return target.take(archive);
   }
 
   async save(request: SnapshotRequest): Promise<SavedSnapshot> {
