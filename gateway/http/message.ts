@@ -160,3 +160,8 @@ export async function errorText(response: UpstreamResponse): Promise<string> {
     return '';
   }
 }
+
+/** Whether the agent says that the request's token does not exist, as opposed to lacking a permission. */
+export function isUnknownToken(response: UpstreamResponse): boolean {
+  return response.status === 403 && textOf(response).includes('ACL not found');
+}

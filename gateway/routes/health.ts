@@ -14,6 +14,7 @@ import { textResponse } from '../http/message.ts';
 import { hashed } from '../http/secrets.ts';
 import { renderMetrics } from '../telemetry/metrics.ts';
 import type { Upstream } from '../upstream/attempt.ts';
+import { TOKEN_REJECTED } from '../upstream/pool-poller.ts';
 
 interface Dependencies extends Upstream {
   readonly tokens: TokenValidator;
@@ -37,8 +38,9 @@ export function ready(services: Dependencies): Handler {
     await poller.refreshIfStale();
     const isReady = poller.hasLeader() && pool.usable(clock.monotonicMs()).length > 0;
     c.header(TIME_HEADER, String(Math.floor(clock.nowMs())));
-    if (!isReady) c.header(CERTIFICATE_ERROR_HEADER, certificateError(services));
-    return isReady ? c.text('ready\n') : c.text('no leader is known\n', 503);
+    if (isReady) return c.text('ready\n');
+    c.header(CERTIFICATE_ERROR_HEADER, certificateError(services));
+    return c.text(`${poller.isTokenRejected() ? TOKEN_REJECTED : 'no leader is known'}\n`, 503);
   };
 }
 

@@ -9,7 +9,7 @@ import { lacksOutageDiscovery } from '../cache/outage-discovery.ts';
 import { readToken, type TokenValidator } from '../cache/token-validator.ts';
 import { tokenOf } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';
-import { credentials, jsonOf, textOf } from '../http/message.ts';
+import { credentials, isUnknownToken, jsonOf } from '../http/message.ts';
 import type { Route } from '../http/route.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, internalRead } from '../upstream/request.ts';
@@ -73,5 +73,5 @@ async function isRejected(live: Dispatch, token: string): Promise<boolean> {
   if (token === '') return false;
   // `doctor` reports unreachable servers by itself.
   const response = await readToken(live, token).catch(() => undefined);
-  return response?.status === 403 && textOf(response).includes('ACL not found');
+  return response !== undefined && isUnknownToken(response);
 }

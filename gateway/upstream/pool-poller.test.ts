@@ -34,7 +34,7 @@ function setUp(
   const requested: string[] = [];
   const cluster = new ClusterChoice(undefined, clock, silentLogger);
   const poller = createPoolPoller({
-    token: '',
+    token: 'own',
     cluster,
     pool,
     transport: {
@@ -68,6 +68,24 @@ test('prefers a listing with a leader over one without', async () => {
   await poller.refresh();
   expect(poller.hasLeader()).toBe(true);
   expect(pool.usable(0).map(({ name }) => name)).toEqual(['b', 'c']);
+});
+
+test('reports a rejected token only while that explains the missing listing', async () => {
+  const refusal = (text) => ({ status: 403, headers: [], body: Buffer.from(text) });
+  const unknown = refusal('ACL not found');
+  let responses = [];
+  const { clock, poller } = setUp((url) => responses[url === 'http://a' ? 0 : 1]);
+  const isRejectedAfter = async (...given) => {
+    responses = given;
+    await clock.advanceAsync(60_000);
+    await poller.refresh();
+    return poller.isTokenRejected();
+  };
+  expect(await isRejectedAfter(unknown, undefined)).toBe(true);
+  expect(await isRejectedAfter(undefined, undefined)).toBe(false);
+  expect(await isRejectedAfter(refusal('Permission denied'), refusal('Forbidden'))).toBe(false);
+  expect(await isRejectedAfter(unknown, json([entry('a'), entry('b')]))).toBe(false);
+  expect(await isRejectedAfter(unknown, unknown)).toBe(true);
 });
 
 test('polls the leader first, every second and immediately after a failure', async () => {

@@ -6,7 +6,7 @@
 import { IGNORED, LOOKUP_HEADER } from '../../shared/consumers/header.ts';
 import { type Clock, type Random, randomUuid, repeat, type Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
-import { credentials, type HeaderList, NO_BODY } from '../http/message.ts';
+import { credentials, type HeaderList, isUnknownToken, NO_BODY } from '../http/message.ts';
 import type { AwaitedServices } from './awaited-services.ts';
 import { admits } from './circuit-breaker.ts';
 import type { ClusterChoice } from './cluster-choice.ts';
@@ -38,6 +38,8 @@ export interface PoolPoller extends OutageState {
   commonHeaders(): HeaderList;
   /** Whether the last listing reported a leader. */
   hasLeader(): boolean;
+  /** Whether the last poll got no listing, and an agent did not know the gateway's token. */
+  isTokenRejected(): boolean;
   /** Whether the agents run Consul, which lacks Proconsul's internal endpoints. */
   isPlainConsul(): boolean;
   /** Whether the agents are known to run Proconsul. Before the first listing, neither this nor `isPlainConsul` holds. */
@@ -94,12 +96,15 @@ const NOT_A_POLL = [LOOKUP_HEADER, IGNORED];
 const HIDDEN =
   'the gateway lacks permission to list the pool, so heartbeats cannot reach services outside GATEWAY_NODES: set GATEWAY_TOKEN to a token with node_prefix "" read';
 
+export const TOKEN_REJECTED = "the agents that respond reject this gateway's token (GATEWAY_TOKEN)";
+
 /** In-flight polls, at most one per agent. */
 type PendingPolls = Map<PoolNode, Promise<PoolListing | undefined>>;
 
 interface Polling extends PoolPollerOptions {
   readonly restrict: RestrictListing;
   readonly isStopped: () => boolean;
+  readonly onTokenRejected: () => void;
   readonly outage: OutageDetector;
   readonly survey: ClusterSurvey | undefined;
   /** Undefined on Workers, which do not poll in the background. */
@@ -117,6 +122,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     ...given,
     survey: given.cluster && new ClusterSurvey({ ...given, cluster: given.cluster, get: getAnywhere }),
     isStopped: () => isStopped,
+    onTokenRejected: () => rejections++,
     presence: given.isLongRunning
       ? new Presence(given.name ?? randomUuid(given.random), given.pollMs)
       : undefined,
@@ -142,6 +148,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let wasReachable = true;
   let unreachable: ReadonlySet<PoolNode> = new Set();
   let hasLeader = false;
+  let rejections = 0;
+  let isTokenRejected = false;
   const open: PendingPolls = new Map();
   /** The last known leader, and when it became unresponsive or stepped down. */
   let leader: PoolNode | undefined;
@@ -170,13 +178,18 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   const poll = async (): Promise<void> => {
     startedAtMs = clock.monotonicMs();
     if (savedCluster !== undefined && latest === undefined) cluster?.resume(await savedCluster.load());
+    const earlierRejections = rejections;
     const listing =
       (isLeaderDoubted && (await askFollower())) ||
       (await pollAgents(options, options.isLongRunning ? open : new Map()));
     if (!listing?.hasLeader && (await survey(false))) return poll();
+    isTokenRejected = listing === undefined && rejections > earlierRejections;
     if (listing === undefined) {
       if (wasReachable && !isStopped)
-        logger.error('failed to list the pool from any agent', { tried: pool.nodes().length });
+        logger.error('failed to list the pool from any agent', {
+          tried: pool.nodes().length,
+          ...(isTokenRejected && { error: TOKEN_REJECTED }),
+        });
       wasReachable = false;
       hasLeader = false;
       return;
@@ -300,6 +313,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     },
     commonHeaders: () => latest?.commonHeaders ?? [],
     hasLeader: () => hasLeader,
+    isTokenRejected: () => isTokenRejected,
     isOutage: outage.isOutage,
     isDegraded: () => outage.isDegraded() || !hasLeader || isElecting(),
     waitFor: outage.waitFor,
@@ -370,7 +384,12 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
   const startMs = clock.monotonicMs();
   if (admits(node.circuit, startMs) === 'trial') pool.note(node, 'trial', startMs);
   try {
-    const get = getter(options, options.presence?.report(startMs));
+    const send = getter(options, options.presence?.report(startMs));
+    const get: Get = async (url, target) => {
+      const response = await send(url, target);
+      if (options.token !== '' && isUnknownToken(response)) options.onTokenRejected();
+      return response;
+    };
     const listing = await listPool(node.url, seeds, get, fanOutWidth(options.transport));
     pool.note(node, 'answered', clock.monotonicMs());
     node.pollError = '';

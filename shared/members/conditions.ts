@@ -33,7 +33,7 @@ export const GATEWAY_FINDINGS = {
     severity: 'problem',
     when: "An agent's `agent`, `default` or `dns` token, or one of a gateway's tokens, does not exist, or an agent's DNS token can read no node.",
     remedy:
-      'Create a token. Give it to an agent with `proconsul acl set-agent-token` and in its `acl.tokens`, or restart the gateway with it.',
+      'After a loss of data or a restore, see docs/operate/backups.md. Otherwise create a token. Give it to an agent with `proconsul acl set-agent-token` and in its `acl.tokens`, or restart the gateway with it.',
   },
   'log-lines-lost': {
     severity: 'problem',

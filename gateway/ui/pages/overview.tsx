@@ -29,6 +29,7 @@ import type { Live } from '../live/live.ts';
 import { type Check, readChecks, readToleratedFailures, type ServiceRow } from '../model.ts';
 import { onDemand } from '../on-demand.tsx';
 import { useLive, useScope } from '../scope.ts';
+import { RejectedTokens } from './cluster-gateways.tsx';
 
 const Dependents = onDemand('Dependents', false);
 
@@ -40,6 +41,7 @@ export function Overview() {
       <PageHead title="Current problems">
         <Servers />
       </PageHead>
+      <RejectedTokens />
       <Loaded live={services}>
         {(rows) => (
           <>

@@ -101,7 +101,7 @@ export function SignInForm({ actions, problem, isSwitching }: SignInFormProps) {
           <button type="submit">Use token</button>
         </div>
       </div>
-      {/* Compose publishes its ports only on loopback. */}
+      {/* The command works only on the machine that runs Compose. */}
       {['127.0.0.1', 'localhost'].includes(location.hostname) && (
         <p class="quiet">
           With Docker Compose, get the token with{' '}
