@@ -31,7 +31,7 @@ RUN npm run build && tar -xf "$(npm pack --silent --ignore-scripts)"
 
 FROM runtime
 COPY --from=build /src/package ./
-COPY docker/entrypoint docker/healthy docker/init-cluster docker/monitoring-token /usr/local/bin/
+COPY docker/create-token docker/entrypoint docker/gateway-certificate.ts docker/healthy docker/init-cluster docker/monitoring-token /usr/local/bin/
 COPY docker/kubernetes-secret.ts ./
 RUN chmod 0755 packaging/proconsul.cjs \
   && ln -s /opt/proconsul/packaging/proconsul.cjs /usr/local/bin/proconsul \

@@ -1,7 +1,7 @@
 # Three servers, two client agents and a gateway. `docker compose up`, then use http://localhost:8500 and DNS on 8600.
 # ACLs deny by default. To get the management token:
 #   docker compose exec server1 cat /consul/cluster/management.token
-# `PROCONSUL_ACLS=false docker compose up` starts an open cluster instead.
+# .env.example lists the variables, and docs/start/compose.md covers other machines, HTTPS, backups and upgrades.
 # Profiles: `--profile prometheus` adds Prometheus on 9090, `--profile redis` a Redis for the gateway's shared state.
 # `docker compose --profile '*' down` removes the containers of all profiles.
 
@@ -11,7 +11,7 @@ x-program: &program
   pull_policy: never
   networks: [pool]
   # Docker Desktop defines this name, but Docker on Linux does not.
-  extra_hosts: &host ["host.docker.internal:host-gateway"]
+  extra_hosts: &host ["host.docker.internal:${PROCONSUL_HOST:-host-gateway}"]
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -47,6 +47,8 @@ services:
     working_dir: /consul
     environment:
       PROCONSUL_ACLS: ${PROCONSUL_ACLS:-true}
+      PROCONSUL_BIND: ${PROCONSUL_BIND:-127.0.0.1}
+      PROCONSUL_HTTPS_NAMES: ${PROCONSUL_HTTPS_NAMES:-}
     volumes:
       - cluster:/consul/cluster
       - server1-secrets:/consul/secrets/server1
@@ -109,8 +111,9 @@ services:
       client1: { condition: service_started }
     command: ["proconsul-gateway", "-config-file", "/consul/cluster/gateway/gateway.env"]
     environment:
-      # Recreates the container when the variable changes, because init then rewrites gateway.env.
+      # Recreates the container when these two change, because init then rewrites its files.
       PROCONSUL_ACLS: ${PROCONSUL_ACLS:-true}
+      PROCONSUL_HTTPS_NAMES: ${PROCONSUL_HTTPS_NAMES:-}
       GATEWAY_LISTEN: 0.0.0.0:8500
       GATEWAY_DNS_LISTEN: 0.0.0.0:8600
       GATEWAY_DNS_TOKEN: ${GATEWAY_DNS_TOKEN:-}
@@ -123,9 +126,9 @@ services:
       GATEWAY_STATE_DIR: /consul/data
     volumes: ["gateway-secrets:/consul/cluster:ro", "gateway-data:/consul/data"]
     ports:
-      - "127.0.0.1:8500:8500"
-      - "127.0.0.1:8600:8600/udp"
-      - "127.0.0.1:8600:8600/tcp"
+      - "${PROCONSUL_BIND:-127.0.0.1}:8500:8500"
+      - "${PROCONSUL_BIND:-127.0.0.1}:8600:8600/udp"
+      - "${PROCONSUL_BIND:-127.0.0.1}:8600:8600/tcp"
     healthcheck:
       test: ["CMD", "healthy", "/ready"]
       interval: 5s
@@ -138,21 +141,31 @@ services:
     profiles: [prometheus]
     command: ["monitoring-token"]
     environment:
+      <<: *server1
       PROCONSUL_ACLS: ${PROCONSUL_ACLS:-true}
-      CONSUL_HTTP_ADDR: gateway:8500
-      CONSUL_HTTP_TOKEN_FILE: /consul/cluster/management.token
-    volumes: ["server1-secrets:/consul/cluster:ro", "prometheus-secrets:/consul/secrets/prometheus:ro"]
+      PROCONSUL_HTTPS_NAMES: ${PROCONSUL_HTTPS_NAMES:-}
+    volumes:
+      - server1-secrets:/consul/cluster:ro
+      - prometheus-secrets:/consul/secrets/prometheus
+      - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro
     tmpfs: [/consul/data]
     depends_on: [gateway]
 
   prometheus:
-    image: prom/prometheus:v2.53.0@sha256:075b1ba2c4ebb04bc3a6ab86c06ec8d8099f8fda1c96ef6d104d9bb1def1d8bc
+    image: prom/prometheus:v3.16.0@sha256:e04987641b57704f408e31f6373ba4138ecf27cb4a165d24aabb6c38fddd0f06
     profiles: [prometheus]
+    restart: unless-stopped
     networks: [pool]
     extra_hosts: *host
     # The owner of the token file.
     user: "1000:1000"
-    command: ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/data"]
+    command:
+      # With HTTPS, monitoring-token writes an adapted copy of the file.
+      - --config.file=${PROCONSUL_HTTPS_NAMES:+/consul/cluster}/etc/prometheus/prometheus.yml
+      - --storage.tsdb.path=/data
+    environment:
+      # Recreates the container when the names in that copy change.
+      PROCONSUL_HTTPS_NAMES: ${PROCONSUL_HTTPS_NAMES:-}
     volumes:
       - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ./monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro
@@ -160,6 +173,7 @@ services:
       - prometheus-secrets:/consul/cluster:ro
       - prometheus-data:/data
     ports:
+      # Prometheus has no authentication, so PROCONSUL_BIND does not apply.
       - "127.0.0.1:9090:9090"
     depends_on:
       monitoring-token: { condition: service_completed_successfully }
@@ -167,6 +181,7 @@ services:
   redis:
     image: redis:7-alpine@sha256:4783bb5c3ecd5a93ce0a779ed2c44d5472043bb2cb7251f5390700748c62e62b
     profiles: [redis]
+    restart: unless-stopped
     networks: [pool]
 
 networks:

@@ -3,12 +3,17 @@ global:
   scrape_interval: 15s
   evaluation_interval: 15s
 
-rule_files: [alerts.yml, service-alerts.yml]
+rule_files: [/etc/prometheus/alerts.yml, /etc/prometheus/service-alerts.yml]
 
 scrape_configs:
   - job_name: consul-node-exporter
+    # Without it, Prometheus 3 fails the scrape of an exporter that sends no valid Content-Type.
+    fallback_scrape_protocol: PrometheusText0.0.4
     consul_sd_configs: &registry
       - server: gateway:8500
+        # With HTTPS, docker/monitoring-token replaces these two values.
+        scheme: &gateway-scheme http
+        tls_config: &gateway-tls {}
         authorization: { credentials_file: /consul/cluster/discovery.token }
         services: []
     relabel_configs:
@@ -22,6 +27,8 @@ scrape_configs:
 
   # The walk-through registers the gateway, whose metrics need a token. No other registered address may receive it.
   - job_name: walk-through
+    scheme: *gateway-scheme
+    tls_config: *gateway-tls
     authorization: &monitoring { credentials_file: /consul/cluster/monitoring.token }
     consul_sd_configs: *registry
     relabel_configs:
@@ -42,11 +49,15 @@ scrape_configs:
       - targets: [server1:8501, server2:8501, server3:8501, client1:8501, client2:8501]
 
   - job_name: proconsul-gateways
+    scheme: *gateway-scheme
+    tls_config: *gateway-tls
     authorization: *monitoring
     static_configs:
       - targets: [gateway:8500]
 
   - job_name: proconsul-health
+    scheme: *gateway-scheme
+    tls_config: *gateway-tls
     metrics_path: /v1/prometheus/health
     authorization: { credentials_file: /consul/cluster/discovery.token }
     static_configs:
