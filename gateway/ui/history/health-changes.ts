@@ -108,6 +108,8 @@ export function healthChanges(
   const entries = followMoves([...changes, ...older.filter((each) => !known.has(keyOf(each)))]);
   for (const entry of entries) {
     if (isMoveEntry(entry) && entry.Detail === undefined) continue;
+    // Only the reason of a failure has changed.
+    if (entry.Kind === 'health' && entry.From !== undefined && entry.From === entry.To) continue;
     const { Action, CheckID, Kind, Node, Service, ServiceID } = entry;
     const note = (key: string) => latest.has(key) || latest.set(key, entry);
     if (CheckID) note(`check ${Node}\n${CheckID}`);
