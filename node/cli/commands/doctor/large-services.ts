@@ -1,8 +1,10 @@
 /** Finds the services that have more healthy instances than a default DNS answer holds. */
 
+import { consumersPath } from '../../../../shared/consumers/describe.ts';
 import { UNCOUNTED } from '../../../../shared/consumers/header.ts';
 import { isHealthy } from '../../../../shared/dns/health.ts';
 import type { HealthEntry } from '../../../../shared/model/catalog.ts';
+import type { ConsumerList } from '../../../../shared/model/consumers.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import type { DnsDebugConfig } from './facts.ts';
 import type { FindingKind } from './finding.ts';
@@ -13,7 +15,7 @@ const MAX_SERVICES = 10;
 export const LARGE_SERVICES: FindingKind = {
   name: 'dns-answer-size',
   severity: 'warning',
-  when: 'A service has more healthy instances than `dns_config.udp_answer_limit` (3), and the queried agent has `enable_truncate` off. Only the ten largest services are checked.',
+  when: 'A service has more healthy instances than `dns_config.udp_answer_limit` (3), and the queried agent has `enable_truncate` off. Only the ten largest services are checked, and none whose consumers all use HTTP, such as exporters.',
   remedy:
     'This is harmless for clients that need one address. For load balancers that need all, set `dns_config.enable_truncate = true` on agents and in `-dns-config` on gateways, and give HAProxy `accepted_payload_size 8192`. See docs/guides/dns.md.',
   find: ({ largeServices = [] }) => largeServices,
@@ -40,10 +42,18 @@ export async function readLargeServices(
     const { bytes } = await client.send({ method: 'GET', path, headers: UNCOUNTED });
     const entries = JSON.parse(new TextDecoder().decode(bytes)) as HealthEntry[];
     const healthy = entries.filter((entry) => isHealthy(entry, false)).length;
-    if (healthy > limit)
+    if (healthy > limit && (await mayBeResolved(client, Name)))
       messages.push(
         `service "${Name}" has ${healthy} healthy instances, but a default DNS answer holds ${limit}`,
       );
   }
   return { messages, isFiltered: listing.headers.get('x-consul-results-filtered-by-acls') === 'true' };
+}
+
+/** False only if the leader knows all consumers, and they all use another protocol. */
+async function mayBeResolved(client: ApiClient, service: string): Promise<boolean> {
+  // The check of failing lookups reports this error.
+  const list = await client.get<ConsumerList>(consumersPath(service)).catch(() => undefined);
+  if (list === undefined || list.Gaps.length > 0 || list.Consumers.length === 0) return true;
+  return list.Consumers.some(({ Protocol }) => Protocol === 'dns');
 }

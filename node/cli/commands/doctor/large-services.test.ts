@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest';
+import { readLargeServices } from './large-services.ts';
+
+test.each([
+  [['http', 'prometheus'], [], 0],
+  [['http', 'dns'], [], 1],
+  [['http'], ['An agent does not report.'], 1],
+  [[], [], 1],
+  [undefined, [], 1],
+])(
+  'a large service with consumers over %j and the gaps %j gives %i warnings',
+  async (protocols, Gaps, count) => {
+    const bodyOf = (path) =>
+      path.endsWith('/services') ? [{ Name: 'node', InstanceCount: 4 }] : Array(4).fill({ Checks: [] });
+    const client = {
+      send: async ({ path }) => ({
+        status: 200,
+        headers: new Headers(),
+        bytes: Buffer.from(JSON.stringify(bodyOf(path))),
+      }),
+      get: async () =>
+        protocols
+          ? { Consumers: protocols.map((Protocol) => ({ Protocol })), Gaps }
+          : Promise.reject(new Error('no leader')),
+    };
+    expect((await readLargeServices(client, { DNSPort: 8600 })).messages).toHaveLength(count);
+  },
+);
