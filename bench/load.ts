@@ -25,6 +25,7 @@ import { freePorts } from '../shared/testing/ports.ts';
 import type { LoadResult } from './harness/http-load.ts';
 import {
   fill,
+  LEGEND,
   type LoadOptions,
   remove,
   requireInstances,
@@ -65,6 +66,11 @@ async function run(flags: ReturnType<typeof readFlags>): Promise<void> {
   await sleep(REPLICATION_MS);
   for (const target of targets) await requireInstances(target);
 
+  console.log(`${LEGEND}\n`);
+  if (gateway === undefined && peers.length === 0)
+    console.log(
+      "Ratios compare with Proconsul's own leader. To compare with Consul, as the README does, add --peer.",
+    );
   console.log(
     `${flags.connections} connections, ${flags.seconds} s per row. Targets take turns, and a row shows the turn with the median rate.\n`,
   );

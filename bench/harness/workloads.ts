@@ -75,6 +75,11 @@ export const WORKLOADS: readonly Workload[] = [
   { name: 'dns-srv', run: dns(33) },
 ];
 
+export const LEGEND = `catalog, health: list the ${INSTANCES} instances of one service; health with their checks
+kv-get, kv-put:  read or change one of ${KEYS} keys of ${VALUE.length} bytes
+register:        register one of ${REGISTERED} instances again, with new metadata
+dns-a, dns-srv:  resolve that service over UDP`;
+
 export function always(method: string, path: string): HttpWorkload['requests'] {
   return (url, { prefix, token } = DEFAULT_SCOPE) => {
     const bytes = httpRequestBytes(method, url, path.replace('{prefix}', prefix), undefined, token);
