@@ -21,12 +21,13 @@ groups:
         expr: sum without (status) (service:proconsul_instances:by_status{status=~"passing|warning|unchecked"})
 
       # Instances in maintenance are neither healthy nor failing. Pending ones fail after ten minutes.
+      # In Prometheus 3, a range of 10m would exclude the sample from ten minutes ago.
       - record: service:proconsul_instances:failing
         expr: |
           sum without (status) (
             service:proconsul_instances:by_status{status="critical"}
             or (
-              min_over_time(service:proconsul_instances:by_status{status="pending"}[10m])
+              min_over_time(service:proconsul_instances:by_status{status="pending"}[601s])
               and service:proconsul_instances:by_status offset 10m
             )
           )
