@@ -58,7 +58,7 @@ export async function debianRoot(...flags: string[]): Promise<string> {
 export const containerRoot = () =>
   debianRoot(
     '--variant=extract',
-    '--include=base-files,bash,coreutils,dash,diffutils,gzip,libatomic1,libstdc++6,redis-server,tar',
+    '--include=base-files,bash,coreutils,dash,diffutils,sed,gzip,libatomic1,libstdc++6,redis-server,tar',
   );
 
 /**

@@ -25,6 +25,12 @@ export function findPrometheus(): string | undefined {
   return missing('a Prometheus with consul_sd_configs (PROCONSUL_PROMETHEUS)');
 }
 
+/** Returns the Prometheus 2 that `.ci/run` installs. */
+export function findPrometheus2(): string | undefined {
+  const program = join(import.meta.dirname, '../../.cache/conda/prometheus/bin/prometheus');
+  return existsSync(program) ? program : missing('Prometheus 2 (.cache/conda/prometheus)');
+}
+
 /** Finds a Prometheus that supports `http_sd_configs` (2.28 and later), also trying the system's. */
 export function findPrometheusWithHttp(): string | undefined {
   const programs = [process.env.PROCONSUL_PROMETHEUS ?? 'prometheus', 'prometheus', '/usr/bin/prometheus'];

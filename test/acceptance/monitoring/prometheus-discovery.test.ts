@@ -15,11 +15,12 @@ import { requestJson } from '../../../shared/testing/request.ts';
 import { startTestGateway, type TestGateway } from '../../e2e/gateway-process.ts';
 import { type Prometheus, startPrometheusWith } from '../../e2e/prometheus.ts';
 import { useSecuredCluster } from '../../e2e/security.ts';
-import { findPrometheus, findPrometheusWithHttp } from '../../e2e/tools.ts';
+import { findPrometheus, findPrometheus2, findPrometheusWithHttp } from '../../e2e/tools.ts';
 import { TOKENS } from '../../secured-config.ts';
 
 useSecuredCluster();
 const withConsul = findPrometheus();
+const version2 = findPrometheus2();
 const withHttp = findPrometheusWithHttp();
 
 /** A proxy that counts in-flight blocking queries per path and makes the agent look like Consul. */
@@ -206,6 +207,16 @@ describe.runIf(withConsul !== undefined)('consul_sd_configs', () => {
     });
     await eventually(async () => proxy.waits().size === 0, 'all blocking queries to end');
   });
+});
+
+test.runIf(version2 !== undefined)('Prometheus 2 discovers services in both ways', async () => {
+  const targets = await run(
+    version2,
+    consulJob('consul') + httpJob('http', `?service=${name(3)}`),
+    (prometheus) => untilTargets(prometheus, SERVICES + 2),
+  );
+  const found = targets.filter(({ discoveredLabels }) => discoveredLabels.__meta_consul_service === name(3));
+  expect(found.map(({ labels }) => labels.job).sort()).toEqual(['consul', 'http']);
 });
 
 describe.runIf(withHttp !== undefined)('http_sd_configs', () => {

@@ -1,6 +1,7 @@
 /** Tests the image's entrypoint, init and health check scripts without Docker. */
 
 import { spawn, spawnSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import {
   existsSync,
@@ -16,6 +17,7 @@ import { afterAll, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { withEnvFile } from '../../../gateway/adapters/node/env-file.ts';
 import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from '../../../launch/programs.ts';
+import { createCaCertificate, createLeaf } from '../../../node/tls/certificate.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { temporaryFolder } from '../agent-process.ts';
 
@@ -94,8 +96,10 @@ const compose: { services: Record<string, Service>; volumes: object } = parse(
 );
 const services = Object.entries(compose.services);
 
-test('ports are published on loopback only, and images are pinned by digest', () => {
-  const ports = services.flatMap(([, { ports = [] }]) => ports);
+test('ports are published on loopback by default, and images are pinned by digest', () => {
+  const ports = services
+    .flatMap(([, { ports = [] }]) => ports)
+    .map((port) => port.replace(/\$\{\w+:-(.*?)\}/, '$1'));
   expect(ports).toContain('127.0.0.1:8500:8500');
   expect(ports.filter((port) => !port.startsWith('127.0.0.1:'))).toEqual([]);
   const dockerfile = readFileSync(join(ROOT, 'Dockerfile'), 'utf8');
@@ -106,13 +110,36 @@ test('ports are published on loopback only, and images are pinned by digest', ()
   expect(dockerfile).toMatch(/^CMD \["agent", "-dev"\]$/m);
 });
 
+test('.env.example lists every variable with its default', () => {
+  const read = (file) => readFileSync(join(ROOT, file), 'utf8');
+  const used = [...read('docker-compose.yml').matchAll(/\$\{(\w+):-(.*?)\}/g)].map(
+    ([, name, value]) => `#${name}=${value}`,
+  );
+  expect(new Set(read('.env.example').match(/^#?\w+=.*/gm))).toEqual(
+    new Set([...used, '#COMPOSE_PROFILES=']),
+  );
+});
+
+test('CI builds the Prometheus release that Compose runs', () => {
+  const [, major, minor, patch] = /:v(\d)\.(\d+)\.(\d+)@/.exec(compose.services.prometheus.image);
+  expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toContain(
+    ` v0.${major}${minor.padStart(2, '0')}.${patch} `,
+  );
+});
+
 function runInitContainer(
   cwd: string,
   env: NodeJS.ProcessEnv = {},
   command = compose.services.init?.command ?? [],
+  input = '',
 ) {
   mkdirSync(cwd, { recursive: true });
-  return spawnSync(join(SCRIPTS, 'entrypoint'), command, { cwd, env: { PATH, ...env }, encoding: 'utf8' });
+  return spawnSync(join(SCRIPTS, 'entrypoint'), command, {
+    cwd,
+    input,
+    env: { PATH, ...env },
+    encoding: 'utf8',
+  });
 }
 
 /** The folder that a container sees as /consul/cluster, after the init container has run in `root`. */
@@ -199,6 +226,54 @@ test('a restart of init replaces only the files that have changed', () => {
   expect(runInitContainer(root, env).status).toBe(0);
   expect(changeTimes()).toEqual(before);
   expect(readdirSync(join(root, 'secrets/client/client'))).toContain('extra.json');
+});
+
+test.each([
+  ['', 'false', false],
+  ['[::1]', 'false', false],
+  ['0.0.0.0', 'true', false],
+  ['192.0.2.1', 'false', true],
+])('publishing on "%s" with PROCONSUL_ACLS=%s warns: %s', (PROCONSUL_BIND, PROCONSUL_ACLS, warns) => {
+  const { status, stderr } = runInitContainer(join(folder.path, 'published'), {
+    PROCONSUL_ACLS,
+    PROCONSUL_BIND,
+  });
+  expect([status, stderr.includes('Warning')]).toEqual([0, warns]);
+});
+
+test("the gateway's certificate changes only with its names, or for a usable one of the user", async () => {
+  const root = join(folder.path, 'https');
+  const init = (names, ...input) =>
+    runInitContainer(
+      root,
+      { PROCONSUL_HTTPS_NAMES: names },
+      input.length > 0 ? ['init-cluster', 'certificate'] : undefined,
+      input.join(''),
+    ).stderr;
+  const served = () => new X509Certificate(readFileSync(join(root, 'secrets/gateway/gateway-identity.key')));
+  expect(init('true')).toContain('must list host names or IP addresses');
+  expect(init('a.example')).toBe('');
+  expect(init('b.example,fd00::1')).toBe('');
+  const { serialNumber, subjectAltName } = served();
+  expect(subjectAltName).toMatch(/^DNS:b.example.*FD00/);
+
+  const validity = { days: 1, nowMs: Date.now() };
+  const ca = createCaCertificate({ ...validity, permittedDomains: [] });
+  const { cert, key } = await createLeaf(ca, {
+    ...validity,
+    commonName: 'own',
+    dnsNames: ['*.own.example'],
+    ipAddresses: [],
+    isForTls: true,
+  });
+  expect(init('b.example', cert, key)).toContain("has b.example, but the certificate's");
+  for (const wrong of ['', ca.key])
+    expect(init('a.own.example', cert, wrong)).toContain('and its private key');
+  expect([init('b.example,fd00::1'), served().serialNumber]).toEqual(['', serialNumber]);
+
+  expect(init('a.own.example', cert.trim(), `\ufeff${key.replaceAll('\n', '\r\n')}`)).toBe('');
+  expect([init('a.own.example'), served().subjectAltName]).toEqual(['', 'DNS:*.own.example']);
+  expect(containersThatCanRead(root, key.split('\n')[1])).toEqual(['gateway']);
 });
 
 test('a mistyped PROCONSUL_ACLS fails startup', () => {
