@@ -38,7 +38,9 @@ function registration(): unknown {
 const send = (method: string, path: string, body?: string) => request(gateway + path, { method, body });
 
 beforeAll(async () => {
-  exporter = http.createServer((_, response) => response.end('up 1\n'));
+  exporter = http.createServer((_, response) =>
+    response.setHeader('Content-Type', 'text/plain').end('up 1\n'),
+  );
   await new Promise<void>((resolve) => exporter.listen(0, '127.0.0.1', resolve));
   exporterPort = (exporter.address() as AddressInfo).port;
   // On a busy machine an election may exceed the default retry deadline.

@@ -39,7 +39,7 @@ export function RejectedTokens() {
   const rejected = value?.filter(({ Kind }) => conditionOf(Kind)?.finding === 'token-rejected') ?? [];
   if (error !== undefined || rejected.length === 0) return null;
   return (
-    <section role="alert">
+    <section class="rejected-tokens" role="alert">
       <h2>Gateways with a rejected token</h2>
       <Rows items={rejected} step={SHOWN}>
         {(condition) => <ConditionRow key={`${condition.Kind} ${condition.Gateway}`} {...condition} />}
@@ -73,7 +73,7 @@ function ConditionRow(condition: GatewayCondition) {
         <p>
           <b>{condition.Gateway || 'A Worker'}</b>: {withCode(conditionText(condition))}
         </p>
-        {finding && <p class="quiet">{withCode(finding.remedy)}</p>}
+        {finding && <p class="quiet remedy">{withCode(finding.remedy)}</p>}
       </div>
     </li>
   );

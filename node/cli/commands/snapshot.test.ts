@@ -223,7 +223,7 @@ test('"-" is standard output or input, and messages go to standard error', async
   const onBytes = (bytes) => Object.assign(options, { stdin: bytes });
   expect(await runCli(['snapshot', 'save', '-'], { ...options, onBytes })).toMatchObject({
     code: 0,
-    err: 'Saved and verified snapshot to index 16\n',
+    err: 'Verified snapshot to index 16\n',
   });
   expect((await runCli(['snapshot', 'verify', '-'], options)).out).toMatch(/^Keys +1$/m);
   expect((await runCli(['snapshot', 'inspect', '-'], options)).out).toMatch(/^ KVS +1 /m);

@@ -15,7 +15,6 @@ import { readData } from '../data-argument.ts';
 import { fileOf, command as inspect, sourceOf } from './snapshot-inspect.ts';
 
 const STANDARD_OUTPUT = ['-', '/dev/stdout'];
-const SAVED = 'Saved and verified snapshot to index';
 
 const save = clientCommand({
   synopsis: 'Writes the cluster state to a file',
@@ -43,13 +42,14 @@ const save = clientCommand({
     const requested = flags['append-filename'].split(',').filter((part) => part !== '');
     if (await isStream(fileOf(args))) {
       if (requested.length > 0) throw new Error('-append-filename needs the name of a regular file');
-      io.err(`${SAVED} ${await saveToStream(fileOf(args), client, io)}\n`);
+      // Only the reader knows whether it has saved it.
+      io.err(`Verified snapshot to index ${await saveToStream(fileOf(args), client, io)}\n`);
       return 0;
     }
     const file = requested.length === 0 ? fileOf(args) : await describedName(fileOf(args), requested, client);
     const unverified = `${file}.unverified`;
     try {
-      return `${SAVED} ${await saveTo(file, unverified, client)}\n`;
+      return `Saved and verified snapshot to index ${await saveTo(file, unverified, client)}\n`;
     } catch (error) {
       await rm(unverified, { force: true });
       throw error;

@@ -131,13 +131,18 @@ await 'other curl -s http://127.0.0.1:9090/api/v1/targets | grep -q "rack.:.r2"'
 say "untracked:" $(git ls-files --others --exclude-standard)
 `;
 
-/** Runs after the other machine's exporter has stopped. */
+/** Runs after the other machine's exporter has stopped. An edited policy then keeps a restore from carrying a token. */
 export const FAULT_STEPS = `
 await 'as viewer v1/health/state/critical | grep -q node-2'
 secret=$(docker compose exec -T gateway sed -n 's/^GATEWAY_TOKEN=//p' /consul/cluster/gateway/gateway.env)
-proconsul acl token delete -accessor-id $(proconsul acl token read -self -token $secret | sed -n 's/^AccessorID: *//p')
+proconsul acl policy update -name gateways -rules 'node_prefix "" { policy = "read" }'
+proconsul snapshot restore -http-addr=https://client1:8501 -tls-server-name=localhost - <backup.snap 2>../restore.out
+step=$(grep -o 'proconsul acl token create [^"]*' ../restore.out)
+say "$step"
 await 'as viewer ready | grep -q GATEWAY_TOKEN'
 say "Overview: $(as viewer v1/internal/proconsul/conditions | grep -o '"token-rejected"')"
+$(echo "$step" | sed "s/SECRET/$secret/")
+await 'as viewer ready -f'
 `;
 
 export const OPEN_STEPS = `

@@ -245,7 +245,11 @@ describe.runIf(canRun)('Docker', () => {
       "
     `);
     await exporter.stop('SIGTERM');
-    expect(await shell(steps.FAULT_STEPS)).toBe('Overview: "token-rejected"\n');
+    expect(await shell(steps.FAULT_STEPS)).toMatchInlineSnapshot(`
+      "proconsul acl token create -policy-name=gateways -secret=SECRET
+      Overview: "token-rejected"
+      "
+    `);
   });
 
   test('a published cluster without ACLs warns, and restarts with all profiles', async () => {

@@ -25,8 +25,8 @@ export async function save(deployment: Deployment): Promise<Uint8Array> {
   return buffer((await leaderOf(deployment).saveSnapshot(SNAPSHOT_OPTIONS)).archive);
 }
 
-export function restore(deployment: Deployment, archive: Uint8Array): Promise<void> {
-  return leaderOf(deployment).restoreSnapshot(SNAPSHOT_OPTIONS, Readable.from([archive]));
+export async function restore(deployment: Deployment, archive: Uint8Array): Promise<void> {
+  await leaderOf(deployment).restoreSnapshot(SNAPSHOT_OPTIONS, Readable.from([archive]));
 }
 
 export function leaderOf({ servers }: Deployment) {

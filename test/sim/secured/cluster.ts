@@ -327,8 +327,8 @@ export class SecuredCluster {
     return this.#atLeader(async (server) => buffer((await server.saveSnapshot(SNAPSHOT_OPTIONS)).archive));
   }
 
-  restore(archive: Uint8Array): Promise<void> {
-    return this.#atLeader((server) => server.restoreSnapshot(SNAPSHOT_OPTIONS, Readable.from([archive])));
+  async restore(archive: Uint8Array): Promise<void> {
+    await this.#atLeader((server) => server.restoreSnapshot(SNAPSHOT_OPTIONS, Readable.from([archive])));
   }
 
   /** Waits until the gateway has noticed every replacement. */
