@@ -23,9 +23,6 @@ try {
   const isOwn = existsSync(OWN);
   const identity = isOwn ? read(OWN) : issued(names);
   const leaf = leafOf(identity, names);
-  // Only a warning, because the other containers must still start.
-  if (leaf.validToDate.getTime() < Date.now())
-    process.stderr.write(`Warning: the gateway's certificate expired on ${leaf.validTo}.\n`);
   writeFileSync('gateway-identity.key', identity);
   // The user's chain need not include its root.
   writeFileSync('gateway-trust.crt', isOwn ? leaf.toString() : read(CA));
