@@ -2,6 +2,7 @@
 
 import { errorText, type UpstreamResponse } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
+import { withWait } from '../../upstream/request.ts';
 import { agentHas } from './agents.ts';
 import { guardSharedId } from './ambiguity.ts';
 import { assignedNodeOf } from './assigned-node.ts';
@@ -39,8 +40,13 @@ interface FirstTry {
  */
 export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamResponse> {
   const { kind, id, request } = call;
+  const { blocking } = request.kind;
+  const endMs = blocking && router.clock.monotonicMs() + blocking.waitMs;
+  // A blocking query that follows its service to another agent still ends on time.
+  const remaining = () =>
+    endMs === undefined ? call : { ...call, request: withWait(request, endMs - router.clock.monotonicMs()) };
   return retryOperation(router, request, async () => {
-    const first = await sendToCached(router, call);
+    const first = await sendToCached(router, remaining());
     const { response } = first;
     if (response?.status === 200) return response;
     if (response !== undefined && (await isUnknownId(response))) router.owners.delete(kind, id);
@@ -59,7 +65,7 @@ export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamRe
       lookupFailure(call, found) ??
       (await guardSharedId(router, call, found)) ??
       (await relayToAssigned(router, call, found, first)) ??
-      sendToFound(router, call, found, first)
+      sendToFound(router, remaining(), found, first)
     );
   });
 }
@@ -124,8 +130,9 @@ async function sendToFound(
   if (agents.length > 0 && !isUnknown && response.status !== 403)
     owners.set(kind, id, node, node === assigned, holders.length > 1);
   if (!isUnknown || isOtherCase || assignedAgentState === undefined) return response;
-  // The assigned agent may not have learned of the placement yet. Resend once it has.
-  if (!(await agentHas(sendKeyed, node, kind, id, request))) throw reassignmentPending(call);
+  // The assigned agent may not have learned of the placement yet. Resend once it has, but not with a used-up wait.
+  if (request.kind.blocking || !(await agentHas(sendKeyed, node, kind, id, request)))
+    throw reassignmentPending(call);
   return sendKeyed(node, request);
 }
 

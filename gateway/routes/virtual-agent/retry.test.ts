@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest';
+import { sleep } from '../../../shared/env.ts';
+import { ConsulError } from '../../../shared/errors.ts';
 import { NOT_PLACED } from '../../../shared/model/floating.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { textResponse } from '../../http/message.ts';
@@ -29,4 +31,17 @@ test('a retry does not claim that nothing was changed after an attempt with an u
   const outcome = retryOperation({ ...env, retryDeadlineMs: 1000 }, request, async () => responses.shift());
   await env.clock.advanceAsync(1000);
   expect([await outcome, responses]).toEqual([lost, []]);
+});
+
+test("a blocking query's wait does not use up its retries", async () => {
+  const env = simulatedEnv(1);
+  const request = internalRead('/v1/agent/service/web?hash=1&wait=70s', []);
+  let attempts = 0;
+  const outcome = retryOperation({ ...env, retryDeadlineMs: 1000 }, request, async () => {
+    if (++attempts > 2) return textResponse(200, '');
+    await sleep(env.clock, 20_000);
+    throw new ConsulError('timeout', 503, 'moving', { applied: 'no' });
+  });
+  await env.clock.advanceAsync(45_000);
+  expect((await outcome).status).toBe(200);
 });

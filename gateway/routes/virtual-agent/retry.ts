@@ -5,7 +5,7 @@ import { type Env, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { NOT_PLACED } from '../../../shared/model/floating.ts';
 import type { UpstreamResponse } from '../../http/message.ts';
-import type { PoolRequest } from '../../upstream/request.ts';
+import { longestWaitMs, type PoolRequest } from '../../upstream/request.ts';
 import { isFailure, isLeadershipLost, mayHaveApplied, unwrappedError } from '../../upstream/retry-rules.ts';
 
 export interface OperationRetryOptions extends Env {
@@ -26,10 +26,12 @@ export async function retryOperation(
   request: PoolRequest,
   attempt: (mayBeReplay: boolean, isFirst: boolean) => Promise<UpstreamResponse>,
 ): Promise<UpstreamResponse> {
-  const deadlineMs = clock.monotonicMs() + retryDeadlineMs;
+  let deadlineMs = clock.monotonicMs() + retryDeadlineMs;
+  const latestMs = deadlineMs + longestWaitMs(request.kind.blocking?.waitMs ?? 0);
   const hasKey = request.requestId !== undefined;
   let uncertain: Promise<UpstreamResponse> | undefined;
   for (let retries = 0; ; retries++) {
+    const startMs = clock.monotonicMs();
     const outcome = attempt(uncertain !== undefined, retries === 0);
     try {
       const response = await outcome;
@@ -49,6 +51,8 @@ export async function retryOperation(
         uncertain = outcome;
       }
     }
+    // The time that a blocking query has waited does not count.
+    deadlineMs = Math.min(latestMs, deadlineMs + clock.monotonicMs() - startMs);
     if (clock.monotonicMs() >= deadlineMs || request.cancel.isCancelled) return uncertain ?? outcome;
     await sleep(clock, backoffMs(BACKOFF, retries, random.next()));
   }
