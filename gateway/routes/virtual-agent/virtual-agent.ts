@@ -6,7 +6,7 @@ import type { Routing } from '../../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { CLIENT_ADDRESS_HEADER, derivedHeaders } from '../../http/headers.ts';
 import { headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
-import { splitTarget } from '../../http/target.ts';
+import { queryValue, splitTarget } from '../../http/target.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
 import { claimCheckIds, guardNodeWrite } from './ambiguity.ts';
 import { createFanOut } from './fan-out.ts';
@@ -48,7 +48,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     };
     return strategies[routing]({ request, warn }, id).then((response) => {
       // An agent cannot tell a wrong ID from that of a service that has moved.
-      if (response.status === 404 && id !== '' && request.method !== 'GET')
+      if (response.status === 404 && id !== '' && request.method !== 'GET' && !isEndOfHold(request))
         options.logger.warn('no agent has this service or check', {
           id,
           client: headerOf(request.headers, CLIENT_ADDRESS_HEADER.toLowerCase()) ?? '',
@@ -58,6 +58,11 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
         : response;
     });
   };
+}
+
+/** The gateway's own recheck, which follows the deregistration in an orderly shutdown. */
+function isEndOfHold({ target }: PoolRequest): boolean {
+  return queryValue(splitTarget(target).query, 'hold') === 'closed';
 }
 
 /** Longest first, because a path may lie among the IDs of a shorter one. */

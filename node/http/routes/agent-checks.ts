@@ -11,7 +11,7 @@ import { agentCheck, sortedByKey } from '../agent-json.ts';
 import { agentCaller, filterByAcl, permitWrite } from '../authorize.ts';
 import { EMPTY_OK, jsonReply, type Reply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
-import { isHiddenFromGateway, withToken } from './agent-services.ts';
+import { isHiddenFromGateway, namesOf, withToken } from './agent-services.ts';
 import {
   agentOf,
   decodeBody,
@@ -53,12 +53,12 @@ async function register(request: HttpRequest): Promise<Reply> {
   const { ID: CheckID, ...definition } = await decodeBody(request, CheckRegistration);
   requireAddressable(CheckID ?? definition.Name);
   const check = { ...(CheckID !== undefined && { CheckID }), ...definition };
-  const services = agentOf(request).services();
-  const caller = await permitWrite(request, 'agentCheckRegister', () => [
-    services.get(definition.ServiceID ?? '')?.Service ?? '',
-  ]);
+  const { ServiceID: serviceId = '' } = definition;
+  const caller = await permitWrite(request, 'agentCheckRegister', () =>
+    serviceId === '' ? [''] : namesOf(request, serviceId),
+  );
   const agent = agentOf(request);
-  const service = services.get(definition.ServiceID ?? '');
+  const service = agent.services().get(serviceId);
   const local =
     service && agent.isFloating(service.ID)
       ? localCheckMistakes({ Address: service.Address, Check: check }, agent.address())

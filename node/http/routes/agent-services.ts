@@ -268,7 +268,7 @@ async function recheck(request: HttpRequest): Promise<Reply> {
 }
 
 /** Returns the local service's name. An unknown ID needs no permission and gets a 404. */
-function namesOf(request: HttpRequest, id: string): readonly string[] {
+export function namesOf(request: HttpRequest, id: string): readonly string[] {
   const service = agentOf(request).services().get(id);
   return service === undefined ? [] : [service.Service];
 }
