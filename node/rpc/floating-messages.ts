@@ -3,7 +3,7 @@
  * so the leader's messages travel in the response to a long poll.
  */
 
-import { PORT_TIMEOUT_MS } from '../../shared/floating/floating-timing.ts';
+import { PORT_TIMEOUT_MS, SECOND_OPINION_MS } from '../../shared/floating/floating-timing.ts';
 import { NS_PER_MS } from '../../shared/formats/durations.ts';
 import { joinHostPort } from '../../shared/formats/go-errors.ts';
 import type { CheckStatus } from '../../shared/model/catalog.ts';
@@ -185,6 +185,14 @@ export type RelayedRecheck = Static<typeof RelayedRecheck>;
 export function portCheck(address: string, port: number): CheckDefinition {
   const limit = PORT_TIMEOUT_MS * NS_PER_MS;
   return { TCP: joinHostPort(address, port), Interval: limit, Timeout: limit };
+}
+
+/** The longest default timeout of a check. */
+const DEFAULT_PROBE_MS = 30_000;
+
+/** How long the leader waits for a witness of a published failure. A silent host takes the check's whole timeout. */
+export function confirmationLimitMs(definition: CheckDefinition | null): number {
+  return (Math.max(0, definition?.Timeout ?? 0) / NS_PER_MS || DEFAULT_PROBE_MS) + SECOND_OPINION_MS;
 }
 
 /** Keeps a full batch below the RPC size limit, whatever `check_output_max_size` allows. */

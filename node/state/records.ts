@@ -2,7 +2,7 @@
 
 import type { HealthCheck, InstanceName, Node, Service } from '../../shared/model/catalog.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
-import type { FloatingPart, FloatingPlace, StoredWait } from '../../shared/model/floating.ts';
+import type { FloatingPart, FloatingPlace, Renewal, StoredWait } from '../../shared/model/floating.ts';
 import type { HistoryEntry } from '../../shared/model/history.ts';
 import type { PreparedQuery, QueryService } from '../../shared/model/prepared-query.ts';
 import type { Uint64 } from '../../shared/model/schema.ts';
@@ -102,6 +102,8 @@ export interface FloatingRecord extends FloatingPlace {
   readonly parts: readonly FloatingPart[];
   /** At most one per check. Stored from protocol level 7. */
   readonly waits?: readonly StoredWait[];
+  /** At most one per check. Stored from protocol level 8. */
+  readonly renewals?: readonly Renewal[];
 }
 
 /** Invariant: `count` results totalling `bytes` are stored, all with sequence numbers ≥ `floor`. */

@@ -120,6 +120,15 @@ const StoredWait = struct('', {
 });
 export type StoredWait = Static<typeof StoredWait>;
 
+const Renewal = struct(
+  'The latest registration of a check that reached another agent than the assigned one.',
+  {
+    checkId: text(),
+    index: int(),
+  },
+);
+export type Renewal = Static<typeof Renewal>;
+
 export const PlacedService = struct(
   "A floating service as sent to its assigned agent, with each check's status from the catalog.",
   {
@@ -127,6 +136,7 @@ export const PlacedService = struct(
     since: int('Index since which the service has been continuously assigned to this node.'),
     parts: listOf(FloatingPart, 'The service itself, then its sidecar if it has one.'),
     waits: optional(listOf(StoredWait)),
+    renewals: optional(listOf(Renewal)),
   },
 );
 export type PlacedService = Static<typeof PlacedService>;

@@ -7,8 +7,9 @@ import { BUGS as IDENTITY_BUGS } from './identity/bugs.ts';
 import { BUGS as REACHABILITY_BUGS } from './reachability/bugs.ts';
 import { BUGS as REPLICA_BUGS } from './replicas/bugs.ts';
 import { REVERTS } from './secured/reverts.ts';
+import { BUGS as TIMER_BUGS } from './timers/bugs.ts';
 
-test.each([...BUGS, ...IDENTITY_BUGS, ...REACHABILITY_BUGS, ...REPLICA_BUGS, ...REVERTS])(
+test.each([...BUGS, ...IDENTITY_BUGS, ...REACHABILITY_BUGS, ...REPLICA_BUGS, ...REVERTS, ...TIMER_BUGS])(
   'the edits of $name match the source',
   ({ edits }) => {
     for (const { file, find } of edits) {

@@ -11,6 +11,7 @@ import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { checkKind, isProbed, MIN_INTERVAL_MS } from './kinds.ts';
 import { QuickRuns } from './quick-runs.ts';
+import { isSameSchedule, isSameThresholds } from './redefinition.ts';
 import { CheckSchedule, type ScheduleEffect, type ScheduleInput } from './schedule.ts';
 import { applyThresholds, type Counters, initialCounters } from './thresholds.ts';
 import { TtlDeadlines } from './ttl-deadlines.ts';
@@ -46,6 +47,13 @@ export interface CheckMonitor {
    * @param resumedStatus the status that it reached on another agent, which the thresholds protect
    */
   watch(checkId: string, definition: CheckDefinition, resumedStatus?: string): void;
+  /**
+   * Uses a new definition from the next probe on. Cancelling the running one would hide a silent host for as long as
+   * registrations keep coming.
+   *
+   * @returns false, without a change, unless the check is probed with the same target and timing
+   */
+  update(checkId: string, definition: CheckDefinition): boolean;
   /** Counts a result as if the check's probe had returned it. */
   count(checkId: string, result: CheckResult): void;
   /** The check became critical by other means. Passing again takes a full run of successes. */
@@ -63,8 +71,8 @@ export interface CheckMonitor {
 }
 
 interface Watched {
-  readonly definition: CheckDefinition;
-  readonly probe: CheckProbe;
+  definition: CheckDefinition;
+  probe: CheckProbe;
   counters: Counters;
 }
 
@@ -181,6 +189,17 @@ export function createCheckMonitor(options: CheckMonitorOptions): CheckMonitor {
       });
       const firstDelayMs = isRestarting ? 0 : env.random.next() * intervalMs;
       step({ kind: 'add', id: checkId, intervalMs, firstDelayMs });
+    },
+    update(checkId, definition) {
+      const check = watched.get(checkId);
+      if (check === undefined || !isSameSchedule(check.definition, definition)) return false;
+      const isRestarting = quickRuns.has(checkId);
+      if (!isRestarting && !isSameThresholds(check.definition, definition))
+        check.counters = initialCounters(definition);
+      check.definition = definition;
+      check.probe = options.createProbe(definition);
+      if (isRestarting) step({ kind: 'wake', id: checkId });
+      return true;
     },
     count(checkId, result) {
       const check = watched.get(checkId);

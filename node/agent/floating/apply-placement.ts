@@ -8,6 +8,7 @@ import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { FloatingCheck, FloatingPart, PlacedService, TtlWait } from '../../../shared/model/floating.ts';
+import { isSameRemoval } from '../checks/redefinition.ts';
 import type { CheckRecord, LocalPlacement } from '../local/local-state.ts';
 import { requirePermitted } from '../local/prepare.ts';
 import type { Registry } from '../local/registry.ts';
@@ -38,6 +39,9 @@ export function applyPlacement(options: PlacementOptions, placed: PlacedService)
   const { registry } = options;
   const { id, generation, since } = placed;
   const floating: LocalPlacement = { id, generation, since };
+  const applied = registry.state.placement(id)?.generation ?? generation;
+  for (const { checkId, index } of placed.renewals ?? [])
+    if (index > applied) registry.renewFloatingCheck(checkId);
   for (const serviceId of registry.state.placedIds(id))
     if (!placed.parts.some(({ service }) => service.ID === serviceId))
       registry.removeFloatingService(serviceId);
@@ -108,7 +112,8 @@ function applyCheck(
     ...(problem !== undefined && { forbidden: current }),
     token: runs?.Token || token,
     source: 'api',
-    criticalSinceMs: before?.criticalSinceMs,
+    criticalSinceMs:
+      before && isSameRemoval(before.definition ?? {}, runs ?? {}) ? before.criticalSinceMs : undefined,
     awaitedGateway: (before ?? stored).awaitedGateway,
     suspendedStatus: (before ?? stored).suspendedStatus,
     isInterrupted: before?.isInterrupted,

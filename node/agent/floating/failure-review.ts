@@ -4,7 +4,13 @@ import type { Timer } from '../../../shared/env.ts';
 import { NS_PER_MS } from '../../../shared/formats/durations.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
-import { CRASH_LEVEL, isWorse, type OpinionRequest, type Verdict } from '../../rpc/floating-messages.ts';
+import {
+  CRASH_LEVEL,
+  confirmationLimitMs,
+  isWorse,
+  type OpinionRequest,
+  type Verdict,
+} from '../../rpc/floating-messages.ts';
 import { type CheckResult, critical } from '../checks/types.ts';
 import type { PortVerdict } from '../crashes/port-watch.ts';
 import type { CheckRecord } from '../local/local-state.ts';
@@ -69,7 +75,8 @@ export class FailureReview {
     // The wait allows for heartbeats that an outage has lost. A later one has superseded them.
     const isCurrent = this.#waits.routes.wasHeardSince(checkId, this.#requests.contactSinceMs);
     const waitMs = isCurrent ? 0 : periodMs(record.definition);
-    this.#apply(this.#requests.overdue(checkId, result, waitMs, this.#nowMs()));
+    const limitMs = confirmationLimitMs(record.definition ?? null);
+    this.#apply(this.#requests.overdue(checkId, result, waitMs, this.#nowMs(), limitMs));
     this.#flush();
   }
 
@@ -88,6 +95,10 @@ export class FailureReview {
       this.#requests.inquire(checkId, subject, settle);
       this.#flush();
     });
+  }
+
+  cancelRemoval(checkId: string): void {
+    this.#requests.cancelRemoval(checkId);
   }
 
   forget(checkId: string): void {

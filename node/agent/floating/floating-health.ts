@@ -132,6 +132,11 @@ export class FloatingHealth implements CheckReview {
     this.#suspended.forget(checkId);
   }
 
+  renewed(checkId: string): void {
+    if (this.#options.registry().runner.hasTtl(checkId)) this.failures.forget(checkId);
+    else this.failures.cancelRemoval(checkId);
+  }
+
   started(checkId: string, resumedStatus: string | undefined): void {
     this.#suspended.started(checkId);
     if (resumedStatus === 'critical') this.#crashes.resumedCritical(checkId);

@@ -91,3 +91,29 @@ test('beside older servers the agent decides alone', () => {
   expect([requests.failed('c', DOWN, true, 2), requests.expired('d', DOWN, 1000, 2)]).toEqual([DOWN, DOWN]);
   expect(requests.overdue('c', DOWN, 1000, 2)).toEqual([{ kind: 'remove', check: 'c' }]);
 });
+
+test('a removal waits for a slow witness, unless the check is registered again', () => {
+  for (const isRenewed of [false, true]) {
+    requests.overdue('c', DOWN, 0, 0, 60_000);
+    const [request] = requests.take(0);
+    decide(request, 'unconfirmed');
+    requests.failed('c', DOWN, false, 20_000);
+    requests.overdue('c', DOWN, 0, 30_000, 60_000);
+    expect(requests.take(30_000)).toEqual([]);
+    if (isRenewed) requests.cancelRemoval('c');
+    expect(decide(request, 'confirmed')).toEqual(isRenewed ? [] : [{ kind: 'remove', check: 'c' }]);
+  }
+});
+
+test.each([
+  ['the request is lost', undefined, 30_000],
+  ['no witness is able', [], 30_000],
+  ['the witness never reports', ['b'], 90_000],
+])('a removal is requested again if %s', (_, witnesses, atMs) => {
+  requests.overdue('c', DOWN, 0, 0, 60_000);
+  const [request] = requests.take(0);
+  if (witnesses) requests.decided({ ...request, kind: 'unconfirmed', result: null, witnesses }, 2000);
+  requests.take(10_000);
+  requests.overdue('c', DOWN, 0, atMs, 60_000);
+  expect(decide(requests.take(atMs)[0], 'confirmed')).toEqual([{ kind: 'remove', check: 'c' }]);
+});

@@ -41,6 +41,10 @@ interface Failure {
   /** The published status is another agent's, so every result needs a second opinion. */
   isOverruled: boolean;
   wantsRemoval: boolean;
+  /** How long a witness may need to confirm the removal. */
+  confirmationMs: number;
+  /** Until this time, another request would discard the confirmation that a witness is working on. */
+  removalUntilMs: number;
   /** How long the contact must have lasted before the request is sent. */
   graceMs: number;
   /** The request is not sent before this time. */
@@ -111,7 +115,8 @@ export class OpinionRequests {
     // A deferred result is worse than this one.
     if (failure.isDeferred) this.#withdraw(check, failure);
     failure.own = result;
-    if (nowMs >= failure.recheckAtMs && !this.#open.has(check)) this.#rechecks.add(check);
+    if (nowMs >= failure.recheckAtMs && !this.#open.has(check) && !isConfirming(failure, nowMs))
+      this.#rechecks.add(check);
     return withNote(result, failure.note);
   }
 
@@ -147,17 +152,31 @@ export class OpinionRequests {
    * The check has been critical for long enough to remove its service.
    *
    * @param periodMs its TTL or interval
+   * @param confirmationMs how long the leader waits for a witness
    */
-  overdue(check: string, result: CheckResult, periodMs: number, nowMs: number): OpinionRequestEffect[] {
+  overdue(
+    check: string,
+    result: CheckResult,
+    periodMs: number,
+    nowMs: number,
+    confirmationMs = 0,
+  ): OpinionRequestEffect[] {
     if (this.#contact === 'unsupported') return [{ kind: 'remove', check }];
     if (this.#contact === 'lost' || nowMs - this.#contactSinceMs < periodMs) return [];
     const failure = this.#failureOf(check, result, nowMs);
-    if (failure.isDeferred) return [];
+    if (failure.isDeferred || isConfirming(failure, nowMs)) return [];
     // Only a probe that starts from now on is a fresh confirmation.
     this.#withdraw(check, failure);
     failure.wantsRemoval = true;
+    failure.confirmationMs = confirmationMs;
+    failure.removalUntilMs = 0;
     this.#rechecks.add(check);
     return [];
+  }
+
+  cancelRemoval(check: string): void {
+    const failure = this.#failures.get(check);
+    if (failure !== undefined) failure.wantsRemoval = false;
   }
 
   get contactSinceMs(): number {
@@ -185,7 +204,9 @@ export class OpinionRequests {
     for (const [check, repeatAtMs] of this.#open) {
       if (nowMs < repeatAtMs) break;
       this.#open.delete(check);
-      if (this.#failures.get(check)?.isDeferred) this.#urgent.add(check);
+      const failure = this.#failures.get(check);
+      if (failure !== undefined) failure.removalUntilMs = 0;
+      if (failure?.isDeferred) this.#urgent.add(check);
     }
     const inquiries = this.#takeInquiries(nowMs);
     const maxOpen = MAX_BATCH - inquiries.length;
@@ -219,6 +240,7 @@ export class OpinionRequests {
       return [{ kind: 'publish', check, result: withNote(result, failure.note) }];
     }
     if (isDeferred) return [{ kind: 'publish', check, result: withNote(own, failure.note) }];
+    if (verdict.witnesses.length === 0) failure.removalUntilMs = 0;
     if (!wantsRemoval || kind === 'unconfirmed') return [];
     failure.wantsRemoval = false;
     return [{ kind: 'remove', check }];
@@ -254,6 +276,7 @@ export class OpinionRequests {
       queue.delete(check);
       this.#open.set(check, nowMs + VERDICT_MS);
       failure.serial = ++this.#lastSerial;
+      failure.removalUntilMs = nowMs + failure.confirmationMs + VERDICT_MS;
       failure.recheckAtMs = nowMs + Math.min(MAX_RECHECK_MS, nowMs - failure.sinceMs);
       const { isDeferred: isUrgent, own, serial } = failure;
       const path = isUrgent ? this.#pathOf(check, nowMs - failure.sinceMs) : undefined;
@@ -298,6 +321,8 @@ export class OpinionRequests {
       isDeferred: false,
       isOverruled: false,
       wantsRemoval: false,
+      confirmationMs: 0,
+      removalUntilMs: 0,
       graceMs: 0,
       retryAtMs: 0,
       serial: 0,
@@ -308,6 +333,10 @@ export class OpinionRequests {
     this.#failures.set(check, failure);
     return failure;
   }
+}
+
+function isConfirming({ removalUntilMs, wantsRemoval }: Failure, nowMs: number): boolean {
+  return wantsRemoval && nowMs < removalUntilMs;
 }
 
 function noteOn({ kind, witnesses }: Verdict, node: string, own: CheckResult): string {

@@ -6,6 +6,7 @@ import { BURST_DEBOUNCE_MS } from '../../../shared/floating/floating-timing.ts';
 import type { Logger } from '../../../shared/log.ts';
 import {
   AGENT_NOT_ALIVE,
+  type FloatingCheck,
   type FloatingCheckChange,
   type FloatingDeregistration,
   type FloatingPart,
@@ -182,7 +183,10 @@ export class PlacementReconciler {
     for (;;) {
       try {
         const placed = await this.#writer.register(registration, options, caller.needsUniqueChecks);
-        if (!stays || placed.node.toLowerCase() === node.Node.toLowerCase()) await this.#placed(placed);
+        // An edit or the offer of an orphan is no sign of life.
+        const renewed = cas ? [] : parts.flatMap(({ checks }) => checks);
+        if (!stays || placed.node.toLowerCase() === node.Node.toLowerCase())
+          await this.#placed(placed, renewed);
         return;
       } catch (error) {
         const { message } = toConsulError(error);
@@ -205,6 +209,7 @@ export class PlacementReconciler {
     const wanted = { id, node: this.#options.node().nodeName, set: [], remove: [], ...change };
     await this.#placed(
       await this.#writer.changeChecks(wanted, this.#callFor(caller), caller.needsUniqueChecks),
+      wanted.set,
     );
   }
 
@@ -410,7 +415,10 @@ export class PlacementReconciler {
     }
   }
 
-  async #placed(placed: PlacedService): Promise<void> {
+  /** @param renewed the checks that the write has registered */
+  async #placed(placed: PlacedService, renewed: readonly FloatingCheck[]): Promise<void> {
+    // Until the new generation is applied, the servers refuse a removal.
+    for (const { check } of renewed) this.#options.registry.renewFloatingCheck(check.CheckID);
     this.#writes++;
     this.#placements.wrote(placed.generation);
     const isRedacted = placed.parts.some(

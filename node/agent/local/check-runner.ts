@@ -24,6 +24,8 @@ export interface CheckReview {
   admitsExpiry(checkId: string, result: CheckResult): boolean;
   /** A heartbeat or a restart has superseded the check's earlier results. */
   reset(checkId: string): void;
+  /** The check was registered again. That supersedes an expiry and a pending removal, but no probe's result. */
+  renewed(checkId: string): void;
   /** @param resumedStatus the status that the check reached on another agent */
   started(checkId: string, resumedStatus: string | undefined): void;
   stopped(checkId: string): void;
@@ -31,11 +33,13 @@ export interface CheckReview {
 
 export interface CheckRunner {
   /**
-   * Starts or replaces.
+   * Starts or replaces. The probes of an unchanged target continue.
    *
    * @param resumedStatus the status that the check reached on another agent
    */
   start(checkId: string, definition: CheckDefinition, resumedStatus?: string): void;
+  /** A running check was registered again. Its TTL restarts. */
+  renew(checkId: string, definition: CheckDefinition): void;
   /** Applies a result that the review deferred. */
   publish(checkId: string, result: CheckResult): void;
   /** Makes a check critical without a review, and whatever its thresholds are. */
@@ -75,7 +79,14 @@ export function createCheckRunner(
   const view = localView(state);
   const probeOf = options.createProbe ?? ((definition: CheckDefinition) => createProbe(definition, settings));
   const expire = (checkId: string, result: CheckResult) => {
-    if (!review.admitsExpiry(checkId, result)) return;
+    if (!review.admitsExpiry(checkId, result)) {
+      // A registration since the crash has stopped the delay.
+      state.setCriticalSince(
+        checkId,
+        state.check(checkId)?.criticalSinceMs ?? options.env.clock.monotonicMs(),
+      );
+      return;
+    }
     options.log.warn('Check missed TTL, is now critical', { check: checkId });
     report(checkId, result);
   };
@@ -115,11 +126,20 @@ export function createCheckRunner(
 
   return {
     start(checkId, definition, resumedStatus) {
+      if (monitor.update(checkId, definition)) return review.renewed(checkId);
       review.reset(checkId);
       stopAlias(checkId);
       lastOutputs.delete(checkId);
       monitor.watch(checkId, definition, resumedStatus);
       review.started(checkId, resumedStatus);
+      if (checkKind(definition) === 'alias') startAlias(checkId, definition);
+    },
+    renew(checkId, definition) {
+      review.renewed(checkId);
+      lastOutputs.delete(checkId);
+      monitor.renewTtl(checkId);
+      // An alias reports only changes, and it takes a report to start the removal delay.
+      stopAlias(checkId);
       if (checkKind(definition) === 'alias') startAlias(checkId, definition);
     },
     publish(checkId, result) {

@@ -288,6 +288,13 @@ export class LocalState {
     return true;
   }
 
+  /** Starts or stops the removal delay, which no listener observes. */
+  setCriticalSince(checkId: string, criticalSinceMs: number | undefined): void {
+    const record = this.#checkRecords.get(checkId);
+    if (record !== undefined && record.criticalSinceMs !== criticalSinceMs)
+      this.#checkRecords.set(checkId, { ...record, criticalSinceMs });
+  }
+
   /** Records a result. If status and output are unchanged, only `criticalSinceMs` may be updated. */
   report(checkId: string, result: CheckResult, nowMs: number): void {
     const record = this.#checkRecords.get(checkId);
@@ -295,8 +302,7 @@ export class LocalState {
     const { check } = record;
     const criticalSinceMs = result.status === 'critical' ? (record.criticalSinceMs ?? nowMs) : undefined;
     if (check.Status === result.status && check.Output === result.output) {
-      if (criticalSinceMs !== record.criticalSinceMs)
-        this.#checkRecords.set(checkId, { ...record, criticalSinceMs });
+      this.setCriticalSince(checkId, criticalSinceMs);
       return;
     }
     const changed = { ...check, Status: result.status, Output: result.output };

@@ -191,6 +191,14 @@ export class Registry {
     else this.runner.start(id, record.definition, hasRunElsewhere ? Status : undefined);
   }
 
+  /** Restarts the TTL and removal delay of a check that was registered again. Its status and probes stay. */
+  renewFloatingCheck(checkId: string): void {
+    const definition = this.state.floatingCheck(checkId)?.definition;
+    if (definition === undefined) return;
+    this.state.setCriticalSince(checkId, undefined);
+    this.runner.renew(checkId, definition);
+  }
+
   /** Removes a floating service without a sync, since the catalog was updated first. */
   removeFloatingService(serviceId: string): void {
     for (const id of this.state.removeService(serviceId, true) ?? []) this.runner.stop(id);

@@ -288,7 +288,7 @@ export function placedServices(
 
 /** Adds the catalog's current check statuses, and its tags if `EnableTagOverride` is set. */
 export function placedService(tables: Tables, record: FloatingRecord): PlacedService {
-  const { id, node, generation, since, waits } = record;
+  const { id, node, generation, since, waits, renewals } = record;
   return {
     id,
     node,
@@ -296,6 +296,7 @@ export function placedService(tables: Tables, record: FloatingRecord): PlacedSer
     since,
     parts: currentParts(tables, record),
     ...(waits && { waits: [...waits] }),
+    ...(renewals && { renewals: [...renewals] }),
   };
 }
 

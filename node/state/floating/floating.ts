@@ -70,6 +70,7 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
     since: isSameNode ? before.since : index,
     parts: before === undefined ? parts : mergedParts(tables, before, parts, registration),
     ...(before?.waits && { waits: before.waits }),
+    ...(isSameNode && renewalsAfter(change, registration, before)),
   };
   if (before !== undefined) captureFloating(change, before, record.parts);
   place(registration.cas ? { ...change, isEdit: true } : change, record, before);
@@ -77,6 +78,25 @@ export function registerFloating(change: Change, registration: FloatingRegistrat
   setImported(tables, id, false);
   if (before !== undefined || !registration.isClaim) return placedService(tables, record);
   return { id, node, generation: index, since: index, parts: [] };
+}
+
+/** The assigned agent learns of a relayed registration only from the placement. */
+function renewalsAfter(
+  { index, tables }: Change,
+  { cas, node, parts }: FloatingRegistration,
+  before: FloatingRecord,
+): Pick<FloatingRecord, 'renewals'> {
+  const isRelayed = !cas && nameKey(node.Node) !== nameKey(before.node) && clusterLevel(tables) >= 8;
+  if (!isRelayed) return before.renewals ? { renewals: before.renewals } : {};
+  const idsOf = (list: readonly FloatingPart[]) =>
+    list.flatMap(({ checks }) => checks.map(({ check }) => check.CheckID));
+  const named = new Set(idsOf(parts));
+  const earlier = new Map(before.renewals?.map((renewal) => [renewal.checkId, renewal]));
+  return {
+    renewals: idsOf(before.parts).flatMap((checkId) =>
+      named.has(checkId) ? { checkId, index } : (earlier.get(checkId) ?? []),
+    ),
+  };
 }
 
 /** The node on which a registration places its service. */

@@ -4,14 +4,13 @@ import { SECOND_OPINION_MS } from '../../../../shared/floating/floating-timing.t
 import { NS_PER_MS } from '../../../../shared/formats/durations.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import type { FloatingCheck } from '../../../../shared/model/floating.ts';
-import { portCheck, type Task } from '../../../rpc/floating-messages.ts';
+import { confirmationLimitMs, portCheck, type Task } from '../../../rpc/floating-messages.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import type { Tables } from '../../../state/tables.ts';
 
 const DEFAULT_TIMEOUT_MS = 10_000;
-/** The longest default timeout of a check, and the longest that the leader waits for any. */
-const DEFAULT_PROBE_MS = 30_000;
+/** The longest that a move or an unpublished failure waits for a probe. */
 const MAX_PROBE_MS = 120_000;
 
 export interface PlacedCheck extends FloatingCheck {
@@ -53,6 +52,5 @@ export function timeoutMsOf({ Timeout = 0 }: CheckDefinition): number {
 }
 
 export function probeLimitMs(definition: CheckDefinition | null): number {
-  const timeoutMs = (definition?.Timeout ?? 0) / NS_PER_MS || DEFAULT_PROBE_MS;
-  return Math.min(MAX_PROBE_MS, timeoutMs) + SECOND_OPINION_MS;
+  return Math.min(MAX_PROBE_MS + SECOND_OPINION_MS, confirmationLimitMs(definition));
 }

@@ -2,7 +2,12 @@
 
 import { sleep, type Timer } from '../../../../shared/env.ts';
 import { RECONNECT_MS, SECOND_OPINION_MS } from '../../../../shared/floating/floating-timing.ts';
-import type { HeartbeatPath, OpinionRequest, Verdict } from '../../../rpc/floating-messages.ts';
+import {
+  confirmationLimitMs,
+  type HeartbeatPath,
+  type OpinionRequest,
+  type Verdict,
+} from '../../../rpc/floating-messages.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import { OPINIONS } from '../leader-metrics.ts';
 import type { Balancer } from './balancer.ts';
@@ -58,7 +63,8 @@ export class Opinions {
     const probeFrom = async (witness: string) => {
       const onStarted = () => step({ kind: 'started', witness });
       const task = probeTask(definition, request.isUrgent);
-      const result = await mailboxes.ask(witness, task, probeLimitMs(definition), onStarted);
+      const limitMs = request.isUrgent ? probeLimitMs(definition) : confirmationLimitMs(definition);
+      const result = await mailboxes.ask(witness, task, limitMs, onStarted);
       step({ kind: 'finished', witness, result });
     };
     const step = (input: OpinionInput) => {

@@ -3,14 +3,13 @@
  * between. `PROCONSUL_SEED` selects other requests, and `PROCONSUL_STEPS` their number.
  */
 
-import { execFileSync } from 'node:child_process';
-import { expect, onTestFailed, onTestFinished, test } from 'vitest';
-import { startDevAgent } from '../../../../launch/dev-agent.ts';
+import { expect, onTestFailed, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../../launch/local-cluster.ts';
 import { eventually } from '../../../../shared/testing/eventually.ts';
 import { SeededRandom } from '../../../../shared/testing/simulated-env.ts';
 import { findConsul } from '../../../e2e/tools.ts';
 import { SEED } from '../../../seed.ts';
+import { startConsul } from './consul.ts';
 import { CONSUL_1_8, CONSUL_1_16 } from './differences.ts';
 import { ConsulRegistry, isSettled, type Outcome, Registry, type State } from './registry.ts';
 import { type ApiRequest, type Step, stepGenerator } from './requests.ts';
@@ -21,18 +20,12 @@ const STEPS = Number(process.env.PROCONSUL_STEPS ?? 150);
 const LIST: ApiRequest = { method: 'GET', path: 'agent/services' };
 
 test.runIf(program)(`a gateway behaves like one Consul agent (seed ${SEED})`, async () => {
-  const isOld = execFileSync(program, ['version'], { encoding: 'utf8' }).startsWith('Consul v1.8');
-  const differences = isOld ? CONSUL_1_8 : CONSUL_1_16;
   const { env, probes } = await startTargets();
-  const peer = await startDevAgent(
-    env,
-    ['-hcl=disable_update_check = true', '-enable-script-checks', ...(isOld ? [] : ['-grpc-tls-port=-1'])],
-    program,
-  );
-  onTestFinished(async () => void (await peer.process.stop()));
+  const { isOld, url } = await startConsul(program, env);
+  const differences = isOld ? CONSUL_1_8 : CONSUL_1_16;
   const settings = { enable_script_checks: true };
   await using cluster = await startCluster({ servers: 1, clients: 3, isSecured: true, settings, env });
-  const consul = new ConsulRegistry(differences, peer.url);
+  const consul = new ConsulRegistry(differences, url);
   const gateway = new Registry(differences, cluster.firstGateway.url, cluster.token);
   const nextStep = stepGenerator(new SeededRandom(SEED), probes);
   const trace: string[] = [];

@@ -1,0 +1,60 @@
+/** Plays the same timed sequences on Consul, an agent and a gateway. `PROCONSUL_SEED` selects others. */
+
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { setTimeout } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { startCluster } from '../../../../launch/local-cluster.ts';
+import { realEnv } from '../../../../shared/env.ts';
+import { SeededRandom } from '../../../../shared/testing/simulated-env.ts';
+import { findConsul } from '../../../e2e/tools.ts';
+import { SEED } from '../../../seed.ts';
+import { compare, type Side } from '../../../sim/timers/comparison.ts';
+import { type HostState, sequences } from '../../../sim/timers/sequences.ts';
+import { startConsul } from './consul.ts';
+
+const program = findConsul('1.');
+const SEQUENCES = 60;
+
+test.runIf(program)(`instances fail and are removed when Consul's are (seed ${SEED})`, async () => {
+  const hosts = new Map<string, HostState>();
+  await using targets = createServer(async ({ socket, url }, response) => {
+    const state = () => hosts.get(url.slice(1)) ?? 'up';
+    while (state() === 'silent' && !socket.destroyed) await setTimeout(500);
+    response.writeHead(state() === 'up' ? 200 : 503).end();
+  }).listen(0, '127.0.0.1');
+  await once(targets, 'listening');
+  const consul = side('reference', (await startConsul(program)).url);
+  await using cluster = await startCluster({ servers: 1, clients: 2 });
+
+  const { compared, differences } = await compare(
+    {
+      clock: realEnv.clock,
+      // Consul has no patches, which must leave every timer alone.
+      reference: {
+        ...consul,
+        send: async (method, ...rest) => method === 'PATCH' || consul.send(method, ...rest),
+      },
+      subjects: [side('agent', cluster.clients[0].url), side('gateway', cluster.firstGateway.url)],
+      url: `http://127.0.0.1:${targets.address().port}/`,
+      hosts,
+    },
+    sequences(new SeededRandom(SEED), SEQUENCES, [1, 10, 32]),
+  );
+  hosts.clear();
+  expect(differences).toEqual([]);
+  expect(compared).toBeGreaterThan(0);
+  console.log(`compared ${compared} of ${SEQUENCES} sequences`);
+});
+
+function side(name: string, url: string): Side {
+  return {
+    name,
+    async send(method, path, body) {
+      const response = await fetch(`${url}/v1/${path}`, { method, body: JSON.stringify(body) });
+      const text = await response.text();
+      if (response.status !== 200) throw new Error(`${name}: ${method} ${path}: ${response.status} ${text}`);
+      return JSON.parse(text || 'null');
+    },
+  };
+}
