@@ -18,8 +18,8 @@ export interface Stage {
   readonly subjects: readonly Side[];
   /** A check requests this URL, followed by its sequence's ID. */
   readonly url: string;
-  /** By sequence ID. A host without an entry is up. */
-  readonly hosts: Map<string, HostState>;
+  /** Changes a sequence's host, which is up at first. */
+  readonly setHost: (id: string, state: HostState) => void;
 }
 
 export interface Comparison {
@@ -58,13 +58,16 @@ export async function compare(stage: Stage, all: readonly Sequence[]): Promise<C
 }
 
 /** @returns whether every step was on time */
-async function play({ clock, hosts, reference, subjects, url }: Stage, sequence: Sequence): Promise<boolean> {
+async function play(
+  { clock, reference, setHost, subjects, url }: Stage,
+  sequence: Sequence,
+): Promise<boolean> {
   const startMs = clock.monotonicMs();
   let isPunctual = true;
   for (const [atS, action] of sequence.steps) {
     const dueMs = startMs + 1000 * atS;
     await sleep(clock, Math.max(0, dueMs - clock.monotonicMs()));
-    if (action === 'up' || action === 'failing' || action === 'silent') hosts.set(sequence.id, action);
+    if (action === 'up' || action === 'failing' || action === 'silent') setHost(sequence.id, action);
     else
       await Promise.all(
         [reference, ...subjects].map((side) =>

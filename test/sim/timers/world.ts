@@ -42,7 +42,7 @@ export async function runTimers(seed: number): Promise<string[]> {
           reference: side('client1'),
           subjects: [side('gateway')],
           url: TARGET_URL,
-          hosts,
+          setHost: (id, state) => hosts.set(id, state),
         },
         sequences(new SeededRandom(seed), SEQUENCES, TIMEOUTS_S),
       );

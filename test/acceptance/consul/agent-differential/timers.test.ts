@@ -1,8 +1,7 @@
 /** Plays the same timed sequences on Consul, an agent and a gateway. `PROCONSUL_SEED` selects others. */
 
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { createServer } from 'node:http';
-import { setTimeout } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { startCluster } from '../../../../launch/local-cluster.ts';
 import { realEnv } from '../../../../shared/env.ts';
@@ -18,9 +17,14 @@ const SEQUENCES = 60;
 
 test.runIf(program)(`instances fail and are removed when Consul's are (seed ${SEED})`, async () => {
   const hosts = new Map<string, HostState>();
-  await using targets = createServer(async ({ socket, url }, response) => {
+  const changes = new EventEmitter().setMaxListeners(0);
+  const setHost = (id, state) => {
+    hosts.set(id, state);
+    changes.emit(id);
+  };
+  await using targets = createServer(async ({ url }, response) => {
     const state = () => hosts.get(url.slice(1)) ?? 'up';
-    while (state() === 'silent' && !socket.destroyed) await setTimeout(500);
+    while (state() === 'silent') await once(changes, url.slice(1));
     response.writeHead(state() === 'up' ? 200 : 503).end();
   }).listen(0, '127.0.0.1');
   await once(targets, 'listening');
@@ -37,11 +41,11 @@ test.runIf(program)(`instances fail and are removed when Consul's are (seed ${SE
       },
       subjects: [side('agent', cluster.clients[0].url), side('gateway', cluster.firstGateway.url)],
       url: `http://127.0.0.1:${targets.address().port}/`,
-      hosts,
+      setHost,
     },
     sequences(new SeededRandom(SEED), SEQUENCES, [1, 10, 32]),
   );
-  hosts.clear();
+  for (const id of hosts.keys()) setHost(id, 'up');
   expect(differences).toEqual([]);
   expect(compared).toBeGreaterThan(0);
   console.log(`compared ${compared} of ${SEQUENCES} sequences`);
