@@ -28,6 +28,7 @@ export interface PoolNode {
   isDraining: boolean;
   isProconsul: boolean;
   hasLevel7: boolean;
+  hasLevel8?: boolean;
   circuit: Circuit;
   /** Whether it has ever responded to this process. */
   hasResponded: boolean;
@@ -260,6 +261,7 @@ export class NodePool {
     node.isDraining = agent.isDraining === true;
     node.isProconsul = agent.isProconsul === true;
     node.hasLevel7 = agent.hasLevel7 === true;
+    node.hasLevel8 = agent.hasLevel8 === true;
     node.isLeader = agent.isLeader && agent.isAlive;
     if (!agent.isAlive) markDead(node);
     node.isAlive = agent.isAlive;
@@ -337,6 +339,7 @@ function newNode(url: string): PoolNode {
     isDraining: false,
     isProconsul: false,
     hasLevel7: false,
+    hasLevel8: false,
     circuit: CLOSED,
     cutOffUntilMs: Number.NEGATIVE_INFINITY,
     outstanding: 0,

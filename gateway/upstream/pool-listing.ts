@@ -19,6 +19,8 @@ export interface ListedAgent {
   readonly isProconsul?: boolean;
   /** It accepts patches and `PassingStatusCodes`. */
   readonly hasLevel7?: boolean;
+  /** It honours `move-checks`. */
+  readonly hasLevel8?: boolean;
   /** The ID of its cluster. */
   readonly cluster?: string;
   /** A filter of the names of the floating services that it keeps from a lost cluster. */
@@ -103,6 +105,7 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
       ...(entry.isDraining === true && { isDraining: true }),
       isProconsul: true,
       ...(!/^$|^0\.[1-6]\./.test(version) && { hasLevel7: true }),
+      ...(!/^$|^0\.[1-7]\./.test(version) && { hasLevel8: true }),
     };
     return [{ name: node, role, url, isAlive: status === 'alive', isLeader: isLeader === true, ...traits }];
   });

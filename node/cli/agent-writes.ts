@@ -1,5 +1,6 @@
 /** Writes to one agent's services and checks, also through a gateway. */
 
+import type { IncomingHttpHeaders } from 'node:http';
 import { text as readText } from 'node:stream/consumers';
 import type { Query } from '../../shared/client/transport.ts';
 import { WARNING_HEADER } from '../../shared/http/warning-header.ts';
@@ -16,7 +17,7 @@ export type AgentWrite = (
   query?: Query,
   body?: string,
   method?: 'PUT' | 'PATCH',
-) => Promise<void>;
+) => Promise<IncomingHttpHeaders>;
 
 const NODE_HEADER = 'X-Proconsul-Node';
 /** The failures that can come with a warning. */
@@ -47,6 +48,7 @@ export async function agentWriter(client: ApiClient, node: string, io: CliIo): P
     for (const warning of response.headersDistinct[WARNING_HEADER.toLowerCase()] ?? [])
       io.err(`Warning: ${warning}\n`);
     if (response.statusCode !== 200) throw responseError(response.statusCode ?? 0, Buffer.from(reason));
+    return response.headers;
   };
 }
 

@@ -92,8 +92,8 @@ export interface AgentApi extends LocalOperations {
       readonly sidecarCaller?: Caller | undefined;
     },
   ): Promise<void>;
-  /** Patches this agent's own service, or else a floating one on any agent. */
-  patchService(caller: AgentCaller, update: ServiceUpdate): Promise<void>;
+  /** Patches this agent's own service, or else a floating one on any agent. @returns warnings about checks left behind */
+  patchService(caller: AgentCaller, update: ServiceUpdate): Promise<readonly string[]>;
   /** The advertised IP address. */
   address(): string;
   /** With `isFloating`, also deregisters a floating service placed on another agent. */

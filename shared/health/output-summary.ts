@@ -46,6 +46,11 @@ export function probedHost(output: string): string | undefined {
   return TARGET.exec(ownOutput(output))?.[1];
 }
 
+/** Like `probedHost`, with the port if the output names one. */
+export function probedTarget(output: string): string | undefined {
+  return TARGET.exec(ownOutput(output))?.slice(1).join('');
+}
+
 /** Whether the check got no response at all, as from a host that is down. */
 export function isUnreachable(output: string): boolean {
   return probedHost(output) !== undefined && UNREACHABLE.test(failureReason(output));
@@ -58,7 +63,7 @@ const LONGEST_REQUEST = 70;
 const JSON_START = /^(?:\[\s*)?\{\s*"/;
 const HTTP_RESPONSE = /^HTTP \S+ \S+: (\d{3})(.*?) Output:([\s\S]*)/;
 const TARGET =
-  /^(?:(?:HTTP \S+ |[A-Z][a-z]+ "?)https?:\/\/(?:[^\s/@]*@)?|TCP\S* connect |gRPC check |Failed to dial to |(?:rpc error: .*?)?dial (?:tcp|udp) )(\[[^\]]+\]|[^\s:/?"]+)/;
+  /^(?:(?:HTTP \S+ |[A-Z][a-z]+ "?)https?:\/\/(?:[^\s/@]*@)?|TCP\S* connect |gRPC check |Failed to dial to |(?:rpc error: .*?)?dial (?:tcp|udp) )(\[[^\]]+\]|[^\s:/?"]+)(:\d+)?/;
 const UNREACHABLE =
   /^(?:connection refused|no route to host|network is unreachable|host is down|no such host|name resolution timed out|timeout)$/;
 

@@ -158,8 +158,8 @@ export function namesStatusCodes(parts: readonly Pick<FloatingPart, 'checks'>[])
   return parts.some(({ checks }) => checks.some(({ definition }) => definition?.PassingStatusCodes));
 }
 
-export function upgradeAgentText(feature: string): string {
-  return `${feature} needs Proconsul 0.7.0 or later on the service's agent. Nothing was changed.`;
+export function upgradeAgentText(feature: string, release = '0.7.0'): string {
+  return `${feature} needs Proconsul ${release} or later on the service's agent. Nothing was changed.`;
 }
 
 export const FloatingRegistration = struct('', {

@@ -1,6 +1,17 @@
 /** A change to some fields of a service instance. */
 
-import { int, listOf, mapOf, optional, orNull, type Schema, type Static, struct, text } from './schema.ts';
+import {
+  bool,
+  int,
+  listOf,
+  mapOf,
+  optional,
+  orNull,
+  type Schema,
+  type Static,
+  struct,
+  text,
+} from './schema.ts';
 
 const resettable = <T, I>(schema: Schema<T, I>) => optional(orNull(schema));
 
@@ -9,7 +20,9 @@ export const ServicePatch = struct(
   {
     Tags: resettable(listOf(text(), 'Replaces all tags.')),
     Meta: resettable(mapOf(orNull(text()), 'Sets these keys, and removes those that are null.')),
-    Address: resettable(text("The instance's IP address or host name. Checks keep their targets.")),
+    Address: resettable(
+      text("The instance's IP address or host name. Checks follow it only with `move-checks`."),
+    ),
     Port: resettable(int("The instance's port, or the default one of its `Ports`.")),
     Weights: resettable(
       struct('Weights in DNS SRV answers.', {
@@ -27,5 +40,9 @@ export const ServiceUpdate = struct('Applies the patch, then removes tags, then 
   patch: ServicePatch,
   removeTags: listOf(text()),
   addTags: listOf(text()),
+  movesChecks: optional(bool('Network checks follow the address and port.', { level: 8 })),
 });
 export type ServiceUpdate = Static<typeof ServiceUpdate>;
+
+/** Acknowledges `move-checks`, which a 0.7.0 agent ignores. */
+export const MOVE_CHECKS_HEADER = 'X-Proconsul-Move-Checks';

@@ -2,6 +2,8 @@
 
 import { upgradeAgentText } from '../../../shared/model/floating.ts';
 import { errorText, textResponse, type UpstreamResponse } from '../../http/message.ts';
+import { queryValue, splitTarget } from '../../http/target.ts';
+import type { SendToAgent } from './agents.ts';
 import { guardSharedId } from './ambiguity.ts';
 import { retryOperation } from './retry.ts';
 import {
@@ -13,8 +15,14 @@ import {
   sendToPermitted,
 } from './router.ts';
 
+const CANNOT_MOVE = textResponse(400, upgradeAgentText('move-checks', '0.8.0'));
+
 export function patch(router: Router, call: IdCall): Promise<UpstreamResponse> {
   const { kind, id, request } = call;
+  const movesChecks = !/^(?:0|f|false)$/i.test(
+    queryValue(splitTarget(request.target).query, 'move-checks') ?? '0',
+  );
+  const needs = movesChecks ? 'hasLevel8' : 'hasLevel7';
   return retryOperation(router, request, async () => {
     const found = await router.find({
       kind,
@@ -31,10 +39,13 @@ export function patch(router: Router, call: IdCall): Promise<UpstreamResponse> {
         503,
         `The agent of service ${JSON.stringify(id)} is unavailable. Nothing was changed.`,
       );
-    const needsSubstitute = owner === undefined || (owner === found.assigned && !owner.hasLevel7);
-    const first = needsSubstitute ? chooseSubstitute(router, { ...call, needsLevel7: true }, found) : owner;
+    const needsSubstitute = owner === undefined || (owner === found.assigned && !owner[needs]);
+    const first = needsSubstitute ? chooseSubstitute(router, { ...call, needs }, found) : owner;
     if (first === undefined) return router.dispatch(request);
-    const [node, response] = await sendToPermitted(senderFor(router, kind, found), first, others, request);
+    // A 0.7.0 agent would apply the patch and ignore the parameter.
+    const send: SendToAgent = async (to, sent) =>
+      to.hasLevel7 && !to[needs] ? CANNOT_MOVE : senderFor(router, kind, found)(to, sent);
+    const [node, response] = await sendToPermitted(send, first, others, request);
     if (response.status !== 405 || node.hasLevel7) return response;
     return textResponse(405, `${await errorText(response)}: ${upgradeAgentText('it')}`);
   });

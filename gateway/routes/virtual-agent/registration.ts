@@ -27,8 +27,7 @@ export function register(router: Router, call: IdCall): Promise<UpstreamResponse
   const { dispatch, find, owners } = router;
   const { kind, id, request } = call;
   return retryOperation(router, request, async (mayBeReplay, isFirst) => {
-    const claimed =
-      kind === 'service' && isFirst && !call.needsLevel7 ? await claim(router, call) : undefined;
+    const claimed = kind === 'service' && isFirst && !call.needs ? await claim(router, call) : undefined;
     if (claimed !== undefined) return claimed;
     const known = ifUsable(router, owners.get(kind, id)?.node);
     const found = await find({

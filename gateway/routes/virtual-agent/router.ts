@@ -55,8 +55,8 @@ export interface Call {
 export interface IdCall extends Call {
   readonly kind: OwnedKind;
   readonly id: string;
-  /** Older agents reject the request, so they are the last choice. */
-  readonly needsLevel7?: boolean;
+  /** Agents without this trait cannot serve the request, so they are the last choice. */
+  readonly needs?: 'hasLevel7' | 'hasLevel8' | undefined;
 }
 
 const FORBIDDEN = textResponse(403, 'Permission denied');
@@ -93,13 +93,13 @@ export function chooseSubstitute(
 ): PoolNode | undefined {
   const hasNamesakes = isLimited && holders.length > 1;
   const usual = chooseOwner(router, call.id);
-  if (!hasNamesakes && (!call.needsLevel7 || usual?.hasLevel7)) return usual;
+  if (!hasNamesakes && (!call.needs || usual?.[call.needs])) return usual;
   const others = router.pool
     .nodes()
     .filter((node) => ifUsable(router, node) && !holders.some((each) => each.node === node));
   if (hasNamesakes && others.length === 0) throw reassignmentPending(call);
   const ranked = byRendezvous(call.id, others, nameOf);
-  const capable = ranked.filter((node) => call.needsLevel7 && node.hasLevel7);
+  const capable = ranked.filter((node) => call.needs && node[call.needs]);
   return capable.find(({ isDraining }) => !isDraining) ?? capable[0] ?? (hasNamesakes ? ranked[0] : usual);
 }
 

@@ -15,6 +15,7 @@ import type { Check, Instance, Onset } from '../model.ts';
 import { useNow } from '../scope.ts';
 import { CheckOutput } from './check-output.tsx';
 import { type AssessedCheck, type Health, isOwnCheck, worstFirst } from './health.ts';
+import { ProbedElsewhere } from './probed-elsewhere.tsx';
 import { SyncBadge, type SyncProblem, useSyncProblems } from './sync-problems.tsx';
 
 export type AssessedInstance = Omit<Instance, 'checks'> & Health;
@@ -116,6 +117,7 @@ function InstanceRow({ instance, changes, syncProblem, isCollapsed, note, childr
             own.length === 0 && <span class="quiet">{summary}</span>
           )}
         </div>
+        <ProbedElsewhere Address={address} Port={port} checks={own.filter(({ type }) => type !== 'alias')} />
         {syncProblem && (
           <div>
             <SyncBadge problem={syncProblem} isFollowed={syncProblem.status === 'warning'} />

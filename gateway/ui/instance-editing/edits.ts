@@ -3,8 +3,8 @@
 import { COLUMNS, type Row } from '../../../shared/apply/row.ts';
 import { MAX_WEIGHT } from '../../../shared/catalog/weights.ts';
 import { withOwner } from '../../../shared/instances/canonical-definition.ts';
+import { movedTarget } from '../../../shared/instances/check-targets.ts';
 import { checksOf, type ServiceDefinition } from '../../../shared/model/definitions.ts';
-import { hostPort } from '../format.ts';
 
 /** A clone has no owner, who would prune it, and none of the original's check IDs or its sidecar port. */
 export function cloneOf(original: ServiceDefinition, ID: string): ServiceDefinition {
@@ -49,16 +49,9 @@ export function withWeight(definition: ServiceDefinition, text: string): Service
 
 /** The check cells of `before`, with its address and port replaced by those of `after`. */
 export function retargetedChecks(before: Row, after: Row): Pick<Row, 'check.http' | 'check.tcp'> {
-  const retarget = (authority: string): string => {
-    if (before.address === '' || after.address === '') return authority;
-    const port = Number(/:(\d+)$/.exec(authority)?.[1] ?? 0);
-    if (authority !== hostPort(before.address, port)) return authority;
-    return hostPort(after.address, (String(port) === before.port && Number(after.port)) || port);
-  };
-  return {
-    'check.http': before['check.http'].replace(/(?<=^https?:\/\/)[^/?#]+/, retarget),
-    'check.tcp': retarget(before['check.tcp']),
-  };
+  const endpointOf = ({ address, port }: Row) => ({ Address: address, Port: Number(port) });
+  const moved = (target: string) => movedTarget(target, endpointOf(before), endpointOf(after));
+  return { 'check.http': moved(before['check.http']), 'check.tcp': moved(before['check.tcp']) };
 }
 
 /** A three-way merge in which `mine` wins for every cell that it changed. */

@@ -6,6 +6,7 @@ import { failureReason } from '../../../shared/health/output-summary.ts';
 import { idOf, ownerOf } from '../../../shared/instances/canonical-definition.ts';
 import { IfAllowed, writingAny } from '../acl/permissions.tsx';
 import { Mistakes } from '../catalog/mistakes.tsx';
+import { ProbedElsewhere } from '../catalog/probed-elsewhere.tsx';
 import { SyncBadge, useSyncProblems } from '../catalog/sync-problems.tsx';
 import type { Searchable } from '../components/filter.ts';
 import { FilteredList } from '../components/filtered-list.tsx';
@@ -280,7 +281,7 @@ function SelectableTable({ all, found, keys, writer, refresh }: SelectableTableP
 
 /** The failing output comes before the maintenance. @param by who started the maintenance */
 function State({ instance, by }: { instance: RegisteredInstance; by: string | undefined }) {
-  const { FailingOutput } = instance;
+  const { Definition, FailingOutput } = instance;
   const reason = maintenanceOf(instance);
   const maintenance = reason && `Maintenance: ${reason}${by === undefined ? '' : ` (${by})`}`;
   if (FailingOutput === undefined && maintenance === '')
@@ -288,6 +289,11 @@ function State({ instance, by }: { instance: RegisteredInstance; by: string | un
   return (
     <span title={[FailingOutput, maintenance].filter(Boolean).join('\n')}>
       {FailingOutput !== undefined && <span class="mono">{failureReason(FailingOutput)} </span>}
+      <ProbedElsewhere
+        Address={Definition.Address ?? ''}
+        Port={Definition.Port}
+        checks={[{ output: FailingOutput ?? '', state: 'critical' }]}
+      />
       {maintenance !== '' && <StatusBadge status="maintenance">{maintenance}</StatusBadge>}
     </span>
   );

@@ -5,6 +5,7 @@
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { type ConsulError, notFound } from '../../../shared/errors.ts';
 import { isNewReason } from '../../../shared/health/reason-key.ts';
+import { targetOf } from '../../../shared/instances/check-targets.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition, DefinitionSource } from '../../../shared/model/definitions.ts';
 import type { PlacementTotals } from '../../../shared/model/floating.ts';
@@ -37,6 +38,8 @@ export interface LocalPlacement {
 }
 
 export interface CheckRecord {
+  /** The output names a former target, so the next one is synced at once. */
+  readonly isRetargeted?: boolean;
   readonly check: HealthCheck;
   /** Undefined for maintenance checks, which are never run. */
   readonly definition: CheckDefinition | undefined;
@@ -271,7 +274,10 @@ export class LocalState {
     const ids = this.#checkIds.get(serviceId) ?? new Set();
     this.#checkIds.set(serviceId, ids.add(id));
     this.#checkSpellings.add(id);
-    this.#replaceCheck(record);
+    const former = this.#checkRecords.get(id) ?? record;
+    const isRetargeted =
+      former.isRetargeted || targetOf(former.definition ?? {}) !== targetOf(record.definition ?? {});
+    this.#replaceCheck(isRetargeted ? { ...record, isRetargeted } : record);
     this.#emit({ kind: 'check-set', id, serviceId, isKnown });
   }
 
@@ -314,6 +320,7 @@ export class LocalState {
       awaitedGateway,
       isInterrupted,
       suspendedStatus,
+      ...(record.isRetargeted && { isRetargeted: false }),
     });
     // Checks start out critical, so a first failure changes nothing but the output.
     const isFirstFailure = check.Output === '' && result.status !== 'passing';
@@ -322,7 +329,8 @@ export class LocalState {
       record.suspendedStatus !== suspendedStatus;
     // The error of a probe that was in flight when its target stopped would hide the lasting one.
     const isLasting = check.Status === 'critical' && record.isInterrupted && !isInterrupted;
-    const outputOnly = check.Status === result.status && !isFirstFailure && !changesCurrency && !isLasting;
+    const isOutdated = isLasting || record.isRetargeted;
+    const outputOnly = check.Status === result.status && !isFirstFailure && !changesCurrency && !isOutdated;
     const hasNewReason =
       outputOnly && result.status !== 'passing' && isNewReason(check.Output, result.output);
     this.#emit({

@@ -1,17 +1,20 @@
 /** Registers and removes services and checks: the agent's own in its registry, floating ones through the servers. */
 
+import { defaultPort } from '../../../shared/catalog/service-ports.ts';
 import { ConsulError, messageOf, refused } from '../../../shared/errors.ts';
+import { movedCheck } from '../../../shared/instances/check-targets.ts';
 import { unmanagedReason } from '../../../shared/instances/unmanaged.ts';
-import type { HealthCheck } from '../../../shared/model/catalog.ts';
-import type {
-  CheckDefinition,
-  DefinitionSource,
-  ServiceDefinition,
+import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
+import {
+  type CheckDefinition,
+  checksOf,
+  type DefinitionSource,
+  type ServiceDefinition,
 } from '../../../shared/model/definitions.ts';
 import { CLAIM_REFUSED, type FloatingPart } from '../../../shared/model/floating.ts';
 import type { ServiceUpdate } from '../../../shared/model/service-patch.ts';
 import type { AgentCaller } from '../../http/agent-api.ts';
-import { floatingInventory } from '../../rpc/endpoints.ts';
+import { catalogDefinitions, floatingInventory } from '../../rpc/endpoints.ts';
 import { requireValidUpdate, updatedService } from '../../state/catalog/service-update.ts';
 import type { AntiEntropy } from '../anti-entropy/driver.ts';
 import { isDenied } from '../anti-entropy/messages.ts';
@@ -27,6 +30,7 @@ import type { Registry } from '../local/registry.ts';
 import { sidecarIdOf } from '../local/sidecar.ts';
 import type { LocalAgentOptions } from '../local/types.ts';
 import { authorizeRegistration } from './authorization.ts';
+import { type CheckedInstance, patchWarnings } from './patch-warnings.ts';
 import type { DeregisterServiceOptions, LocalAgent, RegisterServiceOptions } from './types.ts';
 
 export interface RegistrarOptions
@@ -159,8 +163,33 @@ export function createRegistrar({
     }
   }
 
-  /** Leaves the checks running, so that a patch renews no TTL. */
-  async function patchService(caller: AgentCaller, update: ServiceUpdate): Promise<void> {
+  async function patchService(caller: AgentCaller, update: ServiceUpdate): Promise<string[]> {
+    const mayMove = 'Address' in update.patch || 'Port' in update.patch;
+    // A failed lookup becomes a warning.
+    const before = mayMove ? await checkedInstance(caller, update.id).catch(() => undefined) : undefined;
+    await applyPatch(caller, update);
+    return mayMove ? patchWarnings(before, update) : [];
+  }
+
+  /** The servers have the checks of another agent's floating service. */
+  async function checkedInstance({ token }: AgentCaller, id: string): Promise<CheckedInstance | undefined> {
+    const { state } = registry;
+    const service = state.services().get(id);
+    if (service !== undefined) {
+      const records = state.checkIdsOf(id).flatMap((checkId) => state.check(checkId) ?? []);
+      return {
+        ...service,
+        checks: records.map(({ definition, source }) => ({ ...definition, isFromFile: source === 'file' })),
+      };
+    }
+    const options = { datacenter, token, consistency: 'default' } as const;
+    const { value } = await backend.read(catalogDefinitions, { id, name: '' }, options);
+    const found = value.find(({ Source }) => Source === 'floating')?.Definition;
+    return found && { Address: found.Address ?? '', Port: defaultPort(found), checks: checksOf(found) };
+  }
+
+  /** Only moved checks restart, so that a patch renews no TTL. */
+  async function applyPatch(caller: AgentCaller, update: ServiceUpdate): Promise<void> {
     const { state } = registry;
     const { id } = update;
     if (state.services().get(id)?.EnableTagOverride && !isFloating(id)) await adoptCatalogTags(id);
@@ -183,9 +212,21 @@ export function createRegistrar({
     const service = updatedService(before.service, update);
     const edited = { service, token: caller.token, isSidecar: before.isSidecar, checks: [] };
     for (const part of withFormerTokens(state, [edited])) registry.applyService(part, 'api', undefined);
+    const moved = update.movesChecks ? moveChecks(before.service, service) : [];
     const pushed = sync.pushed([id], state.checkIdsOf(id));
-    await saved(registry.saveService(edited));
+    await saved([...registry.saveService(edited), ...registry.saveChecks(moved)]);
     await pushed;
+  }
+
+  /** The checks keep their status and token. @returns the IDs of those that moved */
+  function moveChecks(from: Service, to: Service): string[] {
+    return registry.state.checkIdsOf(to.ID).flatMap((checkId) => {
+      const record = registry.state.check(checkId);
+      const definition = record?.definition && movedCheck(record.definition, from, to);
+      if (record?.source !== 'api' || definition === undefined) return [];
+      registry.setCheck({ ...record, definition, criticalSinceMs: undefined });
+      return checkId;
+    });
   }
 
   /** Anti-entropy adopts overridden tags only at a full sync, and a patch must not revert newer ones. */

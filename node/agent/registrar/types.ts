@@ -66,7 +66,8 @@ export interface LocalAgent extends LocalOperations {
     definition: ServiceDefinition,
     options: RegisterServiceOptions,
   ): Promise<void>;
-  patchService(caller: AgentCaller, update: ServiceUpdate): Promise<void>;
+  /** @returns warnings about the checks that stay behind */
+  patchService(caller: AgentCaller, update: ServiceUpdate): Promise<readonly string[]>;
   deregisterService(
     caller: AgentCaller,
     serviceId: string,

@@ -1,10 +1,10 @@
 /** `services update`: changes some fields of a registered instance. */
 
 import { withErrorPrefix } from '../../../shared/errors.ts';
-import type { ServicePatch } from '../../../shared/model/service-patch.ts';
+import { MOVE_CHECKS_HEADER, type ServicePatch } from '../../../shared/model/service-patch.ts';
 import { agentWriter, NODE_FLAG } from '../agent-writes.ts';
 import { clientCommand } from '../client-command.ts';
-import { int, list, pairs, text } from '../command.ts';
+import { bool, int, list, pairs, text } from '../command.ts';
 
 export const update = clientCommand({
   synopsis: "Changes an instance's tags, metadata, address, port or weights",
@@ -13,22 +13,24 @@ export const update = clientCommand({
   Changes the given fields in one step. The instance keeps its other fields,
   its checks and their status, maintenance mode and locks.
 
-      $ proconsul services update -id=web-1 -add-tag=metrics -meta=team=shop`,
+      $ proconsul services update -id=web-1 -add-tag=metrics -meta=team=shop
+      $ proconsul services update -id=web-1 -address=10.0.0.8 -move-checks`,
   flags: {
     'add-tag': list('Add a tag. Repeatable.'),
-    address: text('New address. Checks keep their targets.'),
+    address: text('New address. See -move-checks.'),
     id: text('The instance to change.'),
     meta: pairs('Set key=value metadata. Repeatable.'),
+    'move-checks': bool('Make the checks of the former address and port probe the new ones.'),
     ...NODE_FLAG,
     'passing-weight': int('New DNS weight while all checks pass.'),
-    port: int('New port. Checks keep their targets.'),
+    port: int('New port. See -move-checks.'),
     'remove-meta': list('Remove a metadata key. Repeatable.'),
     'remove-tag': list('Remove a tag. Repeatable.'),
     tag: list('Replace all tags with these. Repeatable.'),
     'warning-weight': int('New DNS weight while a check warns.'),
   },
   async run({ args, client, flags, io, isGiven }) {
-    const { id, 'add-tag': added, 'remove-tag': removed } = flags;
+    const { id, 'add-tag': added, 'remove-tag': removed, 'move-checks': movesChecks } = flags;
     if (id === '' || args.length > 0) throw new Error('Service update requires -id, and takes no arguments.');
     const Meta = { ...Object.fromEntries(flags['remove-meta'].map((key) => [key, null])), ...flags.meta };
     const Weights = {
@@ -45,14 +47,18 @@ export const update = clientCommand({
     if (Object.keys(patch).length + added.length + removed.length === 0)
       throw new Error('Service update requires a change, such as -add-tag or -meta.');
     const write = await agentWriter(client, flags.node, io);
-    const query = { 'add-tag': added, 'remove-tag': removed };
+    const query = { 'add-tag': added, 'remove-tag': removed, ...(movesChecks && { 'move-checks': 'true' }) };
     const patched = write(
       `/v1/agent/service/${encodeURIComponent(id)}`,
       query,
       JSON.stringify(patch),
       'PATCH',
     );
-    await withErrorPrefix(`Error updating service ${JSON.stringify(id)}`, patched);
+    const headers = await withErrorPrefix(`Error updating service ${JSON.stringify(id)}`, patched);
+    if (movesChecks && !(MOVE_CHECKS_HEADER.toLowerCase() in headers))
+      throw new Error(
+        `Service ${JSON.stringify(id)} was updated, but its checks were not moved, because the agent is older than 0.8.0. Register it again.`,
+      );
     return `Updated service: ${id}\n`;
   },
 });

@@ -11,9 +11,10 @@ import { floatingMistakes, mistakesOf } from '../../../shared/instances/mistakes
 import { Service } from '../../../shared/model/catalog.ts';
 import { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
-import { ServicePatch } from '../../../shared/model/service-patch.ts';
+import { MOVE_CHECKS_HEADER, ServicePatch } from '../../../shared/model/service-patch.ts';
 import { AclFilter } from '../../acl/caller.ts';
 import { compileFilter } from '../../lib/filter/apply.ts';
+import { parseBool } from '../../lib/parse-bool.ts';
 import { catalogServiceNodes } from '../../rpc/endpoints.ts';
 import { visibleDefinition } from '../../rpc/visible.ts';
 import { agentService, sortedByKey } from '../agent-json.ts';
@@ -166,6 +167,9 @@ async function patch(request: HttpRequest): Promise<Reply> {
   if (id === '') throw badRequest('Missing service ID');
   const [addTags, removeTags] = [query.all('add-tag'), query.all('remove-tag')];
   if (addTags.includes('')) throw badRequest('Missing value for add-tag');
+  const move = query.get('move-checks') ?? 'false';
+  const movesChecks = move === '' || parseBool(move);
+  if (movesChecks === undefined) throw badRequest(`Invalid value for move-checks: ${JSON.stringify(move)}`);
   const body = await request.jsonBody();
   const isTagsOnly = body.length === 0 && addTags.length + removeTags.length > 0;
   const given = isTagsOnly ? {} : decodeBytes(body, ServicePatch, PATCH_FAILURE);
@@ -177,10 +181,12 @@ async function patch(request: HttpRequest): Promise<Reply> {
     ...mistakesOf(changed),
     ...(floats && 'Address' in given ? floatingMistakes(changed, agent.address()) : []),
   ];
-  return done(
-    agent.patchService(caller, { id, patch: given, addTags, removeTags }),
-    mistakes.map(({ Text }) => Text),
-  );
+  const update = { id, patch: given, addTags, removeTags, ...(movesChecks && { movesChecks }) };
+  const warnings = [...(await agent.patchService(caller, update)), ...mistakes.map(({ Text }) => Text)];
+  return {
+    ...EMPTY_OK,
+    headers: [...warningHeaders(warnings), ...(movesChecks ? [MOVE_CHECKS_HEADER, '1'] : [])],
+  };
 }
 
 const PATCH_FAILURE = `A patch is a JSON object with any of ${Object.keys(ServicePatch.fields).join(', ')}: `;

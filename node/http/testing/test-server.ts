@@ -211,8 +211,9 @@ export class FakeAgent implements AgentApi {
     this.journal.push(`register ${definition.Name} ${options.replaceExistingChecks}${floating}`);
   }
 
-  async patchService(_caller: AgentCaller, { id }: { readonly id: string }): Promise<void> {
+  async patchService(_caller: AgentCaller, { id }: { readonly id: string }): Promise<string[]> {
     this.journal.push(`patch ${id}`);
+    return [];
   }
 
   address(): string {

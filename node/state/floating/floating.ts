@@ -1,7 +1,8 @@
 /** Applies floating-service commands. A placement and its catalog entry change atomically. */
 
 import { SERVICE_MODIFIED } from '../../../shared/errors.ts';
-import { withAliasTokenOf } from '../../../shared/instances/stored-definition.ts';
+import { movedCheck } from '../../../shared/instances/check-targets.ts';
+import { upgradedCheck, withAliasTokenOf } from '../../../shared/instances/stored-definition.ts';
 import { ambiguityText, takenCheckId } from '../../../shared/model/ambiguous-writes.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import {
@@ -153,7 +154,7 @@ export function patchFloating(change: Change, update: ServiceUpdate): number {
   const before = tables.floatingByService.get(nameKey(update.id));
   if (before === undefined) return 0;
   const parts = currentParts(tables, before).map((part) =>
-    part.service.ID === update.id ? { ...part, service: updatedService(part.service, update) } : part,
+    part.service.ID === update.id ? patchedPart(part, update) : part,
   );
   const record = { ...before, generation: index, parts };
   captureFloating(change, before, parts);
@@ -161,6 +162,16 @@ export function patchFloating(change: Change, update: ServiceUpdate): number {
   if (tables.nodes.get(nameKey(record.node))) store({ ...change, isEdit: true }, record);
   else storeFloating(change, record);
   return index;
+}
+
+function patchedPart(part: FloatingPart, update: ServiceUpdate): FloatingPart {
+  const service = updatedService(part.service, update);
+  if (!update.movesChecks) return { ...part, service };
+  const checks = part.checks.map(({ check, definition }) => ({
+    check,
+    definition: movedCheck(upgradedCheck(definition ?? {}), part.service, service) ?? definition,
+  }));
+  return { ...part, service, checks };
 }
 
 /** Removes a check from its former placement, which would otherwise take it back with its next change. */

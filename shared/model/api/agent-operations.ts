@@ -150,7 +150,7 @@ export const AGENT_OPERATIONS = {
     'floating-key',
     "Changes a service's tags, Meta, address, port or weights, and keeps everything else.",
     undefined,
-    ['add-tag', 'remove-tag'],
+    ['add-tag', 'remove-tag', 'move-checks'],
     {
       body: ServicePatch,
       otherwise: { ...MISSING, 409: 'A configuration file, Docker or Nomad manages the service.' },
