@@ -40,3 +40,19 @@ test.runIf(isPosix)('reports changes to files, directories and symlink targets o
   writeFileSync(at('cert.pem'), 'x');
   expect(after(5)).toBe(3);
 });
+
+test.runIf(isPosix)('a path that cannot be examined counts as changed', () => {
+  const path = join(mkdtempSync(join(tmpdir(), 'file-watch-test-')), 'cert.pem');
+  writeFileSync(path, '');
+  const { clock } = simulatedEnv(1);
+  let notifications = 0;
+  watchFiles(
+    () => [path],
+    clock,
+    () => void notifications++,
+  );
+  unlinkSync(path);
+  symlinkSync(path, path);
+  clock.advance(5000);
+  expect(notifications).toBe(1);
+});

@@ -31,11 +31,18 @@ export function watchFiles(paths: () => readonly string[], clock: Clock, changed
 function signatureOf(paths: readonly string[]): string {
   return paths
     .flatMap((path) => [path, ...entriesOf(path)])
-    .map((path) => {
-      const found = statSync(path, { throwIfNoEntry: false });
-      return `${path} ${found?.ino} ${found?.size} ${found?.mtimeMs}`;
-    })
+    .map((path) => `${path} ${versionOf(path)}`)
     .join('\n');
+}
+
+function versionOf(path: string): string {
+  try {
+    const { ino, mtimeMs, size } = statSync(path);
+    return `${ino} ${size} ${mtimeMs}`;
+  } catch {
+    // This counts as a change, and the reload reports the error.
+    return 'unavailable';
+  }
 }
 
 function entriesOf(path: string): string[] {

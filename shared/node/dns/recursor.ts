@@ -66,13 +66,15 @@ function exchangeUdp(
       () => settle(() => reject(new Error(`read udp ${host}:${port}: i/o timeout`))),
       true,
     );
-    socket.on('error', (error) => settle(() => reject(error)));
+    const fail = (error: Error) => settle(() => reject(error));
+    socket.on('error', fail);
     socket.on('message', (reply) => {
       if (isReplyTo(query, reply)) settle(() => resolve(reply));
     });
     // A connected socket accepts datagrams only from that server and reports a closed port.
-    socket.connect(port, host, () => {
-      if (!isSettled) socket.send(query);
+    socket.connect(port, host, (error?: Error) => {
+      if (error) fail(error);
+      else if (!isSettled) socket.send(query, (sendError) => sendError && fail(sendError));
     });
   });
 }
