@@ -6,7 +6,8 @@
 import cluster, { type Worker } from 'node:cluster';
 import { type RateLimit, TokenBucket } from '../../../shared/async/token-bucket.ts';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
-import type { Clock } from '../../../shared/env.ts';
+import { type Clock, repeat } from '../../../shared/env.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
 import { onUnhandledRejections } from '../../../shared/node/unhandled-rejections.ts';
 import type { MetricFamily } from '../../../shared/telemetry/telemetry-export.ts';
@@ -19,7 +20,9 @@ type IpcRequest =
   /** Requests the metrics of all other processes. */
   | { readonly type: 'others' }
   /** Requests the receiving worker's metrics. */
-  | { readonly type: 'counts' };
+  | { readonly type: 'counts' }
+  /** Tests the channel. A worker sends it regularly, and the primary responds with its own. */
+  | { readonly type: 'ping' };
 
 type Message =
   | { readonly id: number; readonly request: IpcRequest }
@@ -34,6 +37,8 @@ export const PROCESS_SLOT = 'PROCONSUL_PROCESS_SLOT';
 const IPC_TIMEOUT_MS = 1000;
 const MAX_KEYS = 100_000;
 const RESTART_MS = 1000;
+const PING_MS = 2000;
+const MAX_MISSED_PINGS = 3;
 /** Calls beyond this many pending ones resolve to undefined immediately. */
 const MAX_PENDING = 10_000;
 
@@ -43,18 +48,45 @@ class IpcChannel {
   readonly #clock: Clock;
   readonly #pending = new Map<number, (reply: unknown) => void>();
   #lastId = 0;
+  #missedPings = 0;
+  #isPinging = false;
+  #hasLostMessage = false;
 
   /** @param peer the worker's handle, in either the primary or the worker itself */
   constructor(peer: Worker, clock: Clock, reply: (request: IpcRequest) => unknown) {
     this.#peer = peer;
     this.#clock = clock;
-    // Messages to an exited process are lost, and their calls time out.
-    peer.on('error', () => undefined);
+    // This class sends with a callback, so a failed write was one of the cluster module's.
+    peer.on('error', ({ syscall }: NodeJS.ErrnoException) => {
+      this.#hasLostMessage ||= syscall === 'write';
+    });
+    // Node drops a connection for which the worker has no free descriptor, and has no public event for that.
+    peer.process.on('internalMessage', ({ cmd }: { readonly cmd: string }) => {
+      this.#hasLostMessage ||= cmd === 'NODE_HANDLE_NACK';
+    });
     peer.on('message', async (message: Message | typeof STARTED) => {
       if (message === STARTED) return;
-      if ('request' in message) peer.send({ id: message.id, reply: await reply(message.request) });
-      else this.#pending.get(message.id)?.(message.reply);
+      if ('request' in message) {
+        const response = { id: message.id, reply: await reply(message.request) };
+        if (!this.#hasLostMessage) this.#send(response);
+        return;
+      }
+      this.#missedPings = 0;
+      this.#pending.get(message.id)?.(message.reply);
     });
+  }
+
+  /**
+   * Once a message of the cluster module is lost, often without an error, the worker never gets another connection.
+   * Call this only after hearing from the peer. A stopped one then misses no pings, and a slow one replies late.
+   */
+  async isBroken(): Promise<boolean> {
+    if (this.#isPinging) return false;
+    this.#isPinging = true;
+    this.#missedPings++;
+    await this.call({ type: 'ping' });
+    this.#isPinging = false;
+    return this.#hasLostMessage || this.#missedPings >= MAX_MISSED_PINGS;
   }
 
   call(request: IpcRequest): Promise<unknown> {
@@ -68,8 +100,13 @@ class IpcChannel {
       };
       const timeout = this.#clock.setTimer(IPC_TIMEOUT_MS, () => settle(undefined));
       this.#pending.set(id, settle);
-      this.#peer.send({ id, request });
+      this.#send({ id, request });
     });
+  }
+
+  #send(message: Message): void {
+    // If the message is lost, its call times out.
+    this.#peer.send(message, () => undefined);
   }
 }
 
@@ -82,7 +119,8 @@ export interface Siblings {
 
 /** @param own returns this process's current metrics */
 export function connectToPrimary(self: Worker, own: () => readonly MetricFamily[], clock: Clock): Siblings {
-  const channel = new IpcChannel(self, clock, own);
+  const channel = new IpcChannel(self, clock, ({ type }) => type === 'ping' || own());
+  repeat(clock, PING_MS, () => void channel.call({ type: 'ping' }));
   return {
     buckets: {
       take: async (key, limit, wanted) =>
@@ -133,25 +171,50 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
     const counts = await Promise.all(others.map(([, channel]) => channel.call({ type: 'counts' })));
     return [counterFamilies(counters), ...counts.filter((each) => each !== undefined)];
   };
-  const start = (slot: number) => {
-    const worker = cluster.fork({ [PROCESS_SLOT]: `${slot}/${count}` });
+  const onExit = (slot: number, status: number) => {
+    if (!isStopping && hasStarted) {
+      logger.error('worker process exited; restarting it', { status });
+      clock.setTimer(RESTART_MS, () => isStopping || start(slot), true);
+    } else if (!isStopping) {
+      failure = status || 1;
+      stop();
+    } else if (channels.size === 0) ended.resolve(failure);
+  };
+  const supervise = (worker: Worker, slot: number) => {
+    let isServing = false;
+    let isReplaced = false;
     // Not the `listening` event: the DNS port may be bound and the HTTP port then turn out to be taken.
     worker.on('message', (message: unknown) => {
-      hasStarted ||= message === STARTED;
+      isServing ||= message === STARTED;
+      hasStarted ||= isServing;
     });
-    channels.set(worker, new IpcChannel(worker, clock, (request) => reply(request, worker)));
+    const replaceIfBroken = async (): Promise<void> => {
+      if (!(await channel.isBroken()) || isStopping || isReplaced || worker.isDead()) return;
+      logger.error('a message to or from a worker process was lost; stopping it');
+      isReplaced = worker.process.kill(isServing ? 'SIGTERM' : 'SIGKILL');
+    };
+    const channel = new IpcChannel(worker, clock, (request) =>
+      request.type === 'ping' ? replaceIfBroken() : reply(request, worker),
+    );
+    channels.set(worker, channel);
     worker.on('exit', (status) => {
       channels.delete(worker);
-      if (!isStopping && hasStarted) {
-        logger.error('worker process exited; restarting it', { status });
-        clock.setTimer(RESTART_MS, () => isStopping || start(slot), true);
-        return;
-      }
-      if (!isStopping) {
-        failure = status || 1;
-        stop();
-      } else if (channels.size === 0) ended.resolve(failure);
+      onExit(slot, status);
     });
+  };
+  const start = (slot: number) => {
+    const failed = (error: unknown) => {
+      logger.error('failed to start a worker process', { error: messageOf(error) });
+      onExit(slot, 1);
+    };
+    // Node throws some errors, and emits others without an `exit` event.
+    try {
+      const worker = cluster.fork({ [PROCESS_SLOT]: `${slot}/${count}` });
+      if (worker.process.pid === undefined) worker.once('error', failed);
+      else supervise(worker, slot);
+    } catch (error) {
+      failed(error);
+    }
   };
   const stop = () => {
     isStopping = true;
@@ -164,7 +227,7 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
   });
   process.on('SIGINT', stop);
   process.on('SIGTERM', stop);
-  for (let slot = 1; slot <= count; slot++) start(slot);
+  for (let slot = 1; slot <= count && !isStopping; slot++) start(slot);
   return ended.promise;
 }
 
