@@ -8,6 +8,7 @@ import { parseIp } from '../../shared/formats/ip.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { Coordinate } from '../../shared/model/coordinate.ts';
 import type { Metrics } from '../lib/metrics.ts';
+import { type BackgroundSave, backgroundSave } from './background-save.ts';
 import { OWN_VERSIONS } from './codec/messages.ts';
 import { encodeSerfMessage, encodeTags, keyRequest } from './codec/serf-messages.ts';
 import { collectSwim, type GossipSamples, gossipSamples } from './gossip-metrics.ts';
@@ -67,7 +68,7 @@ class Pool implements GossipPool {
   #snapshot: SnapshotFile | undefined;
   #remoteServers: RemoteServers | undefined;
   #boundPort = 0;
-  #keyringSave: Promise<void> = Promise.resolve();
+  #keyringSave: BackgroundSave | undefined;
   #leaving: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
@@ -365,8 +366,8 @@ class Pool implements GossipPool {
     driver?.stop();
     await this.#transport.close();
     await this.#snapshot?.close();
-    await this.#remoteServers?.written;
-    await this.#keyringSave;
+    await this.#remoteServers?.close();
+    await this.#keyringSave?.close();
   }
 
   #onEvent(event: GossipEvent): void {
@@ -401,11 +402,12 @@ class Pool implements GossipPool {
   #saveKeyring(keyring: Keyring): void {
     const { keyringPath } = this.#config;
     if (keyringPath === undefined) return;
-    this.#keyringSave = this.#keyringSave
-      .then(() => writeKeyringFile(keyringPath, keyring.keys, 'indented'))
-      .catch((thrown: unknown) =>
-        this.#serfLog.error('serf: Failed to write keyring', { error: messageOf(thrown) }),
-      );
+    this.#keyringSave ??= backgroundSave(
+      this.#env.clock,
+      () => writeKeyringFile(keyringPath, keyring.keys, 'indented'),
+      (error) => this.#serfLog.error('serf: Failed to write keyring', { error: messageOf(error) }),
+    );
+    this.#keyringSave.request();
   }
 
   async #openSnapshot(): Promise<SnapshotFile | undefined> {

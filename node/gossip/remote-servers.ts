@@ -17,6 +17,7 @@ import {
   text,
   validationError,
 } from '../../shared/model/schema.ts';
+import { type BackgroundSave, backgroundSave } from './background-save.ts';
 import type { RememberedMember } from './serf/context.ts';
 import type { GossipMember } from './types.ts';
 
@@ -31,19 +32,24 @@ const SavedServers = listOf(
 );
 type SavedServers = Static<typeof SavedServers>;
 
-/** Invariant: the file has `#servers` once `written` resolves. No method rejects, because a server works without the file. */
+/** No method rejects, because a server works without the file. */
 export class RemoteServers {
-  written: Promise<void> = Promise.resolve();
+  readonly #save: BackgroundSave;
   readonly #path: string;
   readonly #clock: Clock;
   readonly #log: Logger;
   #servers: SavedServers = [];
-  #isQueued = false;
 
   constructor(path: string, clock: Clock, log: Logger) {
     this.#path = path;
     this.#clock = clock;
     this.#log = log;
+    this.#save = backgroundSave(
+      clock,
+      () => this.#write(),
+      (error) =>
+        log.error('serf: Failed to save the servers of other datacenters', { error: messageOf(error) }),
+    );
   }
 
   async load(): Promise<RememberedMember[]> {
@@ -79,17 +85,15 @@ export class RemoteServers {
       }));
     if (JSON.stringify(servers) === JSON.stringify(this.#servers)) return;
     this.#servers = servers;
-    if (!this.#isQueued) this.written = this.written.then(() => this.#write());
-    this.#isQueued = true;
+    this.#save.request();
+  }
+
+  close(): Promise<void> {
+    return this.#save.close();
   }
 
   async #write(): Promise<void> {
-    this.#isQueued = false;
-    try {
-      await writeFile(`${this.#path}.tmp`, JSON.stringify(this.#servers), { mode: 0o600, flush: true });
-      await rename(`${this.#path}.tmp`, this.#path);
-    } catch (error) {
-      this.#log.error('serf: Failed to save the servers of other datacenters', { error: messageOf(error) });
-    }
+    await writeFile(`${this.#path}.tmp`, JSON.stringify(this.#servers), { mode: 0o600, flush: true });
+    await rename(`${this.#path}.tmp`, this.#path);
   }
 }

@@ -1,6 +1,6 @@
 /** Snapshot and keyring files, on disk and across restarts. */
 
-import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -201,4 +201,24 @@ describe('pools with files', () => {
     const { pool } = testPool(testConfig('a', { keyringPath }), env);
     await expect(pool.start()).rejects.toThrow(`keyring file ${keyringPath} is not a list of keys`);
   });
+});
+
+it('writes the snapshot again after its file could not be reopened', async () => {
+  const path = join(folder, 'local.snapshot');
+  const clock = new SimulatedClock();
+  const failed = Promise.withResolvers();
+  const file = await SnapshotFile.open(path, false, {
+    clock,
+    log: { error: failed.resolve },
+    memberClock: () => 1n,
+  });
+  await rm(path);
+  await mkdir(path);
+  // Enough lines for a compaction.
+  for (let i = 0; i < 10_000; i++) file.record({ kind: 'member-join', members: [member('a')] });
+  clock.advance(500);
+  await failed.promise;
+  await rm(path, { recursive: true });
+  await file.close();
+  expect([...replaySnapshot(await readFile(path, 'utf8'), false).alive.keys()]).toEqual(['a']);
 });

@@ -49,6 +49,8 @@ export class SnapshotFile {
   #bytes: number;
   #pending = '';
   #isLeaving = false;
+  /** A write has failed, so the file lacks lines and its handle may be closed. */
+  #isBroken = false;
   #timer: Timer | undefined;
   #writing: Promise<void> = Promise.resolve();
 
@@ -111,7 +113,7 @@ export class SnapshotFile {
       this.#timer = undefined;
       if (this.#handle === undefined) return;
       this.#recordMemberClock();
-      if (this.#pending !== '') this.scheduleFlush();
+      if (this.#pending !== '' || this.#isBroken) this.scheduleFlush();
     });
   }
 
@@ -148,12 +150,13 @@ export class SnapshotFile {
   }
 
   #flush(durably: boolean): Promise<void> {
-    if (this.#pending === '' && !durably) return this.#writing;
+    if (this.#pending === '' && !this.#isBroken && !durably) return this.#writing;
     this.#writing = this.#writing
       .then(() => this.#write(durably))
       .catch((thrown: unknown) => {
         const error = messageOf(thrown);
-        this.#log.error('serf: Failed to update snapshot', { error });
+        if (!this.#isBroken) this.#log.error('serf: Failed to update snapshot', { error });
+        this.#isBroken = true;
       });
     return this.#writing;
   }
@@ -162,14 +165,15 @@ export class SnapshotFile {
     const text = this.#pending;
     this.#pending = '';
     if (this.#handle === undefined) return;
-    if (text !== '') {
+    if (text !== '' && !this.#isBroken) {
       const startMs = this.#clock.monotonicMs();
       await this.#handle.appendFile(text);
       this.#samples?.append.add(this.#clock.monotonicMs() - startMs);
     }
     this.#bytes += Buffer.byteLength(text);
     const limit = Math.max(MIN_COMPACT_BYTES, this.#content.alive.size * BYTES_PER_NODE * COMPACT_FACTOR);
-    if (this.#bytes > limit) await this.#compact();
+    if (this.#bytes > limit || this.#isBroken) await this.#compact();
+    this.#isBroken = false;
     if (durably) await this.#handle.sync();
   }
 
