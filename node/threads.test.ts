@@ -101,3 +101,16 @@ test('closing cancels pending restarts', async () => {
   await serving.close({ kind: 'close' }, 0);
   expect(clock.fireNext()).toBe(false);
 });
+
+test('tries again when the system cannot create a replacement', async () => {
+  let started = 0;
+  const { clock, failures, workers, ...pool } = startPool(1, () => {
+    if (++started === 2) throw new Error('EAGAIN');
+  });
+  const serving = await pool.serving;
+  serving.broadcast({ kind: 'end' });
+  await once(workers[0], 'exit');
+  clock.advance(2000);
+  expect([failures, workers.length]).toEqual([['Error: EAGAIN'], 2]);
+  await serving.close({ kind: 'close' }, 0);
+});

@@ -77,6 +77,19 @@ export async function superviseWorkers<To, From extends { readonly kind: string 
     isClosing = true;
     for (const restart of restarts) restart.cancel();
   };
+  const restartAfter = (waitMs: number): void => {
+    const restart = clock.setTimer(waitMs, () => {
+      restarts.delete(restart);
+      try {
+        void begin();
+      } catch (error) {
+        // The system could not create a thread.
+        failed(error);
+        restartAfter(RESTART_MS);
+      }
+    });
+    restarts.add(restart);
+  };
   const begin = (): Promise<void> => {
     const worker = start();
     const startedMs = clock.monotonicMs();
@@ -96,13 +109,7 @@ export async function superviseWorkers<To, From extends { readonly kind: string 
     worker.on('exit', () => {
       running.delete(worker);
       ended.resolve();
-      if (isClosing) return;
-      const waitMs = Math.max(0, startedMs + RESTART_MS - clock.monotonicMs());
-      const restart = clock.setTimer(waitMs, () => {
-        restarts.delete(restart);
-        void begin();
-      });
-      restarts.add(restart);
+      if (!isClosing) restartAfter(Math.max(0, startedMs + RESTART_MS - clock.monotonicMs()));
     });
     // The promise of a replacement worker is never awaited.
     listening.promise.catch(() => undefined);

@@ -86,8 +86,12 @@ export class AgentTokens {
     for (const listener of [...this.#listeners]) listener(kind);
   }
 
-  /** Applies a reload. Tokens set through the API survive only if they were persisted. */
-  configure(configured: ConfiguredTokens, persisted: SetTokens): void {
+  /**
+   * Applies a reload. Tokens set through the API survive only if they were persisted.
+   *
+   * @param persisted undefined if the file could not be read, which keeps them all
+   */
+  configure(configured: ConfiguredTokens, persisted: SetTokens = this.#set): void {
     this.#configured = configured;
     this.#set = persisted;
     for (const listener of [...this.#listeners]) listener('default');

@@ -82,9 +82,13 @@ export function collectRuntime(metrics: Metrics): () => void {
   });
   observer.observe({ entryTypes: ['gc'] });
   metrics.onCollect(() => {
-    const memory = process.memoryUsage();
-    allocated.set(memory.heapUsed);
-    system.set(memory.rss);
+    try {
+      const memory = process.memoryUsage();
+      allocated.set(memory.heapUsed);
+      system.set(memory.rss);
+    } catch {
+      // It opens a file in /proc. Without a free descriptor, the gauges keep their values.
+    }
     handles.set(process.getActiveResourcesInfo().length);
     version.set(1);
     runs.set(gcRuns);

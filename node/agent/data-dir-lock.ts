@@ -23,6 +23,7 @@ import {
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import { type Env, randomUuid, sleep } from '../../shared/env.ts';
+import { ignoreAcceptErrors } from '../../shared/node/bind-tcp.ts';
 
 const PREFIX = 'agent.lock.';
 /** The portable limit on a socket path, including the NUL terminator. */
@@ -121,6 +122,7 @@ async function publishSocket(dataDir: string, name: string, state: () => string)
     socket.end(state(), () => socket.destroy());
   });
   server.unref();
+  ignoreAcceptErrors(server);
   await withSocketPath(
     dataDir,
     `${name}.new`,
@@ -194,6 +196,7 @@ async function viaSymlink<T>(dataDir: string, name: string, act: (path: string) 
 /** Node has no socket files on Windows. A named pipe is created exclusively and disappears with its process. */
 async function lockWithPipe(dataDir: string): Promise<DataDirLock> {
   const server = createServer((socket) => socket.destroy()).unref();
+  ignoreAcceptErrors(server);
   await once(server.listen(pipeName(dataDir)), 'listening').catch((error: NodeJS.ErrnoException) => {
     throw error.code === 'EADDRINUSE' ? new DataDirInUseError(dataDir) : error;
   });

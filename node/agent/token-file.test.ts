@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
@@ -71,4 +71,13 @@ test('files of older agents are read, damaged ones are not', () => {
   expect([open().agentRecovery, open().agent]).toEqual(['m', 'a']);
   writeFileSync(file, '{');
   expect(open({ default: 'd' }).default).toBe('d');
+});
+
+test('a reload that cannot read the file keeps the API-set tokens', () => {
+  const tokens = open();
+  tokens.set('default', 'set');
+  rmSync(file);
+  mkdirSync(file);
+  tokens.configure(config().acl.tokens, persistedTokens(config(), silentLogger));
+  expect(tokens.default).toBe('set');
 });

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { struct, text } from '../../shared/model/schema.ts';
+import { systemCodeOf } from '../../shared/node/system-errors.ts';
 import { type AgentTokenKind, AgentTokens, type SetTokens } from '../acl/agent-tokens.ts';
 import type { Config } from '../config/config.ts';
 import { readJson } from '../lib/go-json.ts';
@@ -49,13 +50,13 @@ export function createAgentTokens(config: TokenConfig, log: Logger, manifest?: M
   return new AgentTokens(config.acl.tokens, persistedTokens(config, log), persist);
 }
 
-/** Loads the persisted tokens. A malformed file is logged and ignored. */
-export function persistedTokens(config: TokenConfig, log: Logger): SetTokens {
+/** Loads the persisted tokens. A malformed file is logged and ignored. @returns undefined if the file is unreadable */
+export function persistedTokens(config: TokenConfig, log: Logger): SetTokens | undefined {
   const file = fileOf(config);
   if (file === undefined) return {};
   const persisted = tokensIn(file, log);
   for (const kind of KINDS)
-    if (persisted[kind] !== undefined && config.acl.tokens[kind] !== '')
+    if (persisted?.[kind] !== undefined && config.acl.tokens[kind] !== '')
       log.warn(
         `"${NAMES[kind]}" token present in both the configuration and persisted token store, using the persisted token`,
       );
@@ -75,13 +76,14 @@ function fileOf({ acl, dataDir }: TokenConfig): string | undefined {
   return acl.enableTokenPersistence && dataDir !== undefined ? join(dataDir, 'acl-tokens.json') : undefined;
 }
 
-function tokensIn(file: string, log: Logger): SetTokens {
+function tokensIn(file: string, log: Logger): SetTokens | undefined {
   let bytes: Uint8Array;
   try {
     bytes = readFileSync(file);
-  } catch {
-    // No tokens have been persisted.
-    return {};
+  } catch (error) {
+    if (systemCodeOf(error) === 'ENOENT') return {};
+    log.error('failed to read the persisted tokens', { file, error: messageOf(error) });
+    return undefined;
   }
   try {
     return decodeTokens(bytes);

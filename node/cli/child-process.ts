@@ -1,9 +1,8 @@
 /** Runs the child commands of `lock` and `watch`, directly or through the user's shell. */
 
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { startError } from '../../shared/formats/go-errors.ts';
-import { userShell } from '../agent/process-group.ts';
+import { spawnGuarded, userShell } from '../agent/process-group.ts';
 import type { CliIo } from '../cli-runtime/io.ts';
 
 export interface ChildSpec {
@@ -35,7 +34,7 @@ export async function startChild(spec: ChildSpec, io: CliIo): Promise<Child> {
   const [program = '', ...args] = isShell ? [words.join(' ')] : words;
   const stdin = input === 'nothing' ? 'ignore' : input === 'inherited' ? 'inherit' : 'pipe';
   const output = onOutput === undefined ? 'inherit' : 'pipe';
-  const child = spawn(program, args, {
+  const child = spawnGuarded(program, args, {
     shell,
     env: { ...io.env, ...spec.env },
     stdio: [stdin, output, output],
@@ -45,10 +44,8 @@ export async function startChild(spec: ChildSpec, io: CliIo): Promise<Child> {
   });
   if (onOutput !== undefined) for (const stream of [child.stdout, child.stderr]) stream?.on('data', onOutput);
   await once(child, 'spawn').catch((error: unknown) => {
-    throw new Error(startError(shell ?? program, error));
+    throw new Error(startError(shell ?? program, error), { cause: error });
   });
-  // Ignore EPIPE: the child need not read its input.
-  child.stdin?.on('error', () => undefined);
   child.stdin?.end(typeof input === 'object' ? input.text : undefined);
   return { pid: child.pid ?? 0, ended, signal: (name) => void child.kill(name) };
 }

@@ -19,8 +19,8 @@ export class ConfigError extends Error {
   override readonly name = 'ConfigError';
   readonly locations: readonly ConfigLocation[];
 
-  constructor(message: string, locations: readonly ConfigLocation[] = []) {
-    super(message);
+  constructor(message: string, locations: readonly ConfigLocation[] = [], options?: ErrorOptions) {
+    super(message, options);
     this.locations = locations;
   }
 }

@@ -161,7 +161,7 @@ function withOpenErrors<T>(path: string, read: () => T): T {
         : code === 'EACCES'
           ? 'permission denied'
           : String(error);
-    throw new ConfigError(`config: Open failed on ${path}. open ${path}: ${reason}`);
+    throw new ConfigError(`config: Open failed on ${path}. open ${path}: ${reason}`, [], { cause: error });
   }
 }
 

@@ -9,7 +9,7 @@ import { joinHostPort, listenError } from '../../shared/formats/go-errors.ts';
 import { plainAddress } from '../../shared/formats/ip.ts';
 import { HOLD_PREFIX } from '../../shared/http/held-requests.ts';
 import { inOrder } from '../../shared/http/http-pipelining.ts';
-import { bindTcp } from '../../shared/node/bind-tcp.ts';
+import { bindTcp, ignoreAcceptErrors } from '../../shared/node/bind-tcp.ts';
 import type { FastPath } from '../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../shared/node/http1/malformed-requests.ts';
 import { admitting, closeAccount } from '../../shared/node/request-admission.ts';
@@ -142,6 +142,7 @@ function bind(server: Server, wanted: ListenAddress, reusePort: boolean): Promis
     server.once('error', (error) => reject(bindError(wanted, error)));
     server.once('listening', () => {
       server.removeAllListeners('error');
+      ignoreAcceptErrors(server);
       resolve(boundAddress(server.address(), wanted));
     });
     if ('path' in wanted) listenAtPath(server, wanted.path, wanted.rights);

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import type { Server } from 'node:http';
 import { listenError, splitHostPort } from '../../shared/formats/go-errors.ts';
-import { bindTcp } from '../../shared/node/bind-tcp.ts';
+import { bindTcp, ignoreAcceptErrors } from '../../shared/node/bind-tcp.ts';
 import { createServer } from '../lib/builtin-http.ts';
 import { Metrics } from '../lib/metrics.ts';
 import { prometheusText } from '../lib/prometheus-text.ts';
@@ -53,6 +53,7 @@ export async function serveStatus(address: string, status: SyncStatus): Promise<
     respond(obstacle === undefined ? 200 : 503, `${obstacle ?? 'ready'}\n`);
   });
   bindTcp(server, where);
+  ignoreAcceptErrors(server);
   await once(server, 'listening').catch((error: unknown) => {
     throw new Error(listenError(`tcp ${address}`, error));
   });

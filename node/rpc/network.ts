@@ -1,7 +1,7 @@
 /** The network interface for RPC, and its TCP implementation. */
 
 import { connect, createServer, type Socket } from 'node:net';
-import { bindTcp } from '../../shared/node/bind-tcp.ts';
+import { bindTcp, ignoreAcceptErrors } from '../../shared/node/bind-tcp.ts';
 import type { WireSocket } from '../../shared/wire/connection.ts';
 
 export interface RpcNetwork {
@@ -74,8 +74,7 @@ export const tcpNetwork = {
       server.once('error', reject);
       bindTcp(server, { host, port }, () => {
         server.off('error', reject);
-        // Accept errors (such as too many open files) must not end the process; the next accept may succeed.
-        server.on('error', () => {});
+        ignoreAcceptErrors(server);
         const address = server.address();
         resolve({
           port: typeof address === 'object' && address !== null ? address.port : port,

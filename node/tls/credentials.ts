@@ -85,7 +85,7 @@ function filesBelow(folder: string): string[] {
     return entries.map((name) => join(folder, name)).flatMap(filesBelow);
   } catch (error) {
     throw error instanceof Error && 'code' in error
-      ? new Error(`lstat ${folder}: ${systemText(error)}`)
+      ? new Error(`lstat ${folder}: ${systemText(error)}`, { cause: error })
       : error;
   }
 }
@@ -94,6 +94,6 @@ function readText(path: string, failed: (reason: string) => Error): string {
   try {
     return readPemFile(path);
   } catch (error) {
-    throw failed(systemText(error));
+    throw Object.assign(failed(systemText(error)), { cause: error });
   }
 }

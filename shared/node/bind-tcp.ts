@@ -16,6 +16,11 @@ export function bindTcp(server: Server, address: TcpAddress, onListening?: () =>
   server.listen({ ...(handle === undefined ? options : { handle }), backlog: LISTEN_BACKLOG }, onListening);
 }
 
+/** A listening server reports a connection that it could not accept as an `error` event, and goes on listening. */
+export function ignoreAcceptErrors(server: Server): void {
+  server.on('error', () => undefined);
+}
+
 /** Given a host, `listen` loads the resolver and compiles a large IPv6 pattern, which delays the start. */
 function tryBind(address: TcpAddress): net.BoundSocket | undefined {
   // Cluster workers share the primary's socket, and older versions of Node have no `BoundSocket`.

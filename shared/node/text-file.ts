@@ -32,6 +32,7 @@ export function readNamedFile(path: string, prefix = '', read = readTextFile): s
   } catch (error) {
     throw new Error(
       prefix + (error instanceof EncodingError ? error.message : `open ${path}: ${systemText(error)}`),
+      { cause: error },
     );
   }
 }

@@ -7,6 +7,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../shared/env.ts';
 import { inOrder } from '../../../shared/http/http-pipelining.ts';
+import { ignoreAcceptErrors } from '../../../shared/node/bind-tcp.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../../shared/node/http1/malformed-requests.ts';
@@ -164,6 +165,7 @@ function listen(server: http.Server | https.Server, host: string, port: number):
     server.once('error', reject);
     server.listen(port, host, LISTEN_BACKLOG, () => {
       server.off('error', reject);
+      ignoreAcceptErrors(server);
       resolve();
     });
   });

@@ -86,18 +86,21 @@ export class PluginCredentials {
 async function outputOf({ command, args, env, installHint }: Plugin, signal: AbortSignal): Promise<string> {
   const child = spawnGroup(command, args, { env });
   let errors = '';
-  child.stderr.setEncoding('utf8').on('data', (text: string) => {
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => {
     errors = (errors + text).slice(-MAX_QUOTED_LENGTH);
   });
   try {
-    const ended = Promise.all([readText(child.stdout, MAX_OUTPUT_BYTES, 'it'), once(child, 'close')]);
+    const ended = Promise.all([
+      child.stdout ? readText(child.stdout, MAX_OUTPUT_BYTES, 'it') : '',
+      once(child, 'close'),
+    ]);
     const [output, [code, killedBy]] = await abortable(ended, signal);
     if (code === 0) return output;
     throw new Error(killedBy ?? `exit status ${code}`);
   } catch (cause) {
     killGroup(child);
     // A descendant that has left the group could keep the pipes open.
-    for (const pipe of [child.stdout, child.stderr]) pipe.destroy();
+    for (const pipe of [child.stdout, child.stderr]) pipe?.destroy();
     const parts = at(cause, 'code') === 'ENOENT' ? ['not found', installHint] : [messageOf(cause), errors];
     throw new Error(parts.flatMap((part) => part.trim() || []).join(': '), { cause });
   }

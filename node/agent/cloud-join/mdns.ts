@@ -19,6 +19,7 @@ const MAX_RECORDS = 10_000;
 export const findByMulticast: FindAgents = async (of, { clock, multicastDns = GROUP }) => {
   const name = nameFromText(`${of('service')}.${of('domain') || 'local'}`.replace(/\.?$/, '.'));
   if (name === undefined) throw new Error(`${of('service')} is not a valid DNS name`);
+  const timeoutMs = parseDurationMs(of('timeout') || '5s');
   const records: ResourceRecord[] = [];
   const socket = createSocket('udp4', (bytes) => {
     try {
@@ -29,7 +30,8 @@ export const findByMulticast: FindAgents = async (of, { clock, multicastDns = GR
     }
   });
   try {
-    const failed = new Promise<never>((_, reject) => socket.once('error', reject));
+    const { promise: failed, reject } = Promise.withResolvers<never>();
+    socket.on('error', reject);
     const query = encodeQuery({
       id: 0,
       name,
@@ -37,8 +39,8 @@ export const findByMulticast: FindAgents = async (of, { clock, multicastDns = GR
       questionClass: CLASS_IN | UNICAST_ANSWER,
       wantsRecursion: false,
     });
-    socket.send(query, multicastDns.port, multicastDns.address);
-    await Promise.race([failed, sleep(clock, parseDurationMs(of('timeout') || '5s'))]);
+    socket.send(query, multicastDns.port, multicastDns.address, (error) => error && reject(error));
+    await Promise.race([failed, sleep(clock, timeoutMs)]);
   } finally {
     socket.close();
   }

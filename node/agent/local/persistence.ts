@@ -141,7 +141,10 @@ export function createPersistence(
       written.set(checkId, state);
       // No fsync: heartbeats are frequent, and the next one restores any state lost in a crash.
       const path = statePath(checkId);
-      files.write(path, encodeTtlState(state), false).catch((error) => logWriteFailure(log, path, error));
+      files.write(path, encodeTtlState(state), false).catch((error) => {
+        written.delete(checkId);
+        logWriteFailure(log, path, error);
+      });
     },
     async load() {
       const ttlStates = await loadTtlStates();

@@ -56,7 +56,9 @@ async function openFile(
 
   async function begin(): Promise<{ handle: FileHandle; createdMs: number; bytes: number }> {
     const handle = await open(rotation.path, 'a', options.mode);
-    return { handle, createdMs: clock.monotonicMs(), bytes: (await handle.stat()).size };
+    // An unknown size only delays the rotation. Node throws when it collects a handle that is still open.
+    const { size } = await handle.stat().catch(() => ({ size: 0 }));
+    return { handle, createdMs: clock.monotonicMs(), bytes: size };
   }
 
   let file = await begin().catch((error: unknown) => {
@@ -66,9 +68,9 @@ async function openFile(
   async function rotate(): Promise<void> {
     // An external log rotator may already have moved the file.
     await rename(rotation.path, rotation.archivePath()).catch(() => undefined);
-    const next = await begin();
-    await file.handle.close();
-    file = next;
+    const { handle } = file;
+    file = await begin();
+    await handle.close();
     for (const old of rotation.surplus(await readdir(rotation.directory))) await rm(old, { force: true });
   }
 

@@ -27,7 +27,7 @@ export function createFileSink(options: FileSinkOptions, clock: Clock): FileSink
   function open() {
     try {
       const fd = openSync(path, 'a', 0o640);
-      return { fd, createdMs: clock.monotonicMs(), bytes: fstatSync(fd).size };
+      return { fd, createdMs: clock.monotonicMs(), bytes: attempt(() => fstatSync(fd).size) ?? 0 };
     } catch (error) {
       const reason =
         error instanceof Error && 'code' in error && error.code === 'ENOENT'
@@ -41,9 +41,10 @@ export function createFileSink(options: FileSinkOptions, clock: Clock): FileSink
     if (!rotation.isDue(file)) return;
     // An external log rotator may already have moved the file.
     attempt(() => renameSync(path, rotation.archivePath()));
-    const next = open();
-    closeSync(file.fd);
-    file = next;
+    const { fd } = file;
+    file = open();
+    // Even a failed close frees the descriptor, which another file may then get.
+    closeSync(fd);
     for (const old of rotation.surplus(readdirSync(rotation.directory))) unlinkSync(old);
   }
 

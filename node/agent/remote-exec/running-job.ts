@@ -66,7 +66,7 @@ function collectOutput(child: ChildProcess): Pick<RunningJob, 'next'> {
   let unread: Uint8Array = new Uint8Array(0);
   let hasEnded = false;
   let wake = () => {};
-  const streams = [child.stdout, child.stderr].filter((stream) => stream !== null);
+  const streams = [child.stdout, child.stderr].filter((stream) => stream != null);
   for (const stream of streams) {
     stream.on('data', (chunk: Uint8Array) => {
       unread = unread.length === 0 ? chunk : Buffer.concat([unread, chunk]);

@@ -149,7 +149,7 @@ export class Reconciler<I extends Instance, E extends Entry> {
       removed: removals.length - unremoved.size,
       problems: reported.filter(({ isNotice }) => !isNotice).length,
     });
-    return unwritten.values().some((reason) => typeof reason !== 'string');
+    return [...unwritten.values(), ...unremoved.values()].some((reason) => typeof reason !== 'string');
   }
 
   /** @returns the distinct problems */

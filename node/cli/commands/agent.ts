@@ -6,6 +6,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { createLogger, type Logger } from '../../../shared/log.ts';
 import { logOutput } from '../../../shared/node/log-output.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
+import { retrySystemErrors } from '../../../shared/node/system-errors.ts';
 import { surviveUnhandledRejections } from '../../../shared/node/unhandled-rejections.ts';
 import { tuneV8 } from '../../../shared/node/v8-tuning.ts';
 import { type Agent, createAgent } from '../../agent/agent.ts';
@@ -100,19 +101,28 @@ function reloadOnChange(
   const named = ({ tls }: Config) =>
     [tls.https, tls.internalRpc].flatMap(({ certFile, keyFile }) => [certFile, keyFile].filter(Boolean));
   let files = named(readConfig());
-  return watchFiles(
+  const reload = async () => {
+    await agent.reload(true);
+    files = named(readConfig());
+  };
+  const logFailure = (error: unknown) => log.error('Failed to reload configs', { error: messageOf(error) });
+  const { clock } = realEnv;
+  let retries = new AbortController();
+  const stop = watchFiles(
     () => [...sources, ...files],
-    realEnv.clock,
+    clock,
     () => {
       log.info('auto reload: files have changed, reloading');
-      agent
-        .reload(true)
-        .then(() => {
-          files = named(readConfig());
-        })
-        .catch((error: unknown) => log.error('Failed to reload configs', { error: messageOf(error) }));
+      retries.abort();
+      retries = new AbortController();
+      // A file that could not be read becomes readable without another change.
+      retrySystemErrors(reload, { clock, signal: retries.signal, onRetry: logFailure }).catch(logFailure);
     },
   );
+  return () => {
+    stop();
+    retries.abort();
+  };
 }
 
 function withStartupError<T>(make: () => T): T {

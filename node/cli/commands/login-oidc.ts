@@ -8,6 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { until } from '../../../shared/env.ts';
 import { messageOf, withErrorPrefix } from '../../../shared/errors.ts';
 import type { AclToken } from '../../../shared/model/acl.ts';
+import { ignoreAcceptErrors } from '../../../shared/node/bind-tcp.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
 import { printable } from '../../cli-runtime/table.ts';
@@ -31,6 +32,7 @@ export async function oidcLogin(
   const [, host, port] = /^(.+):(\d{1,5})$/.exec(address) ?? [];
   if (host === undefined) throw new Error("'-oidc-callback-listen-addr' must be HOST:PORT");
   const server = createServer().listen(Number(port), host.replace(/^\[|\]$/g, ''));
+  ignoreAcceptErrors(server);
   try {
     await withErrorPrefix("cannot listen on '-oidc-callback-listen-addr'", once(server, 'listening'));
     const RedirectURI = `http://${host}:${(server.address() as AddressInfo).port}${CALLBACK_PATH}`;

@@ -82,17 +82,20 @@ async function bindSocket(
   const family = isIP(address) === 6 ? 6 : 4;
   const socket = dgram.createSocket({
     type: family === 6 ? 'udp6' : 'udp4',
-    recvBufferSize: RECEIVE_BUFFER_BYTES,
     ...sharing,
     // Replies always go to IP addresses. A synchronous lookup saves one event loop turn per reply.
     lookup: (hostname, _options, callback) => callback(null, hostname, family),
   });
   const listening = once(socket, 'listening');
   socket.bind({ address, port });
-  await listening.catch((error: unknown) => {
+  try {
+    await listening;
+    // As an option of `createSocket`, a failure would be thrown inside a callback of Node's.
+    socket.setRecvBufferSize(RECEIVE_BUFFER_BYTES);
+  } catch (error) {
     socket.close();
     throw error;
-  });
+  }
   // A failed send affects only one client.
   return socket.on('error', (error) => log.debug('DNS answer not sent', { error: error.message }));
 }

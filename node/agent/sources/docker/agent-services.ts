@@ -6,6 +6,7 @@ import { changedFields, DOCKER_OWNER, OWNER_KEY } from '../../../../shared/insta
 import { definitionProblem } from '../../../../shared/instances/validation.ts';
 import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
 import type { InstanceDefinition } from '../../../../shared/model/instance-definition.ts';
+import { systemCodeOf } from '../../../../shared/node/system-errors.ts';
 import { authorizationError, TRUSTED, writing } from '../../../acl/caller.ts';
 import type { CallerResolver } from '../../../acl/caller-resolver.ts';
 import { isUnresolved } from '../../../acl/remote-tokens.ts';
@@ -257,10 +258,13 @@ function hasSameDefinition({ wanted, present }: LocalWrite): boolean {
   );
 }
 
+/** A disk error only postpones an item. */
 async function refusalsOf<T>(items: readonly T[], write: (item: T) => Promise<void>): Promise<Refusals<T>> {
-  const refusals = new Map<T, string>();
+  const refusals = new Map<T, string | Postponement>();
+  const reasonOf = (error: unknown) =>
+    systemCodeOf(error) === undefined ? messageOf(error) : { error: messageOf(error) };
   await Promise.all(
-    items.map((item) => write(item).catch((error: unknown) => refusals.set(item, messageOf(error)))),
+    items.map((item) => write(item).catch((error: unknown) => refusals.set(item, reasonOf(error)))),
   );
   return refusals;
 }

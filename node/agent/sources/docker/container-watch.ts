@@ -4,6 +4,7 @@ import { createBackoff } from '../../../../shared/client/pacing.ts';
 import { type Env, pause } from '../../../../shared/env.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { Logger } from '../../../../shared/log.ts';
+import { systemCodeOf } from '../../../../shared/node/system-errors.ts';
 import { at, textAt } from '../../cloud-join/cloud-api.ts';
 import { failureLog, RESYNC_INTERVAL_MS, RETRY_BACKOFF } from '../reconciler.ts';
 import { type Container, parseContainer, SIGKILL } from './container.ts';
@@ -188,7 +189,9 @@ export class ContainerWatch {
       const inspected = await docker.inspect(id);
       return inspected === undefined ? undefined : parseContainer(inspected);
     } catch (error) {
-      if (signal.aborted) throw error;
+      // Of the system errors, only a reset can be specific to the container.
+      const code = systemCodeOf(error);
+      if (signal.aborted || (code !== undefined && code !== 'ECONNRESET')) throw error;
       this.#options.log.warn('cannot inspect a container', { container: id, error: messageOf(error) });
       return FAILED;
     }

@@ -8,6 +8,7 @@ import { renderJson } from '../../../../shared/formats/json.ts';
 import type { Tree, TreeValue } from '../../../../shared/formats/tree.ts';
 import type { Logger } from '../../../../shared/log.ts';
 import { isTree } from '../../../../shared/model/read-tree.ts';
+import { retrySystemErrors } from '../../../../shared/node/system-errors.ts';
 import { trustSystem } from '../../../../shared/node/system-trust.ts';
 import { createApiClient } from '../../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
@@ -16,7 +17,7 @@ import { MESH_TYPES, type WatchPlan, watchPlan } from './plans.ts';
 import { runHandler, type WatchResult, watchResults } from './results.ts';
 
 /** Resolves once the change is handled. @throws Error if the handler fails */
-type Handler = (result: WatchResult, io: CliIo) => Promise<void>;
+type Handler = (result: WatchResult, io: CliIo, log: Logger) => Promise<void>;
 
 interface ConfiguredWatch {
   readonly type: string;
@@ -66,17 +67,25 @@ async function follow(
   io: CliIo,
   log: Logger,
 ): Promise<void> {
+  const logFailure = (error: unknown) => log.error('Failed to run watch', { type, error: messageOf(error) });
   try {
-    for await (const result of watchResults(await createApiClient(clientFlags, io), plan, io, log)) {
+    // The client reads certificate files.
+    const client = await retrySystemErrors(() => createApiClient(clientFlags, io), {
+      clock: io.clock,
+      signal: io.interrupted,
+      onRetry: logFailure,
+    });
+    if (client === undefined) return;
+    for await (const result of watchResults(client, plan, io, log)) {
       try {
-        await handler(result, io);
+        await handler(result, io, log);
       } catch (error) {
         if (!io.interrupted.aborted)
           log.error('Failed to run watch handler', { type, error: messageOf(error) });
       }
     }
   } catch (error) {
-    log.error('Failed to run watch', { type, error: messageOf(error) });
+    logFailure(error);
   }
 }
 
@@ -124,12 +133,12 @@ function handlerOf(tree: Tree): Handler {
 const MAX_OUTPUT_BYTES = 4096;
 
 function scriptHandler(words: readonly string[], isShell: boolean): Handler {
-  return async (result, io) => {
+  return async (result, io, log) => {
     let output = '';
     const onOutput = (chunk: Buffer) => {
       if (output.length < MAX_OUTPUT_BYTES) output += chunk.toString('latin1');
     };
-    const failure = await runHandler(result, { words, isShell, onOutput }, io);
+    const failure = await runHandler(result, { words, isShell, onOutput }, io, log);
     const shown = output.slice(0, MAX_OUTPUT_BYTES).trim();
     if (failure !== undefined) throw new Error(shown === '' ? failure : `${failure}: ${shown}`);
   };

@@ -7,6 +7,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import { formatDurationMs } from '../../../../shared/formats/durations.ts';
 import { renderJson } from '../../../../shared/formats/json.ts';
 import type { Logger } from '../../../../shared/log.ts';
+import { retrySystemErrors } from '../../../../shared/node/system-errors.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
 import { type ChildSpec, startChild } from '../../child-process.ts';
@@ -14,6 +15,9 @@ import type { WatchPlan } from './plans.ts';
 
 /** Quadratic, as in Consul. */
 const BACKOFF: Backoff = { initialMs: 5000, maxMs: 180_000, growth: (retries) => (retries + 1) ** 2 };
+
+/** Reasons for a failed start that pass without a change to the command. */
+const TRANSIENT_START_ERRORS = ['EAGAIN', 'EIO', 'EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM', 'ETXTBSY'];
 
 export interface WatchResult {
   /** `X-Consul-Index` of the response. */
@@ -59,7 +63,7 @@ export function watchResults(
 
 /**
  * Runs a handler with the result as a line of JSON on stdin and its index in `CONSUL_INDEX`. Forwards
- * interrupts.
+ * interrupts. Waits while the system lacks the resources to start it.
  *
  * @returns the failure message, or undefined on success
  * @throws Error if the program cannot be started
@@ -68,9 +72,17 @@ export async function runHandler(
   { index, value }: WatchResult,
   program: Pick<ChildSpec, 'words' | 'isShell' | 'onOutput'>,
   io: CliIo,
+  log: Logger,
 ): Promise<string | undefined> {
   const input = { text: `${renderJson(value, false)}\n` };
-  const child = await startChild({ ...program, env: { CONSUL_INDEX: String(index) }, input }, io);
+  const start = () => startChild({ ...program, env: { CONSUL_INDEX: String(index) }, input }, io);
+  const child = await retrySystemErrors(start, {
+    clock: io.clock,
+    signal: io.interrupted,
+    codes: TRANSIENT_START_ERRORS,
+    onRetry: (error) => log.error('Failed to start watch handler, retrying', { error: messageOf(error) }),
+  });
+  if (child === undefined) return 'interrupted';
   const end = () => child.signal(io.interrupted.reason === 'SIGINT' ? 'SIGINT' : 'SIGTERM');
   io.interrupted.addEventListener('abort', end, { once: true });
   return child.ended.finally(() => io.interrupted.removeEventListener('abort', end));

@@ -37,9 +37,10 @@ export const command = clientCommand({
     if (type === '') throw new UsageError('Watch type must be specified');
     const plan = watchPlan(type, parameters);
     await ownNode(client);
-    for await (const result of watchResults(client, plan, io, stderrLog('watch.watch', io))) {
+    const log = stderrLog('watch.watch', io);
+    for await (const result of watchResults(client, plan, io, log)) {
       if (args.length === 0) return renderJson(result.value, true);
-      const run = runHandler(result, { words: args, isShell: shell }, io);
+      const run = runHandler(result, { words: args, isShell: shell }, io, log);
       const failure = await withErrorPrefix('Error starting handler', run);
       // A child terminated by an interrupt is not a failure.
       if (failure !== undefined && !io.interrupted.aborted)
