@@ -219,6 +219,7 @@ it('writes the snapshot again after its file could not be reopened', async () =>
   clock.advance(500);
   await failed.promise;
   await rm(path, { recursive: true });
+  file.record({ kind: 'member-join', members: [member('b')] });
   await file.close();
-  expect([...replaySnapshot(await readFile(path, 'utf8'), false).alive.keys()]).toEqual(['a']);
+  expect([...replaySnapshot(await readFile(path, 'utf8'), false).alive.keys()]).toEqual(['a', 'b']);
 });
