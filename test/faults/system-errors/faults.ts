@@ -80,6 +80,7 @@ const CLASSES: Readonly<Record<string, CallClass>> = {
   fork: { calls: 'clone,clone3,fork,vfork', errors: 'ENOMEM EAGAIN', killsWorker: true },
   execute: { calls: 'execve', errors: 'EAGAIN ENOMEM EMFILE ENFILE ETXTBSY EIO', killsWorker: true },
   kill: { calls: 'kill', errors: 'EPERM ESRCH' },
+  "appending to Raft's log": { calls: WRITES, errors: 'EDQUOT ENOSPC', only: RAFT_LOG, isNightly: true },
   "Raft's log": {
     calls: `${WRITES},${SYNCS}`,
     errors: 'EIO ENOSPC EDQUOT',

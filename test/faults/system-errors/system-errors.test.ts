@@ -17,6 +17,7 @@ import { canInjectErrors, childrenOf, inject } from './strace.ts';
 import { featuresOf } from './workload.ts';
 
 const FAULT_MS = 3000;
+const ATTEMPT_MS = 3000;
 const PAUSE_MS = 400;
 const release = process.env.PROCONSUL_FAULTY_RELEASE;
 
@@ -66,7 +67,11 @@ describe.runIf(canInjectErrors() && hasTool('redis-server') && hasTool('ss'))('s
 
 /** Uses all features side by side, until each has worked from start to end after the fault. */
 async function useFeatures(fault, ended) {
-  const features = Object.entries(featuresOf(site, acknowledged));
+  // Timeouts and pauses grow, so that retries cannot keep a slow machine overloaded.
+  const startMs = performance.now();
+  const slowdown = () => Math.ceil((performance.now() - startMs + 1) / 12_000);
+  const attemptMs = () => ATTEMPT_MS * slowdown();
+  const features = Object.entries(featuresOf({ ...site, attemptMs }, acknowledged));
   const problems = new Map(features.map(([name]) => [name, 'unused']));
   let phase = 'failing';
   const loops = features.map(async ([name, steps]) => {
@@ -78,7 +83,7 @@ async function useFeatures(fault, ended) {
           const result = await Promise.try(step, id).catch((error) => error);
           if (result !== false && !(result instanceof Error)) break;
           problems.set(name, `step ${index + 1}: ${result}`);
-          await pace(PAUSE_MS);
+          await pace(PAUSE_MS * slowdown());
         }
       if (isLast) problems.delete(name);
       else await pace(PAUSE_MS);
@@ -105,7 +110,7 @@ async function restartAfterExpectedExits({ breaksRaft, breaksConnections }) {
     const { code, signal } = await program.process.exited;
     const output = program.process.output();
     const isExpected =
-      (breaksRaft && /raft failed, the process must stop.*EIO/.test(output)) ||
+      (breaksRaft && /raft failed, the process must stop.*(EIO|could not be undone)/.test(output)) ||
       (breaksConnections && /Remote side ended the monitor/.test(output));
     if (isExpected) program.start();
     else unexpected.push(`${program.name} exited with ${signal ?? code}: ${output.slice(-1000)}`);

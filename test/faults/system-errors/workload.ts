@@ -9,7 +9,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Agent, request } from 'undici';
-import type { AgentMember, GatewayMember } from '../../../launch/member.ts';
+import type { AgentMember } from '../../../launch/member.ts';
 import { deadline, pace } from '../../timing.ts';
 import type { Installation } from './installation.ts';
 import { childrenOf } from './strace.ts';
@@ -20,11 +20,13 @@ type Step = (id: string) => unknown;
 /** Once a step has succeeded, the next must succeed eventually, whatever fails in between. */
 export type Features = Record<string, readonly Step[]>;
 
-/** A request or datagram that a fault has swallowed is sent again after this time. */
-const ATTEMPT_MS = 3000;
+interface Site extends Installation {
+  /** A request or datagram that a fault has swallowed is sent again after this time. */
+  readonly attemptMs: () => number;
+}
 
 /** @param acknowledged receives the URLs of the objects that have been written */
-export function featuresOf(site: Installation, acknowledged: string[]): Features {
+export function featuresOf(site: Site, acknowledged: string[]): Features {
   return {
     ...writes(site, acknowledged),
     ...listeners(site),
@@ -36,7 +38,7 @@ export function featuresOf(site: Installation, acknowledged: string[]): Features
   };
 }
 
-function writes(site: Installation, acknowledged: string[]): Features {
+function writes(site: Site, acknowledged: string[]): Features {
   const { api } = clientOf(site);
   return Object.fromEntries(
     [...site.cluster.agents, ...site.cluster.gateways].flatMap((member) => {
@@ -59,15 +61,15 @@ function writes(site: Installation, acknowledged: string[]): Features {
   );
 }
 
-function listeners(site: Installation): Features {
+function listeners(site: Site): Features {
   const { send } = clientOf(site);
   const features: Features = {
     'Unix socket': [() => send('http://localhost/v1/agent/self', { socketPath: site.path('http.sock') })],
-    'worker processes': [() => reachesBothWorkers(site.forking)],
+    'worker processes': [() => reachesBothWorkers(site)],
   };
   for (const [name, port] of Object.entries(site.dnsPorts)) {
     const resolve = (host: string) => {
-      const resolver = new Resolver({ timeout: 1000, tries: 1 });
+      const resolver = new Resolver({ timeout: Math.ceil(site.attemptMs() / 3), tries: 1 });
       resolver.setServers([`127.0.0.1:${port}`]);
       return resolver.resolve4(host);
     };
@@ -98,13 +100,13 @@ function listeners(site: Installation): Features {
 }
 
 /** One worker could serve every request, so this asks the kernel which processes have received new connections. */
-async function reachesBothWorkers({ port, process }: GatewayMember): Promise<boolean> {
+async function reachesBothWorkers({ attemptMs, forking: { port, process } }: Site): Promise<boolean> {
   const sockets = Array.from({ length: 4 }, () => connect(port, '127.0.0.1').on('error', () => undefined));
   try {
     await Promise.all(
       sockets.map((socket) => {
         socket.write('GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n');
-        return once(socket, 'data', { signal: deadline(ATTEMPT_MS) });
+        return once(socket, 'data', { signal: deadline(attemptMs()) });
       }),
     );
     const filter = sockets.map(({ localPort }) => `dport = :${localPort}`).join(' or ');
@@ -115,7 +117,7 @@ async function reachesBothWorkers({ port, process }: GatewayMember): Promise<boo
   }
 }
 
-function agentFeatures(site: Installation, agent: AgentMember): Features {
+function agentFeatures(site: Site, agent: AgentMember): Features {
   const { api, logError } = clientOf(site);
   const { name } = agent;
   const { web, grpc, echo } = site.peers;
@@ -161,7 +163,7 @@ function agentFeatures(site: Installation, agent: AgentMember): Features {
   };
 }
 
-function gossipKeys(site: Installation): Features {
+function gossipKeys(site: Site): Features {
   const { send } = clientOf(site);
   const keyOf = (id: string) => hash('sha256', id, 'base64');
   const change = (method: string) => (id: string) =>
@@ -173,7 +175,7 @@ function gossipKeys(site: Installation): Features {
   return { 'gossip keys': [change('POST'), isSaved(true), change('DELETE'), isSaved(false)] };
 }
 
-function integrations(site: Installation): Features {
+function integrations(site: Site): Features {
   const { client, peers, server } = site;
   const { api } = clientOf(site);
   const arrives = (name: string) => [() => void peers.heard.delete(name), () => peers.heard.has(name)];
@@ -216,7 +218,7 @@ function integrations(site: Installation): Features {
   };
 }
 
-function commands(site: Installation): Features {
+function commands(site: Site): Features {
   const {
     client,
     commands: { history, monitor, lock },
@@ -269,16 +271,16 @@ interface SendOptions {
 }
 
 /** Each request opens a connection, so that listeners have to accept. */
-function clientOf({ ca, cluster }: Installation) {
+function clientOf({ attemptMs, ca, cluster }: Site) {
   async function send(url: string, { method = 'GET', body, ...options }: SendOptions = {}): Promise<string> {
-    const dispatcher = new Agent({ connect: { ...options, ca: readFileSync(ca), timeout: ATTEMPT_MS } });
+    const dispatcher = new Agent({ connect: { ...options, ca: readFileSync(ca), timeout: attemptMs() } });
     try {
       const response = await request(url, {
         dispatcher,
         method,
         headers: { 'X-Consul-Token': cluster.token },
         body: JSON.stringify(body) ?? null,
-        signal: deadline(ATTEMPT_MS),
+        signal: deadline(attemptMs()),
       });
       const text = await response.body.text();
       if (response.statusCode !== 200) throw new Error(`${response.statusCode} ${text}`);
