@@ -3,6 +3,8 @@
  * full disk.
  */
 
+import { constants } from 'node:os';
+
 /** A file open for appending. Calls must not overlap. */
 export interface AppendFile {
   /** Adds the bytes at the end. Not durable before `sync`. */
@@ -51,5 +53,6 @@ export async function writeFile(disk: Disk, path: string, bytes: Uint8Array): Pr
 /** Whether the error is a full disk or an exceeded quota, neither of which damages the file. */
 export function isDiskFull(error: unknown): boolean {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
-  return code === 'ENOSPC' || code === 'EDQUOT';
+  // libuv has no name for an exceeded quota.
+  return code === 'ENOSPC' || code === 'EDQUOT' || Object(error).errno === -constants.errno.EDQUOT;
 }

@@ -79,7 +79,12 @@ export class Wal implements LogStorage {
     } catch (error) {
       // A full disk is recoverable: truncating the partial write restores the log.
       if (isDiskFull(error) && (await this.#undo())) throw error;
-      this.#failure = error instanceof Error ? error : new Error(String(error));
+      // Callers would retry a full disk forever.
+      if (isDiskFull(error))
+        this.#failure = new Error(`a partial write could not be undone: ${messageOf(error)}`, {
+          cause: error,
+        });
+      else this.#failure = error instanceof Error ? error : new Error(String(error));
       throw this.#failure;
     }
   }
