@@ -76,7 +76,8 @@ const CLASSES: Readonly<Record<string, CallClass>> = {
   accept: { calls: 'accept,accept4', errors: 'ENOBUFS EMFILE ENFILE ENOMEM ECONNABORTED EPERM EPROTO' },
   'socket options': { calls: 'setsockopt,getsockname,getpeername,shutdown', errors: 'ENOBUFS ENOTCONN' },
   send: { calls: 'sendto,sendmsg,sendmmsg', errors: 'ENOMEM ENOBUFS ENETUNREACH EPERM EMSGSIZE' },
-  receive: { calls: 'recvfrom,recvmsg,recvmmsg', errors: 'ENOMEM ECONNREFUSED' },
+  // glibc aborts on ECONNREFUSED from a netlink socket, which the kernel never reports.
+  receive: { calls: 'recvfrom,recvmsg,recvmmsg', errors: 'ENOMEM EHOSTUNREACH' },
   fork: { calls: 'clone,clone3,fork,vfork', errors: 'ENOMEM EAGAIN', killsWorker: true },
   execute: { calls: 'execve', errors: 'EAGAIN ENOMEM EMFILE ENFILE ETXTBSY EIO', killsWorker: true },
   kill: { calls: 'kill', errors: 'EPERM ESRCH' },
