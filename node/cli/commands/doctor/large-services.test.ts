@@ -5,6 +5,7 @@ test.each([
   [['http', 'prometheus'], [], 0],
   [['http', 'dns'], [], 1],
   [['http'], ['An agent does not report.'], 1],
+  [['http'], ['Monitors do not count.'], 0],
   [[], [], 1],
   [undefined, [], 1],
 ])(
@@ -20,7 +21,11 @@ test.each([
       }),
       get: async () =>
         protocols
-          ? { Consumers: protocols.map((Protocol) => ({ Protocol })), Gaps }
+          ? {
+              Consumers: protocols.map((Protocol) => ({ Protocol })),
+              Gaps,
+              ...(/^Monitors/.test(Gaps[0]) && { Monitored: [{}] }),
+            }
           : Promise.reject(new Error('no leader')),
     };
     expect((await readLargeServices(client, { DNSPort: 8600 })).messages).toHaveLength(count);

@@ -54,6 +54,8 @@ export async function readLargeServices(
 async function mayBeResolved(client: ApiClient, service: string): Promise<boolean> {
   // The check of failing lookups reports this error.
   const list = await client.get<ConsumerList>(consumersPath(service)).catch(() => undefined);
-  if (list === undefined || list.Gaps.length > 0 || list.Consumers.length === 0) return true;
+  if (list === undefined || list.Consumers.length === 0) return true;
+  // The note about monitors, such as Prometheus, means no missing consumer.
+  if (list.Gaps.length > (list.Monitored ? 1 : 0)) return true;
   return list.Consumers.some(({ Protocol }) => Protocol === 'dns');
 }
