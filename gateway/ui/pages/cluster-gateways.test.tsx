@@ -24,15 +24,12 @@ test('lists each condition with its remedy, and never shows a failure as an empt
   expect(page.text()).toBe('Denied');
 });
 
-test('the Overview names rejected tokens, even without its other data', async () => {
+test('the Overview reports rejected tokens, even without its other data', async () => {
   const page = await showPage(<Overview />);
-  const kinds = ['token-rejected', 'dns-token-rejected', 'certificate-ends'];
-  await page.respond(
-    CONDITIONS_PATH,
-    kinds.map((Kind) => ({ Kind, Gateway: 'a' })),
-  );
-  expect(page.text()).toMatch(/reject its GATEWAY_TOKEN .* reject its GATEWAY_DNS_TOKEN/);
-  expect(page.text()).not.toContain('certificate');
+  for (const Kind of ['certificate-ends', 'token-rejected', 'dns-token-rejected']) {
+    await page.respond(CONDITIONS_PATH, [{ Kind, Gateway: 'a' }]);
+    expect(page.text().includes("reject a gateway's own token")).toBe(Kind !== 'certificate-ends');
+  }
   await page.fail(CONDITIONS_PATH, new ApiError(500, 'No cluster leader'));
   expect(page.text()).not.toContain('reject');
 });

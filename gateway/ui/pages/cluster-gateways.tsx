@@ -1,17 +1,15 @@
-/** Lists the gateways' conditions, with the remedies of `doctor`. */
+/** The cluster page's list of the gateways' conditions, with the remedies of `doctor`. */
 
 import type { VNode } from 'preact';
 import { isEndpointUnsupported } from '../../../shared/callers/busiest.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { conditionOf, conditionText, GATEWAY_FINDINGS } from '../../../shared/members/conditions.ts';
 import type { GatewayCondition } from '../../../shared/model/member-report.ts';
-import { explain, parseJson } from '../api.ts';
+import { explain } from '../api.ts';
+import { useConditions } from '../cluster/conditions.ts';
 import { StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
-import type { Live } from '../live/live.ts';
-import { useLive, useScope } from '../scope.ts';
 
-const POLL_MS = 10_000;
 const SHOWN = 10;
 
 export function GatewayConditions({ ifDenied }: { ifDenied: VNode }) {
@@ -30,36 +28,6 @@ export function GatewayConditions({ ifDenied }: { ifDenied: VNode }) {
     <Rows items={value} step={SHOWN}>
       {(condition) => <ConditionRow key={`${condition.Kind} ${condition.Gateway}`} {...condition} />}
     </Rows>
-  );
-}
-
-/** For the Overview, whose services look healthy while a gateway without valid tokens fails their lookups. */
-export function RejectedTokens() {
-  const { value, error } = useConditions();
-  const rejected = value?.filter(({ Kind }) => conditionOf(Kind)?.finding === 'token-rejected') ?? [];
-  if (error !== undefined || rejected.length === 0) return null;
-  return (
-    <section class="rejected-tokens" role="alert">
-      <h2>Gateways with a rejected token</h2>
-      <Rows items={rejected} step={SHOWN}>
-        {(condition) => <ConditionRow key={`${condition.Kind} ${condition.Gateway}`} {...condition} />}
-      </Rows>
-    </section>
-  );
-}
-
-/** The value is null if the cluster has no such list. */
-function useConditions(): Live<GatewayCondition[] | null> {
-  return useLive(
-    // A failure concerns only this list, and does not mark the page as outdated.
-    {
-      path: '/v1/internal/proconsul/conditions',
-      query: { dc: useScope().dc },
-      everyMs: POLL_MS,
-      isConfiguration: true,
-      withoutLeader: 'fail',
-    },
-    (response) => (response.isFound ? (parseJson(response) as GatewayCondition[]) : null),
   );
 }
 

@@ -3,6 +3,7 @@
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { parseJson } from '../api.ts';
 import { useServices } from '../catalog/services.ts';
+import { useConditions } from '../cluster/conditions.ts';
 import { SERVER_POLL_MS, usePeers } from '../cluster/leader.ts';
 import { Loaded, PageHead, Since, StatusBadge, StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
@@ -29,7 +30,6 @@ import type { Live } from '../live/live.ts';
 import { type Check, readChecks, readToleratedFailures, type ServiceRow } from '../model.ts';
 import { onDemand } from '../on-demand.tsx';
 import { useLive, useScope } from '../scope.ts';
-import { RejectedTokens } from './cluster-gateways.tsx';
 
 const Dependents = onDemand('Dependents', false);
 
@@ -93,6 +93,18 @@ function Servers() {
         </a>
       )}
     </p>
+  );
+}
+
+/** Services look healthy while a gateway without valid tokens fails their lookups. */
+function RejectedTokens() {
+  const { href } = useScope();
+  const { value, error } = useConditions();
+  if (error !== undefined || !value?.some(({ Kind }) => Kind.endsWith('token-rejected'))) return null;
+  return (
+    <div class="note critical" role="alert">
+      The servers reject a gateway's own token. <a href={href('cluster')}>Details</a>
+    </div>
   );
 }
 

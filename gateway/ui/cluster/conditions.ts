@@ -1,0 +1,23 @@
+/** Polls the gateways' conditions. Their texts stay in the script that loads on demand. */
+
+import type { GatewayCondition } from '../../../shared/model/member-report.ts';
+import { parseJson } from '../api.ts';
+import type { Live } from '../live/live.ts';
+import { useLive, useScope } from '../scope.ts';
+
+const POLL_MS = 10_000;
+
+/** The value is null if the cluster has no such list. */
+export function useConditions(): Live<GatewayCondition[] | null> {
+  return useLive(
+    // A failure concerns only this list, and does not mark the page as outdated.
+    {
+      path: '/v1/internal/proconsul/conditions',
+      query: { dc: useScope().dc },
+      everyMs: POLL_MS,
+      isConfiguration: true,
+      withoutLeader: 'fail',
+    },
+    (response) => (response.isFound ? (parseJson(response) as GatewayCondition[]) : null),
+  );
+}
