@@ -272,6 +272,10 @@ export class ServerCore {
     const authorizers = new AuthorizerCache(datacenter, acl.defaultPolicy);
     const fromPrimary = acl.enableTokenReplication ? createUnreplicatedTokens : createRemoteTokens;
     const fetchToken = tokenLookup({ read: this.#read }, { datacenter, primaryDatacenter, log });
+    const admitsUnresolved =
+      datacenter !== primaryDatacenter &&
+      !acl.enableTokenReplication &&
+      (acl.downPolicy === 'allow' || (acl.downPolicy !== 'deny' && acl.defaultPolicy === 'allow'));
     const leaderTokens: LeaderTokensOptions = {
       knowsLeader: () => this.leadership.leaderAddress !== '',
       read: this.#read,
@@ -280,6 +284,7 @@ export class ServerCore {
           .localServers()
           .flatMap(({ address, name, status }) => (status === 'alive' && name !== nodeName ? address : [])),
       isOpen: () => acl.defaultPolicy === 'allow' && this.raft.status().appliedIndex === 0,
+      defersToPrimary: () => admitsUnresolved && this.raft.status().appliedIndex === 0,
       pool: this.#pool,
       authorizers,
       clock: env.clock,

@@ -20,6 +20,8 @@ export interface LeaderTokensOptions {
   readonly otherServers: () => readonly string[];
   /** Whether the default policy is `allow`, and this server has applied no entry. A cluster is formed in that state. */
   readonly isOpen: () => boolean;
+  /** Whether this server has applied no entry, and `down_policy` admits the tokens that only the primary datacenter stores. */
+  readonly defersToPrimary: () => boolean;
   readonly pool: Pick<ConnectionPool, 'call'>;
   readonly authorizers: AuthorizerCache;
   readonly clock: Clock;
@@ -30,7 +32,7 @@ const LOOKUP_TIMEOUT_MS = 5000;
 const NO_TOKEN = { datacenter: '', token: '', consistency: 'default' } as const;
 
 /**
- * @returns undefined if the token does not exist or has expired
+ * @returns undefined if the token does not exist in this datacenter or has expired
  * @throws ConsulError `No cluster leader`, on which gateways and agents try another server
  */
 export async function resolveAtLeader(
@@ -51,6 +53,7 @@ async function fetchToken(options: LeaderTokensOptions, secret: string): Promise
   const address = await serverWithLeader(options);
   if (address !== undefined) return readAt(options, address, aclTokenResolve, { secret }, LOOKUP_TIMEOUT_MS);
   if (secret === ANONYMOUS_SECRET && options.isOpen()) return NO_PERMISSIONS;
+  if (secret !== ANONYMOUS_SECRET && options.defersToPrimary()) return null;
   throw noClusterLeader();
 }
 
