@@ -159,7 +159,7 @@ export function createDispatcher(
         response.destroy();
       }
       if (!isStream(reply) && reply.error !== undefined && reply.error !== SHUTTING_DOWN && !isGone)
-        logFailed(log, incoming, reply.error, request.isFromGateway);
+        logFailed(log, incoming, reply.error, request.isFromGateway, request.token() === '');
       if (!isLogged && timer === undefined) return;
       const tookMs = env.clock.monotonicMs() - startedMs;
       timer?.add(tookMs);

@@ -27,8 +27,14 @@ export function logFinished(log: Logger, incoming: Incoming, latencyMs: number):
   });
 }
 
-export function logFailed(log: Logger, incoming: Incoming, error: Error, isFromGateway = false): void {
-  log.write(levelOf(toConsulError(error), isFromGateway, incoming.url), 'Request error', {
+export function logFailed(
+  log: Logger,
+  incoming: Incoming,
+  error: Error,
+  isFromGateway = false,
+  isAnonymous = false,
+): void {
+  log.write(levelOf(toConsulError(error), isFromGateway, isAnonymous, incoming.url), 'Request error', {
     method: incoming.method,
     url: maskedUrl(incoming.url ?? ''),
     from: peerOf(incoming),
@@ -37,9 +43,10 @@ export function logFailed(log: Logger, incoming: Incoming, error: Error, isFromG
 }
 
 /** A caller's mistake is a warning. So are unavailable servers, which anti-entropy logs as an error if it lasts. */
-function levelOf(error: ConsulError, isFromGateway: boolean, url = ''): LogLevel {
+function levelOf(error: ConsulError, isFromGateway: boolean, isAnonymous: boolean, url = ''): LogLevel {
   // Gateways and the web UI find out this way whether ACLs are enabled.
-  if (error.code === 'acl-disabled' && url.startsWith('/v1/acl/token/self')) return 'DEBUG';
+  const isExpected = error.code === 'acl-disabled' || (isFromGateway && isAnonymous && error.status === 403);
+  if (isExpected && url.startsWith('/v1/acl/token/self')) return 'DEBUG';
   // A gateway tries another agent or an older route, and logs the requests for which none is left.
   if (isFromGateway && (error.status === 404 || isUpgradeRequired(error))) return 'DEBUG';
   return error.status < 500 || error.code === 'refused' || isTransient(error) ? 'WARN' : 'ERROR';

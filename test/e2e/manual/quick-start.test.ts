@@ -133,6 +133,7 @@ test.each([false, true])(
     await promisify(execFile)('sh', ['-ec', script], { env });
     for (let n = 0; n < 10; n++) {
       await cluster.call(gateway, 'catalog/services?stale');
+      expect((await cluster.fetch(gateway, 'catalog/services?stale', { headers: {} })).status).toBe(200);
       await pace(500);
     }
     expect(await cluster.call(gateway, 'health/service/node')).toHaveLength(1);
