@@ -28,7 +28,7 @@ export class TokenReaper {
   #isWriting = false;
   /** Of the tokens that were dated in the future, by accessor ID and on the monotonic clock. */
   #deadlines = new Map<string, Deadline>();
-  #scannedMs = Number.NEGATIVE_INFINITY;
+  #nextScanMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: LeaderContext, reportedOrigins: ReportedOrigins) {
     this.#parts = parts;
@@ -84,7 +84,8 @@ export class TokenReaper {
   #outlived(): AclToken[] {
     const { env, tables } = this.#parts;
     const [wallMs, nowMs] = [env.clock.nowMs(), env.clock.monotonicMs()];
-    if (nowMs - this.#scannedMs < SCAN_MS) return [];
+    if (nowMs < this.#nextScanMs) return [];
+    let nextScanMs = nowMs + SCAN_MS;
     const future = new Date(wallMs + MAX_SKEW_MS).toISOString();
     const deadlines = new Map<string, Deadline>();
     const outlived: AclToken[] = [];
@@ -95,10 +96,11 @@ export class TokenReaper {
       if ((known === undefined && CreateTime <= future) || !this.#isOurs(token)) return;
       const deadlineMs = known ?? nowMs + Date.parse(ExpirationTime) - Date.parse(CreateTime);
       deadlines.set(AccessorID, { CreateTime, deadlineMs });
-      if (deadlineMs <= nowMs && outlived.length < BATCH_SIZE) outlived.push(token);
+      if (deadlineMs > nowMs) nextScanMs = Math.min(nextScanMs, deadlineMs);
+      else if (outlived.length < BATCH_SIZE) outlived.push(token);
     });
     this.#deadlines = deadlines;
-    if (outlived.length < BATCH_SIZE) this.#scannedMs = nowMs;
+    if (outlived.length < BATCH_SIZE) this.#nextScanMs = nextScanMs;
     return outlived;
   }
 
