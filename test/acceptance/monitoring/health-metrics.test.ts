@@ -25,7 +25,6 @@ const exporter = findConsulExporter();
 const prometheus = findPrometheus();
 const SHARED = new RegExp(
   `^(?:${Object.keys(HEALTH_METRICS)
-    .filter((each) => each !== 'proconsul_service_retired')
     .filter((name) => name.startsWith('consul_'))
     .join('|')})[{ ]`,
 );
@@ -147,7 +146,9 @@ describe.runIf(exporter !== undefined && consul !== undefined).each(['Proconsul'
         }, 'equal series');
       }
       const text = await scrape(`${health}?meta=team`);
-      for (const name of Object.keys(HEALTH_METRICS)) expect(text).toContain(`\n${name}`);
+      expect(Object.keys(HEALTH_METRICS).filter((name) => !text.includes(`\n${name}`))).toEqual([
+        'proconsul_service_retired',
+      ]);
       expect(text).not.toContain('secret-output');
     });
 

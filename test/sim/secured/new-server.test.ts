@@ -115,6 +115,11 @@ test.each(['server', 'read replica'])('a new %s responds like an established one
   run(async (cluster, hold) => {
     const { points, tokens } = await writeHistory(cluster);
     hold.index = 0;
+    // Read replicas usually run at another site.
+    for (const node of role === 'read replica' ? OLD : []) {
+      cluster.links.clog(cluster.ipOf(node), cluster.ipOf(NEW), 40);
+      cluster.links.clog(cluster.ipOf(NEW), cluster.ipOf(node), 40);
+    }
     await cluster.startEmpty(NEW, role === 'read replica');
     await cluster.sleep(1000);
     for (const index of points) {

@@ -6,7 +6,7 @@
 
 import { expect, test } from 'vitest';
 import { critical, passing } from '../../../node/agent/checks/types.ts';
-import { SecuredCluster } from './cluster.ts';
+import { CLIENTS, SERVERS, SecuredCluster } from './cluster.ts';
 import { createTeams } from './teams.ts';
 
 const TTL = { TTL: '40s', Status: 'passing' };
@@ -25,9 +25,12 @@ const register = (cluster, check, via = 'gateway', query = '') =>
 const checkOf = async (cluster) => (await cluster.ok('GET', 'health/checks/a-web', { via: 'server1' }))[0];
 
 test.each(['gateway', 'client1'])(
-  'at %s, an unchanged registration keeps a lock and wakes no watcher',
+  'at %s, 40 ms from the servers, an unchanged registration keeps a lock and wakes no watcher',
   (via) =>
     SecuredCluster.run(async (cluster) => {
+      for (const server of SERVERS)
+        for (const other of [...CLIENTS, 'gateway'])
+          cluster.links.clog(cluster.ipOf(other), cluster.ipOf(server), 40);
       await register(cluster, TTL, via);
       const { ID } = await cluster.ok('PUT', 'session/create', { via, body: { Checks: ['c'] } });
       const { ModifyIndex } = await checkOf(cluster);
