@@ -151,7 +151,7 @@ export function Checks({ checks, of, changes }: ChecksProps) {
           key={`${check.serviceId} ${check.id}`}
           check={check}
           of={of}
-          onset={changes?.ofCheck(check)}
+          onset={changes?.ofCheck(check, 'status')}
         />
       ))}
     </ul>

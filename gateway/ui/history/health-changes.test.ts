@@ -17,7 +17,8 @@ test('a new reason does not restart the time since which a check is critical', (
     From,
     To: 'critical',
   });
-  const onset = (...entries) => healthChanges(entries, []).ofCheck({ node: 'n', id: 'c', serviceId: 'w' });
+  const onset = (...entries) =>
+    healthChanges(entries, []).ofCheck({ node: 'n', id: 'c', serviceId: 'w' }, 'status');
   expect(onset(entry(2, 'critical'), entry(1, 'passing'))).toEqual({ timeMs: 1, isBefore: false });
   expect(onset(entry(2, 'critical'))).toEqual({ timeMs: 2, isBefore: true });
 });

@@ -14,7 +14,8 @@ export interface HealthChanges {
   readonly entries: readonly HistoryEntry[];
   /** The last change in Unix milliseconds, or undefined if it predates the retained history. */
   ofService(service: ServiceRow): number | undefined;
-  ofCheck(check: CheckName): Onset;
+  /** Since when the check has its status and reason, or with `status`, only the former. */
+  ofCheck(check: CheckName, of?: 'check' | 'status'): Onset;
 }
 
 /** Bounds the additional requests of one page. */
@@ -73,9 +74,9 @@ function useOnsetsDuringMoves(
   if (changes === undefined) return undefined;
   const before = shown.current;
   const present = new Set(wanted.map(({ id, node }) => `${node}\n${id}`));
-  const ofCheck = (check: CheckName) => {
+  const ofCheck = (check: CheckName, of?: 'check' | 'status') => {
     const { id, node, serviceId } = check;
-    const onset = changes.ofCheck(check);
+    const onset = changes.ofCheck(check, of);
     const last = onset.isBefore && serviceId !== '' ? before.get(`${serviceId}\n${id}`) : undefined;
     const isSameCheck = last !== undefined && (last.node === node || !present.has(`${last.node}\n${id}`));
     return isSameCheck && !last.onset.isBefore ? last.onset : onset;
@@ -108,11 +109,11 @@ export function healthChanges(
   const entries = followMoves([...changes, ...older.filter((each) => !known.has(keyOf(each)))]);
   for (const entry of entries) {
     if (isMoveEntry(entry) && entry.Detail === undefined) continue;
-    // Only the reason of a failure has changed.
-    if (entry.Kind === 'health' && entry.From !== undefined && entry.From === entry.To) continue;
     const { Action, CheckID, Kind, Node, Service, ServiceID } = entry;
     const note = (key: string) => latest.has(key) || latest.set(key, entry);
     if (CheckID) note(`check ${Node}\n${CheckID}`);
+    if (Kind === 'health' && entry.From !== undefined && entry.From === entry.To) continue;
+    if (CheckID) note(`status ${Node}\n${CheckID}`);
     if (Service && isMaintenanceEntry(entry) && authorOf(entry)) note(`maintenance ${CheckID}`);
     if (Kind === 'service' && Action === 'created') note(`instance ${Node}\n${ServiceID}`);
     // A node change affects all services on the node, but those that moved to a new node have not changed.
@@ -121,9 +122,9 @@ export function healthChanges(
   }
   return {
     entries,
-    ofCheck: ({ node, id, serviceId }) => {
+    ofCheck: ({ node, id, serviceId }, of = 'check') => {
       // A check that never changed has had its status since the instance was registered.
-      const entry = latest.get(`check ${node}\n${id}`) ?? latest.get(`instance ${node}\n${serviceId}`);
+      const entry = latest.get(`${of} ${node}\n${id}`) ?? latest.get(`instance ${node}\n${serviceId}`);
       if (entry === undefined) return { timeMs: Date.parse(oldest.Time), isBefore: true };
       if (!isMaintenanceEntry(entry)) return { timeMs: Date.parse(entry.Time), isBefore: false };
       // Earlier releases create the check again, without an author, when they move a floating service.
