@@ -150,9 +150,8 @@ describe.each([
     expect((await check()).code).toBe(0);
   });
 
-  test.runIf(pattern === '**')(
-    'a deleted check keeps its status as not current, until it is deregistered',
-    async () => {
+  if (pattern === '**')
+    test('a deleted check keeps its status as not current, until it is deregistered', async () => {
       rmSync(dataDir, { recursive: true, force: true });
       cpSync(original, dataDir, { recursive: true });
       const shows = (text) =>
@@ -172,8 +171,7 @@ describe.each([
           if (isLast) await call('agent/check/deregister/alive', '');
         });
       expect((await check()).code).toBe(0);
-    },
-  );
+    });
 
   test.each(Object.keys(DAMAGE))('each file %s', { timeout: 600_000 }, async (damage) => {
     expect(filesOf(pattern)).toContain('raft/log-0000000000000001.wal');

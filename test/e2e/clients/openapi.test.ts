@@ -10,6 +10,7 @@ import type { Operation } from '../../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { requestJson } from '../../../shared/testing/request.ts';
+import { pace } from '../../timing.ts';
 import { startTestGateway, type TestGateway } from '../gateway-process.ts';
 import { checkSchema, type SchemaCheck } from './schema-check.ts';
 
@@ -219,6 +220,16 @@ describe('the OpenAPI document', () => {
   });
 
   test('matches write responses, covering every response schema', async () => {
+    // Only a service that has been down for 30 s is listed as retired.
+    const Check = { Name: 'up', ServiceID: 'retired', Status: 'critical', Output: 'down' };
+    await put('/v1/catalog/register', {
+      Node: 'dead',
+      Address: '10.0.0.8',
+      Service: { Service: 'retired' },
+      Check,
+    });
+    await pace(31_000);
+    await put('/v1/catalog/deregister', { Node: 'dead' });
     const authUrl = await beginOidcLogin();
     const found: SchemaCheck = { errors: [], covered: new Set() };
     for (const operation of READS) await checkRead(operation, gateway.url, found);
