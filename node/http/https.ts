@@ -5,6 +5,7 @@ import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 
 import type { Socket } from 'node:net';
 import type { TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
+import { http2Limits } from '../../shared/node/http2-limits.ts';
 import { admitStream } from '../../shared/node/request-admission.ts';
 import { loadHttp2 } from '../lib/builtin-http.ts';
 import { acceptSecurely } from '../tls/accept.ts';
@@ -26,9 +27,6 @@ export interface Http2Sessions {
   destroyAll(): void;
 }
 
-/** The same limit as Go's server. */
-const MAX_STREAMS_PER_SESSION = 250;
-
 /** Go's exact response, which users search for. */
 const PLAIN_HTTP_RESPONSE =
   'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n';
@@ -37,9 +35,7 @@ const PLAIN_HTTP_RESPONSE =
 export function enableHttps(server: Server, options: HttpsOptions): Http2Sessions {
   const { clock, dispatch, handshakeTimeoutMs, maxHeaderBytes, tls } = options;
   const sessions = new Set<ServerHttp2Session>();
-  const http2 = loadHttp2().createServer({
-    settings: { maxConcurrentStreams: MAX_STREAMS_PER_SESSION, maxHeaderListSize: maxHeaderBytes },
-  });
+  const http2 = loadHttp2().createServer(http2Limits(maxHeaderBytes));
   http2.on('session', (session) => {
     sessions.add(session);
     session.once('close', () => sessions.delete(session));

@@ -9,6 +9,7 @@ const CONFIGURE_SECURITY_THEMSELVES = [
   'fuzz',
   'gateway-acl',
   'init',
+  'many-streams',
   'openapi',
   'overload',
   'request-memory',

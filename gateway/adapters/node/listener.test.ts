@@ -244,14 +244,14 @@ describe('over HTTP/2', () => {
 });
 
 describe('limits over HTTP/2', () => {
-  test('a session allows 250 concurrent streams and queues the rest', async () => {
+  test('a session allows more concurrent streams than Go does', async () => {
     pool.cluster.put('k', 'old');
     const [settings] = (await once(session, 'remoteSettings')) as [http2.Settings];
-    expect(settings.maxConcurrentStreams).toBe(250);
+    expect(settings.maxConcurrentStreams).toBe(16_384);
     const target = `/v1/kv/k?index=${pool.cluster.index}&wait=30s`;
     const waiting = Array.from({ length: 260 }, () => dispatch(target));
     await eventually(async () =>
-      (await (await fetch(`${gateway.url}/metrics`)).text()).includes('in_flight 250\n'),
+      (await (await fetch(`${gateway.url}/metrics`)).text()).includes('in_flight 260\n'),
     );
     pool.cluster.put('k', 'new');
     expect(new Set((await Promise.all(waiting)).map(({ status }) => status))).toEqual(new Set([200]));

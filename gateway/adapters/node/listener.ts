@@ -11,6 +11,7 @@ import { ignoreAcceptErrors } from '../../../shared/node/bind-tcp.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../../shared/node/http1/malformed-requests.ts';
+import { http2Limits } from '../../../shared/node/http2-limits.ts';
 import { admitStream, admitting, isResponding, openAccount } from '../../../shared/node/request-admission.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
@@ -29,6 +30,8 @@ export interface ListenerOptions {
    * Time allowed to receive a request, and at most a minute for its headers. HTTP/1.1 then responds with 408.
    */
   readonly requestTimeoutMs: number;
+  /** Lowers the limit of concurrent requests per HTTP/2 connection. */
+  readonly maxStreams?: number | undefined;
   readonly fetch: Fetch;
   readonly isDraining: () => boolean;
   readonly clock: Clock;
@@ -50,8 +53,6 @@ const STALL_MS = 60_000;
 const HANDSHAKE_MS = 10_000;
 /** Time allowed to receive the request headers. */
 const HEADERS_TIMEOUT_MS = 60_000;
-/** Matches Go's server. Clients queue further requests. */
-const MAX_STREAMS_PER_SESSION = 250;
 
 /** @throws the system's error when the address can't be bound */
 export async function openListener(options: ListenerOptions): Promise<Listener> {
@@ -138,12 +139,11 @@ function openHttp1Server(
 
 /** This server never listens; connections are passed to it. */
 function openHttp2Server(
-  { maxHeaderBytes }: ListenerOptions,
+  { maxHeaderBytes, maxStreams }: ListenerOptions,
   onRequest: RequestListener,
   sessions: Set<ServerHttp2Session>,
 ) {
-  const settings = { maxConcurrentStreams: MAX_STREAMS_PER_SESSION, maxHeaderListSize: maxHeaderBytes };
-  const server = http2.createServer({ settings }, (incoming, outgoing) => {
+  const server = http2.createServer(http2Limits(maxHeaderBytes, maxStreams), (incoming, outgoing) => {
     if (admitStream(incoming.stream, incoming.url, incoming.rawHeaders)) onRequest(incoming, outgoing);
   });
   server.on('session', (session) => {

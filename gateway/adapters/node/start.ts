@@ -11,6 +11,7 @@ import {
   untilExpiryMs,
   watchCertificates,
 } from '../../../shared/node/certificate-expiry.ts';
+import { MIN_STREAMS } from '../../../shared/node/http2-limits.ts';
 import { onLostLines } from '../../../shared/node/log-output.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { trustSystem } from '../../../shared/node/system-trust.ts';
@@ -98,6 +99,8 @@ export async function startGateway({
     listener = await openListener({
       ...settings,
       ...settings.listen,
+      // A connection stays in one process, which has only a share of the limits for requests to agents.
+      maxStreams: cluster.worker && MIN_STREAMS,
       tls,
       clock,
       fetch,
