@@ -4,7 +4,14 @@ import { PLACEHOLDER_CHECK } from '../../../shared/model/instance-state.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
 import { IMPORTED, type Ledger, ledgerName } from '../ledger.ts';
-import { type Change, changeLines, changesOf, newlyUnsupported, replicatedItems } from '../plans/changes.ts';
+import {
+  type Change,
+  changeLines,
+  changesOf,
+  newlyUnsupported,
+  replicatedItems,
+  withApplied,
+} from '../plans/changes.ts';
 import { hasAgent, isMirrored, isOnlyServer, placeholderNode } from '../plans/placeholder-node.ts';
 import { type Contents, type Items, itemsOf, list } from '../sources/contents.ts';
 import { contentsOf, EMPTY_CONTENTS, type Part } from '../sources/sources.ts';
@@ -32,13 +39,18 @@ export interface OneWayPlan {
 
 /** The summary counts the others. */
 const MAX_LISTED_KEYS = 20;
+const MAX_UNCONFIRMED_PASSES = 8;
 
-/** @param before the state of the source that has been replicated */
+/**
+ * @param replicated the state of the source that has been replicated
+ * @param unconfirmed later writes that may have been applied
+ */
 export function planOneWay(
   { agents, ledger, overwrite }: OneWayRun,
   source: Contents,
   target: Contents,
-  before?: Items,
+  replicated?: Items,
+  unconfirmed: readonly Change[] = [],
 ): OneWayPlan {
   const itemsIn = ({ keys }: Contents, nodes: Contents['nodes']) =>
     itemsOf({ ...EMPTY_CONTENTS, keys, nodes }, 0);
@@ -47,6 +59,7 @@ export function planOneWay(
     target,
     target.nodes.filter((node) => !hasAgent(node)),
   );
+  const before = replicated && withApplied(replicated, present, unconfirmed);
   const differences = changesOf(old, present, before);
   // It is unknown which value is newer, and clients may already have migrated.
   const isConflict = (change: Change) =>
@@ -112,15 +125,25 @@ export function oneWayTask(
   const isOfPart = (kind: string) => (kind === 'keys') === (part === 'kv');
   const replicated = replicatedItems(first.old, undefined, changesIn(firstRefusals));
   let before: Items = { ...replicated, of: new Map([...replicated.of].filter(([kind]) => isOfPart(kind))) };
+  let unconfirmed: (readonly Change[])[] = [changesIn(firstRefusals).filter(({ kind }) => isOfPart(kind))];
   let reported = first.conflicts;
   const pass = async () => {
     const target = await contentsOf(client, [part], 'this cluster');
-    const plan = planOneWay(run, await contentsOf(old, [part], 'the other cluster'), target, before);
+    const plan = planOneWay(
+      run,
+      await contentsOf(old, [part], 'the other cluster'),
+      target,
+      before,
+      unconfirmed.flat(),
+    );
+    before = withApplied(before, plan.present, unconfirmed.flat());
+    unconfirmed = [...unconfirmed, plan.changes].slice(-MAX_UNCONFIRMED_PASSES);
     for (const line of plan.conflicts) if (!reported.includes(line)) io.out(`Conflict: ${line}\n`);
     reported = plan.conflicts;
     for (const line of newlyUnsupported(plan.old, before)) io.out(`Left out: ${line}`);
     const refusals = await applyOneWay(run, plan);
     before = replicatedItems(plan.old, before, changesIn(refusals));
+    if (refusals.length === 0) unconfirmed = [];
     return { problems: refusals.map(refusalText), isPending: false };
   };
   return { pass, part, watched: [old] };

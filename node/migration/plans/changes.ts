@@ -66,6 +66,14 @@ export function replicatedItems(now: Items, before: Items | undefined, refused: 
   return { ...now, of };
 }
 
+/** Adds the unconfirmed writes that the target has applied, which would otherwise look like those of a migrated client. */
+export function withApplied(before: Items, present: Items, unconfirmed: readonly Change[]): Items {
+  const applied = unconfirmed.filter(
+    ({ key, kind, wanted }) => kind === 'keys' && present.of.get(kind)?.get(key)?.text === wanted?.text,
+  );
+  return replicatedItems(before, present, applied);
+}
+
 /** One line for each unsupported item or field that `baseline` does not have too. */
 export function newlyUnsupported({ leftovers }: Items, baseline: Items): string[] {
   const known = new Set(baseline.leftovers.map(leftoverText));
