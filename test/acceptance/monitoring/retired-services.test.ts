@@ -5,7 +5,7 @@ import { startCluster } from '../../../launch/local-cluster.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { pace } from '../../timing.ts';
 
-test('only a failing service that was deregistered on request, and that nobody looks up, is retired', async () => {
+test('only a failing service that was deregistered on request, and that no client looks up, is retired', async () => {
   await using cluster = await startCluster({ servers: 1, clients: 2, isSecured: true });
   const gateway = cluster.firstGateway;
   const [server, client, leaver] = cluster.agents;
