@@ -18,8 +18,8 @@ export interface Recommendation {
   /** @returns undefined if the setting does not suit the installation */
   readonly value: (installation: Installation) => Value | undefined;
   readonly effect: string;
-  /** The warning of `doctor` that recommends it. */
-  readonly warning: string;
+  /** The warning of `doctor` that recommends it. Absent if the right value depends on the load. */
+  readonly warning?: string;
 }
 
 export const RECOMMENDED = {
@@ -47,6 +47,16 @@ export const RECOMMENDED = {
     value: ({ dataDir }) => (dataDir === undefined ? undefined : true),
     effect: 'Saves hourly backups, within 1 GiB',
     warning: 'no-backup',
+  },
+  'performance.http_threads': {
+    on: 'server',
+    value: () => 0,
+    effect: 'Starts no worker threads, whatever the number of cores. Raise it if one core is not enough',
+  },
+  GATEWAY_PROCESSES: {
+    on: 'gateway',
+    value: () => 1,
+    effect: 'Runs one process, whatever the number of cores. Raise it if one core is not enough',
   },
   GATEWAY_AMBIGUOUS_WRITES: {
     on: 'gateway',

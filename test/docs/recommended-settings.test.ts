@@ -19,7 +19,8 @@ const ROWS = Object.entries(RECOMMENDED);
 test('the manual lists every recommended setting', async () => {
   const page = join(ROOT, 'docs/operate/operations.md');
   const rows = ROWS.map(
-    ([name, { on, effect, warning }]) => `| ${advice(name)} | ${on} | ${effect} | \`${warning}\` |\n`,
+    ([name, { on, effect, warning }]) =>
+      `| ${advice(name)} | ${on} | ${effect} | ${warning ? `\`${warning}\`` : 'None; see [Sizing](#sizing)'} |\n`,
   );
   const text = readFileSync(page, 'utf8');
   const table = /(?<=\| Setting \| On every .*\n.*\n)(\|.*\n)*/;
@@ -27,7 +28,7 @@ test('the manual lists every recommended setting', async () => {
   await expect(text.replace(table, rows.join(''))).toMatchFileSnapshot(page);
 });
 
-test.each(ROWS)('doctor recommends %s', (name, { warning }) => {
+test.each(ROWS.filter(([, { warning }]) => warning))('doctor recommends %s', (name, { warning }) => {
   const { remedy } = WARNINGS.find((each) => each.name === warning);
   expect(remedy.replaceAll('-', '_')).toContain(name.split('.').at(-1));
 });
@@ -40,7 +41,7 @@ test("a server's configuration has all of its settings", () => {
 test('Compose overrides only the state directory', () => {
   const { environment } = parse(readFileSync(join(ROOT, 'docker-compose.yml'), 'utf8')).services.gateway;
   const overridden = recommendedFor('gateway', TYPICAL).filter(
-    ({ name, value }) => (environment[name] ?? value) !== value,
+    ({ name, value }) => ![undefined, value, `\${${name}:-${value}}`].includes(environment[name]),
   );
   expect(overridden.map(({ name }) => name)).toEqual(['GATEWAY_STATE_DIR']);
 });
