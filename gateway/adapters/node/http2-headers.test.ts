@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { endToEndHeaders, sendableHeaders } from './node-exchange.ts';
+import { endToEndHeaders, sendableHeaders } from './http2-exchange.ts';
 
 test('strips pseudo-headers and joins cookies in requests', () => {
   const headers = [':method', 'GET', 'cookie', 'a=1', 'x', 'y', ':path', '/', 'cookie', 'b=2', 'x', 'z'];

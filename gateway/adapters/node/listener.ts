@@ -15,7 +15,8 @@ import { http2Limits } from '../../../shared/node/http2-limits.ts';
 import { admitStream, admitting, isResponding, openAccount } from '../../../shared/node/request-admission.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
-import { createRequestListener, type RequestListener } from './node-exchange.ts';
+import { Http2Exchange } from './http2-exchange.ts';
+import { createRequestListener, type RequestListener, STALL_MS } from './node-exchange.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
 export interface ListenerOptions {
@@ -49,7 +50,6 @@ export interface Listener {
 
 /** Exceeds clients' idle timeouts (Go: 90 s), so that closing a connection cannot race with a new request. */
 const KEEP_ALIVE_MS = 120_000;
-const STALL_MS = 60_000;
 const HANDSHAKE_MS = 10_000;
 /** Time allowed to receive the request headers. */
 const HEADERS_TIMEOUT_MS = 60_000;
@@ -59,7 +59,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const sessions = new Set<ServerHttp2Session>();
   const serve = createRequestListener(options.fetch);
   const onRequest: RequestListener = (incoming, outgoing) => {
-    if (options.isDraining() && 'shouldKeepAlive' in outgoing) outgoing.shouldKeepAlive = false;
+    if (options.isDraining()) outgoing.shouldKeepAlive = false;
     serve(incoming, outgoing);
   };
   const server = openHttp1Server(options, onRequest);
@@ -68,7 +68,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     // Nothing else would close the connection of a client that keeps its side open.
     socket.destroy();
   });
-  const http2Server = openHttp2Server(options, onRequest, sessions);
+  const http2Server = openHttp2Server(options, sessions);
   const isTls = options.tls !== undefined;
   const event = isTls ? 'secureConnection' : 'connection';
   // The built-in listener assumes HTTP/1.1, so detach it and call it only after protocol detection.
@@ -139,20 +139,20 @@ function openHttp1Server(
 
 /** This server never listens; connections are passed to it. */
 function openHttp2Server(
-  { maxHeaderBytes, maxStreams }: ListenerOptions,
-  onRequest: RequestListener,
+  { fetch, maxHeaderBytes, maxStreams }: ListenerOptions,
   sessions: Set<ServerHttp2Session>,
 ) {
-  const server = http2.createServer(http2Limits(maxHeaderBytes, maxStreams), (incoming, outgoing) => {
-    if (admitStream(incoming.stream, incoming.url, incoming.rawHeaders)) onRequest(incoming, outgoing);
-  });
+  const server = http2.createServer(http2Limits(maxHeaderBytes, maxStreams));
   server.on('session', (session) => {
     let openStreams = 0;
+    const onStreamClose = () => openStreams--;
     sessions.add(session);
     session.once('close', () => sessions.delete(session));
-    session.on('stream', (stream) => {
+    session.on('stream', (stream, fields, _flags, rawHeaders) => {
       openStreams++;
-      stream.once('close', () => openStreams--);
+      stream.on('close', onStreamClose);
+      if (admitStream(stream, fields[':path'] ?? '', rawHeaders))
+        void new Http2Exchange(stream, fields, rawHeaders).serve(fetch);
     });
     // A blocking query is silent for minutes; only a session without any stream is idle.
     session.setTimeout(KEEP_ALIVE_MS, () => openStreams === 0 && session.close());

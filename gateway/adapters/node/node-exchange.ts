@@ -1,10 +1,9 @@
 /**
- * Passes requests of node:http and node:http2 to the app through @hono/node-server. Proxied responses are written here,
+ * Passes requests of node:http to the app through @hono/node-server. Proxied responses are written here,
  * to keep the case of header names, disconnect stalled clients and abort a stream that an agent cut short.
  */
 
-import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
-import { constants, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
@@ -17,10 +16,7 @@ import { targetOfUrl } from '../../http/target.ts';
 import { kindOf } from '../../upstream/request.ts';
 import { isLazy, lazyResponse, partsOf } from './lazy-messages.ts';
 
-type AnyRequest = IncomingMessage | Http2ServerRequest;
-type AnyResponse = ServerResponse | Http2ServerResponse;
-
-export type RequestListener = (incoming: AnyRequest, outgoing: AnyResponse) => void;
+export type RequestListener = (incoming: IncomingMessage, outgoing: ServerResponse) => void;
 
 export function createRequestListener(fetch: Fetch): RequestListener {
   const listener = getRequestListener(
@@ -29,7 +25,8 @@ export function createRequestListener(fetch: Fetch): RequestListener {
       try {
         const response = await fetch(request, { [EXCHANGE]: exchange });
         if (!isLazy(response)) return response;
-        await send(outgoing, partsOf(response), exchange);
+        // Only node:http calls this listener.
+        await send(outgoing as ServerResponse, partsOf(response), exchange);
         return RESPONSE_ALREADY_SENT;
       } finally {
         exchange?.streamEnd?.cancel();
@@ -40,7 +37,7 @@ export function createRequestListener(fetch: Fetch): RequestListener {
   return (incoming, outgoing) => {
     const exchange = openExchange(incoming, outgoing);
     Object.assign(incoming, { [EXCHANGE]: exchange });
-    if (!isHttp2(outgoing)) watchHalfClose(incoming.socket, outgoing, exchange);
+    watchHalfClose(incoming.socket, outgoing, exchange);
     // @hono/node-server refuses backslashes, which keys may contain, escaped dot segments, and hosts that are not in
     // canonical form. The exchange keeps the originals.
     incoming.url = exchange.target.replace(/\\|(?<=\/\.?)%(?=2e)/gi, encodeURIComponent);
@@ -68,17 +65,17 @@ function watchHalfClose(socket: Socket, outgoing: ServerResponse, exchange: Exch
   outgoing.once('close', () => socket.off('end', onEnd));
 }
 
-function openExchange(incoming: AnyRequest, outgoing: AnyResponse): Exchange {
+function openExchange(incoming: IncomingMessage, outgoing: ServerResponse): Exchange {
   const target = escapeNonAscii(incoming.url ?? '/');
   const gone = new Cancellation();
   outgoing.once('close', () => {
-    if (!isResponseComplete(outgoing)) gone.cancel();
+    if (!outgoing.writableFinished) gone.cancel();
   });
   return {
     method: incoming.method ?? 'GET',
     target: target.startsWith('/') ? target : targetOfUrl(target),
     prefix: '',
-    headers: headersOf(incoming),
+    headers: reusedHeaders(incoming.socket, incoming.rawHeaders),
     clientAddress: incoming.socket.remoteAddress?.replace(/^::ffff:/, '') ?? '',
     protocol: `HTTP/${incoming.httpVersion}`,
     gone,
@@ -93,9 +90,7 @@ function openExchange(incoming: AnyRequest, outgoing: AnyResponse): Exchange {
 const previousHeaders = new WeakMap<object, HeaderList>();
 
 /** Returns the same list while a connection repeats its headers, because later layers memoize by its identity. */
-function headersOf(incoming: AnyRequest): HeaderList {
-  const headers = 'stream' in incoming ? endToEndHeaders(incoming.rawHeaders) : incoming.rawHeaders;
-  const connection = ('stream' in incoming && incoming.stream.session) || incoming.socket;
+export function reusedHeaders(connection: object, headers: HeaderList): HeaderList {
   const previous = previousHeaders.get(connection);
   if (previous?.length === headers.length && previous.every((part, i) => part === headers[i]))
     return previous;
@@ -104,44 +99,27 @@ function headersOf(incoming: AnyRequest): HeaderList {
 }
 
 function send(
-  outgoing: AnyResponse,
+  outgoing: ServerResponse,
   response: UpstreamResponse,
   exchange?: Exchange,
 ): Promise<void> | undefined {
-  if (isGone(outgoing)) return response.body instanceof Uint8Array ? undefined : response.body.cancel();
+  if (outgoing.destroyed) return response.body instanceof Uint8Array ? undefined : response.body.cancel();
   if (response.body instanceof Uint8Array) {
     const hasLength = outgoing.req.method !== 'HEAD' && response.status !== 204 && response.status !== 304;
-    writeHead(
-      outgoing,
+    outgoing.writeHead(
       response.status,
-      hasLength ? withLength(response.headers, response.body.length) : response.headers,
+      hasLength ? withLength(response.headers, response.body.length) : [...response.headers],
     );
     outgoing.end(response.body);
     if (outgoing.writableLength > 0) guardAgainstStall(outgoing);
     return undefined;
   }
-  writeHead(outgoing, response.status, response.headers);
-  if (!isHttp2(outgoing)) outgoing.flushHeaders();
+  outgoing.writeHead(response.status, [...response.headers]);
+  outgoing.flushHeaders();
   return pump(response.body, outgoing, exchange);
 }
 
-function writeHead(outgoing: AnyResponse, status: number, headers: readonly string[]): void {
-  // Both accept a flat name/value list with repeated names, but the node:http2 types do not declare it.
-  if (isHttp2(outgoing))
-    outgoing.writeHead(status, sendableHeaders(headers) as unknown as OutgoingHttpHeaders);
-  else outgoing.writeHead(status, headers as string[]);
-}
-
-function isHttp2(outgoing: AnyResponse): outgoing is Http2ServerResponse {
-  return 'stream' in outgoing;
-}
-
-/** In HTTP/2, only the stream reports whether it has closed. */
-function isGone(outgoing: AnyResponse): boolean {
-  return isHttp2(outgoing) ? outgoing.stream.destroyed || outgoing.stream.closed : outgoing.destroyed;
-}
-
-function withLength(headers: readonly string[], length: number): string[] {
+export function withLength(headers: readonly string[], length: number): string[] {
   const list = headers.slice();
   for (let i = 0; i < list.length; i += 2)
     if (list[i]?.length === 14 && list[i]?.toLowerCase() === 'content-length') return list;
@@ -197,83 +175,34 @@ export async function copyBody(
 /** An upstream failure destroys the response so that the client detects truncation. */
 async function pump(
   body: ReadableStream<Uint8Array>,
-  outgoing: AnyResponse,
+  outgoing: ServerResponse,
   exchange?: Exchange,
 ): Promise<void> {
   outgoing.on('drain', () => outgoing.setTimeout(0));
   try {
     await copyBody(body, outgoing, (part) => {
       if (exchange !== undefined) exchange.streamedBytes = (exchange.streamedBytes ?? 0) + part.length;
-      const isReady = isHttp2(outgoing) ? outgoing.write(part) : outgoing.write(part);
+      const isReady = outgoing.write(part);
       if (!isReady) guardAgainstStall(outgoing);
       return isReady;
     });
-    if (!isGone(outgoing)) outgoing.end();
+    if (!outgoing.destroyed) outgoing.end();
   } catch {
-    // Without an error code, an HTTP/2 client could mistake truncation for a normal end.
-    if (isHttp2(outgoing)) outgoing.stream.close(constants.NGHTTP2_INTERNAL_ERROR);
-    else outgoing.destroy();
+    outgoing.destroy();
   }
 }
 
-/** A cancelled HTTP/2 stream reports `writableFinished`, so `aborted` must be checked too. */
-function isResponseComplete(outgoing: AnyResponse): boolean {
-  return outgoing.writableFinished && !(isHttp2(outgoing) && outgoing.stream.aborted);
-}
-
 /** A client that reads nothing for this long is disconnected to free its buffers. */
-const STALL_MS = 60_000;
+export const STALL_MS = 60_000;
 
 /** Arms the stall timeout while output is buffered. Any progress resets it. */
-function guardAgainstStall(outgoing: AnyResponse): void {
+function guardAgainstStall(outgoing: ServerResponse): void {
   if (outgoing.listenerCount('timeout') === 0) outgoing.on('timeout', () => outgoing.destroy());
   outgoing.setTimeout(STALL_MS);
 }
 
-function hasBody(incoming: AnyRequest): boolean {
+function hasBody(incoming: IncomingMessage): boolean {
   const length = incoming.headers['content-length'];
   if (length === '0') return false;
-  if ('stream' in incoming) return !incoming.stream.endAfterHeaders;
   return length !== undefined || incoming.headers['transfer-encoding'] !== undefined;
-}
-
-// Header conversion between HTTP/2 and the HTTP/1.1 that agents use (RFC 9113 §8).
-
-/** Connection-specific headers, which HTTP/2 forbids. */
-const CONNECTION_HEADERS: ReadonlySet<string> = new Set([
-  'connection',
-  'http2-settings',
-  'keep-alive',
-  'proxy-connection',
-  'transfer-encoding',
-  'upgrade',
-]);
-
-/** Removes pseudo-headers from a request and joins split cookie fields (§8.2.3). */
-export function endToEndHeaders(headers: readonly string[]): string[] {
-  const result: string[] = [];
-  let cookieAt = -1;
-  for (let i = 0; i < headers.length; i += 2) {
-    const name = headers[i] as string;
-    const value = headers[i + 1] as string;
-    if (name === ':authority') result.push('host', value);
-    if (name.startsWith(':')) continue;
-    if (name === 'cookie' && cookieAt !== -1) {
-      result[cookieAt] += `; ${value}`;
-      continue;
-    }
-    if (name === 'cookie') cookieAt = result.length + 1;
-    result.push(name, value);
-  }
-  return result;
-}
-
-/** Converts response headers for HTTP/2: lowercase names and no connection-specific headers. */
-export function sendableHeaders(headers: readonly string[]): string[] {
-  const result: string[] = [];
-  for (let i = 0; i < headers.length; i += 2) {
-    const name = (headers[i] as string).toLowerCase();
-    if (!CONNECTION_HEADERS.has(name)) result.push(name, headers[i + 1] as string);
-  }
-  return result;
 }
