@@ -3,12 +3,18 @@
 groups:
   - name: proconsul-agents
     rules:
+      # Only a leader reports the metric. With several clusters, give their servers the target label `proconsul_cluster`.
       - alert: ProconsulNoLeader
-        expr: absent(consul_autopilot_healthy)
+        expr: |
+          (
+            count by (proconsul_cluster) (up{job="proconsul-agents",proconsul_cluster!=""})
+            unless on (proconsul_cluster) consul_autopilot_healthy{job="proconsul-agents"}
+          )
+          or on () absent(consul_autopilot_healthy)
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The cluster has no leader and cannot accept writes.
+          summary: 'The cluster {{ with $labels.proconsul_cluster }}{{ . }} {{ end }}has no leader and cannot accept writes.'
           description: Run `proconsul doctor`, which names the servers to start. See docs/operate/recovery.md if servers are permanently lost.
 
       - alert: ProconsulAgentGone
@@ -186,6 +192,13 @@ groups:
           summary: 'The audit log of {{ $labels.instance }} has dropped entries.'
           description: The disk is full or slow. Free up space, or move the log to a dedicated disk.
 
+      - alert: ProconsulUnhandledRejections
+        expr: sum by (instance) (increase(consul_runtime_unhandled_rejections[1h]) or increase(proconsul_gateway_unhandled_rejections_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has hit a bug, and keeps running.'
+          description: Report the stack trace that its log has under `unhandled promise rejection`. Restart the process if it misbehaves.
+
       - alert: ProconsulAgentDisagrees
         expr: max by (node) (consul_floating_broken_link{kind="checks-disagree"}) > 0
         for: 3m
@@ -259,8 +272,7 @@ groups:
         expr: |
           sum by (instance) (rate(proconsul_gateway_requests_total{code="5xx"}[5m]))
             / sum by (instance) (rate(proconsul_gateway_requests_total[5m])) > 0.01
-        # A burst stays in the range for five minutes, and successive reboots can cause several.
-        for: 15m
+        for: 5m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} returns 5xx for {{ $value | humanizePercentage }} of requests.'

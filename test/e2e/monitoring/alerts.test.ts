@@ -49,6 +49,10 @@ const HEALTHY_SERIES: Readonly<Record<string, string>> = {
 /** For each alert, the series that trigger it and its labels other than name and severity. */
 const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>, labels: string]>> = {
   ProconsulNoLeader: [{ [`consul_autopilot_healthy${agent}`]: '_x60' }, ''],
+  ProconsulUnhandledRejections: [
+    { [`consul_runtime_unhandled_rejections${agent}`]: '0x20 1x20' },
+    'instance="n1"',
+  ],
   ProconsulAgentGone: [
     { 'up{job="proconsul-agents",instance="n1"}': '0x60' },
     'job="proconsul-agents",instance="n1"',
@@ -182,8 +186,34 @@ describe.runIf(prometheus !== undefined)('alerts', () => {
   test('a bulk change that is delayed for three minutes fires no alert', () =>
     check({ [`consul_callers_delayed${agent}`]: '0x26 600+600x2 1800' }, []));
 
-  test('short bursts of gateway errors during three successive reboots fire no alert', () =>
-    check({ [`proconsul_gateway_requests_total{code="5xx",${gateway}}`]: '0x21 100x2 200x2 300x5' }, []));
+  test('lasting gateway errors fire five minutes after the first scrape that shows them', () =>
+    check({ [`proconsul_gateway_requests_total{code="5xx",${gateway}}`]: '0x24 100+100x5' }, [
+      `ALERTS{alertname="ProconsulGatewayErrors",alertstate="firing",severity="warning",${gateway}}`,
+    ]));
+
+  test('one burst of gateway errors fires no alert', () =>
+    check({ [`proconsul_gateway_requests_total{code="5xx",${gateway}}`]: '0x24 1000x5' }, []));
+
+  test.each([[[]], [['b']], [['a', 'b']]])('of two labelled clusters, %j lack a leader', (leaderless) => {
+    const series = { [`consul_autopilot_healthy${agent}`]: '_x60' };
+    for (const name of ['a', 'b']) {
+      const labels = `{job="proconsul-agents",proconsul_cluster="${name}"}`;
+      series[`up${labels}`] = '1x60';
+      series[`consul_autopilot_healthy${labels}`] = leaderless.includes(name) ? '1x27 stale' : '1x60';
+    }
+    check(
+      series,
+      leaderless.map(
+        (name) =>
+          `ALERTS{alertname="ProconsulNoLeader",alertstate="firing",severity="critical",proconsul_cluster="${name}"}`,
+      ),
+    );
+  });
+
+  test("a gateway's unhandled rejection raises the same alert as an agent's", () =>
+    check({ [`proconsul_gateway_unhandled_rejections_total{event="logged",${gateway}}`]: '0x20 1x20' }, [
+      `ALERTS{alertname="ProconsulUnhandledRejections",alertstate="firing",severity="warning",${gateway}}`,
+    ]));
 
   test('agents that failed long ago fire no alert', () =>
     check({ [`consul_members_failed${agent}`]: '9x60' }, []));
