@@ -129,7 +129,7 @@ export function longestWaitMs(waitMs: number): number {
 }
 
 /** Endpoints with unbounded or large responses. */
-const STREAMS = /^\/v1\/(agent\/(monitor|metrics\/stream)|snapshot)$|^\/ui\/|^\/debug\/pprof\//;
+const STREAMS = /^\/v1\/(agent\/(monitor|metrics\/stream)|snapshot(\/exact)?)$|^\/ui\/|^\/debug\/pprof\//;
 
 /** Endpoints whose responses vary by caller or by call. */
 const CALLER_SPECIFIC = /^\/v1\/query\/.+\/(execute|explain)$/;

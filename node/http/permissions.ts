@@ -179,6 +179,7 @@ export const HTTP_PERMISSIONS = {
   statusPeers: 'servers',
   snapshotSave: 'servers',
   snapshotRestore: 'servers',
+  snapshotRestoreExact: 'servers',
 
   ...forAll(ACL_OPERATIONS, 'servers' as const),
   aclTemplatedPolicies: ACL_READ,

@@ -13,6 +13,8 @@ export interface SnapshotOptions {
   readonly token: string;
   /** Allows a follower to serve a save. */
   readonly isStale: boolean;
+  /** Makes a restore keep none of the present floating services. */
+  readonly isExact?: boolean;
 }
 
 export interface SnapshotRequest extends SnapshotOptions {
@@ -51,6 +53,8 @@ export interface SnapshotAccess {
 }
 
 const NO_BYTES = new Uint8Array(0);
+/** A kind of its own, which servers before 0.8.0 reject. They would ignore a flag. */
+const EXACT_RESTORE = 'restore-exact';
 
 /** A client for the server at `address` (`host:port`). Rejects with its error or a transport error. */
 export function remoteSnapshots(address: string, pool: ConnectionPool): SnapshotService {
@@ -86,9 +90,14 @@ async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
 }
 
 /** Encodes the request head. For a restore, the archive follows as the body. */
-function snapshotHead({ datacenter, isForwarded, isStale, kind, token }: SnapshotRequest): string {
+function snapshotHead({ datacenter, isExact, isForwarded, isStale, kind, token }: SnapshotRequest): string {
   const flags = { stale: String(isStale), forwarded: String(isForwarded) };
-  return new URLSearchParams({ kind, dc: datacenter, token, ...flags }).toString();
+  return new URLSearchParams({
+    kind: isExact ? EXACT_RESTORE : kind,
+    dc: datacenter,
+    token,
+    ...flags,
+  }).toString();
 }
 
 /** Encodes the response head of a restore. Releases before 0.8.0 send an empty one, and ignore it. */
@@ -99,10 +108,12 @@ export function restoredHead(warnings: readonly string[]): string {
 /** @throws ConsulError 400 if the head is malformed */
 export function readSnapshotHead(head: string): SnapshotRequest {
   const fields = new URLSearchParams(head);
-  const kind = fields.get('kind');
+  const isExact = fields.get('kind') === EXACT_RESTORE;
+  const kind = isExact ? 'restore' : fields.get('kind');
   if (kind !== 'save' && kind !== 'restore') throw badRequest('malformed RPC message');
   return {
     kind,
+    ...(isExact && { isExact }),
     datacenter: fields.get('dc') ?? '',
     token: fields.get('token') ?? '',
     isStale: fields.get('stale') === 'true',

@@ -3,7 +3,7 @@
 import type { Steps } from '../lib/steps.ts';
 import type { Change } from './change.ts';
 import { transact } from './collections/ordered-map.ts';
-import { Restore } from './snapshots/restore.ts';
+import { Restore, type Restored } from './snapshots/restore.ts';
 import { readSnapshot, snapshotChunks } from './snapshots/snapshot.ts';
 import { indexOffset, restoredIndex } from './table-indexes.ts';
 import { snapshotOf, Tables } from './tables.ts';
@@ -97,20 +97,26 @@ export class Store {
     this.#restore.abort(this.#tables, id);
   }
 
-  /**
-   * Replaces the whole state.
-   *
-   * @returns the index of this change
-   */
+  /** Replaces the whole state. */
   *finishRestore(
     id: string,
     pieces: number,
     snapshotIndex: number,
     logIndex: number,
     nowMs = 0,
-  ): Steps<number> {
-    this.#replace(yield* this.#restore.finish(this.#tables, id, pieces, snapshotIndex, logIndex, nowMs));
-    return this.#lowestIndex;
+    isExact = false,
+  ): Steps<Restored> {
+    const { kept, restored } = yield* this.#restore.finish(
+      this.#tables,
+      id,
+      pieces,
+      snapshotIndex,
+      logIndex,
+      nowMs,
+      isExact,
+    );
+    this.#replace(restored);
+    return { index: this.#lowestIndex, kept };
   }
 
   snapshot(): StoreSnapshot {

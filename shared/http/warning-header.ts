@@ -7,8 +7,8 @@ const MAX_WARNINGS = 3;
 const MAX_LENGTH = 500;
 
 /** Alternating names and values. Characters other than printable ASCII are escaped as in JSON. */
-export function warningHeaders(texts: Iterable<string>): string[] {
-  return [...texts].slice(0, MAX_WARNINGS).flatMap((text) => {
+export function warningHeaders(texts: Iterable<string>, limit = MAX_WARNINGS): string[] {
+  return [...texts].slice(0, limit).flatMap((text) => {
     const ascii = text.replace(/[^ -~]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
     return [WARNING_HEADER, ascii.length > MAX_LENGTH ? `${ascii.slice(0, MAX_LENGTH - 3)}...` : ascii];
   });

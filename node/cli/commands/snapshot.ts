@@ -3,6 +3,7 @@
 import { open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join, parse } from 'node:path';
 import type { Readable } from 'node:stream';
+import { RequestError } from '../../../shared/client/transport.ts';
 import { withErrorPrefix } from '../../../shared/errors.ts';
 import { systemText } from '../../../shared/formats/go-errors.ts';
 import { WARNING_HEADER } from '../../../shared/http/warning-header.ts';
@@ -10,7 +11,7 @@ import { type ApiClient, readChunks } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
 import { table } from '../../cli-runtime/table.ts';
 import { clientCommand } from '../client-command.ts';
-import { type CommandGroup, command as defineCommand, text } from '../command.ts';
+import { bool, type CommandGroup, command as defineCommand, text } from '../command.ts';
 import { readData } from '../data-argument.ts';
 import { fileOf, command as inspect, sourceOf } from './snapshot-inspect.ts';
 
@@ -70,12 +71,17 @@ const restore = clientCommand({
   With ACLs, use a management token.
 
       $ proconsul snapshot restore backup.snap`,
+  flags: {
+    exact: bool('Also discard the floating services that a cluster keeps after it has replaced a lost one.'),
+  },
   maxArgs: 1,
   failure: 'Error restoring snapshot',
-  async run({ args, client, io }) {
+  async run({ args, client, flags, io }) {
     const path = fileOf(args);
     const body = await (path === '-' ? readData(path, io) : openArchive(path));
-    const response = await client.open({ method: 'PUT', path: '/v1/snapshot', body });
+    const response = await (flags.exact
+      ? client.open({ method: 'PUT', path: '/v1/snapshot/exact', body }).catch(explainUnsupported)
+      : client.open({ method: 'PUT', path: '/v1/snapshot', body }));
     for (const warning of response.headersDistinct[WARNING_HEADER.toLowerCase()] ?? [])
       io.err(`Warning: ${warning}\n`);
     return 'Restored snapshot\n';
@@ -200,4 +206,16 @@ async function write(content: AsyncIterable<Uint8Array>, path: string): Promise<
   } finally {
     await handle.close();
   }
+}
+
+/** An older agent does not know the path, and an older server does not know the RPC. */
+function explainUnsupported(error: unknown): never {
+  if (
+    error instanceof RequestError &&
+    (error.status === 404 || error.message.includes('malformed RPC message'))
+  )
+    throw new Error(
+      '-exact needs Proconsul 0.8.0 or later on this agent and all servers. Nothing was restored',
+    );
+  throw error;
 }

@@ -5,7 +5,14 @@ import type { SnapshotOptions } from '../../rpc/snapshots.ts';
 import { EMPTY_OK, errorReply, metaHeaders, type Reply, type StreamReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 
-export const snapshotHandlers = { snapshotSave: save, snapshotRestore: restore };
+/** One for the floating services, and one for each initial token. A gateway adds none. */
+const MAX_RESTORE_WARNINGS = 5;
+
+export const snapshotHandlers = {
+  snapshotSave: save,
+  snapshotRestore: (request: HttpRequest) => restore(request, false),
+  snapshotRestoreExact: (request: HttpRequest) => restore(request, true),
+};
 
 async function save(request: HttpRequest): Promise<StreamReply> {
   const { agent } = request.context.dependencies;
@@ -17,11 +24,11 @@ async function save(request: HttpRequest): Promise<StreamReply> {
   };
 }
 
-async function restore(request: HttpRequest): Promise<Reply> {
+async function restore(request: HttpRequest, isExact: boolean): Promise<Reply> {
   const { agent } = request.context.dependencies;
   try {
-    const warnings = await agent.restoreSnapshot(optionsOf(request), request.bodyStream());
-    return { ...EMPTY_OK, headers: [...EMPTY_OK.headers, ...warningHeaders(warnings)] };
+    const warnings = await agent.restoreSnapshot({ ...optionsOf(request), isExact }, request.bodyStream());
+    return { ...EMPTY_OK, headers: [...EMPTY_OK.headers, ...warningHeaders(warnings, MAX_RESTORE_WARNINGS)] };
   } catch (error) {
     await request.dropBody();
     return { ...errorReply(error), closes: true };

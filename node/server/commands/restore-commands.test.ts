@@ -49,7 +49,9 @@ describe('a restore through the log', () => {
     put(harness, 'between', '2');
     expect(texts(harness)).toEqual(['between=2', 'mine=1']);
     expect(harness.store.pendingRestore).toBe('r');
-    const restoredAt = harness.apply(finishRestore({ id: 'r', pieces: parts.length, snapshotIndex: index }));
+    const { index: restoredAt } = harness.apply(
+      finishRestore({ id: 'r', pieces: parts.length, snapshotIndex: index }),
+    );
     expect(texts(harness)).toEqual(['k0=saved 0', 'k1=saved 1', 'k2=saved 2']);
     expect(harness.store.pendingRestore).toBe(undefined);
     expect(restoredAt).toBe(harness.index + harness.store.indexOffset);
@@ -66,7 +68,7 @@ describe('a restore through the log', () => {
     harness.store.watches.watch([topic.nodes], () => woken++);
     upload(harness, 'r', [bytes]);
     expect(woken).toBe(0);
-    const restoredAt = Number(harness.apply(finishRestore({ id: 'r', pieces: 1, snapshotIndex: index })));
+    const { index: restoredAt } = harness.apply(finishRestore({ id: 'r', pieces: 1, snapshotIndex: index }));
     expect(woken).toBe(2);
     const found = harness.read(kvGet, { key: 'k0' });
     expect(found.index).toBe(restoredAt);
@@ -81,7 +83,7 @@ describe('a restore through the log', () => {
     const { bytes, index } = await saved(500);
     const harness = new Harness();
     upload(harness, 'r', [bytes]);
-    expect(harness.apply(finishRestore({ id: 'r', pieces: 1, snapshotIndex: index }))).toBe(index + 1);
+    expect(harness.apply(finishRestore({ id: 'r', pieces: 1, snapshotIndex: index })).index).toBe(index + 1);
     put(harness, 'k7', 'new');
     const [entry] = harness.value(kvGet, { key: 'k7' });
     expect(entry?.ModifyIndex).toBe(index + 2);

@@ -2,6 +2,7 @@
 
 import type { Steps } from '../../lib/steps.ts';
 import { record } from '../../state/history/history.ts';
+import type { Restored } from '../../state/snapshots/restore.ts';
 import { carryInitialTokens } from './carried-tokens.ts';
 import { type Stamp, storeCommand } from './commands.ts';
 
@@ -25,17 +26,23 @@ export const restorePiece = storeCommand(
 );
 
 /**
- * Replaces the state and returns the index of that change. `snapshotIndex` comes from the archive's metadata.
- * From level 8, the leader adds the secrets of its configured initial tokens.
+ * Replaces the state. `snapshotIndex` comes from the archive's metadata.
+ * From level 8, the leader adds the secrets of its configured initial tokens, and `isExact` on request.
  */
 export const finishRestore = storeCommand(
   'restore-finish',
   2,
   function* (
     store,
-    fields: { id: string; pieces: number; snapshotIndex: number; initialSecrets?: readonly string[] } & Stamp,
+    fields: {
+      id: string;
+      pieces: number;
+      snapshotIndex: number;
+      initialSecrets?: readonly string[];
+      isExact?: boolean;
+    } & Stamp,
     index,
-  ): Steps<number> {
+  ): Steps<Restored> {
     const replaced = store.tables;
     const restored = yield* store.finishRestore(
       fields.id,
@@ -43,6 +50,7 @@ export const finishRestore = storeCommand(
       fields.snapshotIndex,
       index,
       fields.nowMs,
+      fields.isExact,
     );
     store.change(index, fields.nowMs ?? 0, (change) => {
       record(change, 'config', 'changed', { Key: 'snapshot', Detail: 'restored' });

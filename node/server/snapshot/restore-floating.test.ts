@@ -35,7 +35,7 @@ function clusterWith(id: string, placements: string[], level = 7, areOrphans = t
 async function restore(target: Harness, source: Harness): Promise<string[]> {
   target.apply(beginRestore({ id: 'r' }));
   target.apply(restorePiece({ id: 'r', sequence: 0, bytes: deflateRawSync(await source.snapshot()) }));
-  expect(target.apply(finishRestore({ id: 'r', pieces: 1, snapshotIndex: source.index }))).toBeTypeOf(
+  expect(target.apply(finishRestore({ id: 'r', pieces: 1, snapshotIndex: source.index })).index).toBeTypeOf(
     'number',
   );
   const reloaded = new Harness();

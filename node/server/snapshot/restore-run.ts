@@ -8,6 +8,7 @@ import type { Logger } from '../../../shared/log.ts';
 import type { InitialToken } from '../../acl/initial-tokens.ts';
 import { hasExpired, tokenBySecret } from '../../state/acl.ts';
 import { FrameLengths } from '../../state/snapshots/frames.ts';
+import type { Restored } from '../../state/snapshots/restore.ts';
 import { levelOfSnapshot } from '../../state/snapshots/snapshot.ts';
 import type { Tables } from '../../state/tables.ts';
 import { type Command, isRefused } from '../commands/commands.ts';
@@ -26,6 +27,7 @@ const MARK_WITHIN_BYTES = 64;
 /** A frame holds one record, which every server buffers before it can decode it, and again whenever it replays the log. */
 const MIN_FRAME_LIMIT_BYTES = 32 * 1024 * 1024;
 const VALUES_PER_FRAME = 4;
+const MAX_NAMED_SERVICES = 5;
 
 export interface RestoreRunOptions {
   readonly env: Env;
@@ -51,12 +53,17 @@ export class RestoreRun {
     this.#options = options;
   }
 
+  /** @throws ConsulError while a server would ignore the option */
+  requireExact(): void {
+    this.#options.levels.require(8, 'an exact restore');
+  }
+
   /**
    * Rejects with a `ConsulError` if the archive is invalid, leaving the state unchanged.
    *
-   * @returns the manual step for each initial token that the restore has removed
+   * @returns a warning about the floating services that it has kept, and one for each initial token that it has removed
    */
-  async restore(archive: AsyncIterable<Uint8Array>): Promise<string[]> {
+  async restore(archive: AsyncIterable<Uint8Array>, isExact = false): Promise<string[]> {
     if (this.#isBusy) throw new ConsulError('conflict', 500, 'another snapshot is being restored');
     this.#isBusy = true;
     const upload = new PieceUpload(randomUuid(this.#options.env.random), this.#options, (command) =>
@@ -67,12 +74,13 @@ export class RestoreRun {
       const configured = this.#options.initialTokens();
       const valid = configured.filter((token) => this.#isValid(token));
       const secrets = configured.map(({ secret }) => secret);
-      await upload.finish(meta.Index, secrets);
+      const { kept } = await upload.finish(meta.Index, secrets, isExact);
       await this.#options.restored();
       this.#options.log.info('restored user snapshot', { id: meta.ID, index: meta.Index });
       const steps = valid.filter((token) => !this.#isValid(token)).map(manualStep);
-      for (const step of steps) this.#options.log.warn(step);
-      return steps;
+      const warnings = kept.length > 0 ? [keptWarning(kept), ...steps] : steps;
+      for (const warning of warnings) this.#options.log.warn(warning);
+      return warnings;
     } catch (error) {
       await upload.settled();
       if (upload.hasStarted) await this.#abort(upload.id);
@@ -92,9 +100,10 @@ export class RestoreRun {
     return token !== undefined && !hasExpired(token, this.#options.env.clock.nowMs());
   }
 
-  async #apply(command: Command): Promise<void> {
+  async #apply(command: Command): Promise<unknown> {
     const applied = await this.#options.propose(command);
     if (isRefused(applied)) throw refused(`Raft error when restoring snapshot: ${applied.refused}`);
+    return applied;
   }
 
   /** Failing is harmless: the pieces take memory until the next leader or restore drops them. */
@@ -109,6 +118,12 @@ export class RestoreRun {
   }
 }
 
+function keptWarning(ids: readonly string[]): string {
+  const named = ids.slice(0, MAX_NAMED_SERVICES).map((id) => JSON.stringify(id));
+  const more = ids.length > named.length ? ` and ${ids.length - named.length} more` : '';
+  return `the restore kept the floating services that were reclaimed or registered since this cluster replaced a lost one. A recovery needs that; for a rollback, use "snapshot restore -exact". Kept: ${named.join(', ')}${more}`;
+}
+
 function manualStep({ policy, setting }: InitialToken): string {
   const name = policy?.Name ?? 'global-management';
   return `the restored state lacks the token in the servers' acl.tokens.${setting}, so its users are refused. Unless it was deleted on purpose, check the policy with "proconsul acl policy read -name=${name}", and run "proconsul acl token create -policy-name=${name} -secret=SECRET" with that setting's value. See "Tokens after a restore" in docs/operate/backups.md`;
@@ -120,10 +135,10 @@ class PieceUpload {
   readonly #levels: LevelGate;
   readonly #maxFrameBytes: number;
   readonly #frames = new FrameLengths();
-  readonly #apply: (command: Command) => Promise<void>;
+  readonly #apply: (command: Command) => Promise<unknown>;
   hasStarted = false;
   /** The previous piece's proposal, which commits while the next piece is read and compressed. */
-  #inFlight: Promise<void> = Promise.resolve();
+  #inFlight: Promise<unknown> = Promise.resolve();
   #sequence = 0;
   #held: Uint8Array[] = [];
   #heldBytes = 0;
@@ -131,7 +146,7 @@ class PieceUpload {
   constructor(
     id: string,
     { levels, maxValueBytes }: RestoreRunOptions,
-    apply: (command: Command) => Promise<void>,
+    apply: (command: Command) => Promise<unknown>,
   ) {
     this.id = id;
     this.#levels = levels;
@@ -145,11 +160,23 @@ class PieceUpload {
     if (this.#heldBytes >= PIECE_BYTES) await this.#flush();
   }
 
-  async finish(snapshotIndex: number, initialSecrets: readonly string[]): Promise<void> {
+  async finish(
+    snapshotIndex: number,
+    initialSecrets: readonly string[],
+    isExact: boolean,
+  ): Promise<Restored> {
     if (this.#heldBytes > 0 || !this.hasStarted) await this.#flush();
     await this.#inFlight;
     const tokens = this.#levels.level >= 8 && { initialSecrets };
-    await this.#apply(finishRestore({ id: this.id, pieces: this.#sequence, snapshotIndex, ...tokens }));
+    const fields = {
+      id: this.id,
+      pieces: this.#sequence,
+      snapshotIndex,
+      ...tokens,
+      ...(isExact && { isExact }),
+    };
+    // The command fixes the type of its result.
+    return (await this.#apply(finishRestore(fields))) as Restored;
   }
 
   async #flush(): Promise<void> {

@@ -141,6 +141,7 @@ export class SnapshotPath implements SnapshotService, SnapshotAccess {
     const { leadership, restoreRun } = this.#options;
     if (!leadership.isReady) throw notLeader();
     await this.#authorize(request);
-    return { take: (archive) => restoreRun.restore(archive), abandon: () => {} };
+    if (request.isExact) restoreRun.requireExact();
+    return { take: (archive) => restoreRun.restore(archive, request.isExact), abandon: () => {} };
   }
 }

@@ -247,9 +247,14 @@ export function deregisterFloating(change: Change, request: FloatingDeregistrati
   return change.index;
 }
 
-/** Copies the placements that were registered in another state, with their health and node, replacing whatever has their IDs. */
-export function* copyFloating(from: Tables, change: Change): Steps<void> {
+/**
+ * Copies the placements that were registered in another state, with their health and node, replacing whatever has their IDs.
+ *
+ * @returns their IDs
+ */
+export function* copyFloating(from: Tables, change: Change): Steps<string[]> {
   const { tables } = change;
+  const copied: string[] = [];
   for (const original of from.floating.values()) {
     if (isImported(from, original.id)) continue;
     setImported(tables, original.id, false);
@@ -272,8 +277,10 @@ export function* copyFloating(from: Tables, change: Change): Steps<void> {
     }
     if (hasNode) place(change, record, tables.floating.get(nameKey(record.id)));
     else storeFloating(change, record);
+    copied.push(record.id);
     yield;
   }
+  return copied;
 }
 
 function* copyNode(from: Tables, change: Change, nodeKey: string): Steps<void> {

@@ -39,6 +39,13 @@ export const MAX_PIECE_BYTES = 4 * 1024 * 1024;
 /** A higher snapshot index could push later indexes beyond the safe integer range. */
 const MAX_INDEX = 2 ** 52;
 
+export interface Restored {
+  /** The index of the change. */
+  readonly index: number;
+  /** The IDs of the present floating services that took precedence over the snapshot. */
+  readonly kept: readonly string[];
+}
+
 /** Invariant: `#reader` has consumed pieces `0 … #taken − 1` of restore `#id`, unless `#failure` is set. */
 export class Restore {
   #id = '';
@@ -80,7 +87,9 @@ export class Restore {
    * @param pieces the expected number of pieces
    * @param snapshotIndex the snapshot's state index
    * @param logIndex the log index of this command
-   * @returns the new tables, whose `restoredIndex` exceeds every index in the old state and the snapshot
+   * @param isExact keeps none of the present floating services
+   * @returns the new tables, whose `restoredIndex` exceeds every index in the old state and the snapshot, and the IDs of
+   *   the floating services that were kept
    * @throws Refusal if the snapshot is incomplete; the old tables are unchanged
    */
   *finish(
@@ -90,7 +99,8 @@ export class Restore {
     snapshotIndex: number,
     logIndex: number,
     nowMs: number,
-  ): Steps<Tables> {
+    isExact: boolean,
+  ): Steps<{ readonly restored: Tables; readonly kept: readonly string[] }> {
     yield* this.#catchUp(tables, id);
     if (this.#taken !== pieces) throw new Refusal(`restore has ${this.#taken} pieces instead of ${pieces}`);
     const restored = this.#finished();
@@ -100,14 +110,14 @@ export class Restore {
     markRestored(restored, logIndex + offset, offset);
     restored.restorePieces.clear();
     raiseClusterLevel(restored, clusterLevel(tables));
-    yield* keepFloating(tables, restored, nowMs);
+    const kept = yield* keepFloating(tables, restored, nowMs, isExact);
     keepWriteSessions(tables, restored);
     keepHistory(tables, restored);
     keepIdentity(tables, restored);
     keepRoster(tables, restored);
     keepUndoSettings(tables, restored, nowMs);
     this.#follow('');
-    return restored;
+    return { restored, kept };
   }
 
   /** Discards the decoding progress after the tables were replaced, since their pieces may differ. */
@@ -165,21 +175,27 @@ export class Restore {
 
 /**
  * After a loss of all servers, the successor's floating services are the last copies of the registrations since the
- * backup. Only its own snapshots roll them back.
+ * backup. Only its own snapshots and exact restores roll them back.
  */
-function* keepFloating(tables: Tables, restored: Tables, nowMs: number): Steps<void> {
+function* keepFloating(tables: Tables, restored: Tables, nowMs: number, isExact: boolean): Steps<string[]> {
   setSuccessor(restored, isSuccessor(tables));
-  if (clusterLevel(tables) < 7 || clusterIdentity(restored)?.id === clusterIdentity(tables)?.id) return;
+  if (clusterLevel(tables) < 7 || clusterIdentity(restored)?.id === clusterIdentity(tables)?.id) return [];
   // Orphans may arrive later, and a better backup must still replace this one's services.
   for (const { id } of restored.floating.values()) {
     setImported(restored, id, true);
     yield;
   }
-  if (!isSuccessor(tables)) return;
+  if (isExact || !isSuccessor(tables)) return [];
   // A restore keeps no previous values, and wakes all watchers itself.
   restored.undoSettings.clear();
   const watches = new WatchRegistry();
-  yield* copyFloating(tables, { tables: restored, watches, index: restoredIndex(restored), nowMs, by: '' });
+  return yield* copyFloating(tables, {
+    tables: restored,
+    watches,
+    index: restoredIndex(restored),
+    nowMs,
+    by: '',
+  });
 }
 
 const NO_BYTES = new Uint8Array(0);

@@ -221,5 +221,14 @@ export const OPERATOR_OPERATIONS = {
       body: ARCHIVE,
     },
   ),
+  // A path of its own, because agents before 0.8.0 would ignore a parameter.
+  snapshotRestoreExact: put(
+    '/v1/snapshot/exact',
+    'no-key',
+    'Restores a snapshot, and keeps none of the present floating services.',
+    undefined,
+    ['dc'],
+    { body: ARCHIVE },
+  ),
   ...DEBUG_OPERATIONS,
 };

@@ -473,7 +473,7 @@ test('a gateway that may not list the pool follows a recovery and a loss of all 
   await write('wiped');
 });
 
-test('a restore keeps the newer services that were reclaimed through a server', async () => {
+test('a restore keeps the newer services that were reclaimed through a server, unless it is exact', async () => {
   await using cluster = await startCluster({ servers: 1, isSecured: true });
   const [server] = cluster.servers;
   const client = await cluster.agent('client', {}, 'client');
@@ -497,6 +497,45 @@ test('a restore keeps the newer services that were reclaimed through a server', 
     code: 0,
     output: 'Reclaimed the services of client.\n',
   });
-  expect((await cluster.fetch(server, 'snapshot', { method: 'PUT', body })).status).toBe(200);
+  const file = join(cluster.folder, 'backup.snap');
+  writeFileSync(file, Buffer.from(body));
+  const { output } = await cluster.cli(client, ['snapshot', 'restore', file]);
+  expect(output).toMatch(/Warning: the restore kept .*-exact.*"web5" and 1 more\n/);
   expect(await cluster.call(server, 'catalog/service/web')).toHaveLength(IDS.length);
+
+  await eventually(() => cluster.call(cluster.firstGateway, 'kv/switched', 'yes'));
+  for (const member of [client, cluster.firstGateway]) {
+    await register(cluster, ['bad']);
+    expect(await cluster.cli(member, ['snapshot', 'restore', '-exact', file])).toEqual({
+      code: 0,
+      output: 'Restored snapshot\n',
+    });
+    await expect.poll(() => cluster.call(client, 'agent/services')).toEqual({});
+    expect(await cluster.call(server, 'catalog/service/web')).toEqual([]);
+  }
+});
+
+test('an exact restore is refused while a server runs 0.7.0', async () => {
+  await using cluster = await startCluster({
+    ...THREE,
+    servers: 2,
+    hasGateway: false,
+    release: releaseBuild('0.7.0'),
+  });
+  const [old, upgraded] = cluster.servers;
+  const file = join(cluster.folder, 'backup.snap');
+  await cluster.cli(old, ['snapshot', 'save', file]);
+  await cluster.call(old, 'kv/later', 'kept');
+  await upgraded.crash();
+  await upgraded.run(CURRENT);
+  await cluster.waitUntilReady();
+  for (const leader of cluster.servers) {
+    await cluster.transferLeader(leader);
+    for (const { url } of cluster.servers)
+      expect(await cluster.cli({ url }, ['snapshot', 'restore', '-exact', file])).toEqual({
+        code: 1,
+        output: expect.stringMatching(/(-exact|an exact restore) needs Proconsul 0.8.0/),
+      });
+  }
+  expect(await cluster.call(old, 'kv/later')).toHaveLength(1);
 });
