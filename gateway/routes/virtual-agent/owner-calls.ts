@@ -24,6 +24,8 @@ import {
 export interface OwnerCall extends IdCall {
   /** The request can reach a floating service's agent through the leader. */
   readonly isRelayable?: boolean;
+  /** The request may be sent again after an attempt whose outcome is unknown. */
+  readonly isRepeatable?: boolean;
 }
 
 /** The outcome of sending to the cached owner. */
@@ -45,7 +47,7 @@ export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamRe
   // A blocking query that follows its service to another agent still ends on time.
   const remaining = () =>
     endMs === undefined ? call : { ...call, request: withWait(request, endMs - router.clock.monotonicMs()) };
-  return retryOperation(router, request, async () => {
+  const attempt = async (deadlineMs: number): Promise<UpstreamResponse> => {
     const first = await sendToCached(router, remaining());
     const { response } = first;
     if (response?.status === 200) return response;
@@ -60,6 +62,7 @@ export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamRe
       caller: request,
       needsLeader: false,
       isExhaustive,
+      deadlineMs,
     });
     return (
       lookupFailure(call, found) ??
@@ -67,7 +70,13 @@ export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamRe
       (await relayToAssigned(router, call, found, first)) ??
       sendToFound(router, remaining(), found, first)
     );
-  });
+  };
+  return retryOperation(
+    router,
+    request,
+    (_mayBeReplay, _isFirst, deadlineMs) => attempt(deadlineMs),
+    call.isRepeatable,
+  );
 }
 
 async function sendToCached(router: Router, call: OwnerCall): Promise<FirstTry> {

@@ -49,7 +49,7 @@ async function expectUnknownIdsToGet503() {
 }
 
 test('without servers, heartbeats reach their agents, and no ID is reported as unknown', async () => {
-  gateway = await openTestApp(pool);
+  gateway = await openTestApp(pool, { retryDeadlineMs: 200 });
   await pool.kill('s1');
   pool.hidesPool = true;
   await eventually(() => gateway.poller.isOutage(), 'the outage to be detected');

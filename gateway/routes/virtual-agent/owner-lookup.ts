@@ -1,6 +1,7 @@
 /** Finds the agents that own a service or check ID, with one server read for any pool size. */
 
 import { inParallel } from '../../../shared/async/in-parallel.ts';
+import { sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
 import type { HeldInstance } from '../../../shared/model/floating.ts';
@@ -26,6 +27,8 @@ export interface OwnerQuery {
   readonly needsLeader: boolean;
   /** If agents have to be asked, asks all of them, even after one has reported the ID. */
   readonly isExhaustive?: boolean;
+  /** The monotonic time until which to retry, if no server responds and no agent has the ID. Default: no retry. */
+  readonly deadlineMs?: number;
 }
 
 /** An agent that has the ID, whether or not it is usable. */
@@ -73,6 +76,9 @@ const NO_OWNER: OwnerResult = { agents: [], holders: [], abandoned: [], assigned
 const RETRY_FOR_MS = 2000;
 /** An outage that is detected meanwhile ends the wait sooner. */
 const MAX_LOOKUP_MS = 30_000;
+/** While no server responds, each retry queries every agent. */
+const ASK_AGENTS_MS = 5000;
+const RECHECK_MS = 100;
 
 /** Asks the servers, and the agents themselves in front of Consul or while the servers cannot tell. */
 export function createOwnerLookup(
@@ -82,17 +88,19 @@ export function createOwnerLookup(
     poller,
     transport,
     clock,
-  }: Pick<Upstream, 'awaited' | 'pool' | 'poller' | 'transport' | 'clock'>,
+    settings,
+  }: Pick<Upstream, 'settings' | 'awaited' | 'pool' | 'poller' | 'transport' | 'clock'>,
   dispatch: Dispatch,
   sendTo: SendToAgent,
 ): FindOwner {
   const nowMs = () => clock.monotonicMs();
   const width = fanOutWidth(transport);
   const viaServers = findOwnerViaServers(pool, dispatch, nowMs);
-  return async (query) => {
+  const findOnce = async (query: OwnerQuery): Promise<OwnerResult & { readonly isStalled?: boolean }> => {
     if (poller.isPlainConsul()) return findOwnerViaAgents(liveAgents(pool, nowMs()), sendTo, width, query);
     const lookup = poller.isOutage() ? undefined : viaServers(query);
-    const found = lookup && (await settlesWithin(lookup, MAX_LOOKUP_MS, poller)) ? await lookup : undefined;
+    const isSettled = lookup !== undefined && (await settlesWithin(lookup, MAX_LOOKUP_MS, poller));
+    const found = isSettled ? await lookup : undefined;
     if (
       found?.knowsPlacements &&
       found.agents.length === 0 &&
@@ -113,7 +121,24 @@ export function createOwnerLookup(
       .filter((node) => node.isAlive && (node.role === 'client' || node.circuit.state === 'closed'));
     const clients = nodes.filter(({ role }) => role === 'client');
     const known = query.known ?? byRendezvous(query.placedBy ?? query.id, clients, nameOf)[0];
-    return { ...(await findOwnerViaAgents(nodes, sendTo, width, { ...query, known })), isIncomplete: true };
+    return {
+      ...(await findOwnerViaAgents(nodes, sendTo, width, { ...query, known })),
+      isIncomplete: true,
+      isStalled: !isSettled,
+    };
+  };
+  return async (query) => {
+    const { caller, deadlineMs = Number.NEGATIVE_INFINITY } = query;
+    // An outage that has outlasted a whole deadline is no stall.
+    const mayWait = () =>
+      nowMs() < deadlineMs && !caller.cancel.isCancelled && !poller.isOutage(settings.retryDeadlineMs);
+    for (;;) {
+      const found = await findOnce(query);
+      if (!found.isStalled || found.agents.length > 0 || !mayWait()) return found;
+      const nextMs = nowMs() + ASK_AGENTS_MS;
+      do await sleep(clock, RECHECK_MS);
+      while (poller.isOutage() && nowMs() < nextMs && mayWait());
+    }
   };
 }
 

@@ -23,13 +23,14 @@ export function patch(router: Router, call: IdCall): Promise<UpstreamResponse> {
     queryValue(splitTarget(request.target).query, 'move-checks') ?? '0',
   );
   const needs = movesChecks ? 'hasLevel8' : 'hasLevel7';
-  return retryOperation(router, request, async () => {
+  return retryOperation(router, request, async (_mayBeReplay, _isFirst, deadlineMs) => {
     const found = await router.find({
       kind,
       id,
       caller: request,
       needsLeader: true,
       isExhaustive: router.refusesAmbiguity,
+      deadlineMs,
     });
     const refusal = lookupFailure(call, found) ?? (await guardSharedId(router, call, found));
     if (refusal !== undefined) return refusal;

@@ -23,13 +23,14 @@ import {
 export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> {
   const { dispatch, find, owners, width } = router;
   const { kind, id, request } = call;
-  return retryOperation(router, request, async () => {
+  return retryOperation(router, request, async (_mayBeReplay, _isFirst, deadlineMs) => {
     const found = await find({
       kind,
       id,
       caller: request,
       needsLeader: true,
       isExhaustive: router.refusesAmbiguity,
+      deadlineMs,
     });
     const { assignedAgentState } = found;
     const failure = lookupFailure(call, found);

@@ -18,13 +18,15 @@ const BACKOFF: Backoff = { initialMs: 100, maxMs: 800, jitter: [0.5, 1.5] };
  * Retries if the attempt was definitely not applied, or if the request is idempotent or has an idempotency
  * key.
  *
- * @param attempt receives whether an earlier attempt may have been applied, and whether this is the first
+ * @param attempt receives whether an earlier attempt may have been applied, whether this is the first, and the deadline
+ * @param isRepeatable a second application of the write changes nothing
  * @returns the outcome of such an attempt instead of a later server error, whose "nothing was changed" would be false
  */
 export async function retryOperation(
   { clock, random, retryDeadlineMs }: OperationRetryOptions,
   request: PoolRequest,
-  attempt: (mayBeReplay: boolean, isFirst: boolean) => Promise<UpstreamResponse>,
+  attempt: (mayBeReplay: boolean, isFirst: boolean, deadlineMs: number) => Promise<UpstreamResponse>,
+  isRepeatable = false,
 ): Promise<UpstreamResponse> {
   let deadlineMs = clock.monotonicMs() + retryDeadlineMs;
   const latestMs = deadlineMs + longestWaitMs(request.kind.blocking?.waitMs ?? 0);
@@ -32,7 +34,7 @@ export async function retryOperation(
   let uncertain: Promise<UpstreamResponse> | undefined;
   for (let retries = 0; ; retries++) {
     const startMs = clock.monotonicMs();
-    const outcome = attempt(uncertain !== undefined, retries === 0);
+    const outcome = attempt(uncertain !== undefined, retries === 0, deadlineMs);
     try {
       const response = await outcome;
       if (request.kind.isRead || !isFailure(response)) return response;
@@ -41,13 +43,13 @@ export async function retryOperation(
       const hasMoved = !hasKey && text.startsWith(NOT_PLACED);
       if (!hasMoved && !(await isLeadershipLost(response))) return uncertain ?? response;
       if (!hasMoved && mayHaveApplied({ kind: 'answer', text })) {
-        if (!hasKey) return response;
+        if (!hasKey && !isRepeatable) return response;
         uncertain = outcome;
       }
     } catch (error) {
       if (!(error instanceof ConsulError)) throw error;
       if (error.applied !== 'no' && request.kind.replay !== 'always') {
-        if (!hasKey) throw error;
+        if (!hasKey && !isRepeatable) throw error;
         uncertain = outcome;
       }
     }

@@ -22,7 +22,7 @@ import type { UnlessSilent } from './silent-agents.ts';
 
 export interface VirtualAgentOptions extends RelayOptions {
   readonly transport: Pick<Transport, 'maxConcurrency'>;
-  readonly poller: Pick<PoolPoller, 'hasLeader' | 'isDegraded' | 'isPlainConsul' | 'named'>;
+  readonly poller: Pick<PoolPoller, 'hasLeader' | 'isDegraded' | 'isPlainConsul' | 'isProconsul' | 'named'>;
   readonly find: FindOwner;
   /** Handles requests that any agent can serve. */
   readonly dispatch: Dispatch;
@@ -154,7 +154,7 @@ export function reassignmentPending({ kind, id }: IdCall): ConsulError {
   return new ConsulError('timeout', 503, text, { applied: 'no' });
 }
 
-/** A response rather than an error, because each retry would query every agent. */
+/** A response rather than an error, because the lookup has already retried where that can help. */
 function lookupFailed({ kind, id }: IdCall): UpstreamResponse {
   const text = `Could not determine the agent of ${kind} ${JSON.stringify(id)}, because servers or agents are unavailable. Nothing was changed.`;
   return textResponse(503, text);

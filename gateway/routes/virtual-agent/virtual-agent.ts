@@ -101,7 +101,11 @@ function strategiesOf(router: Router): Readonly<Record<Routing, Strategy>> {
       withKey((request) => remove(router, { kind: 'service', id, request, warn }))(floating(given)),
     'remove-check': ({ request, warn }, id) =>
       remove(router, { kind: 'check', id, request: floating(request), warn }),
-    'service-owner': (call, id) => sendToOwner(router, { kind: 'service', id, ...call }),
+    // One key cannot cover all attempts, because it would replay the refusal of an agent that the service has left.
+    'service-owner': (call, id) => {
+      const isRepeatable = call.request.kind.idempotency === 'floating-key' && poller.isProconsul();
+      return sendToOwner(router, { kind: 'service', id, ...call, isRepeatable });
+    },
     recheck: (call, id) => sendToOwner(router, { kind: 'service', id, ...call, isRelayable: true }),
     heartbeat: ({ request: given, warn }, id) => {
       const request = { ...given, requestId: nextHeartbeatId(), headers: poller.named(given.headers) };
