@@ -2,7 +2,7 @@
 
 import { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import { type Env, until } from '../../shared/env.ts';
-import { messageOf } from '../../shared/errors.ts';
+import { messageOf, refused } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import { CacheValidity } from '../cache/cache-validity.ts';
@@ -63,6 +63,8 @@ import { watchTokens } from './token-watch.ts';
 const HTTP_DRAIN_MS = 1000;
 /** Enough for about 250,000 queries per second. */
 const MAX_DNS_THREADS = 4;
+const UNCONFIRMED_LEAVE =
+  'the server has stopped, but its removal from Raft is unconfirmed. If "proconsul operator raft list-peers -stale" on another server lists it, start it again or run "proconsul force-leave NAME"';
 
 export interface AgentOptions {
   readonly config: Config;
@@ -87,8 +89,11 @@ export interface Agent {
   readonly nodeId: string;
   /** Binds everything, joins, and resolves when requests are served. */
   start(): Promise<void>;
+  /** Call before `leave`. @throws ConsulError if the other servers would lack a quorum; nothing has changed then */
+  prepareLeave(): Promise<void>;
   leave(): Promise<void>;
-  shutdown(): Promise<void>;
+  /** @param isPlanned lets a server hand over its floating services first */
+  shutdown(isPlanned?: boolean): Promise<void>;
   /**
    * @param isAutomatic true for an automatic reload, which does not change TLS verification settings
    * @returns the changed keys that need a restart
@@ -248,14 +253,19 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       manager = await connectServiceManager(process.env, env.clock, log);
       manager?.notify('ready');
     },
+    async prepareLeave() {
+      await core.checkLeave?.();
+      if (config.isServer) await local.handOver();
+    },
     async leave() {
       manager?.notify('stopping');
       for (const joiner of joiners) joiner.stop();
       await core.leave();
     },
-    async shutdown() {
+    async shutdown(isPlanned = false) {
       manager?.notify('stopping');
       log.info('Requesting shutdown');
+      const isHandingOver = isPlanned && config.isServer && (await local.handOver());
       for (const stop of stops.splice(0)) stop();
       autoEncrypt?.stop();
       for (const joiner of joiners) joiner.stop();
@@ -270,6 +280,8 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
           drained.then(happened, happened);
           return () => undefined;
         });
+      // Gateways have placed services here for as long as the port was open.
+      if (isHandingOver) await local.handOver();
       await local.stop();
       await core.stop();
       await pools.lan.shutdown();
@@ -342,9 +354,11 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
     events,
     metrics,
     reload: () => agent.reload(),
-    leave() {
+    async leave() {
+      await agent.prepareLeave();
       options.onLeaveRequested();
-      return gone.promise;
+      await gone.promise;
+      if (core.hasLeft?.() === false) throw refused(UNCONFIRMED_LEAVE);
     },
   });
   return agent;

@@ -39,6 +39,9 @@ export interface Core {
   start(): Promise<void>;
   /** Broadcasts the leave and waits a bounded time for it to propagate. */
   leave(): Promise<void>;
+  /** Only on a server, like `hasLeft`. See `Server`. */
+  checkLeave?(): Promise<void>;
+  hasLeft?(): boolean;
   stop(): Promise<void>;
   readonly callerTable: CallerTable;
   /** The role-specific sections of `info`. */
@@ -106,7 +109,9 @@ export async function createServerCore(
     snapshots: server,
     callers: (secret) => server.callers(secret),
     start: () => server.start(),
+    checkLeave: () => server.checkLeave(),
     leave: () => server.leave(),
+    hasLeft: () => server.hasLeft(),
     stop: () => server.stop(),
     backups: () => server.backups(),
     stats: () => ({ ...server.stats(), serf_wan: pools.wan?.stats() ?? {} }),

@@ -499,6 +499,8 @@ export const floatingGateway = background(
 );
 /** Moves a node's services to other agents, as far as possible. */
 export const floatingDrain = writeEndpoint('Floating.Drain', { node: text() }, done, 4);
+/** Moves a stopping node's services, except the pinned ones. */
+export const floatingHandOver = writeEndpoint('Floating.HandOver', { node: text() }, done, 8);
 export const floatingFindings = readEndpoint('Floating.Findings', {}, listOf(LinkFinding), 4);
 
 /** Broadcasts a user event from the receiving server. */

@@ -523,6 +523,7 @@ export const PERMISSIONS: { readonly [K in EndpointKey]: PermissionFor<Declared[
   floatingRecheck: { needs: floatingRecheckPermissions },
   floatingGateway: NODE_READ,
   floatingDrain: NODE_WRITE,
+  floatingHandOver: NODE_WRITE,
   floatingFindings: OPERATOR_READ,
   floatingDeregister: {
     needs: floatingRemovalPermissions,

@@ -93,6 +93,13 @@ export class Leadership {
     return wasLeader && !this.#isLeader;
   }
 
+  /** Names the leader for a server that Raft no longer informs, so that it can still forward requests. */
+  follow(address: string): void {
+    if (this.#isLeader || address === this.#leaderAddress) return;
+    this.#leaderAddress = address;
+    this.#wake();
+  }
+
   /** The barrier after the election has passed. */
   markReady(): void {
     this.#isReady = this.#isLeader;

@@ -22,6 +22,7 @@ import {
   floatingExchange,
   floatingFindings,
   floatingGateway,
+  floatingHandOver,
   floatingHeartbeat,
   floatingRecheck,
   gatewayStatus,
@@ -169,6 +170,10 @@ export function localOperations(options: LocalEndpointsOptions): readonly Server
         .drain(node)
         .then(() => true as const),
     ),
+    operation(floatingHandOver, true, async ({ node }) => {
+      await floating().handOver(node);
+      return true as const;
+    }),
     operation(memberReport, true, ({ source, report }) => reports().receive(source, report)),
     operation(consumersReport, true, ({ source, report }) =>
       reports().receive(source, fromConsumerReport(report)),

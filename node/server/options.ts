@@ -76,11 +76,15 @@ export interface Server extends Backend, SnapshotAccess {
   start(): Promise<void>;
   /** Stops without leaving the cluster. The gossip pools stay open. Idempotent. */
   stop(): Promise<void>;
+  /** Rejects with a `ConsulError` if the other servers would lack a quorum after `leave`. */
+  checkLeave(): Promise<void>;
   /**
-   * Graceful leave: gives up leadership and Raft membership where that is safe, leaves both pools, drains, and waits
+   * Graceful leave: gives up leadership and Raft membership, leaves both pools, drains, and waits
    * (bounded) until the leader has removed this server. `stop` and the pools' `shutdown` are still up to the caller.
    */
   leave(): Promise<void>;
+  /** Whether `leave` has confirmed the removal from Raft. Also valid after `stop`. */
+  hasLeft(): boolean;
   /** `advertise:port` of the bound RPC listener; valid after `start`. */
   rpcAddress(): string;
   isLeader(): boolean;

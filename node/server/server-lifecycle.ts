@@ -13,7 +13,7 @@ import { secureNetwork } from '../rpc/secure-network.ts';
 import { serveRpc } from '../rpc/serve.ts';
 import { serverMember } from '../rpc/server-members.ts';
 import { callsFor, createAdmission, NO_SNAPSHOTS, type PeerRole } from './admission.ts';
-import { leaveCluster } from './graceful-leave.ts';
+import { GracefulLeave } from './graceful-leave.ts';
 import { followLanServers, liveAddress } from './lan-servers.ts';
 import { WanFlood } from './leader/wan-flood.ts';
 import type { ServerOptions } from './options.ts';
@@ -41,6 +41,7 @@ export class ServerLifecycle {
   readonly peers: ClientBackend;
   readonly #bootstrap: ServerBootstrap;
   #running: Running | undefined;
+  #leave: GracefulLeave | undefined;
   #flood: WanFlood | undefined;
   #unsubscribe: (() => void) | undefined;
 
@@ -187,20 +188,25 @@ export class ServerLifecycle {
     }
   }
 
+  checkLeave(): Promise<void> {
+    return this.#gracefulLeave().check();
+  }
+
   async leave(): Promise<void> {
-    const { env, lan, leaveDrainTimeMs, log, nodeId, wan } = this.#options;
-    log.info('server starting leave');
+    this.#options.log.info('server starting leave');
     this.#bootstrap.stopExpecting();
     this.#flood?.stop();
-    await leaveCluster({
-      ownId: nodeId,
-      raft: this.running().core.raft,
-      lan,
-      wan,
-      env,
-      log,
-      drainMs: leaveDrainTimeMs,
-    });
+    await this.#gracefulLeave().run(this.running().core.leadership);
+  }
+
+  get hasLeft(): boolean {
+    return this.#leave?.isConfirmed ?? false;
+  }
+
+  #gracefulLeave(): GracefulLeave {
+    const { address, core } = this.running();
+    this.#leave ??= new GracefulLeave(this.#options, core.raft, this.#pool, address);
+    return this.#leave;
   }
 
   #followMembers(): void {

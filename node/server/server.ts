@@ -47,6 +47,14 @@ class RunningServer implements Server {
     return this.#lifecycle.stop();
   }
 
+  async checkLeave(): Promise<void> {
+    await this.#lifecycle.checkLeave();
+  }
+
+  hasLeft(): boolean {
+    return this.#lifecycle.hasLeft;
+  }
+
   leave(): Promise<void> {
     return this.#lifecycle.leave();
   }

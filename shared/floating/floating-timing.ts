@@ -23,6 +23,9 @@ export const HANDOVER_PAUSE_MS = 200;
 export const BURST_DEBOUNCE_MS = 500;
 /** A move that has not happened this long after the release of its TTL checks was abandoned. */
 export const RELEASE_MS = 10_000;
+/** How long the leader moves the services of a stopping server, and how much longer that server waits for the response. */
+export const STOP_MOVES_MS = 2000;
+export const STOP_RESPONSE_MS = 500;
 
 /** An agent announces its isolation after this time, which is longer than switching to another server takes. */
 export const ISOLATED_AFTER_MS = 3000;

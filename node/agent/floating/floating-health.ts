@@ -3,7 +3,7 @@
 import { type ConsulError, messageOf } from '../../../shared/errors.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CallOptions } from '../../rpc/backend.ts';
-import { floatingDrain, floatingExchange } from '../../rpc/endpoints.ts';
+import { floatingDrain, floatingExchange, floatingHandOver } from '../../rpc/endpoints.ts';
 import type { HoldEvent, Task, TaskResult } from '../../rpc/floating-messages.ts';
 import { type CheckResult, passing } from '../checks/types.ts';
 import { CrashDetector } from '../crashes/crash-detector.ts';
@@ -12,6 +12,7 @@ import type { CheckReview } from '../local/check-runner.ts';
 import type { LocalChange } from '../local/local-state.ts';
 import { FailureReview } from './failure-review.ts';
 import { GatewayWaits } from './gateway-waits.ts';
+import { handOver } from './handover.ts';
 import type { HealthOptions } from './health-options.ts';
 import { HeartbeatDelivery } from './heartbeat-delivery.ts';
 import { Isolation } from './isolation.ts';
@@ -156,6 +157,10 @@ export class FloatingHealth implements CheckReview {
     } catch (error) {
       log.warn('failed to drain floating services', { error: messageOf(error) });
     }
+  }
+
+  async handOver(): Promise<boolean> {
+    return this.#link.level >= floatingHandOver.level && handOver(this.#options, this.#call());
   }
 
   #run(task: Task): TaskResult | undefined | Promise<TaskResult | undefined> {

@@ -99,6 +99,7 @@ export function createLocalAgent(options: LocalAgentOptions): LocalAgent {
       reaper.start();
       stopCoordinates = startCoordinates(options);
     },
+    handOver: () => health.handOver(),
     async stop() {
       reaper.stop();
       health.stop();

@@ -52,6 +52,8 @@ export interface LocalAgent extends LocalOperations {
    * @throws ConsulError `Failed to register service "x": …` for a bad definition; damaged persisted files are only logged
    */
   start(definitions: Definitions): Promise<void>;
+  /** Moves the floating services that are not pinned to other agents. Never rejects. @returns false if it is skipped */
+  handOver(): Promise<boolean>;
   /** Stops checks, timers and pushes; resolves when everything pending is on disk. */
   stop(): Promise<void>;
 

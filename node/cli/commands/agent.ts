@@ -169,13 +169,13 @@ function openLogging({ logging }: Config): Logging {
 /** Shuts the agent down on a signal or on request. Invariant: `exit` is called exactly once. */
 function createStopper(log: Logger, exit: (code: number) => void) {
   let agent: Agent | undefined;
-  let state: 'running' | 'leaving' | 'stopped' = 'running';
+  let state: 'running' | 'preparing' | 'leaving' | 'stopped' = 'running';
 
-  async function now(code: number): Promise<void> {
+  async function now(code: number, isPlanned = false): Promise<void> {
     if (state === 'stopped') return;
     state = 'stopped';
     try {
-      await agent?.shutdown();
+      await agent?.shutdown(isPlanned);
     } catch (error) {
       log.error('Error while shutting down', { error: messageOf(error) });
     }
@@ -183,7 +183,7 @@ function createStopper(log: Logger, exit: (code: number) => void) {
   }
 
   async function gracefully(timeoutCode = 1): Promise<void> {
-    if (state !== 'running') return;
+    if (state === 'leaving' || state === 'stopped') return;
     state = 'leaving';
     log.info('Gracefully shutting down agent...');
     const abandon = (): void => {
@@ -203,13 +203,24 @@ function createStopper(log: Logger, exit: (code: number) => void) {
     }
   }
 
+  async function leaveOrStop(): Promise<void> {
+    state = 'preparing';
+    try {
+      await agent?.prepareLeave();
+    } catch (error) {
+      log.warn('stopping without leaving the cluster', { error: messageOf(error) });
+      return now(1, true);
+    }
+    return gracefully();
+  }
+
   function onSignal(signal: string, isGraceful: boolean): void {
     log.info('Caught', { signal });
-    if (state === 'leaving') void now(1);
-    else if (isGraceful) void gracefully();
+    if (state !== 'running') void now(1);
+    else if (isGraceful) void leaveOrStop();
     else {
       log.info('Graceful shutdown disabled. Exiting');
-      void now(1);
+      void now(1, true);
     }
   }
 

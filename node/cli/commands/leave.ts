@@ -6,8 +6,12 @@ import { helpOf } from '../help.ts';
 
 export const command: Command = clientCommand({
   synopsis: 'Removes the agent from the cluster and stops it',
-  usage:
-    'Usage: proconsul leave [options]\n\n  Announces the departure, so that it is not seen as a failure, and stops the agent.',
+  usage: `Usage: proconsul leave [options]
+
+  Announces the departure, so that it is not seen as a failure, and stops the agent.
+
+  A server refuses and keeps running if the others would lack a quorum. The
+  command also fails if a server has stopped, but its removal is unconfirmed.`,
   isLocal: true,
   failure: 'Error leaving',
   async run({ args, client, io }) {

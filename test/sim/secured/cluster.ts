@@ -228,6 +228,16 @@ export class SecuredCluster {
     endProcess(this.agent(node).host, this.#around);
   }
 
+  /** Takes the steps of a planned shutdown. */
+  async stop(node: string): Promise<void> {
+    const { host, local, server } = this.agent(node);
+    await local.handOver();
+    this.#around.http.close(host);
+    await local.handOver();
+    await server?.stop();
+    this.kill(node);
+  }
+
   /** Starts a killed agent again with its address, node ID and disk. */
   restart(node: string): Promise<void> {
     const former = this.agent(node);

@@ -36,6 +36,11 @@ export class HttpNetwork {
     this.#agents.set(host, { incarnation: host.incarnation, dispatcher });
   }
 
+  /** Refuses further requests. */
+  close(host: Host): void {
+    this.#agents.delete(host);
+  }
+
   dispatcherOf(host: Host): Dispatcher | undefined {
     const agent = this.#agents.get(host);
     return agent?.incarnation === host.incarnation ? agent.dispatcher : undefined;

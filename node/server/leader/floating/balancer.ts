@@ -1,11 +1,14 @@
-/** Decides which services move between live agents: for balance, off a draining agent, and after a disagreement. */
+/** Decides which services move between live agents: for balance, off a draining or stopping agent, and after a disagreement. */
 
+import { inParallel } from '../../../../shared/async/in-parallel.ts';
 import { sleep, until } from '../../../../shared/env.ts';
+import { STOP_MOVES_MS } from '../../../../shared/floating/floating-timing.ts';
 import { floatingOn } from '../../../state/catalog/floating-records.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
 import type { FloatingRecord } from '../../../state/records.ts';
 import { MOVES } from '../leader-metrics.ts';
 import { BalanceScan, type PlannedMove } from './balance-scan.ts';
+import { isProbed } from './check-tasks.ts';
 import { betterHosts, destinations } from './hosts.ts';
 import type { LiveMover } from './live-mover.ts';
 import { MoveBackoff } from './move-backoff.ts';
@@ -13,11 +16,14 @@ import type { FloatingParts } from './parts.ts';
 
 /** Bounds the concurrent trials for balance, and those of each drain. */
 const MAX_TRIALS = 128;
+/** Services without a probe need no trial, and do not wait for those of others. */
+const MAX_UNPROBED_MOVES = 512;
 const MAX_DESTINATIONS = 3;
 /** Below the gateway's write timeout. The periodic scan moves what is left. */
 const DRAIN_MS = 10_000;
 const DRAIN_ROUNDS = 4;
 const DRAIN_PAUSE_MS = 600;
+const STOP_PAUSE_MS = 100;
 
 export class Balancer {
   readonly #parts: FloatingParts;
@@ -44,26 +50,40 @@ export class Balancer {
   /** Moves an agent's services away without the usual pacing. Resolves when no more can move, or after a time limit. */
   drain(node: string): Promise<void> {
     this.#parts.hosts.markDraining(node, DRAIN_MS);
-    const drained = this.moveAllFrom(node);
-    return until(this.#parts.context.env.clock, DRAIN_MS, (happened) => {
-      void drained.then(happened);
-      return () => undefined;
-    });
+    return this.#waitFor(this.moveAllFrom(node), DRAIN_MS);
+  }
+
+  /** Like a drain, but brief, and pinned services stay. No move starts after the time limit, when the agent is gone. */
+  handOver(node: string): Promise<void> {
+    const endMs = this.#nowMs() + STOP_MOVES_MS;
+    this.#parts.hosts.markStopping(node, endMs);
+    return this.#waitFor(this.moveAllFrom(node, STOP_PAUSE_MS, endMs), STOP_MOVES_MS);
   }
 
   /** A further round catches services that were being registered or had only just arrived. */
-  async moveAllFrom(node: string): Promise<void> {
+  async moveAllFrom(node: string, pauseMs = DRAIN_PAUSE_MS, endMs = Number.POSITIVE_INFINITY): Promise<void> {
     const { context, hosts } = this.#parts;
-    for (let round = 0; round < DRAIN_ROUNDS; round++) {
+    const planFor = (record: FloatingRecord): PlannedMove => ({
+      record,
+      hosts: betterHosts(record, hosts.isPinned(record), hosts.all()),
+    });
+    const move = async (plan: PlannedMove) => {
+      // The service may have changed during the pause or earlier moves.
+      const record = context.tables().floating.get(nameKey(plan.record.id));
+      if (record?.since !== plan.record.since || this.#nowMs() >= endMs) return;
+      await this.#relocate(record === plan.record ? plan : planFor(record));
+    };
+    for (let round = 0; round < DRAIN_ROUNDS && this.#nowMs() < endMs; round++) {
       const plans = floatingOn(context.tables(), nameKey(node))
-        .map((record) => ({ record, hosts: betterHosts(record, hosts.isPinned(record), hosts.all()) }))
+        .map(planFor)
         .filter((plan) => plan.hosts.length > 0);
       if (plans.length === 0) return;
-      if (round > 0) await sleep(context.env.clock, DRAIN_PAUSE_MS);
-      const work = async () => {
-        for (let plan = plans.pop(); plan !== undefined; plan = plans.pop()) await this.#relocate(plan);
-      };
-      await Promise.all(Array.from({ length: MAX_TRIALS }, work));
+      if (round > 0) await sleep(context.env.clock, pauseMs);
+      const unprobed = plans.filter((plan) => !needsTrial(plan));
+      await Promise.all([
+        inParallel(unprobed, MAX_UNPROBED_MOVES, move),
+        inParallel(plans.filter(needsTrial), MAX_TRIALS, move),
+      ]);
     }
   }
 
@@ -81,7 +101,7 @@ export class Balancer {
   async #relocate({ hosts: better, record }: PlannedMove): Promise<void> {
     const { context, findings, hosts, mailboxes } = this.#parts;
     const current = hosts.get(record.node);
-    const reason = current?.isDraining || current?.isIsolated ? 'drain' : 'balance';
+    const reason = current?.isDraining || current?.isStopping || current?.isIsolated ? 'drain' : 'balance';
     if (reason === 'balance' && !this.#backoff.mayMove(record.id, this.#nowMs())) return;
     // A move would restart the `DeregisterCriticalServiceAfter` delay.
     if (reason === 'balance' && this.#mover.awaitsRemoval(record)) return;
@@ -97,7 +117,18 @@ export class Balancer {
     if (isMoved && !isStarted) context.metrics.counter(MOVES, { reason }).add();
   }
 
+  #waitFor(moves: Promise<void>, limitMs: number): Promise<void> {
+    return until(this.#parts.context.env.clock, limitMs, (happened) => {
+      void moves.then(happened);
+      return () => undefined;
+    });
+  }
+
   #nowMs(): number {
     return this.#parts.context.env.clock.monotonicMs();
   }
+}
+
+function needsTrial({ record }: PlannedMove): boolean {
+  return record.parts.some(({ checks }) => checks.some(({ definition }) => isProbed(definition)));
 }

@@ -105,6 +105,10 @@ export class FloatingCoordinator {
     return this.#balancer.drain(node);
   }
 
+  handOver(node: string): Promise<void> {
+    return this.#balancer.handOver(node);
+  }
+
   #tick(): void {
     const { context, findings, hosts, mailboxes } = this.#parts;
     const nowMs = context.env.clock.monotonicMs();

@@ -13,6 +13,8 @@ export class HostView {
   readonly #findings: LinkFindings;
   /** Agents whose drain request may be ahead of their gossip tag, with the time until which it counts. */
   readonly #draining = new Map<string, number>();
+  /** Likewise for the agents that are about to stop, which have no tag. */
+  readonly #stopping = new Map<string, number>();
   #hosts: readonly Host[] | undefined;
   #pins: ((record: FloatingRecord) => boolean) | undefined;
 
@@ -26,6 +28,7 @@ export class HostView {
     this.#hosts ??= hostsOf(lan.members(), this.#context, tables()).map((host) => ({
       ...host,
       isDraining: host.isDraining || this.#draining.has(host.key),
+      isStopping: this.#stopping.has(host.key),
       isIsolated: host.isIsolated && this.#findings.has(host.name, 'leader-unreachable'),
     }));
     return this.#hosts;
@@ -46,6 +49,11 @@ export class HostView {
     this.#hosts = undefined;
   }
 
+  markStopping(node: string, untilMs: number): void {
+    this.#stopping.set(nameKey(node), untilMs);
+    this.invalidate();
+  }
+
   membersChanged(): void {
     this.#hosts = undefined;
   }
@@ -54,6 +62,7 @@ export class HostView {
     const nowMs = this.#context.env.clock.monotonicMs();
     this.#hosts = undefined;
     this.#pins = undefined;
-    for (const [key, untilMs] of this.#draining) if (nowMs >= untilMs) this.#draining.delete(key);
+    for (const marks of [this.#draining, this.#stopping])
+      for (const [key, untilMs] of marks) if (nowMs >= untilMs) marks.delete(key);
   }
 }

@@ -34,6 +34,8 @@ export interface Host {
   readonly isServer: boolean;
   /** It has opted out of floating services, is not in `floating_hosts`, or is in maintenance mode. */
   readonly isDraining: boolean;
+  /** It is about to stop. Unlike a drain, that moves no pinned service. */
+  readonly isStopping: boolean;
   /** All its node checks pass. They count towards the health of every instance on it. */
   readonly isHealthy: boolean;
   /** It reports that it cannot reach the leader. */
@@ -60,6 +62,7 @@ export function hostsOf(
       address: member.address,
       isServer: member.tags.role === 'consul',
       isDraining: DRAIN_TAG in member.tags || !mayHost(settings, member.name),
+      isStopping: false,
       isHealthy: tables.nodes.get(nameKey(member.name))?.checks.every(passes) ?? false,
       isIsolated: ISOLATED_TAG in member.tags,
       runsScripts: SCRIPTS_TAG in member.tags,
@@ -137,8 +140,8 @@ function fitFor({ parts }: FloatingRecord): (host: Host) => boolean {
   const hasScript = parts.some(({ checks }) =>
     checks.some(({ definition }) => definition?.ScriptArgs?.length),
   );
-  return ({ isDraining, isHealthy, isIsolated, runsScripts }) =>
-    !isDraining && isHealthy && !isIsolated && (runsScripts || !hasScript);
+  return ({ isDraining, isHealthy, isIsolated, isStopping, runsScripts }) =>
+    !isDraining && isHealthy && !isIsolated && !isStopping && (runsScripts || !hasScript);
 }
 
 /** On another machine, a check of `localhost` would judge the service by some other process. */

@@ -104,7 +104,8 @@ export class LiveMover {
     definition: CheckDefinition | null,
     status: Observation['status'],
   ): Promise<boolean> {
-    if (!this.#parts.hosts.get(node)?.isDraining) return false;
+    const host = this.#parts.hosts.get(node);
+    if (!host?.isDraining && !host?.isStopping) return false;
     const own = await this.#parts.mailboxes.ask(node, probeTask(definition, false), probeLimitMs(definition));
     return own !== undefined && !isWorse(status, own.status);
   }
