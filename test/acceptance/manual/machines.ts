@@ -11,10 +11,12 @@ import { Network, serverAddress } from '../../chaos/network.ts';
 import { doctorRule } from '../../doctor-rule/processes.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { fakeClockEnv, setFakeClock } from '../../e2e/fake-clock.ts';
+import type { ReleaseBuild } from '../../releases.ts';
 import { TUNING_VARIABLES } from '../../tuning.ts';
 
 /** Where `.ci/run` installs `jq`. */
 const CI_PROGRAMS = join(import.meta.dirname, '../../../.cache/conda/programs/bin');
+const CURRENT_BUILD = { agent: AGENT_PROGRAM, gateway: GATEWAY_PROGRAM };
 const HOSTS_PER_SITE = 5;
 const HOSTS = 2 * HOSTS_PER_SITE;
 
@@ -25,6 +27,8 @@ interface MachinesOptions {
   readonly isDedicated?: boolean;
   /** How long `systemctl reboot` keeps a host's service down. It returns after that time. */
   readonly rebootS?: number;
+  /** The release that all machines have until `installCurrentBuild`. */
+  readonly release?: ReleaseBuild;
 }
 
 export class Machines implements Disposable {
@@ -34,8 +38,11 @@ export class Machines implements Disposable {
   readonly #root = join(this.#folder.path, 'root');
   readonly #prelude: string;
   readonly #isDedicated: boolean;
+  readonly #options: MachinesOptions;
 
-  constructor({ hasFakeClocks = false, isDedicated = false, rebootS = 0 }: MachinesOptions = {}) {
+  constructor(options: MachinesOptions = {}) {
+    const { hasFakeClocks = false, isDedicated = false, release = CURRENT_BUILD } = options;
+    this.#options = options;
     this.#isDedicated = isDedicated;
     const { path } = this.#folder;
     // Each run has its own mount namespace. The real programs are hidden there, because PATH leads to them once the scripts are deleted.
@@ -49,8 +56,12 @@ export class Machines implements Disposable {
     for (let i = 0; i < HOSTS; i++)
       for (const name of ['etc/proconsul.d', 'var/log'])
         mkdirSync(join(path, serverAddress(i), name), { recursive: true });
-    for (const [name, script] of Object.entries(this.#programs(hasFakeClocks, rebootS)))
-      writeFileSync(join(path, 'bin', name), `#!/bin/sh\nset -e\n${script}\n`, { mode: 0o755 });
+    this.#install(release);
+  }
+
+  /** Running processes are not affected. */
+  installCurrentBuild(): void {
+    this.#install(CURRENT_BUILD);
   }
 
   /** Substitutes the test's addresses and directories. */
@@ -96,7 +107,13 @@ export class Machines implements Disposable {
     this.#folder.remove();
   }
 
-  #programs(hasFakeClocks: boolean, rebootS: number): Record<string, string> {
+  #install(build: typeof CURRENT_BUILD): void {
+    for (const [name, script] of Object.entries(this.#programs(build)))
+      writeFileSync(join(this.#folder.path, 'bin', name), `#!/bin/sh\nset -e\n${script}\n`, { mode: 0o755 });
+  }
+
+  #programs({ agent, gateway }: typeof CURRENT_BUILD): Record<string, string> {
+    const { hasFakeClocks = false, rebootS = 0 } = this.#options;
     const [root, hosts] = [this.#root, this.#folder.path];
     const variables = Object.entries(hasFakeClocks ? fakeClockEnv(`${root}/clock`) : {});
     const node = ['env', ...variables.map((each) => each.join('=')), process.execPath].join(' ');
@@ -104,7 +121,7 @@ export class Machines implements Disposable {
       ? `nice -n -10 unshare --uts sh -c 'hostname $0 && exec sh "$@"' host\${host##*.}`
       : 'sh';
     return {
-      proconsul: `exec ${node} ${AGENT_PROGRAM} "$@"`,
+      proconsul: `exec ${node} ${agent} "$@"`,
       // The package's user does not exist here.
       chown: ':',
       // `ip netns exec` also creates a mount namespace.
@@ -121,11 +138,12 @@ export class Machines implements Disposable {
         case $1 in
           reload | try-reload-or-restart) signal HUP ;;
           stop) signal TERM; flock ${root}/running true ;;
+          restart) systemctl stop; systemctl start $unit ;;
           start | enable)
             echo $unit >${root}/unit
             if [ $unit = proconsul ]
-            then set -- ${AGENT_PROGRAM} agent -config-dir=${root}/etc/proconsul.d -data-dir=${root}/var/lib/proconsul
-            else set -- ${GATEWAY_PROGRAM} -config-file=${root}/etc/proconsul.d/gateway.env -processes=1 -state-dir=${root}/state
+            then set -- ${agent} agent -config-dir=${root}/etc/proconsul.d -data-dir=${root}/var/lib/proconsul
+            else set -- ${gateway} -config-file=${root}/etc/proconsul.d/gateway.env -processes=1 -state-dir=${root}/state
             fi
             flock -F ${root}/running ${node} "$@" >>${root}/var/log/proconsul 2>&1 </dev/null &
             echo $! >${root}/pid ;;

@@ -1,6 +1,6 @@
 /**
- * The opposite of the doctor rule: routine work on the cluster from `init` fires no alert, logs no error, and leaves
- * `doctor` without a warning and the Overview green.
+ * The opposite of the doctor rule: routine work on the cluster from `init` fails no request, fires no alert, logs no
+ * error, and leaves `doctor` without a warning and the Overview green.
  *
  * @module-tag starts-first
  */
@@ -16,6 +16,7 @@ import { HUB_ADDRESS } from '../../chaos/network.ts';
 import { type Browser, startBrowser } from '../../e2e/browser.ts';
 import { documentedCommands, documentedPage } from '../../e2e/documented-commands.ts';
 import { canUseNamespaces, findPrometheusWithHttp, hasTool } from '../../e2e/tools.ts';
+import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
 import { pace, runFor } from '../../timing.ts';
 import { Machines } from './machines.ts';
 
@@ -35,7 +36,8 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
     let browser: Browser;
     const socket = () => machines.localize('/etc/proconsul.sock');
     const ui = createServer((client) => pipeline(client, connect(socket()), client, () => undefined));
-    const hosts = [...SERVERS];
+    let hosts: string[];
+    let observedLines = 0;
 
     const operate = (commands) => machines.run(`cd /etc/proconsul; . ./env\n${commands}`);
     const rotate = async (step) =>
@@ -141,19 +143,23 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
       expect.soft(await operate(errors.join('\n'))).toBe('');
     }
 
-    beforeAll(async () => {
-      machines = new Machines({ isDedicated: true, rebootS: REBOOT_S });
-      browser = await startBrowser();
-      await once(ui.listen(0, '127.0.0.1'), 'listening');
-    });
-    afterEach(expectQuiet);
-    afterAll(async () => {
-      await browser?.close();
-      ui.close();
-      machines?.[Symbol.dispose]();
-    });
+    /** Waits for a whole further round, so that no request is outstanding and a stopped observer is noticed. */
+    async function expectNoFailedRequest() {
+      const rounds = async () => Number(await operate('curl -fsS 127.0.0.1:9100'));
+      const before = await rounds();
+      await expect.poll(rounds, { interval: 500 }).toBeGreaterThan(before + 1);
+      const lines = (await operate('cat observer.log')).split('\n').slice(observedLines, -1);
+      observedLines += lines.length;
+      if (lines.length > 0)
+        process.stdout.write(`${expect.getState().currentTestName}\n${lines.join('\n')}\n`);
+      expect.soft(lines.filter((line) => !line.startsWith('slow '))).toEqual([]);
+    }
 
-    test('deploying', async () => {
+    /** Starts the servers, the gateways and the applications. */
+    async function deploy(release) {
+      machines = new Machines({ isDedicated: true, rebootS: REBOOT_S, release });
+      hosts = [...SERVERS];
+      observedLines = 0;
       const [init, start, verify] = documentedCommands('operate/operations.md', 'Day one');
       await machines.run(init + start + verify.slice(0, verify.indexOf('proconsul operator')));
       await eventuallyHolds(() =>
@@ -165,126 +171,184 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
         `printf 'GATEWAY_%s\\n' LISTEN=0.0.0.0:8500 DNS_LISTEN=127.0.0.1:8600 DNS_TOKEN=$(cat discovery.token) >>gateway/gateway.env`,
       );
       for (const host of GATEWAYS) await install(host, 'gateway');
-      const [monitor] = documentedCommands('operate/monitoring.md', 'Alerts and dashboard');
-      await configurePrometheus(GATEWAYS);
-      await operate(`${monitor.replace(/^prometheus .*/m, '')}
-      ${prometheus} --config.file=prometheus.yml --storage.tsdb.path=../metrics --web.listen-address=127.0.0.1:9090 --web.enable-lifecycle >/dev/null 2>&1 &
-      proconsul acl policy create -name orders -rules 'service_prefix "orders" { policy = "write" } node_prefix "" { policy = "read" }'
+      await operate(`proconsul acl policy create -name orders -rules 'service_prefix "orders" { policy = "write" } node_prefix "" { policy = "read" }'
       token=$(proconsul acl token create -policy-name orders -format=json | jq -r .SecretID)
-      ${process.execPath} ${import.meta.dirname}/routine-work/applications.ts $token /etc/proconsul.sock ${HUB_ADDRESS} ${GATEWAYS.join(' ')} >/dev/null 2>&1 &`);
+      ${process.execPath} ${import.meta.dirname}/routine-work/applications.ts $token /etc/proconsul.sock ${HUB_ADDRESS} ${GATEWAYS.join(' ')} >observer.log 2>&1 &`);
       await eventuallyHolds(async () => expect(await api('agent/services')).toContain('orders-19'));
+    }
+
+    async function addClient() {
       await install(CLIENT, 'client');
-      await machines.run(documentedCommands('operate/rotation.md', 'Preparation').join(''));
-      await operate(`echo ${GATEWAYS[1]} dc1 gateway /etc/proconsul/gateway >>machines`);
-      await scrape(GATEWAYS);
-    });
+      await eventuallyHolds(async () => expect(await api('catalog/node/host4')).toContain('orders-19'));
+    }
 
-    test.each(SERVERS)('rebooting the server %s while it leads', async (host) => {
-      const name = `server${host.at(-1)}`;
-      await operate(`id=$(proconsul operator raft list-peers | awk '$1 == "${name}" && $4 != "leader" { print $2 }')
+    function testServerWork() {
+      test.each(SERVERS)('rebooting the server %s while it leads', async (host) => {
+        const name = `server${host.at(-1)}`;
+        await operate(`id=$(proconsul operator raft list-peers | awk '$1 == "${name}" && $4 != "leader" { print $2 }')
       [ -z "$id" ] || proconsul operator raft transfer-leader -id $id`);
-      const [reboot] = documentedCommands('operate/routine-work.md', 'Rebooting');
-      await operate(reboot.replace(/^name=.*/m, `name=${name} host=${host}`).replace('sleep 60', ''));
-      // The runbook's last minute has this purpose.
-      await expect
-        .poll(() => query('ALERTS{alertname=~"Proconsul.*Server.*"}'), { interval: 1000 })
-        .toEqual([]);
+        const [reboot] = documentedCommands('operate/routine-work.md', 'Rebooting');
+        await operate(reboot.replace(/^name=.*/m, `name=${name} host=${host}`).replace('sleep 60', ''));
+        // The runbook's last minute has this purpose.
+        await expect
+          .poll(() => query('ALERTS{alertname=~"Proconsul.*Server.*"}'), { interval: 1000 })
+          .toEqual([]);
+      });
+
+      test('replacing a server', async () => {
+        const [replace] = documentedCommands('operate/routine-work.md', 'Replacing a server');
+        const rebuild = `ssh root@$host 'flock /etc/proconsul/../../running rm -r /var/lib/proconsul && systemctl start proconsul'`;
+        const nodeId = async () => JSON.parse(await api('catalog/node/server3')).Node.ID;
+        const before = await nodeId();
+        await operate(replace.replace(/^# .*/m, () => rebuild));
+        expect(await nodeId()).not.toBe(before);
+      });
+    }
+
+    describe.each(['without', 'with'])('on the last release, %s client agents', (clients) => {
+      afterAll(() => machines?.[Symbol.dispose]());
+
+      test('upgrading', async () => {
+        await deploy(releaseBuild(LAST_RELEASES.at(-1)));
+        if (clients === 'with') await addClient();
+        machines.installCurrentBuild();
+        await operate(documentedCommands('operate/upgrading.md', 'Rolling upgrade')[1]);
+        if (clients === 'with') {
+          await operate(`ssh root@${CLIENT} systemctl restart proconsul`);
+          await untilJoined(CLIENT);
+        }
+        for (const host of GATEWAYS) {
+          await operate(`ssh root@${host} systemctl restart proconsul-gateway`);
+          await untilReady(host);
+        }
+        await expectNoFailedRequest();
+      });
     });
 
-    test.each([CLIENT, ...GATEWAYS])('rebooting %s', async (host) => {
-      await operate(`ssh root@${host} systemctl reboot`);
-      await (host === CLIENT ? untilJoined(host) : untilReady(host));
-    });
+    describe('on the current build', () => {
+      beforeAll(async () => {
+        browser = await startBrowser();
+        await once(ui.listen(0, '127.0.0.1'), 'listening');
+      });
+      afterEach(() => Promise.all([expectQuiet(), expectNoFailedRequest()]));
+      afterAll(async () => {
+        await browser?.close();
+        ui.close();
+        machines?.[Symbol.dispose]();
+      });
 
-    test('scaling up', async () => {
-      for (const [role, host] of Object.entries(EXTRA)) await install(host, role);
-      await scrape([...GATEWAYS, EXTRA.gateway]);
-    });
+      test('deploying', async () => {
+        await deploy();
+        const [monitor] = documentedCommands('operate/monitoring.md', 'Alerts and dashboard');
+        await configurePrometheus(GATEWAYS);
+        await operate(`${monitor.replace(/^prometheus .*/m, '')}
+      ${prometheus} --config.file=prometheus.yml --storage.tsdb.path=../metrics --web.listen-address=127.0.0.1:9090 --web.enable-lifecycle >/dev/null 2>&1 &`);
+        await scrape(GATEWAYS);
+      });
 
-    test('applying in bulk', async () => {
-      for (const [count, version] of [
-        [300, 1],
-        [300, 2],
-        [3, 2],
-      ]) {
-        const rows = Array.from({ length: count }, (_, i) => `exporter,192.0.2.1,${9000 + i},${version}\n`);
-        await operate(`echo 'name,address,port,meta.version\n${rows.join('')}' >targets.csv
+      describe('without client agents', testServerWork);
+
+      test('adding a client agent', async () => {
+        await addClient();
+        await machines.run(documentedCommands('operate/rotation.md', 'Preparation').join(''));
+        await operate(`echo ${GATEWAYS[1]} dc1 gateway /etc/proconsul/gateway >>machines`);
+      });
+
+      describe('with client agents', testServerWork);
+
+      test.each([CLIENT, ...GATEWAYS])('rebooting %s', async (host) => {
+        await operate(`ssh root@${host} systemctl reboot`);
+        await (host === CLIENT ? untilJoined(host) : untilReady(host));
+      });
+
+      test('scaling up', async () => {
+        for (const [role, host] of Object.entries(EXTRA)) await install(host, role);
+        await scrape([...GATEWAYS, EXTRA.gateway]);
+      });
+
+      test('applying in bulk', async () => {
+        for (const [count, version] of [
+          [300, 1],
+          [300, 2],
+          [3, 2],
+        ]) {
+          const rows = Array.from({ length: count }, (_, i) => `exporter,192.0.2.1,${9000 + i},${version}\n`);
+          await operate(`echo 'name,address,port,meta.version\n${rows.join('')}' >targets.csv
         proconsul apply -http-addr http://127.0.0.1:8500 -f targets.csv -owner monitoring -prune -yes`);
-        expect(JSON.parse(await api('catalog/service/exporter'))).toHaveLength(count);
-      }
-    });
+          expect(JSON.parse(await api('catalog/service/exporter'))).toHaveLength(count);
+        }
+      });
 
-    test('scaling down', async () => {
-      await scrape(GATEWAYS);
-      await operate(
-        `ssh root@${EXTRA.client} systemctl stop proconsul; ssh root@${EXTRA.gateway} systemctl stop proconsul-gateway`,
-      );
-    });
-
-    test('changing an address', async () => {
-      for (const Address of ['192.0.2.1', '192.0.2.2']) await register({ Name: 'db', Address, Port: 5432 });
-    });
-
-    test('retiring a live target', async () => {
-      await register(checked('live'));
-      await eventually(async () => JSON.parse(await api('health/service/live?passing'))[0]);
-      await api('agent/service/deregister/live', '-X PUT');
-    });
-
-    test('retiring a dead target, which both doctor and the Overview have reported', async () => {
-      await register(checked('dead', 9101));
-      await expect.poll(() => api('health/service/dead'), { interval: 1000 }).toContain('refused');
-      // Only a failure of 30 s can outlast the removal of its instances.
-      const confirmed = runFor(31_000);
-      expect(await doctorProblems()).toContain('service-down: "dead" is down');
-      expect(await overviewProblems()).toContain('1 service down');
-      await confirmed;
-      await api('agent/service/deregister/dead', '-X PUT');
-    });
-
-    test.each(['management', 'agent', 'gateway', 'discovery'])('rotating the %s token', async (kind) => {
-      const [create, replace, remove] = documentedCommands('operate/rotation.md', 'Rotating a token');
-      await rotate(create.replace('kind=management', `kind=${kind}`) + replace);
-      for (const host of ['gateway', 'discovery'].includes(kind) ? GATEWAYS : []) {
+      test('scaling down', async () => {
+        await scrape(GATEWAYS);
         await operate(
-          `ssh root@${host} 'systemctl stop proconsul-gateway && systemctl start proconsul-gateway'`,
+          `ssh root@${EXTRA.client} systemctl stop proconsul; ssh root@${EXTRA.gateway} systemctl stop proconsul-gateway`,
         );
-        await untilReady(host);
-      }
-      await operate(remove);
-    });
+      });
 
-    test.each([
-      ['Rotating the gossip key', 5],
-      ['Renewing certificates', 1],
-      ['Rotating the CA', 4],
-    ])('%s', async (title, steps) => {
-      for (const step of documentedCommands('operate/rotation.md', title).slice(0, steps)) await rotate(step);
-    });
+      test('changing an address', async () => {
+        for (const Address of ['192.0.2.1', '192.0.2.2']) await register({ Name: 'db', Address, Port: 5432 });
+      });
 
-    test("the README's commands", async () => {
-      const [, exporter, , lookup] = documentedCommands('../README.md', 'Register and discover services');
-      const example = exporter.replaceAll('host.docker.internal', HUB_ADDRESS) + lookup;
-      const output = await operate(`export CONSUL_HTTP_TOKEN=$(cat management.token)
+      test('retiring a live target', async () => {
+        await register(checked('live'));
+        await eventually(async () => JSON.parse(await api('health/service/live?passing'))[0]);
+        await api('agent/service/deregister/live', '-X PUT');
+      });
+
+      test('retiring a dead target, which both doctor and the Overview have reported', async () => {
+        await register(checked('dead', 9101));
+        await expect.poll(() => api('health/service/dead'), { interval: 1000 }).toContain('refused');
+        // Only a failure of 30 s can outlast the removal of its instances.
+        const confirmed = runFor(31_000);
+        expect(await doctorProblems()).toContain('service-down: "dead" is down');
+        expect(await overviewProblems()).toContain('1 service down');
+        await confirmed;
+        await api('agent/service/deregister/dead', '-X PUT');
+      });
+
+      test.each(['management', 'agent', 'gateway', 'discovery'])('rotating the %s token', async (kind) => {
+        const [create, replace, remove] = documentedCommands('operate/rotation.md', 'Rotating a token');
+        await rotate(create.replace('kind=management', `kind=${kind}`) + replace);
+        for (const host of ['gateway', 'discovery'].includes(kind) ? GATEWAYS : []) {
+          await operate(
+            `ssh root@${host} 'systemctl stop proconsul-gateway && systemctl start proconsul-gateway'`,
+          );
+          await untilReady(host);
+        }
+        await operate(remove);
+      });
+
+      test.each([
+        ['Rotating the gossip key', 5],
+        ['Renewing certificates', 1],
+        ['Rotating the CA', 4],
+      ])('%s', async (title, steps) => {
+        for (const step of documentedCommands('operate/rotation.md', title).slice(0, steps))
+          await rotate(step);
+      });
+
+      test("the README's commands", async () => {
+        const [, exporter, , lookup] = documentedCommands('../README.md', 'Register and discover services');
+        const example = exporter.replaceAll('host.docker.internal', HUB_ADDRESS) + lookup;
+        const output = await operate(`export CONSUL_HTTP_TOKEN=$(cat management.token)
       ssh root@${GATEWAYS[0]} sh -e <<'END'\n${example}END`);
-      expect(output).toMatch(/^1 1 8080 /);
-      await expect.poll(() => api('health/service/node?passing'), { interval: 1000 }).toContain('node-1');
-    });
+        expect(output).toMatch(/^1 1 8080 /);
+        await expect.poll(() => api('health/service/node?passing'), { interval: 1000 }).toContain('node-1');
+      });
 
-    test('a minute later, all is well and no alert is about to fire', async () => {
-      await runFor(SETTLE_MS);
-      expect(await operate('proconsul doctor')).toMatch(
-        /^All is well with .*\nBackups: .*\nNote: "db": .*\n$/,
-      );
-      // A pending alert may need its five-minute range to clear. If it fires meanwhile, `expectQuiet` fails.
-      await expect
-        .poll(() => query('ALERTS{alertname=~"Proconsul.*"}'), { interval: 5000, timeout: 330_000 })
-        .toEqual([]);
-      expect(
-        await query(
-          'count(consul_health_service_status{service_name=~"orders.*",status="passing"} == 1) >= 20',
-        ),
-      ).toHaveLength(1);
+      test('a minute later, all is well and no alert is about to fire', async () => {
+        await runFor(SETTLE_MS);
+        expect(await operate('proconsul doctor')).toMatch(
+          /^All is well with .*\nBackups: .*\nNote: "db": .*\n$/,
+        );
+        expect(await query('ALERTS{alertname=~"Proconsul.*"}')).toEqual([]);
+        expect(
+          await query(
+            'count(consul_health_service_status{service_name=~"orders.*",status="passing"} == 1) >= 20',
+          ),
+        ).toHaveLength(1);
+      });
     });
   },
 );

@@ -1,35 +1,27 @@
 /**
- * The applications of a site: a load balancer for its gateways, a target for HTTP checks, and instances that send heartbeats.
+ * The applications of a site: a load balancer for its gateways, a target for HTTP checks, instances that send heartbeats,
+ * and the observer. The target responds with the number of the observer's rounds.
  *
  * Usage: node applications.ts TOKEN SOCKET OWN_ADDRESS GATEWAY...
  */
 
-import { createServer as createHttpServer } from 'node:http';
-import { connect, createServer, type Socket } from 'node:net';
-import { pipeline } from 'node:stream';
+import { createServer } from 'node:http';
 import { createClient } from '../../../../shared/client/client.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import { loadBalancer } from './load-balancer.ts';
+import { observe, report } from './observer.ts';
 
 const [token = '', socket = '', Address = '', ...gateways] = process.argv.slice(2);
 
-createHttpServer((_, response) => response.end('ok')).listen(9100);
-createServer((client) => balance(client, gateways)).listen(8500, '127.0.0.1');
+const balance = loadBalancer(gateways);
+createServer({ keepAliveTimeout: 120_000 }, balance).listen(8500, '127.0.0.1');
 // The browser runs outside the network namespace.
-createServer((client) => balance(client, gateways)).listen(socket);
+createServer({ keepAliveTimeout: 120_000 }, balance).listen(socket);
 
-const registry = createClient({ address: 'http://127.0.0.1:8500', token });
+const address = 'http://127.0.0.1:8500';
+const rounds = observe(address, token, Address);
+createServer((_, response) => response.end(String(rounds()))).listen(9100);
+
+const registry = createClient({ address, token, onError: (error) => report('failed', messageOf(error)) });
 for (let i = 0; i < 20; i++)
   await registry.register({ ID: `orders-${i}`, Name: `orders-${i % 10}`, Address, Port: 9100 });
-
-/** Connects the client to the first gateway that accepts. */
-function balance(client: Socket, [host, ...others]: readonly string[]): void {
-  if (host === undefined) {
-    client.destroy();
-    return;
-  }
-  const tryNext = (): void => balance(client, others);
-  const gateway = connect(8500, host, () =>
-    pipeline(client, gateway.off('error', tryNext), client, () => undefined),
-  );
-  gateway.once('error', tryNext);
-  client.on('error', () => gateway.destroy());
-}
