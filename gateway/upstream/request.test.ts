@@ -48,6 +48,7 @@ test('only the responses of known operations without secrets are storable', () =
 test('streaming endpoints are streamed and all others buffered', () => {
   expect(kind('GET', '/v1/agent/monitor?loglevel=debug').delivery).toBe('stream');
   expect(kind('GET', '/v1/snapshot').delivery).toBe('stream');
+  expect(kind('PUT', '/v1/snapshot/exact').delivery).toBe('stream');
   expect(kind('GET', '/v1/kv/a').delivery).toBe('whole');
 });
 

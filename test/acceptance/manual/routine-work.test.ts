@@ -144,15 +144,19 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
     }
 
     /** Waits for a whole further round, so that no request is outstanding and a stopped observer is noticed. */
-    async function expectNoFailedRequest() {
+    async function untilObserved() {
       const rounds = async () => Number(await operate('curl -fsS 127.0.0.1:9100'));
       const before = await rounds();
       await expect.poll(rounds, { interval: 500 }).toBeGreaterThan(before + 1);
+    }
+
+    async function expectNoFailedRequest(tolerated = /^slow /) {
+      await untilObserved();
       const lines = (await operate('cat observer.log')).split('\n').slice(observedLines, -1);
       observedLines += lines.length;
       if (lines.length > 0)
         process.stdout.write(`${expect.getState().currentTestName}\n${lines.join('\n')}\n`);
-      expect.soft(lines.filter((line) => !line.startsWith('slow '))).toEqual([]);
+      expect.soft(lines.filter((line) => !tolerated.test(line))).toEqual([]);
     }
 
     /** Starts the servers, the gateways and the applications. */
@@ -213,15 +217,21 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
         if (clients === 'with') await addClient();
         machines.installCurrentBuild();
         await operate(documentedCommands('operate/upgrading.md', 'Rolling upgrade')[1]);
+        // Unlike systemd, the script does not wait for the last server to start.
+        await eventuallyHolds(() => operate('proconsul upgrade check'));
         if (clients === 'with') {
           await operate(`ssh root@${CLIENT} systemctl restart proconsul`);
           await untilJoined(CLIENT);
+          await untilObserved();
         }
         for (const host of GATEWAYS) {
           await operate(`ssh root@${host} systemctl restart proconsul-gateway`);
           await untilReady(host);
         }
-        await expectNoFailedRequest();
+        // 0.7.0 stops without a handover, so a heartbeat waits for the restart, and the client library may send the next first.
+        await expectNoFailedRequest(
+          LAST_RELEASES.at(-1) === '0.7.0' ? /^slow |Z timed out after 5000 ms$/ : undefined,
+        );
       });
     });
 

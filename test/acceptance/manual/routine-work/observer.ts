@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { messageOf } from '../../../../shared/errors.ts';
-import { pace } from '../../../timing.ts';
+import { deadline, pace } from '../../../timing.ts';
 
 /** Enough for each of three servers to run some. */
 const INSTANCES = 9;
-const PAUSE_MS = 150;
+const PAUSE_MS = 300;
 const SLOW_MS = 2000;
 const HUNG_MS = 60_000;
 
@@ -24,7 +24,7 @@ export function observe(url: string, token: string, Address: string): () => numb
     const startMs = performance.now();
     try {
       const headers = { 'X-Consul-Token': token };
-      const options = { method, headers, agent: false, signal: AbortSignal.timeout(HUNG_MS) };
+      const options = { method, headers, agent: false, signal: deadline(HUNG_MS) };
       const sent = request(`${url}/v1/${path}`, options).end(JSON.stringify(body));
       const [response] = (await once(sent, 'response')) as [IncomingMessage];
       const received = await text(response);
