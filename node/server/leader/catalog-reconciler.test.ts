@@ -24,6 +24,7 @@ import { createStateMachine } from '../writes/fsm.ts';
 import { CatalogReconciler, type ServerRoster } from './catalog-reconciler.ts';
 import { Failover } from './floating/failover.ts';
 import type { LocalState } from './leader-context.ts';
+import { ReconcileQueue } from './reconcile-queue.ts';
 
 const ID_C1 = '9bde2b94-6ad3-bcb1-ef2e-000000000001';
 const ID_N1 = '9bde2b94-6ad3-bcb1-ef2e-0000000000a1';
@@ -289,6 +290,27 @@ describe('floating services', () => {
     expect(catalog.node(home)).toBeNull();
     expect(places()).toHaveLength(1);
     expect(places()).not.toEqual([`web@${home}`]);
+  });
+
+  test('move off an agent that has registered them after it left', async () => {
+    await become('c1', 'left');
+    const lan = { ...new FakeLan().pool('n1'), members: () => members };
+    const parts = fakeLeaderContext({
+      env,
+      lan,
+      state: catalog,
+      tables: () => catalog.store.tables,
+      reconcileIntervalMs: 60_000,
+    });
+    const queue = new ReconcileQueue(parts, { add: async () => {}, remove: async () => {} }, () => {});
+    queue.start();
+    await new Promise(setImmediate);
+    await place('c1', 'web');
+    expect(places()).toEqual(['web@c1']);
+    env.clock.advance(500);
+    await new Promise(setImmediate);
+    queue.stop();
+    expect(places()).toEqual([expect.stringMatching(/^web@c[23]$/)]);
   });
 
   test('stay on a failed agent during the configured grace period', async () => {

@@ -4,6 +4,8 @@ import { repeat, type Timer } from '../../../shared/env.ts';
 import { logRetried } from '../../../shared/failure-log.ts';
 import type { GossipEvent, GossipMember } from '../../gossip/types.ts';
 import { serverMember } from '../../rpc/server-members.ts';
+import { floatingOn } from '../../state/catalog/floating-records.ts';
+import { nameKey } from '../../state/collections/byte-text.ts';
 import { CatalogReconciler, type ServerRoster } from './catalog-reconciler.ts';
 import { Failover } from './floating/failover.ts';
 import type { LeaderContext } from './leader-context.ts';
@@ -13,6 +15,8 @@ import { MEMBER_TIME, RECONCILE_TIME, startTiming } from './leader-metrics.ts';
 const MAX_QUEUED_EVENTS = 1024;
 /** Time for the members to rejoin gossip after all servers have restarted. */
 const REJOIN_MS = 5000;
+/** An agent serves requests for seconds after it has left, and gateways may still place services on it. */
+const LATE_PLACEMENT_MS = 500;
 
 interface Task {
   readonly member: GossipMember;
@@ -26,7 +30,7 @@ export class ReconcileQueue {
   readonly #floating: Failover;
   readonly #serverJoined: () => void;
   #unsubscribe: (() => void) | undefined;
-  #timer: Timer | undefined;
+  #timers: readonly Timer[] = [];
   /** Set while a new leader may not know its members yet. */
   #rejoining: Timer | undefined;
   #tasks: Task[] = [];
@@ -45,7 +49,10 @@ export class ReconcileQueue {
   start(): void {
     const { env, lan, reconcileIntervalMs } = this.#options;
     this.#unsubscribe = lan.subscribe((event) => this.#onGossip(event));
-    this.#timer = repeat(env.clock, reconcileIntervalMs, () => this.reconcileAll());
+    this.#timers = [
+      repeat(env.clock, reconcileIntervalMs, () => this.reconcileAll()),
+      repeat(env.clock, LATE_PLACEMENT_MS, () => this.#moveLatePlacements()),
+    ];
     this.#rejoining = env.clock.setTimer(REJOIN_MS, () => {
       this.#rejoining = undefined;
       this.reconcileAll();
@@ -56,7 +63,7 @@ export class ReconcileQueue {
   stop(): void {
     this.#isStopped = true;
     this.#unsubscribe?.();
-    this.#timer?.cancel();
+    for (const timer of this.#timers) timer.cancel();
     this.#rejoining?.cancel();
     this.#floating.stop();
   }
@@ -107,6 +114,15 @@ export class ReconcileQueue {
       );
     await this.#sweep();
     reconciled();
+  }
+
+  async #moveLatePlacements(): Promise<void> {
+    const { lan, tables } = this.#options;
+    if (this.#isWorking || tables().floating.size === 0) return;
+    // Services that no agent could take wait for a new member.
+    const hasLate = ({ name, status }: GossipMember) =>
+      status === 'left' && floatingOn(tables(), nameKey(name)).length > 0;
+    if (!this.#floating.isStranded && lan.members().some(hasLate)) await this.#sweep();
   }
 
   /** Moves floating services left behind by an earlier leader or without a catalog node. */
