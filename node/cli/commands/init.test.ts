@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
@@ -159,5 +159,99 @@ describe('-primary', () => {
     expect(await errorOf(...valid, `-primary=${out}/dc2`)).toContain('use the directory of dc1');
     writeFileSync(join(out, 'token'), '');
     expect(await errorOf(...valid)).toContain("must hold only a token's secret");
+  });
+});
+
+const gateway = () => parseEnv(read('gateway/gateway.env'));
+const servers = (...hosts: number[]) => hosts.map((host) => `-address=10.0.0.${host}`);
+
+test.each([[[]], [['-update']]])(
+  '-application-hosts keeps tokens off client agents, with %j',
+  async (flags) => {
+    if (flags.length > 0) await init(...servers(1, 2));
+    expect(await init('-application-hosts', ...flags, ...servers(1, 2))).toMatchObject({ code: 0 });
+    for (const name of ['server1', 'server2'])
+      expect(config(name).floating_hosts).toEqual(['server1', 'server2']);
+    expect(config('client').acl).toMatchObject({ default_policy: 'deny' });
+    expect(config('client').acl.tokens).toEqual({});
+    expect(gateway()).toMatchObject({
+      GATEWAY_DISCOVERY: 'false',
+      GATEWAY_NODES_TLS_NAMES: 'server.dc1.consul',
+    });
+  },
+);
+
+test('-install-dir sets the paths in the files', async () => {
+  expect((await init('-install-dir=etc')).err).toBe('-install-dir must be an absolute path\n');
+  await init('-install-dir=/etc/proconsul');
+  expect(config('client').tls.defaults.key_file).toBe(join('/etc/proconsul/client/key.pem'));
+  expect(gateway().GATEWAY_NODES_CA).toBe(join('/etc/proconsul/gateway/ca.pem'));
+});
+
+describe('-update', () => {
+  const edit = (name: string, from: string, to: string) =>
+    writeFileSync(join(out, name), read(name).replace(from, to));
+
+  test("replaces a server, and keeps the secrets, the others' names and added entries", async () => {
+    await init('-application-hosts', '-install-dir=/etc/proconsul', ...servers(1, 2, 3));
+    edit('gateway/gateway.env', 'NODES=', 'NODES=https://dedicated:8501,');
+    edit('server2/agent.json', '"server1",', '"dedicated", "server1",');
+    const [before, key] = [config('server2'), read('server2/key.pem')];
+    expect(await init('-update', ...servers(9, 3, 2))).toMatchObject({ code: 0 });
+    const lists = {
+      retry_join: ['10.0.0.2', '10.0.0.3', '10.0.0.9'],
+      floating_hosts: ['dedicated', 'server2', 'server3', 'server4'],
+    };
+    expect([config('server2'), read('server2/key.pem')]).toEqual([{ ...before, ...lists }, key]);
+    expect(config('server4')).toMatchObject({
+      ...lists,
+      node_name: 'server4',
+      bind_addr: '10.0.0.9',
+      addresses: { https: '10.0.0.9' },
+      acl: before.acl,
+      encrypt: before.encrypt,
+      tls: { defaults: { key_file: join('/etc/proconsul/server4/key.pem'), verify_incoming: true } },
+    });
+    const certificate = new X509Certificate(read('server4/cert.pem'));
+    expect(certificate.checkIP('10.0.0.9')).toBe('10.0.0.9');
+    expect(certificate.verify(new X509Certificate(read('server2/ca.pem')).publicKey)).toBe(true);
+    if (isPosix) expect(statSync(join(out, 'server4/key.pem')).mode & 0o077).toBe(0);
+    expect(config('client').retry_join).toEqual(lists.retry_join);
+    expect(gateway().GATEWAY_NODES).toBe(
+      ['dedicated', ...lists.retry_join].map((host) => `https://${host}:8501`).join(','),
+    );
+  });
+
+  test('changes nothing for the same servers in another order, and then needs no CA key', async () => {
+    const flags = ['-application-hosts', '-address=a.example', '-address=fd00::1', ...servers(1)];
+    await init(...flags);
+    rmSync(join(out, 'consul-agent-ca-key.pem'));
+    expect((await init('-update', ...flags.toReversed())).out).toBe(`The files in ${out} are up to date\n`);
+    expect((await init('-update', ...servers(1, 2))).err).toContain('consul-agent-ca-key.pem');
+  });
+
+  test('a server that joins a sole one forms no cluster of its own, also after an interrupted update', async () => {
+    await init(...servers(1));
+    await init('-update', ...servers(1, 2, 3));
+    rmSync(join(out, 'server3/agent.json'));
+    await init('-update', ...servers(1, 2, 3));
+    expect(['server1', 'server2', 'server3'].map((name) => config(name).bootstrap_expect)).toEqual([3, 3, 3]);
+    expect(config('server3')).not.toHaveProperty('floating_hosts');
+  });
+
+  test("refuses missing and damaged files, and another cluster's", async () => {
+    const errorOf = async (...args: string[]) => (await init('-update', ...args)).err;
+    expect(await errorOf(...servers(1))).toContain('Error reading the cluster');
+    await init(...servers(1));
+    expect(await errorOf(...servers(2))).toContain('must include one of the servers');
+    expect(await errorOf('-datacenter=dc2', ...servers(1))).toContain('holds the datacenter dc1');
+    await init(`-out=${out}/other`);
+    const otherCa = [`-ca=${out}/other/consul-agent-ca.pem`, `-ca-key=${out}/other/consul-agent-ca-key.pem`];
+    expect(await errorOf(...otherCa, ...servers(1, 2))).toContain('The CA is not in');
+    edit('server1/agent.json', '"encrypt": "', '"encrypt": ');
+    expect(await errorOf(...servers(1, 2))).toBe(
+      `${join(out, 'server1/agent.json')} must be JSON without comments\n`,
+    );
+    expect(config('client').retry_join).toEqual(['10.0.0.1']);
   });
 });

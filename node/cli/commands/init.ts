@@ -3,17 +3,27 @@
 import { createPrivateKey, randomBytes, randomUUID, X509Certificate } from 'node:crypto';
 import { existsSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
-import { joinHostPort, systemText } from '../../../shared/formats/go-errors.ts';
+import { systemText } from '../../../shared/formats/go-errors.ts';
 import { readNamedFile, readPemFile } from '../../../shared/node/text-file.ts';
 import { assignment, recommendedConfig, recommendedFor } from '../../../shared/recommended-settings.ts';
 import { makeFolder } from '../../agent/data-dir.ts';
 import type { CertifiedKey } from '../../tls/credentials.ts';
 import { bool, command as defineCommand, int, list, text } from '../command.ts';
+import {
+  agentCertificate,
+  certificatePaths,
+  forApplicationHosts,
+  HTTPS_PORT,
+  jsonFile,
+  listenerSettings,
+  serverUrl,
+  type Validity,
+} from './init-files.ts';
+import { updateCluster } from './init-update.ts';
 import { type PrimaryDatacenter, readPrimaryDatacenter } from './primary-datacenter.ts';
 
-const HTTPS_PORT = 8501;
 const MAX_SERVERS = 99;
 const CA_FILE = 'consul-agent-ca.pem';
 const CA_KEY_FILE = 'consul-agent-ca-key.pem';
@@ -24,12 +34,16 @@ export const command = defineCommand({
 
   Writes the configuration of servers, client agents and a gateway, with a
   gossip key, certificates and ACL tokens that work from the first start.
-  Never replaces a file.
+  Replaces no file, except with -update.
 
       $ proconsul init -out /etc/proconsul -address 10.0.0.1 -address 10.0.0.2 -address 10.0.0.3
 
   With -primary, the new datacenter joins an existing one and shares its CA,
-  gossip key and tokens.`,
+  gossip key and tokens.
+
+  With -update, the -address flags name all servers that the cluster in -out
+  should have. A new address gets a folder, and the server lists in the other
+  files change. Secrets, other settings and former servers' folders stay.`,
   flags: {
     servers: int('Number of servers. Default 3.', 3),
     address: list(
@@ -47,15 +61,17 @@ export const command = defineCommand({
     ),
     'ca-key': text('The private key of -ca. It is not copied.'),
     'auto-encrypt': bool('Let the servers issue certificates to agents that use `auto_encrypt.tls`.'),
+    'application-hosts': bool(
+      'Keep the gateway and floating services, and so their tokens, off client agents. Each client agent then needs its own token.',
+    ),
+    update: bool('Apply -address and -application-hosts to the existing files in -out. Safe to repeat.'),
     days: int('Certificate validity in days. The CA is valid twice as long. Default 1825.', 1825),
     'data-dir': text(
       'Data directory of the agents and the gateway. Default /var/lib/proconsul.',
       '/var/lib/proconsul',
     ),
-    out: text(
-      'Output directory. Agents look for their files at the same path. Default proconsul.',
-      'proconsul',
-    ),
+    out: text('Output directory. Default proconsul.', 'proconsul'),
+    'install-dir': text('Absolute path at which the machines look for their folders. Default: that of -out.'),
   },
   maxArgs: 0,
   async run({ flags, io, isGiven }) {
@@ -66,13 +82,35 @@ export const command = defineCommand({
     const names = Array.from({ length: count }, (_, i) => `server${i + 1}`);
     const addresses = address.length > 0 ? address : names;
     const validity = { days, nowMs: io.clock.nowMs() };
-    const cluster = { addresses, dataDir: flags['data-dir'], datacenter, names, out, validity };
+    const installDir = flags['install-dir'] || out;
+    if (!isAbsolute(installDir)) throw new Error('-install-dir must be an absolute path');
+    const hasApplicationHosts = flags['application-hosts'];
+    if (flags.update) {
+      const home = flags.primary || out;
+      const authority = () =>
+        readAuthority(
+          flags.ca || join(home, CA_FILE),
+          flags['ca-key'] || join(home, CA_KEY_FILE),
+          validity.nowMs,
+        );
+      const saved = await updateCluster(out, {
+        addresses: address,
+        authority,
+        datacenter,
+        hasApplicationHosts,
+        validity,
+      });
+      return saved.map((path) => `==> Saved ${path}\n`).join('') || `The files in ${out} are up to date\n`;
+    }
+    const cluster = { addresses, dataDir: flags['data-dir'], datacenter, installDir, names, validity };
     const primary = primaryToJoin(flags.primary, flags['replication-token-file'], flags);
     const ofPrimary = (file: string) => (primary === undefined ? '' : join(flags.primary, file));
     const [ca, caKey] = [flags.ca || ofPrimary(CA_FILE), flags['ca-key'] || ofPrimary(CA_KEY_FILE)];
-    const adopted = adoptedAuthority(ca, caKey, validity.nowMs);
-    save(out, await filesOf({ ...cluster, adopted, primary, allowsAutoEncrypt: flags['auto-encrypt'] }));
-    return nextSteps(out, names, primary === undefined ? undefined : resolve(flags.primary));
+    const adopted = ca === '' && caKey === '' ? undefined : readAuthority(ca, caKey, validity.nowMs);
+    const files = await filesOf({ ...cluster, adopted, primary, allowsAutoEncrypt: flags['auto-encrypt'] });
+    save(out, hasApplicationHosts ? forApplicationHosts(files, names) : files);
+    const steps = nextSteps(out, cluster, primary === undefined ? undefined : resolve(flags.primary));
+    return hasApplicationHosts ? steps + nodeTokenStep(datacenter) : steps;
   },
 });
 
@@ -82,8 +120,8 @@ interface Cluster {
   readonly names: readonly string[];
   readonly datacenter: string;
   readonly dataDir: string;
-  readonly out: string;
-  readonly validity: { readonly days: number; readonly nowMs: number };
+  readonly installDir: string;
+  readonly validity: Validity;
   /** An existing CA to use instead of a new one. */
   readonly adopted: CertifiedKey | undefined;
   /** The datacenter to join, if this one is a secondary. */
@@ -110,8 +148,7 @@ function primaryToJoin(
 }
 
 /** @throws Error unless the files hold a valid CA and its key */
-function adoptedAuthority(certFile: string, keyFile: string, nowMs: number): CertifiedKey | undefined {
-  if (certFile === '' && keyFile === '') return undefined;
+function readAuthority(certFile: string, keyFile: string, nowMs: number): CertifiedKey {
   if (certFile === '' || keyFile === '') throw new Error('-ca and -ca-key must be given together');
   const read = (path: string) => readNamedFile(path, 'Error reading CA: ', readPemFile);
   const authority = { cert: read(certFile), key: read(keyFile) };
@@ -149,9 +186,9 @@ function check(
  * presence marks a complete run.
  */
 async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
-  const { addresses, adopted, allowsAutoEncrypt, dataDir, datacenter, names, out, primary, validity } =
+  const { addresses, adopted, allowsAutoEncrypt, dataDir, datacenter, installDir, names, primary, validity } =
     cluster;
-  const { createCaCertificate: createAuthority, createLeaf } = await import('../../tls/certificate.ts');
+  const { createCaCertificate: createAuthority } = await import('../../tls/certificate.ts');
   // The CA must outlive the leaf certificates in order to sign their renewals.
   const authority =
     adopted ?? createAuthority({ ...validity, days: 2 * validity.days, permittedDomains: [] });
@@ -174,35 +211,20 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
   if (primary === undefined) files.set(CA_FILE, authority.cert);
   if (adopted === undefined) files.set(CA_KEY_FILE, authority.key);
   else if (primary === undefined)
-    files.set(
-      'join.json',
-      `${JSON.stringify({ retry_join: addresses, encrypt: shared.encrypt }, null, 2)}\n`,
-    );
+    files.set('join.json', jsonFile({ retry_join: addresses, encrypt: shared.encrypt }));
 
   const installation = { servers: names.length, dataDir };
 
   /** @param address undefined for client agents, which share a folder */
   async function addAgent(folder: string, address: string | undefined, own: object): Promise<void> {
-    const name = `${address === undefined ? 'client' : 'server'}.${datacenter}.consul`;
-    const [ips, hosts] =
-      address === undefined ? [[], []] : isIP(address) === 0 ? [[], [address]] : [[address], []];
-    const { cert, key } = await createLeaf(authority, {
-      ...validity,
-      commonName: name,
-      dnsNames: [...hosts, name, 'localhost'],
-      ipAddresses: [...ips, '127.0.0.1'],
-      isForTls: true,
-    });
+    const { cert, key } = await agentCertificate(authority, validity, datacenter, address);
     const config = {
       ...shared,
       ...recommendedConfig(address === undefined ? 'agent' : 'server', installation),
-      addresses: { https: ips[0] ?? '0.0.0.0' },
-      ...(ips[0] !== undefined && { bind_addr: ips[0] }),
+      ...listenerSettings(address),
       tls: {
         defaults: {
-          ca_file: join(out, folder, 'ca.pem'),
-          cert_file: join(out, folder, 'cert.pem'),
-          key_file: join(out, folder, 'key.pem'),
+          ...certificatePaths(join(installDir, folder)),
           verify_incoming: true,
           verify_outgoing: true,
         },
@@ -211,7 +233,7 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
       },
       ...own,
     };
-    files.set(`${folder}/agent.json`, `${JSON.stringify(config, null, 2)}\n`);
+    files.set(`${folder}/agent.json`, jsonFile(config));
     files
       .set(`${folder}/ca.pem`, authority.cert)
       .set(`${folder}/cert.pem`, cert)
@@ -251,8 +273,8 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
     'gateway/gateway.env',
     // If an editor adds a BOM, systemd and shells lose only the first line.
     `# Settings for proconsul-gateway -config-file
-GATEWAY_NODES=${addresses.map((each) => `https://${joinHostPort(each, HTTPS_PORT)}`).join(',')}
-GATEWAY_NODES_CA="${join(out, 'gateway/ca.pem')}"
+GATEWAY_NODES=${addresses.map(serverUrl).join(',')}
+GATEWAY_NODES_CA="${join(installDir, 'gateway/ca.pem')}"
 GATEWAY_NODES_TLS_NAMES=server.${datacenter}.consul,client.${datacenter}.consul
 ${allowsAutoEncrypt ? 'GATEWAY_NODES_AUTO_ENCRYPT=true\n' : ''}GATEWAY_DATACENTER=${datacenter}
 GATEWAY_TOKEN=${gateway}
@@ -281,19 +303,25 @@ function save(out: string, files: ReadonlyMap<string, string>): void {
 
 const nextSteps = (
   out: string,
-  names: readonly string[],
+  { installDir, names }: Pick<Cluster, 'installDir' | 'names'>,
   primaryFolder: string | undefined,
 ) => `==> Saved the files of a secured cluster to ${out}
 
-Copy ${names.join(', ')}, client and gateway to the same path on their machines.
+Copy ${names.join(', ')}, client and gateway to ${installDir === out ? 'the same path' : installDir} on their machines.
 ${primaryFolder === undefined ? 'Keep the other files here: they grant full access to the cluster.' : `The CA and the tokens in ${primaryFolder} are valid in this datacenter too.`}
 
-  each server         proconsul agent -config-file ${out}/server1/agent.json     # use that server's folder
-  other machines      proconsul agent -config-file ${out}/client/agent.json
-  the gateway         proconsul-gateway -config-file ${out}/gateway/gateway.env
+  each server         proconsul agent -config-file ${installDir}/server1/agent.json     # use that server's folder
+  other machines      proconsul agent -config-file ${installDir}/client/agent.json
+  the gateway         proconsul-gateway -config-file ${installDir}/gateway/gateway.env
 
 API requests need a token:
 
   export CONSUL_HTTP_TOKEN=$(cat ${primaryFolder ?? out}/management.token)
   curl -H "X-Consul-Token: $CONSUL_HTTP_TOKEN" http://127.0.0.1:8500/v1/catalog/nodes
+`;
+
+const nodeTokenStep = (datacenter: string) => `
+Each client agent needs its own token in acl.tokens.agent:
+
+  proconsul acl token create -node-identity NODE_NAME:${datacenter}
 `;

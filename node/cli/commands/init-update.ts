@@ -1,0 +1,180 @@
+/** `init -update`: changes the servers in the files of an existing cluster, and keeps its secrets. */
+
+import { X509Certificate } from 'node:crypto';
+import { existsSync, readdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { parseEnv } from 'node:util';
+import { messageOf } from '../../../shared/errors.ts';
+import { readNamedFile } from '../../../shared/node/text-file.ts';
+import { makeFolder, writeFileAtomic } from '../../agent/data-dir.ts';
+import type { CertifiedKey } from '../../tls/credentials.ts';
+import {
+  type AgentFile,
+  agentCertificate,
+  CLIENT_FILE,
+  certificatePaths,
+  type Files,
+  forApplicationHosts,
+  GATEWAY_FILE,
+  listenerSettings,
+  serverUrl,
+  type Validity,
+  withSettings,
+} from './init-files.ts';
+
+interface Update {
+  /** Of all servers that the cluster should have. */
+  readonly addresses: readonly string[];
+  readonly datacenter: string;
+  readonly hasApplicationHosts: boolean;
+  /** Called only for a new server, so that the CA's key can otherwise be stored elsewhere. */
+  readonly authority: () => CertifiedKey;
+  readonly validity: Validity;
+}
+
+interface Server {
+  readonly folder: string;
+  readonly name: string;
+  readonly address: string;
+}
+
+/**
+ * An interrupted update is completed by the next one.
+ *
+ * @returns the paths of the files that it wrote
+ * @throws Error before writing anything if a file is invalid, or the files seem to be another cluster's
+ */
+export async function updateCluster(out: string, update: Update): Promise<string[]> {
+  const { addresses, datacenter } = update;
+  const found = readSettings(join(out, CLIENT_FILE)).datacenter;
+  if (found !== datacenter)
+    throw new Error(`${out} holds the datacenter ${found}, but -datacenter is ${datacenter}`);
+  const known = readServers(out);
+  const servers = known.filter(({ address }) => addresses.includes(address));
+  const former = known.filter((server) => !servers.includes(server));
+  const [model] = servers;
+  if (model === undefined)
+    throw new Error(
+      `-address must include one of the servers in ${out}: ${known.map(({ address }) => address).join(', ')}`,
+    );
+
+  const paths = [...known.map(({ folder }) => `${folder}/agent.json`), CLIENT_FILE, GATEWAY_FILE];
+  if (existsSync(join(out, 'join.json'))) paths.push('join.json');
+  const before = new Map(paths.map((path) => [path, read(join(out, path))]));
+  let files: Files = before;
+  let last = Math.max(...known.map(({ folder }) => Number(folder.replace('server', ''))));
+  for (const address of addresses) {
+    if (servers.some((server) => server.address === address)) continue;
+    const name = `server${++last}`;
+    const server = { address, folder: name, name };
+    servers.push(server);
+    files = new Map([...files, ...(await newServerFiles(server, join(out, model.folder), update))]);
+  }
+  files = withServerLists(files, servers, former);
+  if (update.hasApplicationHosts)
+    files = forApplicationHosts(
+      files,
+      servers.map(({ name }) => name),
+    );
+
+  const changed = [...files].filter(([path, text]) => text !== before.get(path));
+  for (const [path, text] of changed) {
+    makeFolder(dirname(join(out, path)), 0o700);
+    writeFileAtomic(join(out, path), text);
+  }
+  return changed.map(([path]) => join(out, path));
+}
+
+const read = (path: string) => readNamedFile(path, 'Error reading the cluster: ');
+
+function readSettings(path: string): AgentFile {
+  const text = read(path);
+  let settings: AgentFile;
+  try {
+    settings = { ...JSON.parse(text) };
+  } catch {
+    // The parser's message quotes the file, which holds secrets.
+    throw new Error(`${path} must be JSON without comments`);
+  }
+  for (const key of ['retry_join', 'floating_hosts'] as const)
+    if (!Array.isArray(settings[key] ?? [])) throw new Error(`${key} in ${path} must be a list`);
+  return settings;
+}
+
+function readServers(out: string): Server[] {
+  return readdirSync(out)
+    .filter((folder) => /^server\d+$/.test(folder) && existsSync(join(out, folder, 'agent.json')))
+    .map((folder) => {
+      const { bind_addr, node_name = folder } = readSettings(join(out, folder, 'agent.json'));
+      return { folder, name: node_name, address: bind_addr ?? hostName(join(out, folder, 'cert.pem')) };
+    });
+}
+
+/** Only its certificate records a server's host name. */
+function hostName(certFile: string): string {
+  const text = read(certFile);
+  try {
+    const name = new X509Certificate(text).subjectAltName?.match(/DNS:([^,]+)/)?.[1];
+    if (name === undefined) throw new Error('it has no DNS name');
+    return name;
+  } catch (error) {
+    throw new Error(`Cannot read the server's address from ${certFile}: ${messageOf(error)}`);
+  }
+}
+
+/** Copies the settings and secrets of the server in the directory `model`. `agent.json` is last, and so marks a complete folder. */
+async function newServerFiles(
+  { address, folder, name }: Server,
+  model: string,
+  update: Update,
+): Promise<Files> {
+  const [authority, trusted] = [update.authority(), read(join(model, 'ca.pem'))];
+  if (!trusted.includes(authority.cert.trim())) throw new Error(`The CA is not in ${join(model, 'ca.pem')}`);
+  const { cert, key } = await agentCertificate(authority, update.validity, update.datacenter, address);
+  const listeners = listenerSettings(address);
+  const config = withSettings(read(join(model, 'agent.json')), ({ addresses, tls }) => {
+    const certFile = tls?.defaults?.cert_file;
+    if (typeof certFile !== 'string')
+      throw new Error(`${join(model, 'agent.json')} does not set tls.defaults.cert_file`);
+    return {
+      node_name: name,
+      node_id: undefined,
+      advertise_addr: undefined,
+      advertise_addr_wan: undefined,
+      ...listeners,
+      addresses: { ...addresses, ...listeners.addresses },
+      tls: { ...tls, defaults: { ...tls?.defaults, ...certificatePaths(join(certFile, '../..', folder)) } },
+    };
+  });
+  return new Map([
+    [`${folder}/ca.pem`, trusted],
+    [`${folder}/cert.pem`, cert],
+    [`${folder}/key.pem`, key],
+    [`${folder}/agent.json`, config],
+  ]);
+}
+
+/** Keeps the order of each list, and entries that the operator added. */
+function withServerLists(files: Files, servers: readonly Server[], former: readonly Server[]): Files {
+  const updated = (list: readonly string[], entryOf: (server: Server) => string) => [
+    ...new Set([...list.filter((entry) => !former.map(entryOf).includes(entry)), ...servers.map(entryOf)]),
+  ];
+  const ofGateway = (text: string) =>
+    text.replace(/^(?:export +)?GATEWAY_NODES=.*/gm, (line) => {
+      const urls = parseEnv(line).GATEWAY_NODES?.match(/[^,\s]+/g) ?? [];
+      return `GATEWAY_NODES=${updated(urls, ({ address }) => serverUrl(address)).join(',')}`;
+    });
+  const ofAgent = (text: string) =>
+    withSettings(text, ({ bootstrap_expect, floating_hosts: hosts, retry_join = [] }) => ({
+      retry_join: updated(retry_join, ({ address }) => address),
+      floating_hosts: hosts?.length ? updated(hosts, ({ name }) => name) : hosts,
+      // With a sole server's value, a new server would form its own cluster.
+      bootstrap_expect: bootstrap_expect && servers.length,
+    }));
+  return new Map(
+    [...files].map(([path, text]) => {
+      if (path === GATEWAY_FILE) return [path, ofGateway(text)];
+      return [path, path.endsWith('.json') ? ofAgent(text) : text];
+    }),
+  );
+}
