@@ -66,6 +66,12 @@ export function findConsulExporter(): string | undefined {
   return existsSync(program) ? program : missing('consul_exporter (.cache/programs)');
 }
 
+/** Returns the directory with the ansible-playbook and ansible-lint that `.ci/run` installs. */
+export function findAnsible(): string | undefined {
+  const directory = join(import.meta.dirname, '../../.cache/conda/ansible/bin');
+  return existsSync(join(directory, 'ansible-lint')) ? directory : missing('Ansible (.cache/conda/ansible)');
+}
+
 /**
  * Finds a Python that can `import consul`: the one on PATH, or the system's, for which Debian installs
  * python3-consul.

@@ -43,7 +43,7 @@ const localize = (text: string) =>
     .replaceAll(/\b10\.0\.0\.(\d)/g, (_, n: string) => address(Number(n)))
     .replaceAll('10.0.0.$n', address(0).replace(/0$/, '$n'));
 
-const [init = '', toServers = '', verifyCommands = ''] = documentedCommands(
+const [init = '', toServers = '', verifyCommands = '', toOthers = ''] = documentedCommands(
   'operate/operations.md',
   'Day one',
 ).map(localize);
@@ -54,13 +54,6 @@ const [install = '', restarts = ''] = documentedCommands('operate/upgrading.md',
 const [listMachines = ''] = documentedCommands('operate/rotation.md', 'Preparation').map(localize);
 const [renew = ''] = documentedCommands('operate/rotation.md', 'Renewing certificates');
 const [, backup = ''] = /^[\d*/ ]+ root (.*)$/m.exec(cron) ?? [];
-const forClient = (text: string) => text.replace('1 2 3', `${CLIENT}`).replaceAll('server$n', 'client');
-const forGateway = (text: string) =>
-  text
-    .replace('1 2 3', `${GATEWAY}`)
-    .replaceAll('server$n', 'gateway')
-    .replace('agent.json', 'gateway.env')
-    .replace('--now proconsul', '--now proconsul-gateway');
 
 /** The operator's steps. The test asserts every line of output. */
 const STEPS = `
@@ -73,19 +66,22 @@ say "without a configuration: $(systemctl is-active proconsul proconsul-gateway 
 
 ${init}
 ${toServers}
-${forClient(toServers)}
 until (${verifyCommands}); do sleep 1; done
 . /etc/proconsul/env
 say "servers: $(proconsul operator raft list-peers | grep -c true)"
 
 printf '%s\\n' 'GATEWAY_PROCESSES=2 # a comment' 'export GATEWAY_DNS_LISTEN=127.0.0.1:8653' >>/etc/proconsul/gateway/gateway.env
-${forGateway(toServers)}
+${toOthers}
+# Both steps are safe to repeat.
+${toServers}
+${toOthers}
 on() {
   machine=$1; shift
   ssh root@$machine CONSUL_HTTP_TOKEN=$(cat /etc/proconsul/management.token) proconsul "$@"
 }
 until on ${address(GATEWAY)} kv put kept yes; do sleep 1; done
 say "gateway DNS: $(ssh ${address(GATEWAY)} grep -c :21CD /proc/net/tcp) listener"
+until on ${address(CLIENT)} kv get kept; do sleep 1; done
 on ${address(CLIENT)} services register -name=web -port=80
 say "web runs on: $(on ${address(GATEWAY)} catalog nodes -service=web | grep -c ${address(CLIENT)}) client"
 
@@ -106,7 +102,7 @@ say "new certificates on $(certificates | grep -cvxFf /before) machines"
 ssh ${address(GATEWAY)} 'chown root: /etc/proconsul.d/gateway.env && chmod 600 /etc/proconsul.d/gateway.env'
 cp /share/proconsul_*.deb .
 apt install ./proconsul_*.deb
-( ${install} ${forClient(install)} ${forGateway(install)} ) | grep 'still runs' | sort -u >&3
+( ${install.replace('1 2 3', `1 2 3 ${CLIENT} ${GATEWAY}`)} ) | grep 'still runs' | sort -u >&3
 ${restarts}
 ssh ${address(CLIENT)} systemctl restart proconsul
 ssh ${address(GATEWAY)} systemctl restart proconsul-gateway

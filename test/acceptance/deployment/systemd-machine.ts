@@ -1,4 +1,4 @@
-/** A container that boots systemd, shares this process's network and keeps its files across reboots. */
+/** A container that boots systemd and keeps its files across reboots. */
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -8,12 +8,17 @@ import { eventually } from '../../../shared/testing/eventually.ts';
 
 export class SystemdMachine implements AsyncDisposable {
   readonly #root: string;
+  readonly #namespace: string | undefined;
   #container: LocalProcess | undefined;
   #initPid = 0;
 
-  /** @param root a root file system, which the machine changes */
-  constructor(root: string) {
+  /**
+   * @param root      a root file system, which the machine changes
+   * @param namespace a network namespace. Without one, the machine shares this process's network, and runs no SSH server
+   */
+  constructor(root: string, namespace?: string) {
     this.#root = root;
+    this.#namespace = namespace;
   }
 
   write(path: string, content: string | Uint8Array, mode = 0o644): void {
@@ -32,7 +37,10 @@ export class SystemdMachine implements AsyncDisposable {
       program: 'systemd-nspawn',
       args: [
         ...['--quiet', '--register=no', '--keep-unit', '--resolv-conf=off', `--directory=${this.#root}`],
-        ...[`--machine=${basename(this.#root)}-${process.pid}`, '--boot', 'systemd.mask=ssh.service'],
+        ...[`--machine=${basename(this.#root)}-${process.pid}`, '--boot'],
+        this.#namespace === undefined
+          ? 'systemd.mask=ssh.service'
+          : `--network-namespace-path=/run/netns/${this.#namespace}`,
       ],
     });
     const { pid } = this.#container;
@@ -55,6 +63,7 @@ export class SystemdMachine implements AsyncDisposable {
     const enter = [
       `--target=${this.#initPid}`,
       '--mount',
+      '--net',
       '--pid',
       '--uts',
       '--ipc',

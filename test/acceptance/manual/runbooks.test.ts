@@ -75,9 +75,9 @@ describe.runIf(canUseNamespaces())('the runbooks', () => {
 
   beforeAll(async () => {
     machines = new Machines();
-    const [init, start, verify] = documentedCommands('operate/operations.md', 'Day one');
-    const [restrict, nodeToken] = documentedCommands('operate/operations.md', 'Application hosts');
-    await run(init + restrict + start);
+    const [, start, verify] = documentedCommands('operate/operations.md', 'Day one');
+    const [init, nodeToken] = documentedCommands('operate/operations.md', 'Application hosts');
+    await run(init + start);
     await eventually(() => run(`${verify.replace('proconsul doctor', '')}proconsul acl token list`));
     await run(nodeToken);
     await install(CLIENT, '/etc/proconsul/client');

@@ -1,0 +1,27 @@
+---
+# Deploys or updates a cluster. See docs/operate/ansible.md.
+- name: Prepare the cluster's files
+  hosts: proconsul_*
+  gather_facts: false
+  become: true
+  any_errors_fatal: true
+  tasks:
+    - name: Prepare the cluster's files
+      ansible.builtin.import_role:
+        name: proconsul
+        tasks_from: init
+
+- name: Deploy the servers
+  ansible.builtin.import_playbook: rollout.yml
+  vars:
+    proconsul_kind: server
+
+- name: Deploy the client agents
+  ansible.builtin.import_playbook: rollout.yml
+  vars:
+    proconsul_kind: client
+
+- name: Deploy the gateways
+  ansible.builtin.import_playbook: rollout.yml
+  vars:
+    proconsul_kind: gateway
