@@ -23,7 +23,7 @@ const HOSTS = 2 * HOSTS_PER_SITE;
 interface MachinesOptions {
   /** Each machine then needs `setClock` before it runs Proconsul. */
   readonly hasFakeClocks?: boolean;
-  /** Gives each host its own name, and shields it from other tests' load with a RAM disk and a higher priority. */
+  /** Gives each host its own name, and shields it from other tests' load with a RAM disk. */
   readonly isDedicated?: boolean;
   /** How long `systemctl reboot` keeps a host's service down. It returns after that time. */
   readonly rebootS?: number;
@@ -118,7 +118,7 @@ export class Machines implements Disposable {
     const variables = Object.entries(hasFakeClocks ? fakeClockEnv(`${root}/clock`) : {});
     const node = ['env', ...variables.map((each) => each.join('=')), process.execPath].join(' ');
     const shell = this.#isDedicated
-      ? `nice -n -10 unshare --uts sh -c 'hostname $0 && exec sh "$@"' host\${host##*.}`
+      ? `unshare --uts sh -c 'hostname $0 && exec sh "$@"' host\${host##*.}`
       : 'sh';
     return {
       proconsul: `exec ${node} ${agent} "$@"`,
