@@ -2,7 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { startCluster } from '../../../launch/local-cluster.ts';
+import { CURRENT } from '../../../launch/member.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
 
 const settings = {
   autopilot: { min_quorum: 3, server_stabilization_time: '0s' },
@@ -73,4 +75,14 @@ test('a server hands over its floating services on SIGTERM', async () => {
   leader.process.kill('SIGTERM');
   await leader.process.exited;
   expect((await nodes()).filter((name) => name !== leader.name)).toHaveLength(12);
+});
+
+test('servers of the last release confirm a leave', async () => {
+  await using cluster = await startCluster({ ...THREE, release: releaseBuild(LAST_RELEASES.at(-1)) });
+  const [upgraded, old] = cluster.servers;
+  await upgraded.crash();
+  await upgraded.run(CURRENT);
+  await cluster.waitUntilReady();
+  expect(await cluster.cli(upgraded, ['leave'])).toMatchObject({ code: 0 });
+  await expect.poll(() => cluster.call(old, 'status/peers')).toHaveLength(2);
 });
