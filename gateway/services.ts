@@ -14,6 +14,8 @@ import type { HeaderList } from './http/message.ts';
 import { createLayers, type Layers } from './layers.ts';
 import type { SharedBuckets } from './rate-limiter.ts';
 import { type CheckLimits, createRateLimits } from './rate-limits.ts';
+import type { TotalMetrics } from './routes/health.ts';
+import type { HeldElsewhere } from './routes/held-addresses.ts';
 import { createHolds, type Holds } from './routes/hold.ts';
 import { type OwnFaults, watchOwnFaults } from './routes/own-faults.ts';
 import { createHealthMetrics } from './routes/prometheus/health-metrics.ts';
@@ -27,7 +29,7 @@ import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
 import { type Changes, createChanges } from './routes/watch/changes.ts';
 import { reportConsumers } from './telemetry/consumers.ts';
 import { MemberReporter, type ReportEvent } from './telemetry/member-reports.ts';
-import { metricFamilies } from './telemetry/metrics.ts';
+import { type MetricSources, metricFamilies } from './telemetry/metrics.ts';
 import type { Upstream } from './upstream/attempt.ts';
 import { withinInvocationLimit } from './upstream/connection-limits.ts';
 import { registrationKeys } from './upstream/idempotency.ts';
@@ -41,10 +43,12 @@ export interface Runtime extends UpstreamOptions {
   readonly ownsEventLoop?: true;
   readonly sharedState: SharedState;
   readonly durableState?: SharedState | undefined;
+  readonly siblingState?: SharedState | undefined;
   /** Rate-limit buckets shared with other gateways or processes. */
   readonly sharedBuckets?: SharedBuckets | undefined;
-  /** Adds the metrics of the other processes behind the same port. */
-  readonly totalMetrics?: ((own: readonly MetricFamily[]) => Promise<readonly MetricFamily[]>) | undefined;
+  readonly heldElsewhere?: HeldElsewhere | undefined;
+  readonly busy?: MetricSources['busy'];
+  readonly totalMetrics?: TotalMetrics | undefined;
   /** Receives the lines of the access log. */
   readonly accessLines?: ((line: string) => void) | undefined;
   readonly redis?: { isDegraded(): boolean } | undefined;
@@ -85,6 +89,7 @@ const WATCH_LINGER_MS = 120_000;
 export function createServices(runtime: Runtime): Services {
   const upstream = createUpstream(runtime);
   const { isLongRunning, clock } = upstream;
+  const { busy, certificateLeftMs, heldElsewhere } = runtime;
   const layers = createLayers(upstream, runtime);
   const { live, coalescer } = layers;
   const changes = changesOf(live, upstream, layers);
@@ -96,7 +101,7 @@ export function createServices(runtime: Runtime): Services {
     virtualAgent: virtualAgentOf(live, upstream, layers, reportEvent, runtime.logger),
   };
   const callers = isLongRunning ? callerTableOf(runtime, upstream) : undefined;
-  const holds = createHolds({ ...upstream, ...agents, reportEvent, logger: runtime.logger });
+  const holds = createHolds({ ...upstream, ...agents, reportEvent, heldElsewhere, logger: runtime.logger });
   let reports: Timer | undefined;
   let faultWatch: OwnFaults | undefined;
   let isDraining = false;
@@ -134,13 +139,13 @@ export function createServices(runtime: Runtime): Services {
     resolvers: createDnsResolvers(layers.discovery, upstream, runtime.logger.named('dns')),
     metrics: () =>
       metricFamilies(
-        { ...upstream, ...layers, changes, holds, inFlight, certificateLeftMs: runtime.certificateLeftMs },
+        { ...upstream, ...layers, changes, holds, inFlight, busy, certificateLeftMs },
         runtime.redis,
         clock.monotonicMs(),
       ),
     start: () => {
       upstream.poller.start();
-      faultWatch ??= watchOwnFaults(live, upstream, layers.tokens, runtime.certificateLeftMs);
+      faultWatch ??= watchOwnFaults(live, upstream, layers.tokens, certificateLeftMs);
       reporter.start(faultWatch.current);
       reports ??= reportConsumers(reporter, live, upstream, runtime.logger, callers);
     },

@@ -65,6 +65,13 @@ export function orZero([must, parse]: readonly [string, Parse<number>]): readonl
   return [`be 0, or ${must}`, (given) => parse(given) ?? duration(0, 0)[1](given)];
 }
 
+export function orAuto([must, parse]: readonly [string, Parse<number>]): readonly [
+  string,
+  Parse<number | 'auto'>,
+] {
+  return [`${must}, or auto`, (given) => (given === 'auto' ? given : parse(given))];
+}
+
 export function integer(min: number, max: number): readonly [string, Parse<number>] {
   return [
     `be a whole number from ${min} to ${max}`,

@@ -12,6 +12,7 @@ import {
   integer,
   listOf,
   matching,
+  orAuto,
   orZero,
   type Parse,
   parseDnsConfig,
@@ -206,7 +207,7 @@ const SETTINGS = {
     scope: 'server',
   }),
   maxHeldPerAddress: setting('GATEWAY_MAX_HELD_PER_ADDRESS', {
-    help: 'Maximum held requests from one peer address, such as a proxy, divided among the processes. Further ones receive 429, and their instances rely on their TTL. 0 disables the limit.',
+    help: 'Maximum held requests from one peer address, such as a proxy. Further ones receive 429, and their instances rely on their TTL. 0 disables the limit.',
     type: integer(0, 1e6),
     default: '0',
   }),
@@ -223,9 +224,9 @@ const SETTINGS = {
     alias: 'GATEWAY_MAX_WAITS',
   }),
   processes: setting('GATEWAY_PROCESSES', {
-    help: 'Number of serving processes; 0 starts one per core.',
-    type: integer(0, 64),
-    default: '0',
+    help: 'Number of serving processes; 0 starts one per core, and auto at most eight of those.',
+    type: orAuto(integer(0, 64)),
+    default: 'auto',
     scope: 'server',
   }),
   mux: setting('GATEWAY_MUX', {
@@ -394,6 +395,8 @@ type Value<S> = S extends Setting<infer T> ? T : never;
 export type GatewaySettings = { readonly [K in keyof typeof SETTINGS]: Value<(typeof SETTINGS)[K]> } & {
   /** An explicit value is a decision, which gets no warning. */
   readonly isAclCacheTtlGiven: boolean;
+  /** The number of processes, if the divided limits above are the share of one. */
+  readonly dividedAmong?: number;
 };
 
 export const ALL_SETTINGS: readonly Setting[] = Object.values(SETTINGS);

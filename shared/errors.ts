@@ -139,3 +139,9 @@ export async function withErrorPrefix<T>(prefix: string, work: Promise<T>): Prom
     throw new Error(`${prefix}: ${messageOf(error)}`);
   }
 }
+
+/** Completes the refusal at a limit of which each process has only a share. */
+export const withDivision = (refusal: string, processes = 1): string =>
+  processes > 1
+    ? `${refusal} The limit is divided among ${processes} processes, and this one has used its share.`
+    : refusal;

@@ -24,6 +24,8 @@ export interface ReadCaches {
 export interface Stores {
   readonly sharedState: SharedState;
   readonly durableState?: SharedState | undefined;
+  /** Shared by the processes of one gateway. */
+  readonly siblingState?: SharedState | undefined;
 }
 
 /** Reads through a view that stays open until it has been unused for `idleMs`. */
@@ -36,7 +38,7 @@ const FIRST_RESPONSE_MS = 5000;
 export function createReadCaches(
   live: Dispatch,
   upstream: Upstream,
-  { sharedState, durableState }: Stores,
+  { sharedState, durableState, siblingState }: Stores,
 ): ReadCaches {
   const { poller: outage, settings, counters, isLongRunning, clock } = upstream;
   const limits = {
@@ -57,7 +59,7 @@ export function createReadCaches(
     dispatch: live,
     ttlMs: settings.aclCacheTtlMs,
     outage,
-    store: durableState,
+    store: durableState ?? siblingState,
     awaited: upstream.awaited,
     isLongRunning,
     clock,

@@ -8,7 +8,7 @@ import { messageOf } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { hashed } from '../http/secrets.ts';
 import type { SharedBuckets } from '../rate-limiter.ts';
-import type { SharedState } from './store.ts';
+import { type SharedState, withLocalCopy } from './store.ts';
 
 /** The subset of ioredis and ioredis-mock that the gateway uses. */
 export interface RedisClient {
@@ -88,23 +88,16 @@ export function createRedisLink(client: RedisClient, logger: Logger): RedisLink 
  * @param local read when Redis is unavailable or misses
  */
 export function createRedisState(link: RedisLink, local: SharedState): SharedState {
-  return {
-    get: async (key) =>
-      (await link.attempt((client) => client.getBuffer(REDIS_PREFIX + key))) ?? (await local.get(key)),
+  const shared: SharedState = {
+    get: async (key) => (await link.attempt((client) => client.getBuffer(REDIS_PREFIX + key))) ?? undefined,
     set: async (key, value, ttlMs) => {
       const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
-      const stored = link.attempt((client) => client.set(REDIS_PREFIX + key, bytes, 'PX', Math.ceil(ttlMs)));
-      await local.set(key, value, ttlMs);
-      await stored;
+      await link.attempt((client) => client.set(REDIS_PREFIX + key, bytes, 'PX', Math.ceil(ttlMs)));
     },
-    delete: async (key) => {
-      await Promise.all([local.delete(key), link.attempt((client) => client.del(REDIS_PREFIX + key))]);
-    },
-    close: async () => {
-      await local.close();
-      link.close();
-    },
+    delete: async (key) => void (await link.attempt((client) => client.del(REDIS_PREFIX + key))),
+    close: async () => link.close(),
   };
+  return withLocalCopy(shared, local);
 }
 
 /**

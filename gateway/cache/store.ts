@@ -29,6 +29,15 @@ export function layeredState(first: SharedState, second: SharedState): SharedSta
   };
 }
 
+/** Writes to both stores, and reads `local` only if `shared` misses or is unavailable. */
+export function withLocalCopy(shared: SharedState, local: SharedState): SharedState {
+  return {
+    ...layeredState(local, shared),
+    get: async (key) => (await shared.get(key)) ?? local.get(key),
+    close: async () => void (await Promise.all([local.close(), shared.close()])),
+  };
+}
+
 /**
  * A process-local LRU store.
  *

@@ -5,7 +5,7 @@
 
 import type { Context } from 'hono';
 import type { Clock, Timer } from '../../shared/env.ts';
-import { badRequest } from '../../shared/errors.ts';
+import { badRequest, withDivision } from '../../shared/errors.ts';
 import { concatChunks } from '../../shared/http/body.ts';
 import type { Logger } from '../../shared/log.ts';
 import { createGauge } from '../gauge.ts';
@@ -23,16 +23,14 @@ const MAX_DISCARD_MS = 10_000;
 const DISCARD_IDLE_MS = 1000;
 const METHODS: ReadonlySet<string> = new Set(['PUT', 'POST', 'PATCH', 'DELETE']);
 
-const OVER_BUDGET = textResponse(
-  503,
-  'The gateway is buffering too many uploads. Retry later, or raise GATEWAY_UPLOAD_BUDGET (-upload-budget).',
-  ['Retry-After', '1'],
-);
+const OVER_BUDGET =
+  'The gateway is buffering too many uploads. Retry later, or raise GATEWAY_UPLOAD_BUDGET (-upload-budget).';
 
 export function bodyLimit(
   services: Pick<Upstream, 'settings' | 'isLongRunning' | 'clock'> & { readonly logger: Logger },
 ): Wrapper {
-  const { bodyLimitBytes, uploadBudgetBytes } = services.settings;
+  const { bodyLimitBytes, dividedAmong, uploadBudgetBytes } = services.settings;
+  const overBudget = textResponse(503, withDivision(OVER_BUDGET, dividedAmong), ['Retry-After', '1']);
   const buffered = createGauge(services);
   const errorResponse = errorHandler(services.logger);
   /** A lone upload always fits, even if the budget is below the body limit. */
@@ -54,7 +52,7 @@ export function bodyLimit(
         share.add(bytes);
         return true;
       });
-      if (body === undefined) response = respond(exchange, OVER_BUDGET);
+      if (body === undefined) response = respond(exchange, overBudget);
       else {
         exchange.body = body;
         await exchange.admission?.bodyReceived();
@@ -76,7 +74,7 @@ export function bodyLimit(
     if (!(source instanceof Uint8Array) || source.length > bodyLimitBytes)
       return withUpload(next, c, new Upload(source));
     const { length } = source;
-    if (!fits(length, 0)) return Promise.resolve(respond(exchange, OVER_BUDGET));
+    if (!fits(length, 0)) return Promise.resolve(respond(exchange, overBudget));
     const share = buffered.open();
     share.add(length);
     exchange.body = { kind: 'bytes', bytes: source, isChunked: false };

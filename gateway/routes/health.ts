@@ -16,9 +16,12 @@ import { renderMetrics } from '../telemetry/metrics.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { TOKEN_REJECTED } from '../upstream/pool-poller.ts';
 
+/** Adds the metrics of the other processes behind the same port. @returns undefined if they are unknown */
+export type TotalMetrics = (own: readonly MetricFamily[]) => Promise<readonly MetricFamily[] | undefined>;
+
 interface Dependencies extends Upstream {
   readonly tokens: TokenValidator;
-  readonly totalMetrics?: ((own: readonly MetricFamily[]) => Promise<readonly MetricFamily[]>) | undefined;
+  readonly totalMetrics?: TotalMetrics | undefined;
   readonly certificateLeftMs?: (() => number) | undefined;
   metrics(): readonly MetricFamily[];
   isDraining(): boolean;
@@ -28,6 +31,11 @@ const DENIED = textResponse(403, "Permission denied: token lacks permission 'ope
 const UNDECIDED = textResponse(
   503,
   "No server is available to authorize this token. The gateway's own token (GATEWAY_TOKEN) needs none.",
+);
+/** Prometheus would take a partial sum for a restart. */
+const NO_TOTAL = textResponse(
+  503,
+  "The gateway's primary process did not respond with the metrics of all processes.",
 );
 
 export function ready(services: Dependencies): Handler {
@@ -68,7 +76,8 @@ export function metrics(services: Dependencies): Handler {
     if (!isOwn && token !== '' && services.tokens.aclsEnabled() === undefined)
       return respond(exchange, UNDECIDED);
     const own = services.metrics();
-    const text = renderMetrics((await services.totalMetrics?.(own)) ?? own);
-    return c.body(text, 200, { 'Content-Type': 'text/plain; version=0.0.4; charset=utf-8' });
+    const total = services.totalMetrics ? await services.totalMetrics(own) : own;
+    if (total === undefined) return respond(exchange, NO_TOTAL);
+    return c.body(renderMetrics(total), 200, { 'Content-Type': 'text/plain; version=0.0.4; charset=utf-8' });
   };
 }

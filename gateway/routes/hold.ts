@@ -9,14 +9,13 @@ import {
   KEEPALIVE_MS,
   MAX_AGE_MS,
 } from '../../shared/http/held-requests.ts';
-import type { Logger } from '../../shared/log.ts';
 import { exchangeOf, executionContextOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { discard, NO_BODY, textResponse, type UpstreamResponse } from '../http/message.ts';
 import type { Wrapper } from '../http/route.ts';
 import { splitTarget, withQuery } from '../http/target.ts';
-import type { ReportEvent } from '../telemetry/member-reports.ts';
 import { EmbeddingServers, mayCloseUnnoticed, withoutKeepAlive } from './embedding-servers.ts';
+import { AddressLimit, type AddressLimitOptions } from './held-addresses.ts';
 import { type AgentCallDependencies, agentCalls } from './proxy.ts';
 import { openStream, type Stream } from './watch/stream.ts';
 
@@ -32,8 +31,6 @@ export interface Holds {
 const MAX_RECHECKS = 64;
 /** After this time a recheck is not retried and stops counting, so that one silent agent cannot delay the others. */
 const RECHECK_LIMIT_MS = 1000;
-/** nginx's default of 512 connections per worker is used up by 256 held requests. */
-const WARN_PER_ADDRESS = 200;
 
 const STOPPING = textResponse(503, 'The gateway is stopping.');
 const TOO_MANY = textResponse(
@@ -45,14 +42,12 @@ const TOO_MANY_FROM_ADDRESS = textResponse(
   'Too many held requests from this address. Raise GATEWAY_MAX_HELD_PER_ADDRESS (-max-held-per-address).',
 );
 
-export function createHolds(
-  dependencies: AgentCallDependencies & { readonly logger: Logger; readonly reportEvent: ReportEvent },
-): Holds {
+export function createHolds(dependencies: AgentCallDependencies & AddressLimitOptions): Holds {
   const { clock, logger, settings, isLongRunning } = dependencies;
   const callAgent = agentCalls(dependencies);
   const shared = new HeldRequests(dependencies, mayCloseUnnoticed() ? KEEPALIVE_MS : MAX_AGE_MS);
   const servers = new EmbeddingServers(clock);
-  const addresses = new AddressLimit(settings.maxHeldPerAddress, logger, dependencies.reportEvent);
+  const addresses = new AddressLimit(dependencies);
   /** Callers whose recheck is yet to be sent. They count toward the limit, which therefore bounds this queue. */
   const disconnected: Exchange[] = [];
   let rechecks = 0;
@@ -94,7 +89,6 @@ export function createHolds(
       disconnected.push(caller);
       if (rechecks < MAX_RECHECKS) void sendQueued();
     });
-    addresses.add(caller.clientAddress);
     const leaveServer = servers.add(caller, stream);
     return stream;
   };
@@ -109,12 +103,12 @@ export function createHolds(
 
   const refusal = (caller: Exchange) => {
     if (isStopped || servers.isClosing(caller)) return STOPPING;
-    if (!addresses.admits(caller.clientAddress)) return TOO_MANY_FROM_ADDRESS;
     return shared.size + disconnected.length >= settings.maxInFlight ? TOO_MANY : undefined;
   };
 
   /** @returns the response that replaces the stream, if any */
   const authorize = async (caller: Exchange): Promise<UpstreamResponse | undefined> => {
+    if (!(await addresses.hasRoom(caller.clientAddress))) return TOO_MANY_FROM_ADDRESS;
     const response = await recheck(caller, 'opened', caller.gone);
     if (response.status === 200) return discard(response);
     if (response.status !== 404 && response.status !== 405) return response;
@@ -129,7 +123,11 @@ export function createHolds(
     route: (next) => async (c) => {
       const caller = exchangeOf(c);
       if (!isHold(caller)) return next(c);
-      const refused = refusal(caller) ?? (await authorize(caller)) ?? refusal(caller);
+      let refused = refusal(caller) ?? (await authorize(caller));
+      if (refused === undefined && isLongRunning) {
+        refused = (await addresses.add(caller.clientAddress)) ? refusal(caller) : TOO_MANY_FROM_ADDRESS;
+        if (refused !== undefined) addresses.delete(caller.clientAddress);
+      }
       if (refused !== undefined) return withoutKeepAlive(caller, respond(caller, refused));
       const { body } = isLongRunning ? hold(caller) : holdAlone(caller, c);
       const response = respond(caller, { status: 200, headers: EVENT_STREAM_HEADERS, body });
@@ -161,45 +159,6 @@ function openHeld(requests: HeldRequests, onEnd: (hasDisconnected: boolean) => v
   };
   requests.add(held);
   return held;
-}
-
-/** Counts held requests by peer, which is the proxy if there is one. Requests without a peer use no connection. */
-class AddressLimit {
-  readonly #counts = new Map<string, number>();
-  readonly #limit: number;
-  readonly #logger: Logger;
-  readonly #report: ReportEvent;
-  #hasWarned = false;
-
-  /** @param limit 0 for none */
-  constructor(limit: number, logger: Logger, report: ReportEvent) {
-    this.#report = report;
-    this.#limit = limit;
-    this.#logger = logger;
-  }
-
-  admits(address: string): boolean {
-    const held = this.#counts.get(address) ?? 0;
-    if (held < (this.#limit || WARN_PER_ADDRESS)) return true;
-    const message =
-      this.#limit === 0
-        ? 'held requests may exhaust a proxy; set GATEWAY_MAX_HELD_PER_ADDRESS to fit its connection limit'
-        : 'refusing held requests, so crashes are noticed by TTL; raise GATEWAY_MAX_HELD_PER_ADDRESS if the proxy has room';
-    if (!this.#hasWarned) this.#logger.warn(message, { address, held });
-    this.#hasWarned = true;
-    if (this.#limit === 0) void this.#report('held-requests');
-    return this.#limit === 0;
-  }
-
-  add(address: string): void {
-    if (address !== '') this.#counts.set(address, (this.#counts.get(address) ?? 0) + 1);
-  }
-
-  delete(address: string): void {
-    const left = (this.#counts.get(address) ?? 0) - 1;
-    if (left > 0) this.#counts.set(address, left);
-    else this.#counts.delete(address);
-  }
 }
 
 function isHold({ method, target }: Exchange): boolean {

@@ -16,6 +16,8 @@ export interface MetricSources {
   readonly views: Pick<Views, 'size'>;
   readonly retained: Pick<Views, 'size'>;
   readonly certificateLeftMs?: (() => number) | undefined;
+  /** This process's number, and how long its event loop has been busy. */
+  readonly busy?: (() => readonly [process: string, seconds: number]) | undefined;
   readonly holds: { size(): number };
   readonly changes: { size(): { readonly feeds: number; readonly streams: number; readonly bytes: number } };
 }
@@ -32,6 +34,7 @@ export function metricFamilies(
     retained,
     changes,
     holds,
+    busy,
     certificateLeftMs,
   }: MetricSources,
   redis: { isDegraded(): boolean } | undefined,
@@ -104,6 +107,15 @@ export function metricFamilies(
     gauge('streams', 'streams', 'Open watch streams.', { open: watchStats.streams }),
     gauge('held_requests', 'requests', 'Open held requests of registered instances.', { '': holds.size() }),
   ];
+  if (busy !== undefined)
+    families.push({
+      name: 'proconsul_gateway_busy_seconds_total',
+      unit: 's',
+      help: 'Time for which each process of a standalone gateway was busy. A rate near 1 means that it is saturated.',
+      kind: 'sum',
+      label: 'process',
+      values: [busy()],
+    });
   if (Number.isFinite(leftS))
     families.push({
       ...gauge(

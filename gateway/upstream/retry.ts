@@ -2,7 +2,7 @@
 
 import { type Backoff, backoffMs } from '../../shared/async/backoff.ts';
 import { sleep } from '../../shared/env.ts';
-import { ConsulError } from '../../shared/errors.ts';
+import { ConsulError, withDivision } from '../../shared/errors.ts';
 import { UNKNOWN_WRITE_SESSION } from '../../shared/http/request-id.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isBlockingQuery, type Upstream } from './attempt.ts';
@@ -90,7 +90,8 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     const send = (): Sent | undefined => {
       const atMs = clock.monotonicMs();
       const node = pick(request, tried, atMs);
-      if (node === undefined && last === undefined && prefer.kind !== 'only') throw tooMany(isLongLived);
+      if (node === undefined && last === undefined && prefer.kind !== 'only')
+        throw tooMany(isLongLived, settings.dividedAmong);
       if (node === undefined || (last !== undefined && !mayResend(node, atMs))) return undefined;
       if (last !== undefined) counters.retries.add(last.failure?.kind ?? 'none');
       // A retried blocking query uses the remaining wait.
@@ -229,9 +230,12 @@ function outcomeUnknown(where: string, cause?: UpstreamError): ConsulError {
   return new ConsulError('outcome-unknown', 502, text, { cause });
 }
 
-function tooMany(isLongLived: boolean): ConsulError {
+function tooMany(isLongLived: boolean, processes: number | undefined): ConsulError {
   const text = isLongLived
-    ? 'Too many blocking queries are waiting through this gateway. Raise GATEWAY_MAX_BLOCKING_QUERIES (-max-blocking-queries) or add gateways.'
+    ? withDivision(
+        'Too many blocking queries are waiting through this gateway. Raise GATEWAY_MAX_BLOCKING_QUERIES (-max-blocking-queries) or add gateways.',
+        processes,
+      )
     : 'Every agent has too many requests of this gateway in progress. Try again, or add agents.';
   return new ConsulError('rate-limited', 503, text);
 }

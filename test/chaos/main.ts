@@ -32,7 +32,7 @@ const HELP = `Injects faults into real servers under load and verifies the recor
 Without --script or --no-heavy, extra clients continuously list tens of thousands of keys.
 
   npm run chaos -- [--servers 3|5] [--minutes M] [--seed S] [--faults kill,pause,cut] [--through gateway|servers]
-  npm run chaos -- --outage kill|pause [--minutes M]
+  npm run chaos -- --outage kill|pause [--minutes M] [--processes N]
   npm run chaos -- --broken-links
   npm run chaos -- --cut-links
   npm run chaos -- --check FILE
@@ -43,6 +43,7 @@ Without --script or --no-heavy, extra clients continuously list tens of thousand
   --faults    fault kinds (default: all available); cut requires network namespaces (iproute2, root)
   --through   send requests through a gateway (default) or directly to random servers
   --script    ${Object.keys(SCRIPTS).join(', ')}: fixed faults instead of random ones
+  --processes with --outage, the number of gateway processes (default: 2)
   --outage    cuts off the leader of a secured cluster, then kills or pauses all servers and restarts the gateway;
               checks DNS, Prometheus discovery and heartbeats; requires network namespaces
   --broken-links
@@ -64,6 +65,7 @@ const { values } = parseArgs({
     servers: { type: 'string', default: '3' },
     minutes: { type: 'string' },
     outage: { type: 'string' },
+    processes: { type: 'string', default: '2' },
     'broken-links': { type: 'boolean', default: false },
     'cut-links': { type: 'boolean', default: false },
     seed: { type: 'string' },
@@ -156,7 +158,13 @@ async function startOutage(given: string): Promise<number> {
   if (!(minutes >= 0)) throw new Error('--minutes must be a number');
   if (values.inside === undefined) return runInside(AGENTS.length);
   const network = new Network(values.inside, AGENTS.length);
-  const run = await runOutage({ network, fault, phaseMs: (minutes * 60_000) / 3, logs: values.logs });
+  const run = await runOutage({
+    network,
+    fault,
+    processes: Number(values.processes),
+    phaseMs: (minutes * 60_000) / 3,
+    logs: values.logs,
+  });
   const results = verifyOutage(run);
   console.log(`${outageReport(run)}\n${verdictLines(results)}`);
   return results.every(({ passed }) => passed) ? 0 : 1;

@@ -127,5 +127,9 @@ function gatewayFamilies() {
     holds: { size: () => 0 },
     changes: { size: () => nothing },
   };
-  return metricFamilies({ ...measured, certificateLeftMs: () => 0 }, { isDegraded: () => false }, 0);
+  return metricFamilies(
+    { ...measured, certificateLeftMs: () => 0, busy: () => ['1', 0] },
+    { isDegraded: () => false },
+    0,
+  );
 }

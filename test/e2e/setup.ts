@@ -13,6 +13,7 @@ const CONFIGURE_SECURITY_THEMSELVES = [
   'openapi',
   'overload',
   'request-memory',
+  'several-processes',
   'sharing-switch',
   'tls',
   'unescaped-urls',

@@ -11,19 +11,22 @@ import { canUseNamespaces } from '../e2e/tools.ts';
 import { packagedExecutable } from '../packaged.ts';
 
 test.skipIf(!canUseNamespaces()).each([
-  ['kill', 'executable'],
-  ['pause', 'dist'],
-])('DNS, discovery, metrics and heartbeats outlast the servers (%s, %s)', async (fault, build) => {
-  const run = startProcess({
-    name: 'chaos',
-    args: [`${import.meta.dirname}/../chaos/main.ts`, '--outage', fault],
-    env: build === 'executable' ? { PROCONSUL_EXECUTABLE: await packagedExecutable() } : {},
-  });
-  onTestFinished(() => run.stop());
-  const { code } = await run.exited;
-  const report = run.output();
-  process.stdout.write(report);
-  expect(code, report).toBe(0);
-  for (const phase of PHASES) expect(report).toMatch(new RegExp(`^${phase} +[1-9]\\d* +\\d+\\.\\d `, 'm'));
-  expect(report).toMatch(/^write gap for the cut leader: \d+ ms, ending -?\d+ ms after the election/m);
-});
+  ['kill', 'executable', '4'],
+  ['pause', 'dist', '1'],
+])(
+  'DNS, discovery, metrics and heartbeats outlast the servers (%s, %s, processes: %s)',
+  async (fault, build, processes) => {
+    const run = startProcess({
+      name: 'chaos',
+      args: [`${import.meta.dirname}/../chaos/main.ts`, '--outage', fault, '--processes', processes],
+      env: build === 'executable' ? { PROCONSUL_EXECUTABLE: await packagedExecutable() } : {},
+    });
+    onTestFinished(() => run.stop());
+    const { code } = await run.exited;
+    const report = run.output();
+    process.stdout.write(report);
+    expect(code, report).toBe(0);
+    for (const phase of PHASES) expect(report).toMatch(new RegExp(`^${phase} +[1-9]\\d* +\\d+\\.\\d `, 'm'));
+    expect(report).toMatch(/^write gap for the cut leader: \d+ ms, ending -?\d+ ms after the election/m);
+  },
+);

@@ -11,7 +11,7 @@ import { ignoreAcceptErrors } from '../../../shared/node/bind-tcp.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../../shared/node/http1/malformed-requests.ts';
-import { http2Limits } from '../../../shared/node/http2-limits.ts';
+import { http2Limits, MIN_STREAMS } from '../../../shared/node/http2-limits.ts';
 import { admitStream, admitting, isResponding, openAccount } from '../../../shared/node/request-admission.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
@@ -31,8 +31,8 @@ export interface ListenerOptions {
    * Time allowed to receive a request, and at most a minute for its headers. HTTP/1.1 then responds with 408.
    */
   readonly requestTimeoutMs: number;
-  /** Lowers the limit of concurrent requests per HTTP/2 connection. */
-  readonly maxStreams?: number | undefined;
+  /** Whether a new HTTP/2 connection gets a low stream limit, so that its client opens others to other processes. */
+  readonly spreadsStreams?: (() => boolean) | undefined;
   readonly fetch: Fetch;
   readonly isDraining: () => boolean;
   readonly clock: Clock;
@@ -69,6 +69,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     socket.destroy();
   });
   const http2Server = openHttp2Server(options, sessions);
+  const spreadingServer = openHttp2Server(options, sessions, MIN_STREAMS);
   const isTls = options.tls !== undefined;
   const event = isTls ? 'secureConnection' : 'connection';
   // The built-in listener assumes HTTP/1.1, so detach it and call it only after protocol detection.
@@ -81,7 +82,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const acceptHttp2 = (socket: Socket) => {
     // An HTTP/2 session expects both directions to close together.
     socket.allowHalfOpen = false;
-    http2Server.emit('connection', socket);
+    (options.spreadsStreams?.() ? spreadingServer : http2Server).emit('connection', socket);
   };
   const fastPath = createFastPath({
     ...options,
@@ -139,8 +140,9 @@ function openHttp1Server(
 
 /** This server never listens; connections are passed to it. */
 function openHttp2Server(
-  { fetch, maxHeaderBytes, maxStreams }: ListenerOptions,
+  { fetch, maxHeaderBytes }: ListenerOptions,
   sessions: Set<ServerHttp2Session>,
+  maxStreams?: number,
 ) {
   const server = http2.createServer(http2Limits(maxHeaderBytes, maxStreams));
   server.on('session', (session) => {

@@ -14,7 +14,8 @@ import { lacksOutageDiscovery } from '../../cache/outage-discovery.ts';
 import { settingWarnings } from '../../setting-warnings.ts';
 import { describeSettings, parseSettings, SettingsError } from '../../settings.ts';
 import { withEnvFile } from './env-file.ts';
-import { runProcesses, STARTED, settingsPerProcess } from './processes.ts';
+import { STARTED } from './ipc-channel.ts';
+import { processCount, runProcesses, settingsPerProcess } from './processes.ts';
 
 /** Errors go to stderr, the rest to stdout. */
 function consoleSink(threshold: LogLevel): LogSink {
@@ -47,9 +48,7 @@ async function main(args: readonly string[]): Promise<number | undefined> {
   process.on('SIGUSR1', (signal) =>
     logger.info('signal ignored; metrics are available at GET /metrics', { signal }),
   );
-  // Windows cannot share a UDP socket between processes.
-  const cannotSharePorts = process.platform === 'win32' && settings.dnsListen !== 'none';
-  const processes = settings.processes || (cannotSharePorts ? 1 : availableParallelism());
+  const processes = processCount(settings, availableParallelism());
   if (processes > 1 && cluster.isPrimary) return runProcesses(processes, realEnv.clock, logger);
   limitRequestMemory((message) => logger.warn(message), processes);
   const starting = import('./start.ts').then(({ startGateway }) =>

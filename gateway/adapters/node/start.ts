@@ -5,18 +5,19 @@ import { hostname } from 'node:os';
 import { type Env, realEnv, sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
+import { requestMemory } from '../../../shared/http/request-memory.ts';
 import type { Logger } from '../../../shared/log.ts';
 import {
   type CertificateSource,
   untilExpiryMs,
   watchCertificates,
 } from '../../../shared/node/certificate-expiry.ts';
-import { MIN_STREAMS } from '../../../shared/node/http2-limits.ts';
 import { onLostLines } from '../../../shared/node/log-output.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { trustSystem } from '../../../shared/node/system-trust.ts';
 import { onUnhandledRejections } from '../../../shared/node/unhandled-rejections.ts';
 import { createApp } from '../../app.ts';
+import { withLocalCopy } from '../../cache/store.ts';
 import { untilIdle } from '../../gauge.ts';
 import { createServices, type Services } from '../../services.ts';
 import type { GatewaySettings } from '../../settings.ts';
@@ -26,7 +27,8 @@ import { gatewayCertificates } from './certificates.ts';
 import { openDnsListener } from './dns-listener.ts';
 import { openFileState } from './file-state.ts';
 import { type Listener, openListener } from './listener.ts';
-import { connectToPrimary, PROCESS_SLOT } from './processes.ts';
+import { PROCESS_SLOT } from './processes.ts';
+import { connectToPrimary } from './siblings.ts';
 import { readTlsIdentity } from './tls-identity.ts';
 import { loadUiFiles } from './ui-assets.ts';
 
@@ -47,6 +49,8 @@ export interface RunningGateway {
 
 /** How long a stopping gateway still accepts connections, so that load balancers see `/ready` fail first. */
 const MAX_LINGER_MS = 1000;
+/** What one process needs for two Prometheus servers that each watch 10,000 services. */
+const WATCH_ROOM = { requests: 20_000, bytes: 448 * 1024 * 1024 };
 
 /** @throws the system's error if an address cannot be bound, SettingsError if a certificate is unusable */
 export async function startGateway({
@@ -77,7 +81,11 @@ export async function startGateway({
     transport,
     sharedBuckets: siblings?.buckets,
     totalMetrics: siblings?.total,
+    heldElsewhere: siblings?.heldElsewhere,
+    siblingState: siblings?.state,
+    busy: () => [slot().replace(/\/.*/, ''), Math.floor(performance.eventLoopUtilization().active) / 1000],
     ...store,
+    ...(siblings && redisUrl === '' && { sharedState: withLocalCopy(siblings.state, store.sharedState) }),
     durableState: stateDir === '' ? undefined : openFileState({ folder: stateDir, clock, logger }),
     accessLines: accessFile?.write,
     ui: settings.ui ? loadUiFiles(logger) : undefined,
@@ -99,8 +107,7 @@ export async function startGateway({
     listener = await openListener({
       ...settings,
       ...settings.listen,
-      // A connection stays in one process, which has only a share of the limits for requests to agents.
-      maxStreams: cluster.worker && MIN_STREAMS,
+      spreadsStreams: cluster.worker && lacksRoomForWatches(services),
       tls,
       clock,
       fetch,
@@ -127,10 +134,23 @@ export async function startGateway({
   };
 }
 
+/** A connection stays in one process, whose share of the limits must then suffice for all of its streams. */
+function lacksRoomForWatches({ pool, settings, transport }: Services): () => boolean {
+  const isSmall = settings.maxInFlight <= WATCH_ROOM.requests || requestMemory.limitBytes < WATCH_ROOM.bytes;
+  let hasMultiplexed = false;
+  return () => {
+    hasMultiplexed ||= pool.nodes().some(({ url }) => transport.maxBlockingQueries?.(url) !== undefined);
+    return isSmall || !hasMultiplexed;
+  };
+}
+
+function slot(): string {
+  return (cluster.worker && process.env[PROCESS_SLOT]) ?? '1/1';
+}
+
 /** Undefined if the system chooses the port, which a restart then changes too. */
 function nameOf({ listen: { host, port } }: GatewaySettings): string | undefined {
-  const slot = (cluster.worker && process.env[PROCESS_SLOT]) ?? '1/1';
-  return port === 0 ? undefined : `${hostname()}/${joinHostPort(host, port)}#${slot}`;
+  return port === 0 ? undefined : `${hostname()}/${joinHostPort(host, port)}#${slot()}`;
 }
 
 /** @returns a function that flushes the exporters */

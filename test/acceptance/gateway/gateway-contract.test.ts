@@ -37,7 +37,14 @@ afterAll(async () => {
   project.remove();
 });
 
-describe.each(RUNTIMES)('$name', ({ name, prefix, dotSegments = [], start }) => {
+const FOUR_PROCESSES = {
+  ...RUNTIMES[0],
+  name: 'Node, standalone, four processes',
+  start: (deployment) =>
+    RUNTIMES[0].start({ ...deployment, settings: { ...settings, GATEWAY_PROCESSES: '4' } }),
+};
+
+describe.each([...RUNTIMES, FOUR_PROCESSES])('$name', ({ name, prefix, dotSegments = [], start }) => {
   let server: LocalProcess;
   let port = 0;
   const url = (path: string) => `http://127.0.0.1:${port}${prefix}${path}`;
@@ -98,7 +105,7 @@ describe.each(RUNTIMES)('$name', ({ name, prefix, dotSegments = [], start }) => 
   test('serves its built-in endpoints', async () => {
     expect(await text('/health')).toBe('ok\n');
     expect(JSON.parse(await text('/openapi.json')).paths).toHaveProperty(['/v1/watch']);
-    expect(await text('/metrics')).toContain('proconsul_gateway_pool_nodes{state="leader"} 1');
+    await expect.poll(() => text('/metrics')).toContain('proconsul_gateway_pool_nodes{state="leader"} 1');
   });
 
   test("passes /v1 through the host app's middleware", async () => {

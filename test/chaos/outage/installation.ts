@@ -28,12 +28,12 @@ export class Installation {
   }
 
   /** Starts no process. @param logs the directory for one log file per process */
-  static async create(network: Network, logs: string | undefined): Promise<Installation> {
+  static async create(network: Network, logs: string | undefined, processes = 2): Promise<Installation> {
     const cluster = new LocalCluster({ network: hostsOf(network), logs });
     const clients = AGENTS.length - SERVERS.length;
     await cluster.add({ servers: SERVERS.length, clients, isSecured: true, hasGateway: false });
     const installation = new Installation(cluster);
-    await installation.#addGateway('gateway', 0, { GATEWAY_PROCESSES: '2' });
+    await installation.#addGateway('gateway', 0, { GATEWAY_PROCESSES: `${processes}` });
     return installation;
   }
 
@@ -57,7 +57,7 @@ export class Installation {
     this.#cluster.agents[agent]?.process.kill(signal);
   }
 
-  /** Adds to `gateway.env` only what Compose adds for DNS, and a second process. */
+  /** Adds to `gateway.env` only what Compose adds for DNS, and the number of processes. */
   startGateway(): void {
     this.#cluster.firstGateway.start();
   }

@@ -10,6 +10,8 @@ import { AGENTS, GATEWAY_URL, Installation, SERVERS } from './installation.ts';
 import type { Client, OutageRun, Phase, Sample } from './report.ts';
 
 export interface OutageOptions {
+  /** Of the gateway. */
+  readonly processes: number;
   readonly network: Network;
   /** `kill` resets the servers' connections. `pause` leaves them silent, like a failed machine or switch. */
   readonly fault: 'kill' | 'pause';
@@ -48,7 +50,7 @@ const ROUNDS: Readonly<Record<Phase, number>> = {
 
 /** @throws Error if the cluster fails to start or to recover; all processes are stopped first */
 export async function runOutage(options: OutageOptions): Promise<OutageRun> {
-  const cluster = await Installation.create(options.network, options.logs);
+  const cluster = await Installation.create(options.network, options.logs, options.processes);
   const load = new Load();
   try {
     for (const agent of AGENTS) cluster.startAgent(agent);
