@@ -66,6 +66,13 @@ const COUNTERS = {
     'Requests refused with 429, and DNS queries with REFUSED.',
     ['token', 'address'],
   ],
+  memory: [
+    'proconsul_gateway_memory_limit_total',
+    'event',
+    'requests',
+    'Requests and connections refused at the memory limit. They also count as 5xx responses.',
+    ['refused'],
+  ],
   delayed: [
     'proconsul_gateway_callers_delayed_total',
     'event',

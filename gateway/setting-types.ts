@@ -60,7 +60,7 @@ export function duration(minMs: number, maxMs: number): readonly [string, Parse<
   ];
 }
 
-/** Also accepts a duration of 0. */
+/** Also accepts 0. */
 export function orZero([must, parse]: readonly [string, Parse<number>]): readonly [string, Parse<number>] {
   return [`be 0, or ${must}`, (given) => parse(given) ?? duration(0, 0)[1](given)];
 }

@@ -2,6 +2,7 @@
 
 import { parseServerAddress } from '../shared/dns/addresses.ts';
 import type { DnsSettings } from '../shared/dns/config.ts';
+import { MIN_MEMORY_LIMIT_BYTES } from '../shared/http/request-memory.ts';
 import { type LogLevel, parseLogLevel } from '../shared/log.ts';
 import { REPORT_INTERVAL_MS } from '../shared/model/consumers.ts';
 import { otlpEndpoint } from '../shared/telemetry/otlp-endpoint.ts';
@@ -199,6 +200,12 @@ const SETTINGS = {
     help: 'Maximum concurrent requests per process, including blocking queries and DNS queries. Further requests receive 503 or SERVFAIL, except for a tenth more from callers that each hold under 1 % of the limit. Held requests have a separate limit of the same size.',
     type: integer(1, 1e6),
     default: '50000',
+  }),
+  memoryLimitBytes: setting('GATEWAY_MEMORY_LIMIT', {
+    help: 'Memory within which requests and connections are admitted, in bytes, divided among the processes. 0 uses that of the machine or cgroup.',
+    type: orZero(integer(MIN_MEMORY_LIMIT_BYTES, 2 ** 44)),
+    default: '0',
+    scope: 'server',
   }),
   shareCapacity: setting('GATEWAY_SHARE_CAPACITY', {
     help: 'During an overload, serve the callers that have used the least processing time first. If false, requests run in their order of arrival.',

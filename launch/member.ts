@@ -69,8 +69,12 @@ export abstract class Member {
   }
 
   /** Starts the build that last ran, without waiting for readiness. @param flags apply to this run only */
-  start(flags: readonly string[] = []): void {
-    this.#process = this.launcher.spawn({ name: this.name, ...this.command(this.#build, flags) });
+  start(flags: readonly string[] = [], overrides: Pick<ProcessOptions, 'wrapper'> = {}): void {
+    this.#process = this.launcher.spawn({
+      name: this.name,
+      ...this.command(this.#build, flags),
+      ...overrides,
+    });
   }
 
   /** Stops the running process, if any, and starts this build. */

@@ -137,9 +137,13 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
       stored ?? (isViewUsable ? markedStale(viewed, Math.floor(viewAgeMs), viewed.contactMs) : undefined)
     );
   };
-  const tryPool = async (next: Dispatch, request: PoolRequest): Promise<Outcome> => {
+  const tryPool = async (
+    next: Dispatch,
+    request: PoolRequest,
+    sent?: Promise<UpstreamResponse>,
+  ): Promise<Outcome> => {
     try {
-      const response = await next({ ...request, retryForMs });
+      const response = await (sent ?? next({ ...request, retryForMs }));
       if (await isLeadershipLost(response)) return { isUsable: false, response };
       if (response.status === 403) await evict(keyOf(request));
       else void store(request, response);
@@ -160,10 +164,11 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     next: Dispatch,
     request: PoolRequest,
     maxStaleMs: number,
+    sent?: Promise<UpstreamResponse>,
   ): Promise<UpstreamResponse> => {
     // A blocking query that returned at once would make its client spin.
     const mayWait = request.kind.blocking !== undefined;
-    const attempt = mayWait || !outage.isOutage() ? tryPool(next, request) : undefined;
+    const attempt = mayWait || !outage.isOutage() ? tryPool(next, request, sent) : undefined;
     const graceMs = outage.isDegraded() ? DEGRADED_GRACE_MS : GRACE_MS;
     if (attempt === undefined || !(mayWait || (await settlesWithin(attempt, graceMs, outage)))) {
       // Recalling may have to validate the token, which can take longer than the read.
@@ -184,12 +189,19 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     if (leftMs <= 0 || request.cancel.isCancelled || isHopeless()) throw outcome.error;
     return next({ ...request, retryForMs: leftMs });
   };
+  /** Waits outside the async functions, whose frames would add a kilobyte to each blocking query. */
+  const waitWithFallback = (next: Dispatch, request: PoolRequest, maxStaleMs: number) => {
+    const sent = next({ ...request, retryForMs });
+    const resume = () => readWithFallback(next, request, maxStaleMs, sent);
+    return sent.then(resume, resume);
+  };
   /** A refusal may be the last sign of a policy edit before an outage, and the token may have other stored responses. */
   const revalidateIfRefused = (request: PoolRequest, response: UpstreamResponse) =>
     response.status === 403 ? tokens.revalidate(request).then(() => response) : response;
   const layer: Layer = (next) => (request) => {
     const maxStaleMs = allowedAgeMs(request);
-    const pending = maxStaleMs === undefined ? next(request) : readWithFallback(next, request, maxStaleMs);
+    const read = request.kind.blocking === undefined ? readWithFallback : waitWithFallback;
+    const pending = maxStaleMs === undefined ? next(request) : read(next, request, maxStaleMs);
     return storesWithAcls ? pending.then((response) => revalidateIfRefused(request, response)) : pending;
   };
   const keep = (request: PoolRequest, response: ViewResponse): void => {

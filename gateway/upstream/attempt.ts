@@ -4,6 +4,7 @@ import { interruptionPacer } from '../../shared/async/burst-pacer.ts';
 import type { TokenBucket } from '../../shared/async/token-bucket.ts';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
+import { requestMemory } from '../../shared/http/request-memory.ts';
 import type { Counters } from '../counters.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { onStreamEnd } from '../http/streams.ts';
@@ -76,7 +77,9 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
   const addLoad = (node: PoolNode, isBlocking: boolean, load: number): void => {
     if (!isLongRunning) return;
     node.outstanding += load;
-    if (isBlocking) node.blockingQueries += load;
+    if (!isBlocking) return;
+    node.blockingQueries += load;
+    requestMemory.addWaits(load);
   };
   return (request) => {
     const { node, kind, cancel, method, target, headers, requestId, digest, body } = request;

@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
-import { MAX_STREAMS } from '../../shared/wire/connection.ts';
 import { KIND, RESET, WINDOW_BYTES } from '../../shared/wire/frames.ts';
 import { isBuffered, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { type AgentRequest, FakeWireAgent } from '../testing/fake-wire-agent.ts';
@@ -275,7 +274,7 @@ describe('an agent without multiplexing', () => {
 
 test("reports an agent's blocking query capacity and disconnects from a removed agent", async () => {
   await connected();
-  expect(transport.maxBlockingQueries?.(agent.url)).toBe(MAX_STREAMS);
+  expect(transport.maxBlockingQueries?.(agent.url)).toBe(16_000);
   const last = dispatch();
   await arrived(1);
   transport.forget(agent.url);

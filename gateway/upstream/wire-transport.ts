@@ -42,6 +42,8 @@ const TICK_MS = 100;
  */
 const READS_PER_BATCH = 16;
 const WRITES_PER_BATCH = 32;
+/** Blocking queries leave these to short requests and to the polls of the pool. */
+const RESERVED_STREAMS = 384;
 
 interface AgentLink {
   connection: Connection | undefined;
@@ -221,7 +223,9 @@ export function createWireTransport(options: WireTransportOptions): Transport {
     },
     maxBlockingQueries(baseUrl) {
       const connection = links.get(baseUrl)?.connection;
-      return connection?.isUsable && connection.isHandshakeComplete ? MAX_STREAMS : undefined;
+      return connection?.isUsable && connection.isHandshakeComplete
+        ? MAX_STREAMS - RESERVED_STREAMS
+        : undefined;
     },
     forget(baseUrl) {
       links.get(baseUrl)?.connection?.leave();

@@ -4,13 +4,14 @@ import { availableParallelism } from 'node:os';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
-import { limitRequestMemory } from '../../shared/node/request-admission.ts';
+import { limitRequestMemory, reportMemoryRefusals } from '../../shared/node/request-admission.ts';
 import { otlpEndpoint } from '../../shared/telemetry/otlp-endpoint.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { CacheValidity } from '../cache/cache-validity.ts';
 import type { Config } from '../config/config.ts';
 import { type HttpServer, startHttpServer } from '../http/http-server.ts';
 import type { BoundAddress, ListenAddress } from '../http/options.ts';
+import { defineMetric } from '../lib/metric-definitions.ts';
 import type { Metrics } from '../lib/metrics.ts';
 import { canSharePorts } from '../threads.ts';
 import type { AgentTls } from '../tls/agent-tls.ts';
@@ -18,6 +19,13 @@ import type { createAgentApi } from './agent-api.ts';
 import type { Core } from './core.ts';
 import type { AuditLog } from './logging/audit-log.ts';
 import { loadUiAssets, uiFolder } from './ui-assets.ts';
+
+const MEMORY_REFUSALS = defineMetric(
+  'counter',
+  'api.memory_limit.refused',
+  'requests',
+  'HTTP requests, RPCs and connections refused at the memory limit.',
+);
 
 export async function startHttp(
   { config, env, log }: { readonly config: Config; readonly env: Env; readonly log: Logger },
@@ -31,7 +39,9 @@ export async function startHttp(
   lookups: LookupCounter | undefined,
 ): Promise<HttpServer | undefined> {
   // The RPC listener shares this limit.
-  limitRequestMemory((message) => log.warn(message));
+  limitRequestMemory(config.memoryMaxBytes);
+  const refusals = metrics.counter(MEMORY_REFUSALS);
+  reportMemoryRefusals(log, () => refusals.add(1));
   if (config.httpThreads > 0 && !canSharePorts)
     log.warn('Ignoring performance.http_threads, because threads cannot share a port on this system');
   const listen = listenAddresses(config);

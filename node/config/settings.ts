@@ -9,6 +9,7 @@ import { isIP } from 'node:net';
 import { metadataProblem } from '../../shared/catalog/metadata.ts';
 import { parseServerAddress } from '../../shared/dns/addresses.ts';
 import { DNS_SETTINGS } from '../../shared/dns/config.ts';
+import { MIN_MEMORY_LIMIT_BYTES } from '../../shared/http/request-memory.ts';
 import { AutopilotSettings, DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
 import { REPORT_INTERVAL_MS } from '../../shared/model/consumers.ts';
 import { CheckDefinition, ServiceDefinition } from '../../shared/model/definitions.ts';
@@ -455,6 +456,15 @@ export const SETTINGS = struct('', {
       },
     ),
     kvMaxValueSize: int('Maximum size of a KV value in bytes.', { default: 524_288, self: 'KVMaxValueSize' }),
+    memoryMaxBytes: checked(
+      int(
+        'Memory within which requests and connections are admitted, in bytes. 0 uses that of the machine or cgroup.',
+      ),
+      (given, key) =>
+        given !== 0 &&
+        given < MIN_MEMORY_LIMIT_BYTES &&
+        `${key} must be 0 or at least ${MIN_MEMORY_LIMIT_BYTES}`,
+    ),
     stateMaxBytes: int(
       "Storage quota: above it, writes that grow the state get status 507, apart from small reserves for registrations, sessions, locks and ACLs. The leader's value applies. 0: a third of the heap limit or a quarter of the available memory, whichever is less.",
       { min: 0 },

@@ -5,8 +5,8 @@ import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 
 import type { Socket } from 'node:net';
 import type { TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
+import { streamAdmission } from '../../shared/node/connection-memory.ts';
 import { http2Limits } from '../../shared/node/http2-limits.ts';
-import { admitStream } from '../../shared/node/request-admission.ts';
 import { loadHttp2 } from '../lib/builtin-http.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 import { Http2Response, http2Request } from './http2-message.ts';
@@ -39,17 +39,19 @@ export function enableHttps(server: Server, options: HttpsOptions): Http2Session
   http2.on('session', (session) => {
     sessions.add(session);
     session.once('close', () => sessions.delete(session));
-  });
-  http2.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
-    const request = http2Request(stream, headers);
-    if (admitStream(stream, request.url, request.rawHeaders))
-      dispatch(request, new Http2Response(stream, headers[':method'] === 'HEAD'));
+    const admitStream = streamAdmission(session);
+    session.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
+      const request = http2Request(stream, headers);
+      if (admitStream(stream, request.url, request.rawHeaders))
+        dispatch(request, new Http2Response(stream, headers[':method'] === 'HEAD'));
+    });
   });
   // Intercept the built-in listener, so that it receives only decrypted HTTP/1.1 connections.
   const [serve] = server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
   server.removeAllListeners('connection');
   const accept = acceptSecurely({
     options: tls,
+    mayRefuse: true,
     handshakeTimeoutMs,
     clock,
     onPlain(socket) {

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
 import { loadTls } from '../../shared/node/builtin-tls.ts';
+import { admitTls, countTls } from '../../shared/node/connection-memory.ts';
 import type { HandshakeQueue } from './handshake-queue.ts';
 import { isServiceCertificate } from './spiffe.ts';
 
@@ -20,6 +21,8 @@ export interface TlsAcceptOptions {
   readonly clock: Clock;
   /** Without a queue, every handshake starts immediately. */
   readonly queue?: HandshakeQueue;
+  /** Closes new connections at the memory limit. On the RPC port, any of them may be for Raft. */
+  readonly mayRefuse?: boolean;
   readonly onSecure: (socket: TLSSocket) => void;
   /** Receives a plaintext socket with its first bytes unread. */
   readonly onPlain: (socket: Socket) => void;
@@ -60,7 +63,11 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
       socket.unshift(first);
       const options = first[0] === HANDSHAKE ? listening.options() : undefined;
       if (options === undefined) return onPlain(socket);
-      const start = () => void serverFor(options).emit('connection', socket);
+      const start = () => {
+        if (!listening.mayRefuse) countTls(socket);
+        else if (!admitTls(socket)) return;
+        serverFor(options).emit('connection', socket);
+      };
       if (queue === undefined) start();
       else waitInQueue(socket, queue, start);
     });

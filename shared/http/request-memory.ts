@@ -1,9 +1,13 @@
-/** Bounds the memory of the requests in progress on all listeners, which is taken before any token is checked. */
+/** Bounds the memory of the requests and connections on all listeners, which is taken before any token is checked. */
 
 export const MEMORY_EXHAUSTED = 'Too much memory is in use for requests, try again later.';
+/** Leaves room for the largest requests. */
+export const MIN_MEMORY_LIMIT_BYTES = 128 * 1024 * 1024;
 
 /** The objects that a waiting request needs besides its text. */
 const REQUEST_BYTES = 3072;
+/** What a blocking query needs further, while a server holds it or a gateway has sent it upstream. */
+const WAIT_BYTES = 4352;
 /** A header or query parameter once it is parsed. */
 const FIELD_BYTES = 32;
 /** Above a head with a JWT or with many cookies. */
@@ -13,42 +17,90 @@ const SHORT_TEXT_LENGTH = 256;
 
 /** Shares of the process's memory. They are separate, so that one kind of request cannot exclude the others. */
 const SHARES = { small: 1 / 3, blocking: 0.3, large: 1 / 8, unparsed: 1 / 16 };
-const BLOCKING = /[?&](?:index|hash)=/;
+/** Levels of the total, which includes connections. What is needed least is refused first. */
+const LEVELS = { idle: 0.905, blocking: 0.91, multiplexedBlocking: 0.92, connection: 0.94, large: 0.96 };
+/** Blocking queries are refused beyond this share of the heap. From 0.8, V8 may give up on it. */
+const HEAP_SHARE = 0.68;
+/** Blocking queries, and streams that stay open like them. */
+const BLOCKING = /[?&](?:index=0*[1-9%]|hash=[^&])|^(?:GET\n)?\/v1\/(?:watch\?|agent\/service\/hold\/)/;
 
-/** Invariant: each counter is the sum of what has been admitted and not yet released. */
+/** Invariant: each counter is the sum of what has been admitted and not yet released, and `usage[thread]` is their sum. */
 export class RequestMemory {
-  /** The memory of the process, or this thread's part of it. */
+  /** The memory to which the requests' shares refer: that of the process, or this thread's part of it. */
   limitBytes = Number.POSITIVE_INFINITY;
+  /** The memory for the requests and connections of all threads. */
+  totalBytes = Number.POSITIVE_INFINITY;
+  /** This thread's heap limit. */
+  heapBytes = Number.POSITIVE_INFINITY;
+  refusal = MEMORY_EXHAUSTED;
   onRefusal: (() => void) | undefined;
+  #usage: Float64Array = new Float64Array(1);
+  #thread = 0;
   #smallBytes = 0;
+  #otherHeapBytes = 0;
   #largeBytes = 0;
   #unparsedBytes = 0;
+
+  /** Whether idle connections should make room. */
+  get isShort(): boolean {
+    return !this.#fits(0, LEVELS.idle);
+  }
+
+  /** @param usage shared memory with one element per thread */
+  shareTotal(usage: Float64Array, thread: number): void {
+    usage[thread] = this.#usage[this.#thread] ?? 0;
+    this.#usage = usage;
+    this.#thread = thread;
+  }
 
   /**
    * @param bytes see `requestBytes`
    * @param target tells blocking queries apart, which leave part of the small requests' share to heartbeats
+   * @param isMultiplexed whether its connection has other requests, so that a refusal frees little
    * @returns whether the request may start. If so, `release` must follow.
    */
-  admit(bytes: number, target: string): boolean {
+  admit(bytes: number, target: string, isMultiplexed = false): boolean {
+    const level = isMultiplexed ? LEVELS.multiplexedBlocking : LEVELS.blocking;
+    if (!(this.#fitsHeap() && this.#fits(bytes, level)) && BLOCKING.test(target)) return this.#refuse();
     if (bytes > LARGE_REQUEST_BYTES) {
-      if (this.#largeBytes + bytes > SHARES.large * this.limitBytes) return this.#refuse();
+      if (this.#largeBytes + bytes > SHARES.large * this.limitBytes || !this.#fits(bytes, LEVELS.large))
+        return this.#refuse();
       this.#largeBytes += bytes;
-      return true;
+    } else {
+      const share = (this.#smallBytes + bytes) / this.limitBytes;
+      if (share > SHARES.blocking && (share > SHARES.small || BLOCKING.test(target))) return this.#refuse();
+      this.#smallBytes += bytes;
     }
-    const share = (this.#smallBytes + bytes) / this.limitBytes;
-    if (share > SHARES.blocking && (share > SHARES.small || BLOCKING.test(target))) return this.#refuse();
-    this.#smallBytes += bytes;
+    this.addToTotal(bytes);
     return true;
   }
 
   /** For RPCs, which turn out to be blocking queries only after their admission. */
   admitBlocking(): boolean {
-    return this.#smallBytes <= SHARES.blocking * this.limitBytes || this.#refuse();
+    const hasShare = this.#smallBytes <= SHARES.blocking * this.limitBytes;
+    return (hasShare && this.#fitsHeap() && this.#fits(0, LEVELS.multiplexedBlocking)) || this.#refuse();
+  }
+
+  /** Whether a client may open a TLS connection or an HTTP/2 stream. */
+  admitConnection(bytes: number): boolean {
+    return this.#fits(bytes, LEVELS.connection) || this.#refuse();
   }
 
   release(bytes: number): void {
     if (bytes > LARGE_REQUEST_BYTES) this.#largeBytes -= bytes;
     else this.#smallBytes -= bytes;
+    this.addToTotal(-bytes);
+  }
+
+  /** Counts blocking queries that begin, or with a negative number end, their wait. */
+  addWaits(count: number): void {
+    this.addToTotal(count * WAIT_BYTES, count * WAIT_BYTES);
+  }
+
+  /** Counts memory outside the requests' shares. The caller subtracts it again. @param heapBytes the part on the heap */
+  addToTotal(bytes: number, heapBytes = 0): void {
+    this.#otherHeapBytes += heapBytes;
+    this.#usage[this.#thread] = (this.#usage[this.#thread] ?? 0) + bytes;
   }
 
   /**
@@ -58,11 +110,22 @@ export class RequestMemory {
    */
   resizeUnparsed(beforeBytes: number, bytes: number): boolean {
     this.#unparsedBytes += bytes - beforeBytes;
+    this.addToTotal(bytes - beforeBytes);
     return (
       bytes <= Math.max(beforeBytes, REQUEST_BYTES) ||
       this.#unparsedBytes <= SHARES.unparsed * this.limitBytes ||
       this.#refuse()
     );
+  }
+
+  #fits(bytes: number, level: number): boolean {
+    let usedBytes = bytes;
+    for (const each of this.#usage) usedBytes += each;
+    return usedBytes <= level * this.totalBytes;
+  }
+
+  #fitsHeap(): boolean {
+    return this.#smallBytes + this.#otherHeapBytes <= HEAP_SHARE * this.heapBytes;
   }
 
   #refuse(): false {
@@ -71,7 +134,7 @@ export class RequestMemory {
   }
 }
 
-/** Unlimited until the program's entry point sets `limitBytes`. */
+/** Unlimited until the program's entry point sets the limits. */
 export const requestMemory = new RequestMemory();
 
 /**

@@ -61,3 +61,15 @@ test('watchers with a 7 kB cookie leave room for heartbeats and uploads', () => 
   expect(watchers).toBeGreaterThan(9000);
   expect([admit('/v1/agent/check/pass/a'), admit('/v1/kv/a', 500_000)]).toEqual([true, true]);
 });
+
+test.each([
+  ['/v1/kv/a?index=7', false],
+  ['/v1/watch?kv=a', false],
+  ['/v1/agent/service/hold/a', false],
+  ['/v1/kv/a?index=0', true],
+  ['/v1/agent/check/pass/a', true],
+])('when connections have used up the total, %s is admitted: %s', (target, isAdmitted) => {
+  const memory = Object.assign(new RequestMemory(), { totalBytes: 512 * MIB });
+  memory.addToTotal(512 * MIB);
+  expect(memory.admit(requestBytes(target), target)).toBe(isAdmitted);
+});

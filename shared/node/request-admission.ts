@@ -1,52 +1,84 @@
-/** Applies `requestMemory` to the servers of node:http and node:http2. */
+/** Sizes `requestMemory`, and applies it to the servers of node:http. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { realEnv } from '../env.ts';
-import { MEMORY_EXHAUSTED, requestBytes, requestMemory } from '../http/request-memory.ts';
+import { withDivision } from '../errors.ts';
+import {
+  MEMORY_EXHAUSTED,
+  MIN_MEMORY_LIMIT_BYTES,
+  requestBytes,
+  requestMemory,
+} from '../http/request-memory.ts';
+import type { Logger } from '../log.ts';
 import { rejectsMissingHost } from './http1/malformed-requests.ts';
 import { memoryLimit } from './memory-limit.ts';
 
-/** Leaves room for the largest requests, however many share the machine. */
-const MIN_LIMIT_BYTES = 128 * 1024 * 1024;
+const IDLE_PROCESS_BYTES = 40 * 1024 * 1024;
+const IDLE_THREAD_BYTES = 15 * 1024 * 1024;
+/** Leaves room for some connections, however many processes share the machine. */
+const MIN_TOTAL_BYTES = 32 * 1024 * 1024;
 /** Lets small requests, which live on the heap, take half of it. */
 const MEMORY_PER_HEAP_BYTE = 1.5;
 /** Agents and gateways have a separate budget for longer bodies. */
 const MAX_COUNTED_BODY_BYTES = 64 * 1024;
 const WARNING_INTERVAL_MS = 60_000;
 
-/**
- * @param warn reports refusals, which come before the access log and the metrics
- * @param parts the number of processes or threads that share the memory
- */
-export function limitRequestMemory(warn: (message: string) => void, parts = 1): void {
-  let warnedMs = Number.NEGATIVE_INFINITY;
-  requestMemory.onRefusal = () => {
-    const nowMs = realEnv.clock.monotonicMs();
-    if (nowMs - warnedMs < WARNING_INTERVAL_MS) return;
-    warnedMs = nowMs;
-    warn('refusing requests at the memory limit; see docs/operate/security.md#memory-limits');
-  };
+/** @param configuredBytes the memory of all `processes` together, or 0 for that of the machine or cgroup */
+export function limitRequestMemory(configuredBytes: number, processes = 1): void {
+  const bytes = (configuredBytes || memoryLimit()) / processes;
+  const primaryBytes = processes > 1 ? IDLE_PROCESS_BYTES / processes : 0;
+  requestMemory.refusal = withDivision(MEMORY_EXHAUSTED, processes);
+  requestMemory.totalBytes = Math.max(MIN_TOTAL_BYTES, bytes - IDLE_PROCESS_BYTES - primaryBytes);
+  limitShares(bytes);
+}
+
+/** What a worker thread needs to share the limit of the main thread. */
+export interface ThreadMemory {
+  readonly totalBytes: number;
+  readonly shareBytes: number;
+  /** By thread, beginning with the main one. */
+  readonly usage: Float64Array;
+}
+
+/** Call once, on the main thread. */
+export function shareRequestMemory(threads: number): ThreadMemory {
+  const usage = new Float64Array(new SharedArrayBuffer((1 + threads) * Float64Array.BYTES_PER_ELEMENT));
+  const shareBytes = (requestMemory.totalBytes + IDLE_PROCESS_BYTES) / threads;
+  requestMemory.totalBytes = Math.max(
+    MIN_TOTAL_BYTES,
+    requestMemory.totalBytes - threads * IDLE_THREAD_BYTES,
+  );
+  requestMemory.shareTotal(usage, 0);
+  return { totalBytes: requestMemory.totalBytes, shareBytes, usage };
+}
+
+export function limitThreadMemory({ shareBytes, totalBytes, usage }: ThreadMemory, thread: number): void {
+  requestMemory.totalBytes = totalBytes;
+  requestMemory.shareTotal(usage, thread);
+  limitShares(shareBytes);
+}
+
+function limitShares(bytes: number): void {
   const heapBytes = process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit;
+  requestMemory.heapBytes = heapBytes;
   requestMemory.limitBytes = Math.max(
-    MIN_LIMIT_BYTES,
-    Math.min(MEMORY_PER_HEAP_BYTE * heapBytes, memoryLimit() / parts),
+    MIN_MEMORY_LIMIT_BYTES,
+    Math.min(MEMORY_PER_HEAP_BYTE * heapBytes, bytes),
   );
 }
 
-/** Responds with 503 unless the request fits. @returns whether to serve it */
-export function admitStream(stream: ServerHttp2Stream, target: string, headers: readonly string[]): boolean {
-  const bytes = requestBytes(target, headers);
-  if (requestMemory.admit(bytes, target)) {
-    stream.once('close', () => requestMemory.release(bytes));
-    return true;
-  }
-  stream.on('error', () => undefined);
-  // Flow control would let the client keep a response with a body, and so the request, in memory.
-  if (!stream.closed) stream.respond({ ':status': 503, 'retry-after': '1' }, { endStream: true });
-  return false;
+/** Refusals come before the middleware that counts and logs other responses. */
+export function reportMemoryRefusals(log: Logger, count: () => void): void {
+  let warnedMs = Number.NEGATIVE_INFINITY;
+  requestMemory.onRefusal = () => {
+    count();
+    const nowMs = realEnv.clock.monotonicMs();
+    if (nowMs - warnedMs < WARNING_INTERVAL_MS) return;
+    warnedMs = nowMs;
+    log.warn('refusing requests at the memory limit; see docs/operate/security.md#memory-limits');
+  };
 }
 
 interface Account {
@@ -114,13 +146,14 @@ export function admitting(serve: RequestListener): RequestListener {
     account.surplusBytes -= headLength(incoming) + bodyBytes;
     const bytes = requestBytes(url, rawHeaders) + Math.min(bodyBytes, MAX_COUNTED_BODY_BYTES);
     if (requestMemory.admit(bytes, url)) {
+      if (requestMemory.isShort && 'encrypted' in socket) response.shouldKeepAlive = false;
       account.requests.set(response, bytes);
       response.once('close', () => account.requests.delete(response) && requestMemory.release(bytes));
       return rejectsMissingHost(incoming, response) ? undefined : serve(incoming, response);
     }
     // Behind a blocking query, refused requests would pile up.
     if (account.requests.size > 0) socket.destroy();
-    else response.writeHead(503, ['Connection', 'close', 'Retry-After', '1']).end(MEMORY_EXHAUSTED);
+    else response.writeHead(503, ['Connection', 'close', 'Retry-After', '1']).end(requestMemory.refusal);
   };
 }
 

@@ -8,7 +8,7 @@
 
 import { executionAsyncResource } from 'node:async_hooks';
 import { PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 /** Target size of the young generation: both semi-spaces plus V8's overhead. */
 const YOUNG_GENERATION_BYTES = 12 * 1024 * 1024;
@@ -16,16 +16,25 @@ const YOUNG_GENERATION_BYTES = 12 * 1024 * 1024;
 /** The major versions of V8 in Node 22, 24 and 26. */
 const [NODE_22, NODE_24, NODE_26] = [12, 13, 14];
 const GROWTH_FLAG = '--semi-space-growth-factor';
+const OLD_GROWTH_FLAG = '--heap-growing-percent=50';
+/** A lower heap limit means a small container, where garbage must fit into what the memory limit leaves. */
+const SMALL_HEAP_BYTES = 400 * 1024 * 1024;
+const EXTERNAL_FLAG = '--external-memory-accounted-in-global-limit';
+/**
+ * With that flag, V8 collects without pause once buffers reach twice the heap limit. A TLS connection reports about
+ * 110 KiB, so in a 512 MiB container 4,000 would suffice. The flag therefore needs a heap limit of this size.
+ */
+const EXTERNAL_MIN_HEAP_BYTES = { agent: SMALL_HEAP_BYTES, gateway: 3072 * 1024 * 1024 };
 
 /** Each flag with the versions of V8 that get it. Another version may reject it, or get slower. */
 const FLAGS: Readonly<Record<string, readonly number[]>> = {
   // Set after each collection, to keep the young generation at its target size.
   [GROWTH_FLAG]: [NODE_22, NODE_24, NODE_26],
   // Let the old generation grow by half between collections. By default it may grow to four times its live size.
-  '--heap-growing-percent=50': [NODE_22, NODE_24, NODE_26],
+  [OLD_GROWTH_FLAG]: [NODE_22, NODE_24, NODE_26],
   // Otherwise 64 MiB of buffers start a full collection, during which every new buffer costs a marking step of several
   // milliseconds. With a large heap, that stalls a leader past the election timeout.
-  '--external-memory-accounted-in-global-limit': [NODE_24, NODE_26],
+  [EXTERNAL_FLAG]: [NODE_24, NODE_26],
   // Strings have more than four internal shapes, the default limit, so loops over their characters would be megamorphic.
   '--max-valid-polymorphic-map-count=10': [NODE_26],
   // For a small young generation, waking helper threads costs more than they save.
@@ -38,12 +47,16 @@ const FLAGS: Readonly<Record<string, readonly number[]>> = {
  * Call once per process, after its modules are loaded: a changed flag makes V8 reject all cached bytecode, even that of
  * Node's built-in modules.
  */
-export function tuneV8(): void {
+export function tuneV8(program: 'agent' | 'gateway'): void {
+  const heapBytes = getHeapStatistics().heap_size_limit;
   keepTickShape();
   const given = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(/[\s"]+/)];
   for (const flag of flagsFor(process.versions.v8, given))
     if (flag === GROWTH_FLAG) limitYoungGeneration();
-    else setFlagsFromString(flag);
+    else if (flag === OLD_GROWTH_FLAG && heapBytes < SMALL_HEAP_BYTES)
+      setFlagsFromString('--heap-growing-percent=15');
+    else if (flag !== EXTERNAL_FLAG || heapBytes >= EXTERNAL_MIN_HEAP_BYTES[program])
+      setFlagsFromString(flag);
 }
 
 /** @param given the user's own flags. Each disables only the flag that it replaces */

@@ -423,7 +423,7 @@ export class Connection implements StreamHost {
       return;
     }
     const bytes = requestBytes(part.head) + part.body.length + (part.isEnd ? 0 : WINDOW_BYTES);
-    if (!requestMemory.admit(bytes, part.head)) {
+    if (!requestMemory.admit(bytes, part.head, true)) {
       this.hold(-heldBytes);
       this.#refuseForMemory(id);
       return;

@@ -8,11 +8,12 @@ import { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../shared/env.ts';
 import { inOrder } from '../../../shared/http/http-pipelining.ts';
 import { ignoreAcceptErrors } from '../../../shared/node/bind-tcp.ts';
+import { admitTls, streamAdmission } from '../../../shared/node/connection-memory.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../../shared/node/http1/malformed-requests.ts';
 import { http2Limits, MIN_STREAMS } from '../../../shared/node/http2-limits.ts';
-import { admitStream, admitting, isResponding, openAccount } from '../../../shared/node/request-admission.ts';
+import { admitting, isResponding, openAccount } from '../../../shared/node/request-admission.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
 import { Http2Exchange } from './http2-exchange.ts';
@@ -135,7 +136,11 @@ function openHttp1Server(
   const onOrdered = admitting(inOrder(onRequest));
   if (tls === undefined) return http.createServer(options, onOrdered);
   const secure = { ...tls, ALPNProtocols: ['h2', 'http/1.1'], handshakeTimeout: HANDSHAKE_MS };
-  return https.createServer({ ...options, ...secure }, onOrdered);
+  const server = https.createServer({ ...options, ...secure }, onOrdered);
+  const [startHandshake] = server.listeners('connection');
+  return server.removeAllListeners('connection').on('connection', (socket: Socket) => {
+    if (admitTls(socket)) startHandshake?.call(server, socket);
+  });
 }
 
 /** This server never listens; connections are passed to it. */
@@ -148,6 +153,7 @@ function openHttp2Server(
   server.on('session', (session) => {
     let openStreams = 0;
     const onStreamClose = () => openStreams--;
+    const admitStream = streamAdmission(session);
     sessions.add(session);
     session.once('close', () => sessions.delete(session));
     session.on('stream', (stream, fields, _flags, rawHeaders) => {

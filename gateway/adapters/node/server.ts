@@ -50,7 +50,7 @@ async function main(args: readonly string[]): Promise<number | undefined> {
   );
   const processes = processCount(settings, availableParallelism());
   if (processes > 1 && cluster.isPrimary) return runProcesses(processes, realEnv.clock, logger);
-  limitRequestMemory((message) => logger.warn(message), processes);
+  limitRequestMemory(settings.memoryLimitBytes, processes);
   const starting = import('./start.ts').then(({ startGateway }) =>
     startGateway({ settings: settingsPerProcess(settings, processes), logger }),
   );
@@ -71,7 +71,7 @@ async function main(args: readonly string[]): Promise<number | undefined> {
   // A worker may get SIGTERM from both systemd and the primary. The second must not skip draining.
   process.on('SIGTERM', stop);
   await starting;
-  tuneV8();
+  tuneV8('gateway');
   cluster.worker?.send(STARTED);
   return undefined;
 }

@@ -2,6 +2,7 @@
 
 import cluster from 'node:cluster';
 import { hostname } from 'node:os';
+import { performance } from 'node:perf_hooks';
 import { type Env, realEnv, sleep } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
@@ -13,6 +14,7 @@ import {
   watchCertificates,
 } from '../../../shared/node/certificate-expiry.ts';
 import { onLostLines } from '../../../shared/node/log-output.ts';
+import { reportMemoryRefusals } from '../../../shared/node/request-admission.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { trustSystem } from '../../../shared/node/system-trust.ts';
 import { onUnhandledRejections } from '../../../shared/node/unhandled-rejections.ts';
@@ -97,6 +99,10 @@ export async function startGateway({
   });
   onLostLines((lines) => services.counters.lostLines.add('dropped', lines));
   onUnhandledRejections((count) => services.counters.rejections.add('logged', count));
+  reportMemoryRefusals(logger, () => {
+    services.counters.requests.add('5xx');
+    services.counters.memory.add('refused');
+  });
   const closers = [services.stop, accessFile?.close];
   const close = async () => void (await Promise.all(closers.map((each) => each?.())));
   let listener: Listener;

@@ -63,7 +63,7 @@ export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {
     onLeaveRequested: () => void stopping.gracefully(0),
   }).catch(refuse);
   // The code is loaded, and the stored state is not yet.
-  tuneV8();
+  tuneV8('agent');
   stopping.watch(agent, config);
   if (!config.logging.json) io.out(startBanner(config, agent.nodeId));
   consoleSink.open();

@@ -8,7 +8,8 @@ import type { TlsOptions } from 'node:tls';
 import { MessageChannel, type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { realEnv, repeat } from '../../../shared/env.ts';
 import { type Body, concatChunks } from '../../../shared/http/body.ts';
-import { limitRequestMemory } from '../../../shared/node/request-admission.ts';
+import { requestMemory } from '../../../shared/http/request-memory.ts';
+import { limitThreadMemory } from '../../../shared/node/request-admission.ts';
 import { keepTickShape } from '../../../shared/node/v8-tuning.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import { MAX_BODY_BYTES } from '../../../shared/wire/frames.ts';
@@ -207,6 +208,7 @@ async function run(): Promise<void> {
 }
 
 keepTickShape();
-limitRequestMemory((text) => postToMain({ kind: 'warning', text }), task.threads);
+limitThreadMemory(task.memory, task.thread);
+requestMemory.onRefusal = () => postToMain({ kind: 'refused' });
 // A rejection terminates the worker, which the main thread detects.
 void run();

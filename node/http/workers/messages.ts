@@ -2,6 +2,7 @@
 
 import type { TlsOptions } from 'node:tls';
 import type { MessagePort } from 'node:worker_threads';
+import type { ThreadMemory } from '../../../shared/node/request-admission.ts';
 import type { WorkerLifecycleMessage } from '../../threads.ts';
 import type { ListenersOptions } from '../listeners.ts';
 
@@ -18,8 +19,9 @@ export interface HttpWorkerData extends Pick<ListenersOptions, 'listen'> {
     'blockEndpoints' | 'httpsHandshakeTimeoutMs' | 'maxConnectionsPerClient' | 'maxHeaderBytes'
   >;
   readonly tls: TlsOptions | undefined;
-  /** The number of workers. */
-  readonly threads: number;
+  readonly memory: ThreadMemory;
+  /** This worker's index in `memory.usage`. */
+  readonly thread: number;
   /** Connection counts per address, for all workers and for this one. See `shared-counts.ts`. */
   readonly counts: SharedArrayBuffer;
   readonly ownCounts: SharedArrayBuffer;
@@ -52,7 +54,7 @@ export type ToHttpWorker =
 
 export type FromHttpWorker =
   | WorkerLifecycleMessage
-  | { readonly kind: 'warning'; readonly text: string }
+  | { readonly kind: 'refused' }
   | { readonly kind: 'served'; readonly requests: readonly CacheHits[] }
   /** Carries the `shared/wire` connection for forwarded requests. */
   | { readonly kind: 'requests'; readonly port: MessagePort }

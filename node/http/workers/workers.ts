@@ -2,7 +2,9 @@
 
 import { repeat } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { requestMemory } from '../../../shared/http/request-memory.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { shareRequestMemory } from '../../../shared/node/request-admission.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import type { CacheValidity } from '../../cache/cache-validity.ts';
 import { startThread, superviseWorkers, type WorkerLifecycleMessage } from '../../threads.ts';
@@ -48,6 +50,8 @@ export async function openWorkerListeners(
   await tried.close(0);
   const counts = new SharedArrayBuffer(COUNTS_BYTES);
   const published = { tls: tls(), maxConnectionsPerClient: settings.maxConnectionsPerClient };
+  const memory = shareRequestMemory(threads);
+  const isRunning = [true, ...Array<boolean>(threads).fill(false)];
   const task = (): HttpWorkerData => ({
     listen: tried.addresses.map(({ host, port, url }) => ({
       host,
@@ -61,7 +65,8 @@ export async function openWorkerListeners(
       maxHeaderBytes: settings.maxHeaderBytes,
     },
     tls: published.tls,
-    threads,
+    memory,
+    thread: isRunning.indexOf(false),
     counts,
     ownCounts: new SharedArrayBuffer(COUNTS_BYTES),
     cacheValidity: options.cacheValidity?.memory,
@@ -70,13 +75,18 @@ export async function openWorkerListeners(
   const start = () => {
     const begun = task();
     const worker = startThread('./http-thread.ts', import.meta.url, begun);
-    worker.on('exit', () => forgetCounts(counts, begun.ownCounts));
+    isRunning[begun.thread] = true;
+    worker.on('exit', () => {
+      forgetCounts(counts, begun.ownCounts);
+      memory.usage[begun.thread] = 0;
+      isRunning[begun.thread] = false;
+    });
     return worker;
   };
   const onMessage = (message: Exclude<FromHttpWorker, WorkerLifecycleMessage>) => {
     switch (message.kind) {
-      case 'warning':
-        log.warn(message.text);
+      case 'refused':
+        requestMemory.onRefusal?.();
         break;
       case 'served':
         for (const served of message.requests) options.served(served);

@@ -3,6 +3,7 @@
 import type { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Env, Timer } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
+import { requestMemory } from '../../../shared/http/request-memory.ts';
 import type { CachedResult } from './cached-result.ts';
 
 /** Ends a blocking query whose caller's permissions may have changed, so that it is authorized again. */
@@ -77,6 +78,7 @@ export class BlockingQueries {
       const jitterMs = (this.#env.random.next() * waitMs) / JITTER_FRACTION;
       waiter.timer = this.#env.clock.setTimer(waitMs + jitterMs, () => callbacks.timedOut(waiter));
       this.#count++;
+      requestMemory.addWaits(1);
       waiters.add(waiter);
       signal?.addEventListener('abort', waiter.onAbort);
       permissionChange?.add(waiter.onAbort);
@@ -87,6 +89,7 @@ export class BlockingQueries {
   end(waiters: Set<Waiter>, waiter: Waiter): boolean {
     if (!waiters.delete(waiter)) return false;
     this.#count--;
+    requestMemory.addWaits(-1);
     waiter.timer?.cancel();
     waiter.signal?.removeEventListener('abort', waiter.onAbort);
     waiter.permissionChange?.remove(waiter.onAbort);

@@ -6,7 +6,8 @@
 
 import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../env.ts';
-import { MEMORY_EXHAUSTED, requestBytes, requestMemory } from '../../http/request-memory.ts';
+import { requestBytes, requestMemory } from '../../http/request-memory.ts';
+import { countLargeBuffer, SHORT_IDLE_MS, SMALL_READ_BYTES } from '../connection-memory.ts';
 import { ConnectionBursts } from './connection-bursts.ts';
 import { REQUEST_TIMEOUT } from './malformed-requests.ts';
 import { type HeaderBlock, Http1Parser, type Http1Request } from './parser.ts';
@@ -64,7 +65,8 @@ const SWEEP_MS = 5000;
 const MAX_PIPELINED_BYTES = 64 * 1024;
 /** Larger headers are parsed for each request, so that an idle connection holds little memory. */
 const MAX_KEPT_HEADER_BYTES = 3072;
-const REFUSAL = `HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nRetry-After: 1\r\nContent-Length: ${MEMORY_EXHAUSTED.length}\r\n\r\n${MEMORY_EXHAUSTED}`;
+const refusal = (text: string) =>
+  `HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nRetry-After: 1\r\nContent-Length: ${text.length}\r\n\r\n${text}`;
 
 export function createFastPath(options: FastPathOptions): FastPath {
   const shared: Shared = {
@@ -132,6 +134,7 @@ class Http1Connection {
   /** The headers of the last request, unless they were large. */
   #block: HeaderBlock | undefined;
   #hasServed = false;
+  #hasLargeBuffer = false;
   /** When the connection became idle, or the incomplete request began. */
   #sinceMs: number;
   /** Response bytes flushed so far, and the time of the last progress. */
@@ -157,6 +160,10 @@ class Http1Connection {
   }
 
   receive(chunk: Buffer): void {
+    if (chunk.length > SMALL_READ_BYTES && !this.#hasLargeBuffer && 'encrypted' in this.#socket) {
+      this.#hasLargeBuffer = true;
+      countLargeBuffer(this.#socket);
+    }
     if (this.#unread === undefined && this.#exchange === undefined)
       this.#sinceMs = this.#shared.clock.monotonicMs();
     const bytes = this.#unread === undefined ? chunk : Buffer.concat([this.#unread, chunk]);
@@ -197,9 +204,14 @@ class Http1Connection {
     if (this.#exchange !== undefined) return;
     const { idleMs, receiveTimeoutMs } = this.#shared;
     const limitMs = this.#unread === undefined && this.#hasServed ? idleMs : receiveTimeoutMs;
-    if (nowMs - this.#sinceMs < limitMs) return;
+    const isDispensable = this.#unread === undefined && this.#shouldMakeRoom();
+    if (nowMs - this.#sinceMs < (isDispensable ? SHORT_IDLE_MS : limitMs)) return;
     if (this.#unread !== undefined) this.#socket.write(REQUEST_TIMEOUT);
     this.#socket.destroySoon();
+  }
+
+  #shouldMakeRoom(): boolean {
+    return 'encrypted' in this.#socket && requestMemory.isShort;
   }
 
   #countMemory(): void {
@@ -253,7 +265,7 @@ class Http1Connection {
     const { method, target, headers } = request;
     const neededBytes = requestBytes(target, headers) + (body?.length ?? 0);
     if (!requestMemory.admit(neededBytes, target)) {
-      this.#socket.write(REFUSAL);
+      this.#socket.write(refusal(requestMemory.refusal));
       this.#stop();
       return;
     }
@@ -265,7 +277,7 @@ class Http1Connection {
       body,
       clientAddress: this.#clientAddress,
     });
-    exchange.closesAfter = this.#shared.isClosing;
+    exchange.closesAfter = this.#shared.isClosing || (!this.#hasServed && this.#shouldMakeRoom());
     this.#exchange = exchange;
     this.#hasServed = true;
     this.#block = request.block.bytes.length > MAX_KEPT_HEADER_BYTES ? undefined : request.block;

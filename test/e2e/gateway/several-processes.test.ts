@@ -66,6 +66,18 @@ describe.each([1, 4])('with GATEWAY_PROCESSES=%i', (processes) => {
     expect(ended).toBe(0);
   });
 
+  if (processes === 1)
+    test('watches that fill the connection to the agent leave room for short requests', async () => {
+      const sessions = await times(2, () => openSession());
+      let ended = 0;
+      for (let i = 1; i <= 17_000; i++) {
+        sessions[i % 2].send(`/v1/kv/w${i}?index=999999`).on('response', () => ended++);
+        if (i % 500 === 0)
+          expect(await times(2, (n) => statusOf(sessions[n].send('/v1/status/leader')))).toEqual([200, 200]);
+      }
+      await expect.poll(() => ended).toBe(1000);
+    });
+
   test('one connection carries 16 uploads of 400 kB', async () => {
     const { send } = await openSession();
     const statuses = await times(16, (i) => statusOf(send(`/v1/kv/${i}`, 'PUT').end(Buffer.alloc(400_000))));
