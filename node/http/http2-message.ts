@@ -53,7 +53,8 @@ export class Http2Response implements Outgoing {
   }
 
   get writableFinished(): boolean {
-    return this.#stream.writableFinished;
+    // Node.js ends a stream that the client cancels.
+    return this.#stream.writableFinished && !this.#stream.aborted;
   }
 
   writeHead(status: number, headers: readonly string[]): void {
