@@ -4,6 +4,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
+import { countAcceptedConnection } from '../../shared/async/accepted-connections.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { joinHostPort, listenError } from '../../shared/formats/go-errors.ts';
 import { plainAddress } from '../../shared/formats/ip.ts';
@@ -99,6 +100,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     // rest.
     server.keepAliveTimeout = 0;
     server.on('connection', (socket) => {
+      countAcceptedConnection();
       // A connection above the limit is closed without a response.
       if (!connections.admit(socket, plainAddress(socket.remoteAddress ?? ''))) socket.destroy();
     });

@@ -5,13 +5,13 @@ import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
 import { loadTls } from '../../shared/node/builtin-tls.ts';
 import { admitTls, countTls } from '../../shared/node/connection-memory.ts';
+import { HandshakePacer } from '../../shared/node/handshake-pacer.ts';
+import { onFirstBytes, parkSocket } from '../../shared/node/parked-socket.ts';
 import type { HandshakeQueue } from './handshake-queue.ts';
 import { isServiceCertificate } from './spiffe.ts';
 
 /** The handshake record type in every TLS version. No other agent protocol starts with this byte. */
 const HANDSHAKE = 22;
-/** A queued socket is not read beyond one TLS record. */
-const MAX_QUEUED_BYTES = 16 * 1024;
 
 export interface TlsAcceptOptions {
   /** The current TLS options, or undefined if TLS is disabled. Changes affect only new connections. */
@@ -19,7 +19,7 @@ export interface TlsAcceptOptions {
   /** Timeout for the first byte, and again for the TLS handshake. */
   readonly handshakeTimeoutMs: number;
   readonly clock: Clock;
-  /** Without a queue, every handshake starts immediately. */
+  /** Limits concurrent handshakes. Without it, they are only paced. */
   readonly queue?: HandshakeQueue;
   /** Closes new connections at the memory limit. On the RPC port, any of them may be for Raft. */
   readonly mayRefuse?: boolean;
@@ -32,6 +32,7 @@ export interface TlsAcceptOptions {
 /** @returns a handler for new sockets that have not been read from */
 export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) => void {
   const { clock, handshakeTimeoutMs, onFailed, onPlain, onSecure, queue } = listening;
+  const pacer = new HandshakePacer();
   /** A TLS server that never listens. It is recreated when the options change. */
   let server: { readonly options: TlsOptions; readonly tlsServer: Server } | undefined;
   const serverFor = (options: TlsOptions): Server => {
@@ -53,14 +54,7 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
     return tlsServer;
   };
   return (socket) => {
-    const firstByteTimer = clock.setTimer(handshakeTimeoutMs, () => socket.destroy());
-    socket.on('close', () => firstByteTimer.cancel());
-    // The socket's next owner attaches its own error listener.
-    socket.on('error', () => undefined);
-    socket.once('data', (first: Buffer) => {
-      firstByteTimer.cancel();
-      socket.pause();
-      socket.unshift(first);
+    onFirstBytes(socket, clock, handshakeTimeoutMs, (first) => {
       const options = first[0] === HANDSHAKE ? listening.options() : undefined;
       if (options === undefined) return onPlain(socket);
       const start = () => {
@@ -68,31 +62,17 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
         else if (!admitTls(socket)) return;
         serverFor(options).emit('connection', socket);
       };
-      if (queue === undefined) start();
+      if (queue === undefined) pacer.add(socket, start);
       else waitInQueue(socket, queue, start);
     });
   };
 }
 
-/** Keeps reading while it waits, because a socket with unread data does not report that its peer has given up. */
 function waitInQueue(socket: Socket, queue: HandshakeQueue, start: () => void): void {
   const key = keyOf(socket);
-  let received = Buffer.alloc(0);
-  const receive = (chunk: Buffer) => {
-    received = Buffer.concat([received, chunk]);
-    if (received.length > MAX_QUEUED_BYTES) socket.pause();
-  };
+  const unpark = parkSocket(socket);
   socket.on('close', () => queue.remove(key));
-  let isWaiting = true;
-  queue.add(key, () => {
-    isWaiting = false;
-    if (!socket.readable) return;
-    socket.off('data', receive).pause();
-    if (received.length > 0) socket.unshift(received);
-    received = Buffer.alloc(0);
-    start();
-  });
-  if (isWaiting) socket.on('data', receive).resume();
+  queue.add(key, () => unpark() && start());
 }
 
 /** Equal for a TCP socket and the TLS socket that wraps it. */

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { countAcceptedConnection } from '../async/accepted-connections.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { isBlockingQuery } from './admission.ts';
 import { CallerTable } from './caller-table.ts';
@@ -29,6 +30,19 @@ test('an overloaded process shares time, not requests, and forgets the debt afte
   await new Promise(setImmediate);
   await Promise.all([burst('costly', 3, 10), burst('cheap', 1, 1)]);
   expect(order.at(-1)).toBe('cheap');
+});
+
+test('a backlog yields to waiting connections, of which each turn accepts one', async () => {
+  const { burst, order } = model();
+  const backlog = burst('watcher', 500, 1);
+  for (let turn = 0; turn < 100; turn++) {
+    countAcceptedConnection();
+    await new Promise(setImmediate);
+  }
+  expect(order).toHaveLength(25 + 100);
+  await new Promise(setImmediate);
+  expect(order).toHaveLength(25 + 100 + 25);
+  await backlog;
 });
 
 test('switching sharing off restores the order of arrival', async () => {

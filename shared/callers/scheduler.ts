@@ -3,6 +3,7 @@
  * Cheng, SIGCOMM 1996). A task waits only while the loop has other work, never for another request's response.
  */
 
+import { watchAcceptedConnections } from '../async/accepted-connections.ts';
 import { DeadlineQueue } from '../collections/deadline-queue.ts';
 import type { Clock } from '../env.ts';
 
@@ -12,6 +13,8 @@ export const OVERLOAD_MS = 700;
 const SLICE_MS = 25;
 /** Each Raft message, accepted connection and batch of datagrams waits for a turn. */
 const OVERLOAD_SLICE_MS = 4;
+/** While connections may be waiting too, a backlog gets about as much time per turn as accepting one takes. */
+const ACCEPTING_SLICE_MS = 0.2;
 /** Matches a gateway's batch. A task for each of its key reads would add a fifth to a server's CPU time. */
 const MAX_REQUESTS_PER_TASK = 16;
 /** `queueMicrotask` would create an async resource for each call. */
@@ -63,6 +66,8 @@ export class Scheduler {
   waiting = 0;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #flows = new DeadlineQueue<Flow>();
+  readonly #hasAccepted = watchAcceptedConnections();
+  #isAccepting = false;
   #order = 0;
   /** A flow that was idle starts here, so idleness earns no credit. */
   #virtualMs = 0;
@@ -140,7 +145,9 @@ export class Scheduler {
   }
 
   #hasTime(nowMs: number): boolean {
-    return nowMs - (this.#sliceStartMs ?? nowMs) < (this.#isOverloaded(nowMs) ? OVERLOAD_SLICE_MS : SLICE_MS);
+    const usedMs = nowMs - (this.#sliceStartMs ?? nowMs);
+    if (this.#isAccepting) return usedMs < ACCEPTING_SLICE_MS;
+    return usedMs < (this.#isOverloaded(nowMs) ? OVERLOAD_SLICE_MS : SLICE_MS);
   }
 
   #list(flow: Flow): void {
@@ -177,6 +184,7 @@ export class Scheduler {
 
   readonly #endTurn = (): void => {
     this.#sliceStartMs = undefined;
+    this.#isAccepting = this.#hasAccepted() && this.waiting > 0;
     if (this.#backlogStartMs !== undefined) this.#startNext(this.#clock.monotonicMs());
   };
 

@@ -13,7 +13,8 @@ type TcpAddress = Pick<ListenOptions, 'exclusive' | 'reusePort'> & {
 export function bindTcp(server: Server, address: TcpAddress, onListening?: () => void): void {
   const options = { ...address, host: listenAddress(address.host) };
   const handle = tryBind(options);
-  server.listen({ ...(handle === undefined ? options : { handle }), backlog: LISTEN_BACKLOG }, onListening);
+  // With a handle, Node.js ignores a backlog among the options.
+  server.listen(handle === undefined ? options : { handle }, LISTEN_BACKLOG, onListening);
 }
 
 /** A listening server reports a connection that it could not accept as an `error` event, and goes on listening. */

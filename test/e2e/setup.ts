@@ -5,6 +5,7 @@ import { expect } from 'vitest';
 import { useSecuredCluster } from './security.ts';
 
 const CONFIGURE_SECURITY_THEMSELVES = [
+  'connection-storm',
   'consul-files',
   'fuzz',
   'gateway-acl',

@@ -5,14 +5,17 @@ import http2, { type ServerHttp2Session } from 'node:http2';
 import https from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { countAcceptedConnection } from '../../../shared/async/accepted-connections.ts';
 import type { Clock } from '../../../shared/env.ts';
 import { inOrder } from '../../../shared/http/http-pipelining.ts';
 import { ignoreAcceptErrors } from '../../../shared/node/bind-tcp.ts';
 import { admitTls, streamAdmission } from '../../../shared/node/connection-memory.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
+import { HandshakePacer } from '../../../shared/node/handshake-pacer.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../../shared/node/http1/malformed-requests.ts';
 import { http2Limits, MIN_STREAMS } from '../../../shared/node/http2-limits.ts';
+import { onFirstBytes } from '../../../shared/node/parked-socket.ts';
 import { admitting, isResponding, openAccount } from '../../../shared/node/request-admission.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
@@ -100,6 +103,8 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') acceptHttp2(socket);
     else fastPath.accept(socket);
   });
+  if (isTls) paceHandshakes(server, options.clock);
+  server.on('connection', countAcceptedConnection);
   await listen(server, options.host, options.port);
   return {
     url: urlOf(server, isTls),
@@ -136,11 +141,19 @@ function openHttp1Server(
   const onOrdered = admitting(inOrder(onRequest));
   if (tls === undefined) return http.createServer(options, onOrdered);
   const secure = { ...tls, ALPNProtocols: ['h2', 'http/1.1'], handshakeTimeout: HANDSHAKE_MS };
-  const server = https.createServer({ ...options, ...secure }, onOrdered);
+  return https.createServer({ ...options, ...secure }, onOrdered);
+}
+
+function paceHandshakes(server: http.Server, clock: Clock): void {
+  const pacer = new HandshakePacer();
   const [startHandshake] = server.listeners('connection');
-  return server.removeAllListeners('connection').on('connection', (socket: Socket) => {
-    if (admitTls(socket)) startHandshake?.call(server, socket);
-  });
+  server.removeAllListeners('connection').on('connection', (socket: Socket) =>
+    onFirstBytes(socket, clock, HANDSHAKE_MS, () =>
+      pacer.add(socket, () => {
+        if (admitTls(socket)) startHandshake?.call(server, socket);
+      }),
+    ),
+  );
 }
 
 /** This server never listens; connections are passed to it. */
