@@ -2,6 +2,7 @@
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { escapeNonAscii } from '../../shared/http/unescaped-target.ts';
+import { untilSendable } from '../../shared/node/http2-backpressure.ts';
 import { loadHttp2 } from '../lib/builtin-http.ts';
 import type { Outgoing, WireRequest } from './message.ts';
 
@@ -36,6 +37,7 @@ export class Http2Response implements Outgoing {
   readonly #stream: ServerHttp2Stream;
   readonly #isHead: boolean;
   #headers: OutgoingHttpHeaders = {};
+  #isEnded = false;
 
   constructor(stream: ServerHttp2Stream, isHead: boolean) {
     this.#stream = stream;
@@ -49,7 +51,7 @@ export class Http2Response implements Outgoing {
   }
 
   get headersSent(): boolean {
-    return this.#stream.headersSent;
+    return this.#isEnded || this.#stream.headersSent;
   }
 
   get writableFinished(): boolean {
@@ -70,7 +72,7 @@ export class Http2Response implements Outgoing {
   }
 
   flushHeaders(): void {
-    if (!this.destroyed && !this.headersSent)
+    if (!this.destroyed && !this.#stream.headersSent)
       this.#stream.respond(this.#headers, { endStream: this.#isHead });
   }
 
@@ -80,6 +82,13 @@ export class Http2Response implements Outgoing {
   }
 
   end(body?: Uint8Array | string, encoding?: 'latin1'): void {
+    const sendable = this.headersSent ? undefined : untilSendable(this.#stream);
+    if (sendable === undefined) this.#end(body, encoding);
+    else sendable.then(() => this.#end(body, encoding)).catch(() => this.destroy());
+    this.#isEnded = true;
+  }
+
+  #end(body?: Uint8Array | string, encoding?: 'latin1'): void {
     this.flushHeaders();
     if (this.#isHead || this.destroyed) return;
     if (typeof body === 'string') this.#stream.end(body, encoding ?? 'utf8');

@@ -11,16 +11,22 @@ export const MIN_STREAMS = 250;
 const MAX_STREAMS = 16_384;
 /** Keeps one connection's blocking queries within about half of their share of `requestMemory`. */
 const MEMORY_PER_STREAM_BYTES = 24 * 1024;
-/** Queued responses count, and Node resets new streams beyond it. Its default is 10 MB. */
-const SESSION_MB = { base: 10, perStream: 0.004 };
+/** Unsent responses count, and Node resets new streams beyond it. Its default is 10 MB, for `MIN_STREAMS`. */
+const SESSION_MB = { min: 10, perStream: 0.04, maxShare: 0.25 };
 
 /** Call after `limitRequestMemory`. */
 export function http2Limits(maxHeaderBytes: number, maxStreams = MAX_STREAMS): ServerOptions {
   const fitting = Math.floor(requestMemory.limitBytes / MEMORY_PER_STREAM_BYTES);
   const streams = Math.max(MIN_STREAMS, Math.min(maxStreams, fitting));
+  const sessionMb = Math.min(
+    streams * SESSION_MB.perStream,
+    (SESSION_MB.maxShare * requestMemory.limitBytes) / 1e6,
+  );
   return {
     settings: { maxConcurrentStreams: streams, maxHeaderListSize: maxHeaderBytes },
-    maxSessionMemory: Math.ceil(SESSION_MB.base + streams * SESSION_MB.perStream),
+    maxSessionMemory: Math.ceil(Math.max(SESSION_MB.min, sessionMb)),
+    // More such resets in a row close the connection.
+    maxSessionRejectedStreams: streams,
     // A client's reload cancels all of its streams. More resets than these close the connection.
     streamResetBurst: 4 * streams,
     streamResetRate: Math.ceil(streams / 7),

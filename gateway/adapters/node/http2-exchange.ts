@@ -7,6 +7,7 @@ import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from
 import { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Admission } from '../../../shared/callers/admission.ts';
 import { escapeNonAscii } from '../../../shared/http/unescaped-target.ts';
+import { untilSendable } from '../../../shared/node/http2-backpressure.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   discard,
@@ -66,7 +67,11 @@ export class Http2Exchange implements Exchange {
   /** Never rejects. */
   async serve(fetch: Fetch): Promise<void> {
     try {
-      if (this.#isServable()) await this.#send(partsOf(await fetch(lazyRequest(this, undefined), this)));
+      if (!this.#isServable()) return;
+      const response = await fetch(lazyRequest(this, undefined), this);
+      const sendable = untilSendable(this.#stream);
+      if (sendable !== undefined) await sendable;
+      await this.#send(partsOf(response));
     } catch (error) {
       abort.call(this.#stream, error);
     } finally {
