@@ -7,6 +7,8 @@
   gather_facts: false
   become: true
   any_errors_fatal: true
+  # Without it, later plays would run after an unreachable host.
+  max_fail_percentage: 0
   tasks:
     - name: Inspect the host
       ansible.builtin.import_role:
@@ -25,7 +27,7 @@
        + groups['proconsul_outdated_' ~ proconsul_kind | default('')] | default([]) | sort or '!all' }}
   gather_facts: false
   become: true
-  any_errors_fatal: true
+  # A failed or unreachable batch ends the run. With any_errors_fatal, an unreachable one would not.
   serial: 1
   roles:
     - proconsul

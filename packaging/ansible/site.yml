@@ -5,6 +5,8 @@
   gather_facts: false
   become: true
   any_errors_fatal: true
+  # Without it, later plays would run after an unreachable host.
+  max_fail_percentage: 0
   tasks:
     - name: Prepare the cluster's files
       ansible.builtin.import_role:

@@ -232,7 +232,8 @@ describe.runIf(ansible && ['mmdebstrap', 'systemd-nspawn', 'ssh'].every(hasTool)
       const { registry3 } = groups.proconsul_servers.hosts;
       registry3.ansible_port = 2222;
       const flags = ['-e', JSON.stringify({ proconsul_agent_settings: { log_level: 'debug' } })];
-      const { started } = await play(flags, 4).finally(() => delete registry3.ansible_port);
+      const { output, started } = await play(flags, 2).finally(() => delete registry3.ansible_port);
+      expect(output).toContain('[registry3]: UNREACHABLE');
       expect(started).toEqual([]);
     });
 
