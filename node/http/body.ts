@@ -52,7 +52,8 @@ export function readBody(
       inFlightBytes += chunk.length;
     });
     source.on('end', () => {
-      if (length > limitBytes) resolve('too-large');
+      if (isAborted(source)) reject(truncatedError());
+      else if (length > limitBytes) resolve('too-large');
       else
         resolve(chunks.length === 1 && chunks[0] !== undefined ? chunks[0] : Buffer.concat(chunks, length));
     });
@@ -66,6 +67,11 @@ export function readBody(
   return arrived.finally(() => {
     inFlightBytes -= heldBytes;
   });
+}
+
+/** An HTTP/2 stream also emits 'end' if the client cancels it or disconnects. */
+export function isAborted(source: Readable): boolean {
+  return 'aborted' in source && source.aborted === true;
 }
 
 /**

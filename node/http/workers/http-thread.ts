@@ -17,7 +17,7 @@ import { headText, parseHeaders } from '../../../shared/wire/http.ts';
 import type { Stream, StreamListener } from '../../../shared/wire/stream.ts';
 import { CacheValidityView } from '../../cache/cache-validity.ts';
 import { announceListening } from '../../threads.ts';
-import { dropRest } from '../body.ts';
+import { dropRest, isAborted } from '../body.ts';
 import { type Listeners, openListeners } from '../listeners.ts';
 import { findHeader, type Incoming, type Outgoing, type PeerAddress } from '../message.ts';
 import { beginResponse, VALIDITY_HEADER, writeAll, writeResponse } from '../respond.ts';
@@ -87,7 +87,7 @@ function passBody(source: Readable, stream: Stream): void {
     if (!stream.write(chunk) && !stream.isClosed) source.pause();
   });
   stream.onDrain = () => source.resume();
-  source.on('end', () => stream.end());
+  source.on('end', () => (isAborted(source) ? stream.cancel() : stream.end()));
   source.on('error', () => stream.cancel());
 }
 
@@ -99,7 +99,7 @@ function collect(source: Readable, onComplete: (body: Uint8Array) => void): void
     chunks.push(chunk);
     size += chunk.length;
   });
-  source.on('end', () => onComplete(concatChunks(chunks, size)));
+  source.on('end', () => isAborted(source) || onComplete(concatChunks(chunks, size)));
   source.on('error', () => undefined);
 }
 
