@@ -22,7 +22,8 @@ export interface AgentFile {
   readonly datacenter?: string;
   readonly node_name?: string;
   readonly bind_addr?: string;
-  readonly addresses?: object;
+  readonly advertise_addr?: string;
+  readonly addresses?: { readonly https?: string };
   readonly retry_join?: readonly string[];
   readonly floating_hosts?: readonly string[];
   readonly bootstrap_expect?: number;

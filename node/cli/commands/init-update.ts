@@ -46,10 +46,10 @@ interface Server {
  */
 export async function updateCluster(out: string, update: Update): Promise<string[]> {
   const { addresses, datacenter } = update;
-  const found = readSettings(join(out, CLIENT_FILE)).datacenter;
+  const { datacenter: found, retry_join = [] } = readSettings(join(out, CLIENT_FILE));
   if (found !== datacenter)
     throw new Error(`${out} holds the datacenter ${found}, but -datacenter is ${datacenter}`);
-  const known = readServers(out);
+  const known = readServers(out, [...addresses, ...retry_join]);
   const servers = known.filter(({ address }) => addresses.includes(address));
   const former = known.filter((server) => !servers.includes(server));
   const [model] = servers;
@@ -101,13 +101,26 @@ function readSettings(path: string): AgentFile {
   return settings;
 }
 
-function readServers(out: string): Server[] {
+function readServers(out: string, listed: readonly string[]): Server[] {
   return readdirSync(out)
     .filter((folder) => /^server\d+$/.test(folder) && existsSync(join(out, folder, 'agent.json')))
     .map((folder) => {
-      const { bind_addr, node_name = folder } = readSettings(join(out, folder, 'agent.json'));
-      return { folder, name: node_name, address: bind_addr ?? hostName(join(out, folder, 'cert.pem')) };
+      const settings = readSettings(join(out, folder, 'agent.json'));
+      const address = addressOf(settings, join(out, folder, 'cert.pem'), listed);
+      return { folder, name: settings.node_name || folder, address };
     });
+}
+
+/** Prefers an address from `listed`, because the operator may have changed `bind_addr`. */
+function addressOf(settings: AgentFile, certFile: string, listed: readonly string[]): string {
+  const { addresses, advertise_addr, bind_addr } = settings;
+  const configured = [bind_addr, advertise_addr, addresses?.https].find((each) =>
+    listed.includes(each ?? ''),
+  );
+  if (configured !== undefined) return configured;
+  if (bind_addr !== undefined && !existsSync(certFile)) return bind_addr;
+  const name = hostName(certFile);
+  return listed.includes(name) ? name : (bind_addr ?? name);
 }
 
 /** Only its certificate records a server's host name. */
@@ -160,9 +173,9 @@ function withServerLists(files: Files, servers: readonly Server[], former: reado
     ...new Set([...list.filter((entry) => !former.map(entryOf).includes(entry)), ...servers.map(entryOf)]),
   ];
   const ofGateway = (text: string) =>
-    text.replace(/^(?:export +)?GATEWAY_NODES=.*/gm, (line) => {
-      const urls = parseEnv(line).GATEWAY_NODES?.match(/[^,\s]+/g) ?? [];
-      return `GATEWAY_NODES=${updated(urls, ({ address }) => serverUrl(address)).join(',')}`;
+    text.replace(/^([ \t]*(?:export[ \t]+)?GATEWAY_NODES[ \t]*=)[ \t]*(.*)/gm, (_, start, value) => {
+      const urls = parseEnv(`URLS=${value}`).URLS?.match(/[^,\s]+/g) ?? [];
+      return `${start}${updated(urls, ({ address }) => serverUrl(address)).join(',')}`;
     });
   const ofAgent = (text: string) =>
     withSettings(text, ({ bootstrap_expect, floating_hosts: hosts, retry_join = [] }) => ({

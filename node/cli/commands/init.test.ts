@@ -239,6 +239,28 @@ describe('-update', () => {
     expect(config('server3')).not.toHaveProperty('floating_hosts');
   });
 
+  test.each([
+    ['10.0.0.2', '0.0.0.0'],
+    ['10.0.0.2', undefined],
+    ['b.example', '10.0.0.2'],
+  ])('recognizes the server %s after its bind_addr became %s', async (address, bind_addr) => {
+    const flags = ['-application-hosts', ...servers(1), `-address=${address}`];
+    await init(...flags);
+    writeFileSync(join(out, 'server2/agent.json'), JSON.stringify({ ...config('server2'), bind_addr }));
+    expect((await init('-update', ...flags)).out).toBe(`The files in ${out} are up to date\n`);
+    await init('-update', ...servers(1, 3));
+    expect(config('client').retry_join).toEqual(['10.0.0.1', '10.0.0.3']);
+  });
+
+  test('changes GATEWAY_NODES with the spacing that a gateway accepts, and keeps its export', async () => {
+    await init(...servers(1));
+    edit('gateway/gateway.env', 'GATEWAY_NODES=', '  export GATEWAY_NODES = ');
+    await init('-update', ...servers(1, 2));
+    expect(read('gateway/gateway.env')).toContain(
+      '  export GATEWAY_NODES =https://10.0.0.1:8501,https://10.0.0.2:8501\n',
+    );
+  });
+
   test("refuses missing and damaged files, and another cluster's", async () => {
     const errorOf = async (...args: string[]) => (await init('-update', ...args)).err;
     expect(await errorOf(...servers(1))).toContain('Error reading the cluster');
