@@ -104,7 +104,7 @@ function referencesIn(text) {
   if (!/\bdocs\b|\.md\b/.test(withoutUrls)) return [];
   return captures(
     withoutUrls,
-    /((?:= ['"`])?(?:\bdocs\/[\w./-]*|[\w/-]*\.md\b|'docs')(?:#[\w-]*)?(?:\$?\{|['"`]\s*\+)?)/g,
+    /((?:= ['"`])?(?:\bdocs\/(?!\.vitepress\b)[\w./-]*|[\w/-]*\.md\b|'docs')(?:#[\w-]*)?(?:\$?\{|['"`]\s*\+)?)/g,
   ).map((link) => link.replace(/\.$/, ''));
 }
 
