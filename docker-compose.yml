@@ -107,7 +107,7 @@ services:
     restart: unless-stopped
     depends_on:
       init: { condition: service_completed_successfully }
-      # In an upgrade from 0.2.0, client1 has to release port 8600 first.
+      # An existing client1 container may hold port 8600 until it is recreated.
       client1: { condition: service_started }
     command: ["proconsul-gateway", "-config-file", "/consul/cluster/gateway/gateway.env"]
     environment:

@@ -92,8 +92,11 @@ export class ClusterSurvey {
     cluster.accepts(url, listing);
     const { agents, hasLeader, selfId, selfName = name } = listing;
     const isServer = (agents.find((agent) => agent.name === listing.selfName)?.role ?? role) === 'server';
+    // The address is configured, or still belongs to the same server or live client agent.
     const isInPlace = seeds.includes(url) || (selfName === name && (isServer || isAlive));
+    // The agent has joined another cluster while the gateway has no leader.
     const isWitness = probes !== undefined && cluster.isForeign(url);
+    // Whether its cluster may be a successor. One server is enough evidence; client agents need a majority.
     const isAtHome =
       isInPlace && (isServer || (isWitness && (await this.#haveClientsMoved(seeds.includes(url), probes))));
     return [

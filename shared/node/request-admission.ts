@@ -81,19 +81,23 @@ export function reportMemoryRefusals(log: Logger, count: () => void): void {
   };
 }
 
+/** The memory that one HTTP/1 connection has charged to `requestMemory`. */
 interface Account {
   /** Pipelined responses emit no 'close' when their connection ends. */
   readonly requests: Map<ServerResponse, number>;
   /** The latest request, until the chunk with its last byte has been counted. */
   arriving: IncomingMessage | undefined;
-  /** The bytes received, less the announced sizes of the parsed requests. */
+  /** Bytes received beyond the parsed requests' heads and announced bodies: the start of the next head. */
   surplusBytes: number;
   readonly close: () => void;
 }
 
 const accounts = new WeakMap<Duplex, Account>();
 
-/** Counts the incomplete head of a connection that node:http has just taken over. Its parser sees each chunk first. */
+/**
+ * Starts tracking a connection's memory, including request heads that are still incomplete.
+ * Call it after node:http has taken over the socket, so that its parser sees each chunk first.
+ */
 export function openAccount(socket: Socket, maxHeaderBytes: number): void {
   let unparsedBytes = 0;
   const received = (chunk: Buffer): void => {
@@ -157,7 +161,7 @@ export function admitting(serve: RequestListener): RequestListener {
   };
 }
 
-/** Exact for the usual spacing. */
+/** The size of the request line and headers in bytes, assuming one space after each header's colon. */
 function headLength({ method = '', rawHeaders, url = '' }: IncomingMessage): number {
   return rawHeaders.reduce((sum, each) => sum + each.length + 2, `${method} ${url} HTTP/1.1\r\n\r\n`.length);
 }

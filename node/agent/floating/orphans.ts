@@ -133,7 +133,10 @@ export class Orphans {
     return failures;
   }
 
-  /** A cluster that is older than the successor has replaced nothing: the agent comes from a drill, or the real disks are back. */
+  /**
+   * Moves the saved services to a separate file if the agent has started in a cluster older than the one they were saved
+   * for. That happens after a recovery drill, or when the original disks return, and they must not be registered there.
+   */
   async #setAsideStrays(): Promise<void> {
     const { assignedAgentOf, cluster, log, registry, store } = this.#options;
     const [first] = this.#queue;

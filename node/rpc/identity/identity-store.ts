@@ -26,6 +26,7 @@ export function encodeRecord(record: IdentityRecord): string {
     ...storedCluster(record),
     recovering: recovering && formatIdentity(recovering),
     servers,
+    // The file format's name for `isMoved`. Renaming it would lose the flag in existing files.
     wasDropped: isMoved === true,
   });
 }

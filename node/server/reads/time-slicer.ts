@@ -17,7 +17,7 @@ import type { Steps } from '../../lib/steps.ts';
 const SLICE_MS = 2;
 /** Maximum jobs that run round-robin. The others wait, which limits the memory held by partial results. */
 const MAX_RUNNING = 4;
-/** One caller may have as many jobs as there are places left, so at most half of these. */
+/** Queue capacity. A caller is refused once its jobs equal the free slots, so it can fill at most half. */
 const MAX_JOBS = 2048;
 
 interface Job {

@@ -1,4 +1,7 @@
-/** The endpoints whose arguments or results need special treatment under an idempotency key. */
+/**
+ * The endpoints whose arguments or results need special treatment under an idempotency key.
+ * Each endpoint has one argument type, so comparing `name` justifies the casts of `args`.
+ */
 
 import type { AuthMethod } from '../../../shared/model/acl.ts';
 import type {

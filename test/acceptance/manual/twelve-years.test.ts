@@ -37,7 +37,9 @@ describe.runIf(canUseNamespaces() && canFakeClocks())('twelve years', () => {
         curl(path) + (body === undefined ? '' : ` -X PUT -d ${JSON.stringify(JSON.stringify(body))}`),
       )) || 'null',
     );
+  /** Retries the asynchronous `probe` until it succeeds. */
   const until = (probe) => eventually(probe, String(probe), 1000);
+  /** Like `until`, but records each attempt as a client's request. `false` counts as a wrong answer. */
   const untilServed = (probe) =>
     eventually(
       () =>

@@ -25,6 +25,7 @@ import {
 } from './instance-identity.ts';
 
 const HEARTBEAT_INTERVAL_MS = 3_600_000;
+/** The health of an instance that stays registered only so that its maintenance mode is not lost. */
 const HELD = {
   status: 'critical',
   output: 'The container has stopped or no longer offers this port',
@@ -60,7 +61,7 @@ type LocalWrite = Write<ContainerInstance, LocalEntry>;
 export class AgentServices implements Target<ContainerInstance, LocalEntry> {
   readonly #options: AgentServicesOptions;
   readonly #written = new Map<string, Written>();
-  /** IDs from before the agent's start that may belong to a container that has not been inspected yet. */
+  /** Service IDs from before the agent's start that match no container yet. They stay registered until all are inspected. */
   #unexplained: Set<string> | undefined;
 
   constructor(options: AgentServicesOptions) {

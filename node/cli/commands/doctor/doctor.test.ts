@@ -675,7 +675,7 @@ Gateways report to the leader every 10 s and when they shut down, which needs \`
 | --- | --- |
 | Shut down with SIGTERM, SIGINT or \`close()\` | Nothing |
 | Silent for 45 s | \`gateway-missing\` for an hour, then not checked until 72 hours have passed. An election restarts these periods |
-| Silent, and replaced by a gateway with a new name that started afterwards or up to four minutes before | Not checked, for 72 hours or until \`proconsul force-leave -gateway NAME\`. Each new gateway replaces one |
+| Silent, and replaced by a gateway with a new name that started afterwards or up to four minutes before | Not checked, for 72 hours or until \`proconsul force-leave -gateway NAME\`. If two gateways fall silent and only one new one starts, the other still counts as missing |
 | Silent since the whole cluster restarted | Not checked, for 72 hours |
 | Embedded in another program, and silent | Not checked, for an hour |
 | On Workers, of an older release, or never accepted with its token | Not checked, while it polls an agent that [counts lookups](../guides/consumers.md) |
