@@ -385,3 +385,17 @@ test('draining cancels each blocking query and resends it as a non-blocking read
   await route('/v1/kv/b?%69ndex=7');
   expect(requested.at(-1)).toBe('/v1/kv/b');
 });
+
+test('a drain completes its blocking queries in batches', async () => {
+  let resent = 0;
+  const { clock, read, completeBlockingQueries } = sharing(({ kind }) => {
+    if (kind.blocking === undefined) resent++;
+    return new Promise(() => undefined);
+  });
+  for (let n = 0; n < 3 * BATCH_SIZE; n++) void read(internalRead(`/v1/kv/${n}?index=7`, []));
+  completeBlockingQueries();
+  await settle();
+  expect(resent).toBe(BATCH_SIZE);
+  await clock.advanceAsync(10);
+  expect(resent).toBe(3 * BATCH_SIZE);
+});

@@ -70,8 +70,8 @@ type FlightKey = number | string | symbol;
 const NO_CALLERS = new Set<Caller>();
 const NOOP = (): void => undefined;
 
-/** Rejects a disconnected caller. The message is never delivered. */
-const callerLeft = (): ConsulError => new ConsulError('shutting-down', 503, 'The client disconnected.');
+/** Rejects a disconnected caller. It is never delivered, and shared because thousands may leave at once. */
+const CALLER_LEFT = new ConsulError('shutting-down', 503, 'The client disconnected.');
 
 export function createCoalescer(options: CoalescerOptions): Coalescer {
   const { clock, isOn, maxUpstreamWaitMs, onShared } = options;
@@ -156,7 +156,10 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
     layer,
     completeBlockingQueries: () => {
       isDraining = true;
-      for (const { request, giveUp } of flights.all()) if (request.kind.blocking) giveUp();
+      const waits = [...flights.all()].flatMap(({ request, giveUp }) =>
+        request.kind.blocking ? giveUp : [],
+      );
+      inBatches(waits, (giveUp) => giveUp(), clock);
     },
   };
 }
@@ -181,7 +184,7 @@ function join(flight: Flight, request: PoolRequest, clock: Clock): Promise<Upstr
     flight.late.add(caller);
     cancel.add(() => {
       if (!flight.early.delete(caller) && !flight.late.delete(caller)) return;
-      reject(callerLeft());
+      reject(CALLER_LEFT);
       if (flight.early.size === 0) flight.giveUp();
     });
     // If this caller's deadline precedes the end of the upstream wait, restart it with a shorter one. Callers

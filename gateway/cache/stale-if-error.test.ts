@@ -1,5 +1,6 @@
 import RedisMock from 'ioredis-mock';
 import { describe, expect, test } from 'vitest';
+import { Cancellation } from '../../shared/async/cancellation.ts';
 import { sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
 import { FINGERPRINT_HEADER } from '../../shared/http/permission-epoch.ts';
@@ -421,4 +422,30 @@ test("a view's response is marked as stale during an outage", () => {
   expect(names.map((name) => headerOf(headers, name))).toEqual(['true', '3', 'false', '3007']);
   const fromAgentCache = markInOutage({ ...viewed, headers: [...contact, 'Age', '40'] });
   expect(headerOf(fromAgentCache.headers, 'age')).toBe('40');
+});
+
+test('a blocking query that its client cancels is not served from the store', async () => {
+  const { clock } = simulatedEnv(1);
+  const outage = fakeOutage(clock);
+  const dispatch: Dispatch = async ({ cancel }) => {
+    if (cancel.isCancelled) throw new ConsulError('shutting-down', 503, 'disconnected');
+    return response('{}');
+  };
+  let served = 0;
+  const read = staleIfError({
+    state: createMemoryState(1000, () => clock.monotonicMs()),
+    ttlMs: 60_000,
+    retryDeadlineMs: 100,
+    tokens: createTokenValidator({ dispatch, ttlMs: 60_000, outage, isLongRunning: true, clock }),
+    aclCacheTtlMs: 60_000,
+    onServed: () => served++,
+    outage,
+    clock,
+  }).layer(dispatch);
+  await read(internalRead('/v1/kv/a?stale', []));
+  await clock.advanceAsync(10);
+  const gone = new Cancellation();
+  gone.cancel();
+  await expect(read(internalRead('/v1/kv/a?stale&index=7', [], gone))).rejects.toThrow('disconnected');
+  expect(served).toBe(0);
 });

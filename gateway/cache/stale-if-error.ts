@@ -192,7 +192,8 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
   /** Waits outside the async functions, whose frames would add a kilobyte to each blocking query. */
   const waitWithFallback = (next: Dispatch, request: PoolRequest, maxStaleMs: number) => {
     const sent = next({ ...request, retryForMs });
-    const resume = () => readWithFallback(next, request, maxStaleMs, sent);
+    const resume = () =>
+      request.cancel.isCancelled ? sent : readWithFallback(next, request, maxStaleMs, sent);
     return sent.then(resume, resume);
   };
   /** A refusal may be the last sign of a policy edit before an outage, and the token may have other stored responses. */

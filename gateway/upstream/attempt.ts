@@ -92,7 +92,7 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
     let mayAbandon = true;
     const onStart = (abort: (reason: UpstreamError) => void) => {
       if (kind.isRead) {
-        clientLeft = () => abort(new UpstreamError('abandoned', 'the client disconnected'));
+        clientLeft = () => abort(ABANDONMENTS['client left']);
         cancel.add(clientLeft);
       }
       if (!isLongRunning || (kind.replay !== 'always' && kind.replay !== 'once')) return;
@@ -154,7 +154,8 @@ function send(transport: Transport, url: string, request: UpstreamRequest): Prom
 }
 
 /** Shared, because thousands of requests are abandoned at once, and a stack trace costs more than the rest. */
-const ABANDONMENTS: Readonly<Record<AbandonReason, UpstreamError>> = {
+const ABANDONMENTS: Readonly<Record<AbandonReason | 'client left', UpstreamError>> = {
+  'client left': new UpstreamError('abandoned', 'the client disconnected'),
   unresponsive: new UpstreamError('broken', 'the agent was reported dead or replaced as leader'),
   'new leader': new UpstreamError('abandoned', 'another server became the leader'),
   'missed poll': new UpstreamError('abandoned', 'the agent did not respond to a poll'),

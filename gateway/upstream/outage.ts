@@ -40,8 +40,11 @@ export const PROBE_TARGET = '/v1/session/info/00000000-0000-0000-0000-0000000000
 /** A shorter outage may be a stall or the restart of a single server, which a client can wait out. */
 export const LASTING_OUTAGE_MS = 5000;
 const RECHECK_MS = 100;
-/** Duration of a round. A later response still ends the outage. */
-const ROUND_MS = 400;
+/**
+ * The duration of a round. A later response still ends the outage. A stall of this process, in which it reads no
+ * response, uses up only one step.
+ */
+const ROUND = { steps: 4, stepMs: 100 };
 /** Client agents are probed too, because a gateway may reach the servers only through them. */
 const MAX_PROBED_CLIENTS = 2;
 
@@ -94,15 +97,16 @@ export function createOutageDetector({
     const awaited = [...pending].filter(({ role }) => isRelayed || role === 'server' || role === node.role);
     if (!isServed && awaited.length === 0) settle(false);
   };
+  const endRoundAfter = (steps: number): void => {
+    round = steps === 0 ? undefined : clock.setTimer(ROUND.stepMs, () => endRoundAfter(steps - 1));
+    if (round !== undefined || isServed) return;
+    settle(false);
+    suspect();
+  };
   const suspect = (): void => {
     if (round !== undefined || isStopped || !isLongRunning) return;
     isServed = false;
-    round = clock.setTimer(ROUND_MS, () => {
-      round = undefined;
-      if (isServed) return;
-      settle(false);
-      suspect();
-    });
+    endRoundAfter(ROUND.steps);
     const nodes = pool.nodes();
     const clients = nodes.filter(({ role, isAlive }) => role === 'client' && isAlive);
     const responsive = clients.filter(({ circuit }) => circuit.state === 'closed');

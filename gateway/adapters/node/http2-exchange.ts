@@ -4,6 +4,7 @@
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import { BurstPacer } from '../../../shared/async/burst-pacer.ts';
 import { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Admission } from '../../../shared/callers/admission.ts';
 import { escapeNonAscii } from '../../../shared/http/unescaped-target.ts';
@@ -21,6 +22,9 @@ import {
 import { targetOfUrl } from '../../http/target.ts';
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
 import { copyBody, reusedHeaders, STALL_MS, withLength } from './node-exchange.ts';
+
+/** A client's reload cancels all of its blocking queries at once. */
+const cancellations = new BurstPacer(64);
 
 export class Http2Exchange implements Exchange {
   readonly method: string;
@@ -46,7 +50,7 @@ export class Http2Exchange implements Exchange {
     this.#stream = stream;
     stream.on('error', ignore).on('close', () => {
       // A cancelled stream reports `writableFinished` too.
-      if (stream.aborted || !stream.writableFinished) this.gone.cancel();
+      if (stream.aborted || !stream.writableFinished) cancellations.run(() => this.gone.cancel());
     });
   }
 
