@@ -177,8 +177,7 @@ export class Metrics {
   }
 
   #current(atMs: number): MetricsReport {
-    const rows = (kind: 'counter' | 'sample') =>
-      this.#shown(kind).flatMap((series) => (series.count === 0 ? [] : [series.row()]));
+    const rows = (kind: 'counter' | 'sample') => this.#shown(kind, 1).map((series) => series.row());
     const beginning = new Date(Math.floor(atMs / INTERVAL_MS) * INTERVAL_MS).toISOString();
     return {
       Timestamp: `${beginning.slice(0, 19).replace('T', ' ')} +0000 UTC`,
@@ -192,11 +191,10 @@ export class Metrics {
   }
 
   /** Sorted by name, then labels. */
-  #shown(kind: MetricKind): Series[] {
-    return [...this.#series]
-      .filter(([, { isKept, metric }]) => metric.kind === kind && isKept)
-      .sort(([a], [b]) => (a < b ? -1 : 1))
-      .map(([, series]) => series);
+  #shown(kind: MetricKind, minCount = 0): Series[] {
+    return [...this.#series.values()]
+      .filter(({ count, isKept, metric }) => count >= minCount && isKept && metric.kind === kind)
+      .sort((a, b) => (a.key < b.key ? -1 : 1));
   }
 
   #seriesOf(definition: MetricDefinition, labels: Labels): Series {

@@ -45,7 +45,7 @@ export async function connectToAny(
       const index = attempts.length;
       const host = addresses[index];
       if (isSettled || host === undefined) return;
-      const socket = connect({ ...options, host });
+      const socket = connect({ ...options, host }).on('close', dropListeners);
       attempts.push(socket);
       socket.once('connect', () => settle(socket));
       socket.on('error', (error) => {
@@ -61,6 +61,11 @@ export async function connectToAny(
     signal.addEventListener('abort', abort);
     startNext();
   });
+}
+
+/** A closed socket survives until a full garbage collection, and its listeners would keep the whole probe with it. */
+function dropListeners(this: Socket): void {
+  this.removeAllListeners();
 }
 
 /** Alternates IPv6 and IPv4, so that a broken family delays the other by one attempt only. */
