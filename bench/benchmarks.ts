@@ -47,7 +47,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   {
     name: 'targets',
     file: 'monitoring/targets.ts',
-    minutes: 20,
+    minutes: 12,
     summary: 'Discovery, CPU time and memory with checked targets',
     needs: 'Linux and Prometheus',
   },

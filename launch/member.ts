@@ -171,7 +171,7 @@ export class GatewayMember extends Member {
   }
 
   get url(): string {
-    return `http://${LOOPBACK}:${this.port}`;
+    return `${this.#env.GATEWAY_TLS_CERT ? 'https' : 'http'}://${LOOPBACK}:${this.port}`;
   }
 
   protected command(build: Build, flags: readonly string[]) {

@@ -18,8 +18,6 @@ export interface ClusterOptions {
   readonly isSecured: boolean;
   readonly maxConnections: number;
   readonly raftMultiplier?: number;
-  /** Defaults to 1. 0 is the gateway's own default, one per core. */
-  readonly gatewayProcesses?: string;
 }
 
 export interface TargetsCluster extends Pick<LocalCluster, 'servers' | 'clients' | 'leader'> {
@@ -52,7 +50,7 @@ export async function startTargetsCluster(
   // All simulated applications share one address.
   const gatewayEnv = {
     ...(release === undefined && { GATEWAY_MAX_HELD_PER_ADDRESS: '0' }),
-    GATEWAY_PROCESSES: options.gatewayProcesses ?? '1',
+    GATEWAY_PROCESSES: '1',
   };
   const cluster = cleanup.use(await startCluster({ consul, release, gatewayEnv, ...topology }));
   if (isSecured) {

@@ -2,14 +2,13 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startProcess } from '../../launch/process.ts';
-import { operatorHeaders } from '../../launch/programs.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
-import type { TargetsCluster } from '../harness/targets-cluster.ts';
+import type { Reachable } from '../harness/targets-cluster.ts';
 import { median } from '../harness/workloads.ts';
 
 interface ScrapeOptions {
-  readonly cluster: TargetsCluster;
+  readonly cluster: Reachable;
   /** Undefined scrapes the gateway. */
   readonly exporterProgram: string | undefined;
   readonly targets: number;
@@ -82,10 +81,10 @@ async function startExporter(
   return new URL(`http://127.0.0.1:${port}/metrics`);
 }
 
-async function addInstance({ urls }: TargetsCluster, n: number): Promise<void> {
+async function addInstance({ headers = {}, urls }: Reachable, n: number): Promise<void> {
   const response = await fetch(new URL('/v1/catalog/register', urls[0]), {
     method: 'PUT',
-    headers: operatorHeaders(),
+    headers,
     body: JSON.stringify({ Node: 'external', Address: '192.0.2.1', Service: { Service: `host-added-${n}` } }),
   });
   if (!response.ok) throw new Error(`registration failed: ${await response.text()}`);

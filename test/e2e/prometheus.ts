@@ -22,6 +22,10 @@ export interface Prometheus {
    * unreachable.
    */
   discovered(): Promise<number>;
+  /** Returns its own metrics, or '' while it is unreachable. */
+  metrics(): Promise<string>;
+  /** @param config the new text of prometheus.yml */
+  reload(config: string): void;
   /** The most recent log output. */
   log(): string;
   stop(): Promise<void>;
@@ -51,14 +55,20 @@ export function startPrometheusWith(program: string, config: string, port: numbe
     log = (log + bytes).slice(-4096);
   });
   const exited = new Promise((resolve) => child.once('exit', resolve));
+  const metrics = () => fetchText(`http://127.0.0.1:${port}/metrics`);
   return {
+    metrics,
+    reload(text) {
+      writeFileSync(file, text);
+      child.kill('SIGHUP');
+    },
     async targets() {
       type TargetsResponse = { data: { activeTargets: Target[] } };
       return (await fetchJson<TargetsResponse>(`http://127.0.0.1:${port}/api/v1/targets`))?.data
         .activeTargets;
     },
     async discovered() {
-      const text = await fetchText(`http://127.0.0.1:${port}/metrics`);
+      const text = await metrics();
       const counts = text.matchAll(/^prometheus_sd_discovered_targets\{.*name="scrape".*\} (\d+)$/gm);
       return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
     },

@@ -1,0 +1,59 @@
+/** A client that looks up a service on a new connection five times a second, and retries nothing. */
+
+import http from 'node:http';
+import https from 'node:https';
+import { createSecureContext } from 'node:tls';
+
+const PERIOD_MS = 200;
+const TIMEOUT_MS = 5000;
+
+export interface Bystander extends Disposable {
+  /** Discards the results of the requests that overlap with `work`. */
+  excusing(work: () => Promise<void>): Promise<void>;
+  /** Waits for the requests so far, prints their failures, and forgets them. */
+  take(): Promise<{ readonly failures: number; readonly maxMs: number }>;
+}
+
+interface Result {
+  readonly tookMs: number;
+  readonly failure: string | undefined;
+}
+
+export function startBystander(url: URL, token: string): Bystander {
+  const options = {
+    agent: false,
+    headers: { 'X-Consul-Token': token },
+    secureContext: createSecureContext(),
+  };
+  const results: Promise<Result | undefined>[] = [];
+  let excusedUntilMs = 0;
+  const lookUp = async (): Promise<Result | undefined> => {
+    const startMs = performance.now();
+    const failure = await new Promise<string | undefined>((resolve) => {
+      const fail = (error: Error) => resolve(error.message);
+      (url.protocol === 'https:' ? https : http)
+        .get(url, { ...options, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
+          const { statusCode } = response.resume().on('error', fail);
+          response.on('end', () => resolve(statusCode === 200 ? undefined : `status ${statusCode}`));
+        })
+        .on('error', fail);
+    });
+    return startMs < excusedUntilMs ? undefined : { failure, tookMs: performance.now() - startMs };
+  };
+  const timer = setInterval(() => results.push(lookUp()), PERIOD_MS);
+  return {
+    async excusing(work) {
+      excusedUntilMs = Number.POSITIVE_INFINITY;
+      await work();
+      excusedUntilMs = performance.now();
+    },
+    async take() {
+      const counted = (await Promise.all(results.splice(0))).filter((result) => result !== undefined);
+      const failures = counted.flatMap(({ failure }) => failure ?? []);
+      for (const [text, { length }] of Map.groupBy(failures, String))
+        console.error(`  the bystander failed ${length} times: ${text}`);
+      return { failures: failures.length, maxMs: Math.max(0, ...counted.map(({ tookMs }) => tookMs)) };
+    },
+    [Symbol.dispose]: () => clearInterval(timer),
+  };
+}
