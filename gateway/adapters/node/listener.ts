@@ -103,7 +103,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') acceptHttp2(socket);
     else fastPath.accept(socket);
   });
-  if (isTls) paceHandshakes(server, options.clock);
+  const parked = isTls ? paceHandshakes(server, options.clock) : [];
   server.on('connection', countAcceptedConnection);
   await listen(server, options.host, options.port);
   return {
@@ -120,7 +120,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     destroyConnections: () => {
       server.closeAllConnections();
       fastPath.destroyAll();
-      for (const session of sessions) session.destroy();
+      for (const each of [...sessions, ...parked]) each.destroy();
     },
   };
 }
@@ -144,16 +144,22 @@ function openHttp1Server(
   return https.createServer({ ...options, ...secure }, onOrdered);
 }
 
-function paceHandshakes(server: http.Server, clock: Clock): void {
+/** @returns the connections that wait for their handshake */
+function paceHandshakes(server: http.Server, clock: Clock): ReadonlySet<Socket> {
   const pacer = new HandshakePacer();
+  const parked = new Set<Socket>();
   const [startHandshake] = server.listeners('connection');
-  server.removeAllListeners('connection').on('connection', (socket: Socket) =>
+  server.removeAllListeners('connection').on('connection', (socket: Socket) => {
+    const forget = (): boolean => parked.delete(socket.off('close', forget));
+    parked.add(socket.on('close', forget));
     onFirstBytes(socket, clock, HANDSHAKE_MS, () =>
       pacer.add(socket, () => {
+        forget();
         if (admitTls(socket)) startHandshake?.call(server, socket);
       }),
-    ),
-  );
+    );
+  });
+  return parked;
 }
 
 /** This server never listens; connections are passed to it. */

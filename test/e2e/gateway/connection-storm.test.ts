@@ -6,8 +6,10 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { openListener } from '../../../gateway/adapters/node/listener.ts';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 
 const STORM = 900;
 let cluster: LocalCluster;
@@ -62,4 +64,25 @@ test.each([
   await eventually(() => order.length === STORM + 1, 'every handshake to start');
   expect(order.indexOf('client')).toBeLessThan(position / 2);
   expect(await lookUp(connect(port))).toContain(' 200 ');
+});
+
+test("a connection that has not begun its handshake does not hold up a gateway's stop", async () => {
+  const [cert, key] = ['cert', 'key'].map((name) => cluster.readInitFile(`client/${name}.pem`));
+  const listener = await openListener({
+    host: '127.0.0.1',
+    port: 0,
+    tls: { cert, key },
+    maxHeaderBytes: 1024,
+    requestTimeoutMs: 60_000,
+    fetch: () => new Response(),
+    isDraining: () => false,
+    clock: simulatedEnv(1).clock,
+  });
+  const port = Number(new URL(listener.url).port);
+  const silent = connect(port, '127.0.0.1');
+  await lookUp(connect(port, '127.0.0.1'));
+  const closed = listener.close();
+  listener.destroyConnections();
+  expect(await text(silent)).toBe('');
+  await closed;
 });
