@@ -101,7 +101,8 @@ gateway:
     limits: { memory: 512Mi }
   # Gateway settings, such as GATEWAY_ACCESS_LOG: json.
   env: {}
-  # Sources of further settings, such as a Secret with REDIS_URL.
+  # Sources of further settings, such as a Secret with REDIS_URL. With any, the chart sets no NODE_OPTIONS:
+  # for 20,000 watches, set it to --max-old-space-size-percentage=70 yourself.
   envFrom: []
 
 sync:

@@ -61,8 +61,10 @@ spec:
           {{- end }}
           {{- /* One process: the gateway would otherwise start one for each core of the node. */}}
           {{- $env := dict "GATEWAY_NODES" (join "," $nodes) "GATEWAY_LISTEN" (printf "0.0.0.0:%s" $port) "GATEWAY_DNS_LISTEN" "0.0.0.0:8600" "GATEWAY_PROCESSES" "1" "GATEWAY_DRAIN" "20s" "GATEWAY_GROUP" (printf "%s.%s" .Release.Name .Release.Namespace) }}
-          {{- /* Node.js would limit its heap to half of the memory, which 20,000 different watches exceed. */}}
+          {{- /* Node.js would limit its heap to half of the memory, which 20,000 different watches exceed. The variable would override one from envFrom. */}}
+          {{- if not .Values.gateway.envFrom }}
           {{- $_ := set $env "NODE_OPTIONS" "--max-old-space-size-percentage=70" }}
+          {{- end }}
           {{- if .Values.gateway.tls }}
           {{- $env = merge $env (dict "GATEWAY_TLS_CERT" "/consul/secrets/gateway/cert.pem" "GATEWAY_TLS_KEY" "/consul/secrets/gateway/key.pem") }}
           {{- end }}

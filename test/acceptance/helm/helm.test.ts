@@ -118,7 +118,7 @@ test('the values of 0.4.0 render the same pods, also without the newer defaults'
         .map(({ spec }) => [spec.template.spec.containers[0].name, spec]),
     );
   const released = specs(releasedChart());
-  // The only addition. Without it, a replaced pod would keep vanished instances passing.
+  // There are two additions. Without a group, a replaced pod would keep vanished instances passing.
   const { env } = released.gateway.template.spec.containers[0];
   const group = { name: 'GATEWAY_GROUP', value: expect.stringMatching(/^[\w-]+\.[\w-]+$/) };
   env.splice(
@@ -126,8 +126,13 @@ test('the values of 0.4.0 render the same pods, also without the newer defaults'
     0,
     group,
   );
+  // Without a larger heap, the pod could not use its memory for watches.
+  const heap = { name: 'NODE_OPTIONS', value: '--max-old-space-size-percentage=70' };
+  env.push(heap);
   expect(specs('packaging/helm')).toEqual(released);
   expect(specs(folder.path)).toEqual(released);
+  args.push('--set=gateway.envFrom[0].secretRef.name=own');
+  expect(specs('packaging/helm').gateway.template.spec.containers[0].env).not.toContainEqual(heap);
 });
 
 test('the values of 0.5.0 render the same Services and Ingress', () => {
