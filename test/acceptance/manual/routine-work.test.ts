@@ -216,6 +216,11 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
         await deploy(releaseBuild(LAST_RELEASES.at(-1)));
         if (clients === 'with') await addClient();
         machines.installCurrentBuild();
+        // The notes for 0.7.0 put the gateways first.
+        for (const host of GATEWAYS) {
+          await operate(`ssh root@${host} systemctl restart proconsul-gateway`);
+          await untilReady(host);
+        }
         await operate(documentedCommands('operate/upgrading.md', 'Rolling upgrade')[1]);
         // Unlike systemd, the script does not wait for the last server to start.
         await eventuallyHolds(() => operate('proconsul upgrade check'));
@@ -223,10 +228,6 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
           await operate(`ssh root@${CLIENT} systemctl restart proconsul`);
           await untilJoined(CLIENT);
           await untilObserved();
-        }
-        for (const host of GATEWAYS) {
-          await operate(`ssh root@${host} systemctl restart proconsul-gateway`);
-          await untilReady(host);
         }
         // 0.7.0 stops without a handover, so a heartbeat waits for the restart, and the client library may send the next first.
         await expectNoFailedRequest(
