@@ -181,3 +181,12 @@ test("a directory's Ansible variables are skipped, but not a list of services am
   expect([problems, services.length]).toEqual([[], 2]);
   expect(warnings.filter((each) => each.endsWith('Ansible variables'))).toHaveLength(2);
 });
+
+test('refuses a directory with nothing to read but Ansible variables, whose hosts -prune would remove', async () => {
+  const root = join(folder, 'ini-inventory');
+  mkdirSync(join(root, 'group_vars'), { recursive: true });
+  writeFileSync(join(root, 'hosts.ini'), '[web]\na\n');
+  writeFileSync(join(root, 'group_vars/all.yml'), 'ansible_user: deploy\n');
+  await expect(readInput([root])).rejects.toThrow('Name the inventory with -f');
+  expect((await readInput([root], { allowsEmpty: true })).problems).toEqual([]);
+});

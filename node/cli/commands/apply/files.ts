@@ -137,22 +137,25 @@ async function readFiles(
   warnings: string[],
 ): Promise<{ files: InputFile[]; keys: KeyInput[] }> {
   const decode = decoderFor(encoding);
-  const names = paths.flatMap((path) =>
-    statSync(path).isDirectory() ? inputFilesIn(path, allowsEmpty, warnings) : path,
-  );
+  const sources = paths.map((path) => ({
+    path,
+    names: statSync(path).isDirectory() ? inputFilesIn(path, allowsEmpty, warnings) : [path],
+  }));
   const leaves = trees.flatMap((root) => filesIn(root).map((path) => ({ root, path })));
   for (const tree of trees)
     if (!leaves.some(({ root }) => root === tree)) warnings.push(`${tree}: the directory has no files`);
   let remainingBytes = leaves.reduce((rest, { path }) => rest - statSync(path).size, MAX_INPUT_BYTES);
   if (remainingBytes < 0) throw new Error(`${trees.join(', ')}: ${TOO_LARGE}`);
   const files = new Map<string, InputFile>();
-  for (const name of names) {
+  const skipped = new Set<string>();
+  for (const name of sources.flatMap(({ names }) => names)) {
     // The read itself is bounded, because a pipe has no size.
     const bytes = await buffer(createReadStream(name, { end: remainingBytes }));
     remainingBytes -= bytes.length;
     if (remainingBytes < 0) throw new Error(`${name}: ${TOO_LARGE}`);
     if (!paths.includes(name) && isAnsibleVariables(name, bytes)) {
       warnings.push(`Skipped ${name}: Ansible variables`);
+      skipped.add(name);
       continue;
     }
     files.set(statSync(name).isFile() ? realpathSync(name) : name, {
@@ -161,6 +164,11 @@ async function readFiles(
       text: () => decode(bytes, name),
     });
   }
+  const unread = sources.find(({ names }) => names.length > 0 && names.every((name) => skipped.has(name)));
+  if (unread !== undefined && !allowsEmpty)
+    throw new Error(
+      `${unread.path} has no file to read, only Ansible variables. Name the inventory with -f.`,
+    );
   const keys = leaves.map(({ root, path }) => ({
     location: path,
     key: relative(root, path).replaceAll(sep, '/'),
