@@ -1,7 +1,8 @@
 import { once } from 'node:events';
 import { connect, constants, createServer } from 'node:http2';
+import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { readBody } from './body.ts';
+import { bodyChunks, readBody } from './body.ts';
 import { Http2Response, http2Request } from './http2-message.ts';
 
 async function openSession() {
@@ -33,4 +34,18 @@ test.each([undefined, 8])('an upload that is cut short is rejected, with the len
   await once(stream, 'data');
   session.destroy();
   await expect(body).rejects.toThrow('unexpected EOF');
+});
+
+test('an upload that is refused halfway gets its whole response, and its stream closes', async () => {
+  const { server, session } = await openSession();
+  const request = session.request({ ':method': 'PUT' }).end(Buffer.alloc(1 << 20));
+  const [stream, headers] = await once(server, 'stream');
+  const closed = once(stream, 'close');
+  const response = new Http2Response(stream, false);
+  for await (const _ of bodyChunks(http2Request(stream, headers))) break;
+  response.writeHead(500, []);
+  response.end('not a snapshot');
+  expect(await text(request.iterator({ destroyOnReturn: false }))).toBe('not a snapshot');
+  await closed;
+  expect(stream.rstCode).toBe(constants.NGHTTP2_NO_ERROR);
 });

@@ -91,6 +91,10 @@ export class Http2Response implements Outgoing {
   #end(body?: Uint8Array | string, encoding?: 'latin1'): void {
     this.flushHeaders();
     if (this.#isHead || this.destroyed) return;
+    // Node.js closes an upload that nobody has read, but one that was read in part would stall. Unlike `resume` alone,
+    // a listener also takes effect if its reader stops later.
+    if (this.#stream.readableDidRead && !this.#stream.readableEnded)
+      this.#stream.on('data', () => undefined).resume();
     if (typeof body === 'string') this.#stream.end(body, encoding ?? 'utf8');
     else if (body === undefined) this.#stream.end();
     else this.#stream.end(body);
