@@ -20,6 +20,7 @@ export interface Validity {
 /** The settings of an `agent.json` that `init` reads back. */
 export interface AgentFile {
   readonly datacenter?: string;
+  readonly data_dir?: string;
   readonly node_name?: string;
   readonly bind_addr?: string;
   readonly advertise_addr?: string;
@@ -27,8 +28,10 @@ export interface AgentFile {
   readonly retry_join?: readonly string[];
   readonly floating_hosts?: readonly string[];
   readonly bootstrap_expect?: number;
+  readonly autopilot?: { readonly min_quorum?: number };
+  readonly auto_encrypt?: { readonly allow_tls?: boolean };
   readonly acl?: { readonly tokens?: object };
-  readonly tls?: { readonly defaults?: { readonly cert_file?: string } };
+  readonly tls?: { readonly defaults?: Readonly<Record<string, unknown>> };
 }
 
 export const jsonFile = (value: object) => `${JSON.stringify(value, null, 2)}\n`;

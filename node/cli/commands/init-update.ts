@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
 import { readNamedFile } from '../../../shared/node/text-file.ts';
+import { RECOMMENDED } from '../../../shared/recommended-settings.ts';
 import { makeFolder, writeFileAtomic } from '../../agent/data-dir.ts';
 import type { CertifiedKey } from '../../tls/credentials.ts';
 import {
@@ -27,6 +28,10 @@ interface Update {
   readonly addresses: readonly string[];
   readonly datacenter: string;
   readonly hasApplicationHosts: boolean;
+  /** Undefined without its flag, like the next two. */
+  readonly installDir: string | undefined;
+  readonly dataDir: string | undefined;
+  readonly allowsAutoEncrypt: boolean | undefined;
   /** Called only for a new server, so that the CA's key can otherwise be stored elsewhere. */
   readonly authority: () => CertifiedKey;
   readonly validity: Validity;
@@ -38,13 +43,20 @@ interface Server {
   readonly address: string;
 }
 
+interface FormerServers {
+  readonly addresses: readonly string[];
+  readonly names: readonly string[];
+}
+
+const SERVER_NAME = /^server\d+$/;
+
 /**
  * An interrupted update is completed by the next one.
  *
- * @returns the paths of the files that it wrote
+ * @returns the command's output
  * @throws Error before writing anything if a file is invalid, or the files seem to be another cluster's
  */
-export async function updateCluster(out: string, update: Update): Promise<string[]> {
+export async function updateCluster(out: string, update: Update): Promise<string> {
   const { addresses, datacenter } = update;
   const { datacenter: found, retry_join = [] } = readSettings(join(out, CLIENT_FILE));
   if (found !== datacenter)
@@ -57,12 +69,17 @@ export async function updateCluster(out: string, update: Update): Promise<string
     throw new Error(
       `-address must include one of the servers in ${out}: ${known.map(({ address }) => address).join(', ')}`,
     );
+  const settings = readSettings(join(out, model.folder, 'agent.json'));
+  requireUnchanged(settings, update);
+  const deleted = deletedServers(out, known, settings, addresses);
 
   const paths = [...known.map(({ folder }) => `${folder}/agent.json`), CLIENT_FILE, GATEWAY_FILE];
   if (existsSync(join(out, 'join.json'))) paths.push('join.json');
   const before = new Map(paths.map((path) => [path, read(join(out, path))]));
   let files: Files = before;
-  let last = Math.max(...known.map(({ folder }) => Number(folder.replace('server', ''))));
+  // The cluster may still have a member with a deleted folder's name.
+  let last =
+    deleted.addresses.length + Math.max(...known.map(({ folder }) => Number(folder.replace('server', ''))));
   for (const address of addresses) {
     if (servers.some((server) => server.address === address)) continue;
     const name = `server${++last}`;
@@ -70,7 +87,11 @@ export async function updateCluster(out: string, update: Update): Promise<string
     servers.push(server);
     files = new Map([...files, ...(await newServerFiles(server, join(out, model.folder), update))]);
   }
-  files = withServerLists(files, servers, former);
+  files = withServerLists(files, servers, {
+    addresses: [...former.map(({ address }) => address), ...deleted.addresses],
+    names: [...former.map(({ name }) => name), ...deleted.names],
+  });
+  if (update.installDir !== undefined) files = withInstallDir(files, update.installDir);
   if (update.hasApplicationHosts)
     files = forApplicationHosts(
       files,
@@ -82,7 +103,14 @@ export async function updateCluster(out: string, update: Update): Promise<string
     makeFolder(dirname(join(out, path)), 0o700);
     writeFileAtomic(join(out, path), text);
   }
-  return changed.map(([path]) => join(out, path));
+  const saved = changed.map(([path]) => `==> Saved ${join(out, path)}\n`).join('');
+  const quorum = minQuorumFor(settings, servers.length);
+  if (quorum === settings.autopilot?.min_quorum) return saved || `The files in ${out} are up to date\n`;
+  return `${saved}
+A running cluster keeps its min_quorum. Once it has these servers, run:
+
+  proconsul operator autopilot set-config -min-quorum=${quorum}
+`;
 }
 
 const read = (path: string) => readNamedFile(path, 'Error reading the cluster: ');
@@ -103,7 +131,7 @@ function readSettings(path: string): AgentFile {
 
 function readServers(out: string, listed: readonly string[]): Server[] {
   return readdirSync(out)
-    .filter((folder) => /^server\d+$/.test(folder) && existsSync(join(out, folder, 'agent.json')))
+    .filter((folder) => SERVER_NAME.test(folder) && existsSync(join(out, folder, 'agent.json')))
     .map((folder) => {
       const settings = readSettings(join(out, folder, 'agent.json'));
       const address = addressOf(settings, join(out, folder, 'cert.pem'), listed);
@@ -133,6 +161,41 @@ function hostName(certFile: string): string {
   } catch (error) {
     throw new Error(`Cannot read the server's address from ${certFile}: ${messageOf(error)}`);
   }
+}
+
+function requireUnchanged(
+  { auto_encrypt, data_dir }: AgentFile,
+  { allowsAutoEncrypt, dataDir }: Update,
+): void {
+  const refusal = (flag: string) =>
+    new Error(`-update cannot change ${flag}. Omit the flag, and edit the files`);
+  if (dataDir !== undefined && dataDir !== data_dir) throw refusal('-data-dir');
+  if (allowsAutoEncrypt !== undefined && allowsAutoEncrypt !== (auto_encrypt?.allow_tls ?? false))
+    throw refusal('-auto-encrypt');
+}
+
+/** The former servers that are still listed, but have no folder. `bootstrap_expect` tells them from entries that the operator added. */
+function deletedServers(
+  out: string,
+  known: readonly Server[],
+  { bootstrap_expect = 0, floating_hosts = [] }: AgentFile,
+  wanted: readonly string[],
+): FormerServers {
+  const { retry_join = [] } = readSettings(join(out, CLIENT_FILE));
+  const gateway = read(join(out, GATEWAY_FILE));
+  const others = retry_join.filter((entry) => !known.some(({ address }) => address === entry));
+  const missing = bootstrap_expect - (retry_join.length - others.length);
+  const addresses = others.filter((entry) => !wanted.includes(entry) && gateway.includes(serverUrl(entry)));
+  const unexplained = missing - others.filter((entry) => wanted.includes(entry)).length;
+  if (unexplained <= 0) return { addresses: [], names: [] };
+  if (addresses.length > unexplained)
+    throw new Error(
+      `A server's folder in ${out} is missing, and its address is one of ${addresses.join(', ')}. Restore the folder, or remove the address from the files and lower bootstrap_expect`,
+    );
+  const names = floating_hosts.filter(
+    (host) => SERVER_NAME.test(host) && !known.some(({ name }) => name === host),
+  );
+  return { addresses, names: names.length === addresses.length ? names : [] };
 }
 
 /** Copies the settings and secrets of the server in the directory `model`. `agent.json` is last, and so marks a complete folder. */
@@ -168,21 +231,27 @@ async function newServerFiles(
 }
 
 /** Keeps the order of each list, and entries that the operator added. */
-function withServerLists(files: Files, servers: readonly Server[], former: readonly Server[]): Files {
-  const updated = (list: readonly string[], entryOf: (server: Server) => string) => [
-    ...new Set([...list.filter((entry) => !former.map(entryOf).includes(entry)), ...servers.map(entryOf)]),
-  ];
+function withServerLists(files: Files, servers: readonly Server[], former: FormerServers): Files {
+  const updated = (
+    list: readonly string[],
+    removed: readonly string[],
+    entryOf: (server: Server) => string,
+  ) => [...new Set([...list.filter((entry) => !removed.includes(entry)), ...servers.map(entryOf)])];
   const ofGateway = (text: string) =>
     text.replace(/^([ \t]*(?:export[ \t]+)?GATEWAY_NODES[ \t]*=)[ \t]*(.*)/gm, (_, start, value) => {
       const urls = parseEnv(`URLS=${value}`).URLS?.match(/[^,\s]+/g) ?? [];
-      return `${start}${updated(urls, ({ address }) => serverUrl(address)).join(',')}`;
+      return `${start}${updated(urls, former.addresses.map(serverUrl), ({ address }) => serverUrl(address)).join(',')}`;
     });
   const ofAgent = (text: string) =>
-    withSettings(text, ({ bootstrap_expect, floating_hosts: hosts, retry_join = [] }) => ({
-      retry_join: updated(retry_join, ({ address }) => address),
-      floating_hosts: hosts?.length ? updated(hosts, ({ name }) => name) : hosts,
+    withSettings(text, ({ autopilot, bootstrap_expect, floating_hosts: hosts, retry_join = [] }) => ({
+      retry_join: updated(retry_join, former.addresses, ({ address }) => address),
+      floating_hosts: hosts?.length ? updated(hosts, former.names, ({ name }) => name) : hosts,
       // With a sole server's value, a new server would form its own cluster.
       bootstrap_expect: bootstrap_expect && servers.length,
+      autopilot: autopilot && {
+        ...autopilot,
+        min_quorum: minQuorumFor({ autopilot, bootstrap_expect: bootstrap_expect ?? 0 }, servers.length),
+      },
     }));
   return new Map(
     [...files].map(([path, text]) => {
@@ -190,4 +259,32 @@ function withServerLists(files: Files, servers: readonly Server[], former: reado
       return [path, path.endsWith('.json') ? ofAgent(text) : text];
     }),
   );
+}
+
+/** Keeps a value that the operator chose. */
+function minQuorumFor({ autopilot, bootstrap_expect }: AgentFile, servers: number): number | undefined {
+  const { value } = RECOMMENDED['autopilot.min_quorum'];
+  const isGenerated = bootstrap_expect && autopilot?.min_quorum === value({ servers: bootstrap_expect });
+  return isGenerated ? value({ servers }) : autopilot?.min_quorum;
+}
+
+/** Keeps the paths that point outside a machine's folder. */
+function withInstallDir(files: Files, installDir: string): Files {
+  const moved = (path: unknown, file: string) =>
+    typeof path === 'string' && path.endsWith(join('/', file)) ? join(installDir, file) : path;
+  const updated = (path: string, text: string) => {
+    if (path === GATEWAY_FILE)
+      return text.replace(
+        /(?<=\bGATEWAY_NODES_CA[ \t]*=[ \t]*")[^"\n]*/g,
+        (ca) => `${moved(ca, 'gateway/ca.pem')}`,
+      );
+    if (!path.endsWith('/agent.json')) return text;
+    return withSettings(text, ({ tls }) => {
+      const defaults = { ...tls?.defaults };
+      for (const [key, file] of Object.entries(certificatePaths(dirname(path))))
+        defaults[key] = moved(defaults[key], file);
+      return tls?.defaults ? { tls: { ...tls, defaults } } : {};
+    });
+  };
+  return new Map([...files].map(([path, text]) => [path, updated(path, text)]));
 }

@@ -261,6 +261,59 @@ describe('-update', () => {
     );
   });
 
+  test('min_quorum follows the number of servers, unless the operator has chosen it', async () => {
+    const quorums = () => ['server1', 'server2', 'server4'].map((name) => config(name).autopilot.min_quorum);
+    await init(...servers(1, 2, 3));
+    edit('server2/agent.json', '"min_quorum": 3', '"min_quorum": 2');
+    expect((await init('-update', ...servers(1, 2, 3, 4, 5))).out).toContain('set-config -min-quorum=5');
+    expect(quorums()).toEqual([5, 2, 5]);
+    expect((await init('-update', ...servers(1, 2, 3, 4, 6))).out).not.toContain('set-config');
+    await init('-update', ...servers(1, 2, 4));
+    expect(quorums()).toEqual([3, 2, 3]);
+    expect(config('client')).not.toHaveProperty('autopilot');
+  });
+
+  test('removes a former server whose folder is deleted, and gives its name to no replacement', async () => {
+    await init('-application-hosts', ...servers(1, 2, 3));
+    edit('client/agent.json', '"10.0.0.1",', '"seed.example", "10.0.0.1",');
+    rmSync(join(out, 'server3'), { recursive: true });
+    await init('-update', ...servers(1, 2, 9));
+    expect(config('client').retry_join).toEqual(['seed.example', '10.0.0.1', '10.0.0.2', '10.0.0.9']);
+    expect(gateway().GATEWAY_NODES).not.toContain('10.0.0.3');
+    expect(config('server4').floating_hosts).toEqual(['server1', 'server2', 'server4']);
+  });
+
+  test('does not take an address that the operator added to all lists for a deleted server', async () => {
+    await init(...servers(1, 2));
+    edit('client/agent.json', '"10.0.0.1",', '"seed.example", "10.0.0.1",');
+    edit('gateway/gateway.env', 'NODES=', 'NODES=https://seed.example:8501,');
+    expect((await init('-update', ...servers(1, 2))).out).toContain('up to date');
+    rmSync(join(out, 'server2'), { recursive: true });
+    expect((await init('-update', ...servers(1))).err).toContain('seed.example, 10.0.0.2');
+  });
+
+  test("-install-dir moves the paths, except the operator's own", async () => {
+    await init(...servers(1));
+    const client = config('client');
+    client.tls.defaults.ca_file = '/etc/ssl/ca.pem';
+    writeFileSync(join(out, 'client/agent.json'), JSON.stringify(client));
+    const flags = ['-update', '-install-dir=/etc/proconsul', ...servers(1, 2)];
+    await init(...flags);
+    for (const name of ['server1', 'server2', 'client'])
+      expect(config(name).tls.defaults.key_file).toBe(join('/etc/proconsul', name, 'key.pem'));
+    expect(config('client').tls.defaults.ca_file).toBe('/etc/ssl/ca.pem');
+    expect(gateway().GATEWAY_NODES_CA).toBe(join('/etc/proconsul/gateway/ca.pem'));
+    expect((await init(...flags)).out).toContain('up to date');
+  });
+
+  test.each(['-data-dir=/srv', '-auto-encrypt'])('accepts %s only if the files have it', async (flag) => {
+    await init(...servers(1));
+    expect((await init('-update', flag, ...servers(1))).err).toContain('-update cannot change');
+    rmSync(out, { recursive: true });
+    await init(flag, ...servers(1));
+    expect((await init('-update', flag, ...servers(1))).out).toContain('up to date');
+  });
+
   test("refuses missing and damaged files, and another cluster's", async () => {
     const errorOf = async (...args: string[]) => (await init('-update', ...args)).err;
     expect(await errorOf(...servers(1))).toContain('Error reading the cluster');

@@ -64,7 +64,9 @@ export const command = defineCommand({
     'application-hosts': bool(
       'Keep the gateway and floating services, and so their tokens, off client agents. Each client agent then needs its own token.',
     ),
-    update: bool('Apply -address and -application-hosts to the existing files in -out. Safe to repeat.'),
+    update: bool(
+      'Apply -address, -application-hosts and -install-dir to the existing files in -out. Safe to repeat.',
+    ),
     days: int('Certificate validity in days. The CA is valid twice as long. Default 1825.', 1825),
     'data-dir': text(
       'Data directory of the agents and the gateway. Default /var/lib/proconsul.',
@@ -93,14 +95,16 @@ export const command = defineCommand({
           flags['ca-key'] || join(home, CA_KEY_FILE),
           validity.nowMs,
         );
-      const saved = await updateCluster(out, {
+      return updateCluster(out, {
         addresses: address,
+        allowsAutoEncrypt: isGiven('auto-encrypt') ? flags['auto-encrypt'] : undefined,
         authority,
+        dataDir: isGiven('data-dir') ? flags['data-dir'] : undefined,
         datacenter,
         hasApplicationHosts,
+        installDir: flags['install-dir'] || undefined,
         validity,
       });
-      return saved.map((path) => `==> Saved ${path}\n`).join('') || `The files in ${out} are up to date\n`;
     }
     const cluster = { addresses, dataDir: flags['data-dir'], datacenter, installDir, names, validity };
     const primary = primaryToJoin(flags.primary, flags['replication-token-file'], flags);
