@@ -76,17 +76,22 @@ export class GracefulLeave {
   async #leave(): Promise<void> {
     const { env, lan, leaveDrainTimeMs, log, wan } = this.#options;
     this.#isConfirmed = await this.#removeSelf();
+    let endMs = Number.POSITIVE_INFINITY;
+    // Leaving the pools takes seconds, after which the servers that could confirm the removal may have left too.
+    const confirmed = this.#confirmRemoval(() => env.clock.monotonicMs() < endMs);
     if (wan !== undefined) await this.#attempt('failed to leave WAN Serf cluster', () => wan.leave());
     await this.#attempt('failed to leave LAN Serf cluster', () => lan.leave());
-    const drained = sleep(env.clock, leaveDrainTimeMs);
-    const endMs = env.clock.monotonicMs() + leaveDrainTimeMs + REMOVAL_WAIT_MS;
-    // The leader removes a server that it has seen leave. This one may also be elected meanwhile.
-    while (!this.#isConfirmed && env.clock.monotonicMs() < endMs) {
-      this.#isConfirmed = (await this.#removeSelf()) || (await this.#isRemovedElsewhere());
-      if (!this.#isConfirmed) await sleep(env.clock, RECHECK_MS);
-    }
+    endMs = env.clock.monotonicMs() + leaveDrainTimeMs + REMOVAL_WAIT_MS;
+    await Promise.all([confirmed, sleep(env.clock, leaveDrainTimeMs)]);
     if (!this.#isConfirmed) log.warn('failed to leave raft configuration gracefully, timeout');
-    await drained;
+  }
+
+  /** The leader removes a server that it has seen leave. This one may also be elected meanwhile. */
+  async #confirmRemoval(hasTime: () => boolean): Promise<void> {
+    while (!this.#isConfirmed && hasTime()) {
+      this.#isConfirmed = (await this.#removeSelf()) || (await this.#isRemovedElsewhere());
+      if (!this.#isConfirmed) await sleep(this.#options.env.clock, RECHECK_MS);
+    }
   }
 
   async #obstacle(trustsGossip: boolean): Promise<string | undefined> {

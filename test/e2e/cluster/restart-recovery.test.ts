@@ -93,8 +93,7 @@ describe('restarting all three servers', () => {
 
   test('the cluster re-forms after all servers leave gracefully', async () => {
     const left = await Promise.all(servers.map((server) => cli(server, 'leave')));
-    expect(left.map(({ code }) => code)).toEqual([0, 0, 0]);
-    // Some leave cleanly and others time out waiting for a leader to remove them. Both must be safe.
+    expect(left).toMatchObject(servers.map(() => ({ code: 0, stderr: '' })));
     await Promise.all(servers.map((server) => server.process.exited));
 
     startAll(servers);

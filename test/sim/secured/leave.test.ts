@@ -49,3 +49,14 @@ test('a leader that has removed itself forwards writes while it drains', () =>
     expect(cluster.nowMs - startMs).toBeLessThan(1000);
     await left;
   }));
+
+test('servers that leave together are removed before slow gossip has spread a leave', () =>
+  SecuredCluster.run(async (cluster) => {
+    const servers = serversOf(cluster);
+    for (const { lan } of servers) lan.leave = () => cluster.sleep(20_000);
+    const left = Promise.all(servers.map(({ server }) => server.leave()));
+    // The agent's own time limit.
+    await cluster.sleep(15_000);
+    expect(servers.map(({ server }) => server.hasLeft())).toEqual([true, true, true]);
+    await left;
+  }));
