@@ -42,6 +42,7 @@ export async function runBrokenLinks({
   const cluster = cleanup.adopt(await Installation.create(network, logs), (started) => started.stop());
   for (const agent of AGENTS) cluster.startAgent(agent);
   await untilLeader(cluster, SERVERS);
+  await cluster.untilPoolIsComplete();
   cluster.startGateway();
   await untilHealthy(cluster);
   const token = cluster.token('management');

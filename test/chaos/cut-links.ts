@@ -53,6 +53,7 @@ export async function* runCutLinks({ logs, network }: CutLinksOptions): AsyncGen
   const reports = (agent: number) => `consumer_report_interval = "${agent < SERVERS.length ? 2 : 30}s"`;
   for (const agent of AGENTS) cluster.startAgent(agent, `-hcl=${dns} ${reports(agent)}`);
   await untilLeader(cluster, SERVERS);
+  await cluster.untilPoolIsComplete();
   cluster.startGateway();
   for (const [at, config] of DNS_CONFIGS.entries()) await cluster.startOtherGateway(1 + at, config);
   await untilHealthy(cluster);

@@ -1,8 +1,10 @@
 /** The cluster that `proconsul init` configures: three servers, two client agents and a gateway, in namespaces. */
 
 import { Agent, request } from 'undici';
+import { POOL_PATH } from '../../../gateway/upstream/pool-listing.ts';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
 import type { GatewayMember } from '../../../launch/member.ts';
+import { eventually } from '../../../shared/testing/eventually.ts';
 import { deadline } from '../../timing.ts';
 import { hostsOf } from '../cluster.ts';
 import { type Network, serverAddress } from '../network.ts';
@@ -74,19 +76,36 @@ export class Installation {
 
   /** Returns the leader that a server reports, or undefined if it knows none or does not respond. */
   async leaderSeenBy(server: number): Promise<number | undefined> {
-    const text = await request(`https://${serverAddress(server)}:8501/v1/status/leader`, {
-      dispatcher: this.#https,
-      signal: deadline(1000),
-    }).then(
-      ({ body }) => body.text(),
-      () => '',
-    );
+    const text = await this.#get(server, '/v1/status/leader');
     return SERVERS.find((each) => text.includes(`${serverAddress(each)}:`));
+  }
+
+  /** A gateway that starts earlier assigns services to servers until its next poll lists the client agents. */
+  async untilPoolIsComplete(): Promise<void> {
+    for (const agent of SERVERS)
+      await eventually(
+        async () => {
+          const listing = await this.#get(agent, POOL_PATH, this.token('management'));
+          return listing.match(/"alive"/g)?.length === AGENTS.length;
+        },
+        `${nameOf(agent)} to list all agents`,
+      );
   }
 
   async stop(): Promise<void> {
     await this.#cluster.stop();
     await this.#https.destroy();
+  }
+
+  /** @returns '' if the agent does not respond */
+  #get(agent: number, path: string, token = ''): Promise<string> {
+    return request(`https://${serverAddress(agent)}:8501${path}`, {
+      dispatcher: this.#https,
+      headers: { 'X-Consul-Token': token },
+      signal: deadline(1000),
+    })
+      .then(({ body }) => body.text())
+      .catch(() => '');
   }
 
   #addGateway(name: string, offset: number, env: Readonly<Record<string, string>>): Promise<GatewayMember> {

@@ -1,6 +1,7 @@
 /** The outage scenario: takes a secured cluster through losing its leader, its quorum and all servers, under load. */
 
 import { messageOf } from '../../../shared/errors.ts';
+import type { HealthCheck } from '../../../shared/model/catalog.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { beginRequest } from '../../doctor-rule/processes.ts';
 import { pace, runFor } from '../../timing.ts';
@@ -55,6 +56,7 @@ export async function runOutage(options: OutageOptions): Promise<OutageRun> {
   try {
     for (const agent of AGENTS) cluster.startAgent(agent);
     await untilLeader(cluster, SERVERS);
+    await cluster.untilPoolIsComplete();
     cluster.startGateway();
     const tokens = await populate(cluster);
     startClients(load, tokens);
@@ -168,6 +170,9 @@ async function populate(cluster: Installation): Promise<Tokens> {
       return (await lookUpOverUdp(service)) === 'ok';
     }, `${service.name} to resolve`);
   for (const service of SERVICES.toReversed()) await untilResolved(service);
+  const checks = await (await send('GET', '/v1/health/state/any', management)).json();
+  if ((checks as HealthCheck[]).some(({ Node, ServiceID }) => ServiceID !== '' && Node.startsWith('server')))
+    throw new Error('a service was assigned to a server, so its heartbeats cannot outlast the servers');
   return { application, discovery: cluster.token('discovery'), monitoring };
 }
 
