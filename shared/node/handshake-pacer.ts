@@ -17,6 +17,9 @@ const MAX_WAITING = 8192;
 /** @returns false if the client has given up */
 type Start = () => boolean;
 
+/** Calls back at the end of the turn by which a connection that is now queued will have been accepted. */
+export type AwaitConnection = (callback: () => void) => void;
+
 interface Address {
   readonly waiting: Start[];
   isNewestNext: boolean;
@@ -29,6 +32,11 @@ export class HandshakePacer {
   readonly #addresses = new Map<string, Address>();
   #waiting = 0;
   #startedMs = Number.NEGATIVE_INFINITY;
+  readonly #awaitConnection: AwaitConnection;
+
+  constructor(awaitConnection: AwaitConnection = setImmediate) {
+    this.#awaitConnection = awaitConnection;
+  }
 
   /** Calls `start` with the received bytes unread, unless the client disconnects first. */
   add(socket: Socket, start: () => void): void {
@@ -46,10 +54,12 @@ export class HandshakePacer {
 
   readonly #endTurn = (): void => {
     const mayYield = this.#waiting < MAX_WAITING && cpuMs() - this.#startedMs < MAX_YIELD_MS;
-    if (!(this.#hasAccepted() && mayYield)) {
-      for (let started = 0; started < STARTS_PER_TURN && this.#waiting > 0; ) if (this.#next()?.()) started++;
-      this.#startedMs = cpuMs();
+    if (this.#hasAccepted() && mayYield) {
+      this.#awaitConnection(this.#endTurn);
+      return;
     }
+    for (let started = 0; started < STARTS_PER_TURN && this.#waiting > 0; ) if (this.#next()?.()) started++;
+    this.#startedMs = cpuMs();
     if (this.#waiting > 0) setImmediate(this.#endTurn);
   };
 

@@ -15,6 +15,8 @@ export type IpcRequest =
   | { readonly type: 'total'; readonly own: readonly MetricFamily[] }
   /** Requests the receiving worker's metrics. */
   | { readonly type: 'counts' }
+  /** Its empty reply follows all that the primary sends in response to earlier messages. */
+  | { readonly type: 'flush' }
   /** Tests the channel. A worker sends it regularly, and the primary responds with its own. */
   | { readonly type: 'ping' };
 

@@ -11,7 +11,7 @@ import { inOrder } from '../../../shared/http/http-pipelining.ts';
 import { ignoreAcceptErrors } from '../../../shared/node/bind-tcp.ts';
 import { admitTls, streamAdmission } from '../../../shared/node/connection-memory.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
-import { HandshakePacer } from '../../../shared/node/handshake-pacer.ts';
+import { type AwaitConnection, HandshakePacer } from '../../../shared/node/handshake-pacer.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../../shared/node/http1/malformed-requests.ts';
 import { http2Limits, MIN_STREAMS } from '../../../shared/node/http2-limits.ts';
@@ -37,6 +37,8 @@ export interface ListenerOptions {
   readonly requestTimeoutMs: number;
   /** Whether a new HTTP/2 connection gets a low stream limit, so that its client opens others to other processes. */
   readonly spreadsStreams?: (() => boolean) | undefined;
+  /** For a listener whose connections come from another process. */
+  readonly awaitConnection?: AwaitConnection | undefined;
   readonly fetch: Fetch;
   readonly isDraining: () => boolean;
   readonly clock: Clock;
@@ -103,7 +105,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') acceptHttp2(socket);
     else fastPath.accept(socket);
   });
-  const parked = isTls ? paceHandshakes(server, options.clock) : [];
+  const parked = isTls ? paceHandshakes(server, options) : [];
   server.on('connection', countAcceptedConnection);
   await listen(server, options.host, options.port);
   return {
@@ -145,8 +147,11 @@ function openHttp1Server(
 }
 
 /** @returns the connections that wait for their handshake */
-function paceHandshakes(server: http.Server, clock: Clock): ReadonlySet<Socket> {
-  const pacer = new HandshakePacer();
+function paceHandshakes(
+  server: http.Server,
+  { awaitConnection, clock }: ListenerOptions,
+): ReadonlySet<Socket> {
+  const pacer = new HandshakePacer(awaitConnection);
   const parked = new Set<Socket>();
   const [startHandshake] = server.listeners('connection');
   server.removeAllListeners('connection').on('connection', (socket: Socket) => {

@@ -2,6 +2,7 @@
 
 import type { Worker } from 'node:cluster';
 import { type Clock, repeat } from '../../../shared/env.ts';
+import type { AwaitConnection } from '../../../shared/node/handshake-pacer.ts';
 import type { MetricFamily } from '../../../shared/telemetry/telemetry-export.ts';
 import type { SharedState } from '../../cache/store.ts';
 import type { Lease, SharedBuckets } from '../../rate-limiter.ts';
@@ -10,6 +11,7 @@ import type { HeldElsewhere } from '../../routes/held-addresses.ts';
 import { IPC_TIMEOUT_MS, IpcChannel } from './ipc-channel.ts';
 
 export interface Siblings {
+  readonly awaitConnection: AwaitConnection;
   readonly buckets: SharedBuckets;
   readonly heldElsewhere: HeldElsewhere;
   readonly state: SharedState;
@@ -17,6 +19,8 @@ export interface Siblings {
 }
 
 const PING_MS = 2000;
+/** The longest that a stalled primary delays the handshakes of connections that it has already handed over. */
+const FLUSH_TIMEOUT_MS = 50;
 /** The primary may itself be waiting for a stalled worker. */
 const TOTAL_TIMEOUT_MS = 5 * IPC_TIMEOUT_MS;
 /** While this much is waiting for the primary, further values are not shared. */
@@ -27,6 +31,9 @@ export function connectToPrimary(self: Worker, own: () => readonly MetricFamily[
   const channel = new IpcChannel(self, clock, ({ type }) => type === 'ping' || own());
   repeat(clock, PING_MS, () => void channel.call({ type: 'ping' }));
   return {
+    // The primary hands over the next connection when the last one is acknowledged, which takes a round trip.
+    awaitConnection: (callback) =>
+      void channel.call({ type: 'flush' }, FLUSH_TIMEOUT_MS).then(() => setImmediate(callback)),
     buckets: {
       take: async (key, limit, wanted) =>
         (await channel.call({ type: 'take', key, limit, wanted })) as Lease | undefined,

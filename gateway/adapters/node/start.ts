@@ -114,6 +114,7 @@ export async function startGateway({
       ...settings,
       ...settings.listen,
       spreadsStreams: cluster.worker && lacksRoomForWatches(services),
+      awaitConnection: siblings?.awaitConnection,
       tls,
       clock,
       fetch,

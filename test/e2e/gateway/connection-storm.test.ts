@@ -20,9 +20,11 @@ beforeAll(async () => {
   cluster = await startCluster({ servers: 1, hasGateway: false, isSecured: true, settings });
   const file = (name) => join(cluster.folder, 'init/client', name);
   const tls = { GATEWAY_TLS_CERT: file('cert.pem'), GATEWAY_TLS_KEY: file('key.pem') };
-  const gateway = await cluster.gateway('gateway', tls);
-  gateway.start();
-  await eventually(async () => (await lookUp(connect(gateway.port))).includes(' 200 '), 'the gateway');
+  for (const GATEWAY_PROCESSES of ['1', '4']) {
+    const gateway = await cluster.gateway(`gateway${GATEWAY_PROCESSES}`, { ...tls, GATEWAY_PROCESSES });
+    gateway.start();
+    await eventually(async () => (await lookUp(connect(gateway.port))).includes(' 200 '), 'the gateway');
+  }
 
   const recorder = createServer().listen(0, '127.0.0.1');
   await once(recorder, 'listening');
@@ -42,10 +44,12 @@ function lookUp(socket) {
 test.each([
   ['a gateway', 'after the storm, from its address', '127.0.0.1', STORM],
   ['a gateway', 'late in the storm, from another address', '127.0.0.2', 0.6 * STORM],
+  ['a gateway of four processes', 'after the storm, from its address', '127.0.0.1', STORM],
+  ['a gateway of four processes', 'late in the storm, from another address', '127.0.0.2', 0.6 * STORM],
   ['an agent', 'after the storm, from its address', '127.0.0.1', STORM],
   ['an agent', 'late in the storm, from another address', '127.0.0.2', 0.6 * STORM],
 ])('%s does not make a client wait that arrives %s', async (via, _, address, position) => {
-  const member = via === 'a gateway' ? cluster.firstGateway : cluster.servers[0];
+  const member = via === 'an agent' ? cluster.servers[0] : cluster.gateways[via === 'a gateway' ? 0 : 1];
   const port = member.port ?? member.settings.ports.https;
   const order = [];
   const open = async (name, localAddress) => {
