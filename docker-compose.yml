@@ -1,7 +1,7 @@
 # Three servers, two client agents and a gateway. `docker compose up`, then use http://localhost:8500 and DNS on 8600.
 # ACLs deny by default. To get the management token:
 #   docker compose exec server1 cat /consul/cluster/management.token
-# .env.example lists the variables, and docs/start/compose.md covers other machines, HTTPS, backups and upgrades.
+# .env.example lists the variables, and docs/start/compose.md begins a guide that covers HTTPS, other machines and backups.
 # Profiles: `--profile prometheus` adds Prometheus on 9090, `--profile redis` a Redis for the gateway's shared state.
 # `docker compose --profile '*' down` removes the containers of all profiles.
 

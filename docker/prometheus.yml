@@ -25,7 +25,7 @@ scrape_configs:
       - regex: __meta_consul_service_metadata_(.+)
         action: labelmap
 
-  # The walk-through registers the gateway, whose metrics need a token. No other registered address may receive it.
+  # If the gateway is registered as a service, its metrics need a token. No other registered address may receive it.
   - job_name: walk-through
     scheme: *gateway-scheme
     tls_config: *gateway-tls

@@ -1,6 +1,6 @@
 /**
  * The settings that new configurations enable, and whose defaults stay so that existing installations keep working. The
- * table feeds `init`, and through it Compose and Helm, the launchers, `doctor` and docs/operate/operations.md.
+ * table feeds `init`, and through it Compose and Helm, the launchers, `doctor` and docs/reference/deployment.md.
  */
 
 export interface Installation {

@@ -51,12 +51,12 @@ Agents and gateways serve Consul 1.16.4's API; [compatibility.md](compatibility.
 endpoints are served by gateways. \`/openapi.json\` has the complete schemas, including nested objects.
 
 Send the ACL token as \`X-Consul-Token\` or \`Authorization: Bearer\`. Errors have a plain-text body. Endpoints that accept
-\`index\` support [blocking queries](../start/concepts.md#blocking-queries) and return these headers:
+\`index\` support [blocking queries](../guides/kv.md#blocking-queries) and return these headers:
 
 ${table(['Header', 'Description'], headers)}
 ## Endpoints
 
-The examples use [\`$API\` and \`$AUTH\`](../start/concepts.md#running-the-examples), and build on each other.
+The examples use [\`$API\` and \`$AUTH\`](../start/compose.md#connecting), and build on each other.
 
 ${groups.join('\n')}
 ## Query parameters

@@ -17,7 +17,7 @@ const ROOT = join(import.meta.dirname, '../..');
 const ROWS = Object.entries(RECOMMENDED);
 
 test('the manual lists every recommended setting', async () => {
-  const page = join(ROOT, 'docs/operate/operations.md');
+  const page = join(ROOT, 'docs/reference/deployment.md');
   const rows = ROWS.map(
     ([name, { on, effect, warning }]) =>
       `| ${advice(name)} | ${on} | ${effect} | ${warning ? `\`${warning}\`` : 'None; see [Sizing](#sizing)'} |\n`,

@@ -23,3 +23,11 @@ export function documentedExamples(page: string): { commands: string; output: st
 export function documentedPage(page: string): string {
   return readFileSync(join(import.meta.dirname, '../../docs', page), 'utf8');
 }
+
+/** The pages add line breaks to compact JSON and between responses. */
+export const withoutSpace = (text: string): string => text.replace(/\s/g, '');
+
+/** `…` matches any text. */
+export function patternOf(output: string): RegExp {
+  return new RegExp(`^${withoutSpace(output).split('…').map(RegExp.escape).join('.*')}$`);
+}

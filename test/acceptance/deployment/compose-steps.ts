@@ -1,19 +1,27 @@
-/** Shell scripts that follow "Running with Docker Compose" in a checkout. The test asserts every line that they `say`. */
+/** Shell scripts that follow the manual's Docker Compose steps in a checkout. The test asserts every line that they `say`. */
 
 import { CLIENT_FUNCTION } from '../../doctor-rule/shell.ts';
 import { documentedCommands } from '../../e2e/documented-commands.ts';
 import { RELEASES } from '../../releases.ts';
 
-const section = (title: string) => documentedCommands('start/compose.md', title);
-const [start] = section('Starting');
-const [tokens] = section('Tokens');
-const [publish, https, registerExporter, scrape = '', ownCertificate] = section('Other machines');
-const [backUp, restore] = section('Backups');
-const [redis, restartAndDown = ''] = section('Managing the containers');
+const [start] = documentedCommands('start/compose.md', 'Starting');
+const [prometheusToken] = documentedCommands('guides/prometheus.md', 'Connect your own Prometheus');
+const section = (title: string) => documentedCommands('start/tokens-and-tls.md', title);
+const [tokens] = section('Ready-made tokens');
+const [https] = section('HTTPS');
+const [names, publish, registerExporter, scrape = ''] = section('Other machines');
+const [backUp] = documentedCommands('operate/backups.md', 'Take a backup');
+const [restore] = documentedCommands('operate/backups.md', 'Restore a backup');
+const [ownCertificate, redis, restartAndDown = ''] = documentedCommands(
+  'reference/deployment.md',
+  'Docker Compose',
+);
 const [restart, down = ''] = restartAndDown.split('\n');
 const [upgrade] = documentedCommands('operate/upgrading.md', 'Docker Compose');
-const [walkThrough = '', lookUp, keys, inspect = ''] = documentedCommands('start/walk-through.md');
-const register = walkThrough.replace(/\{.*\}/s, (json) => json.replaceAll('127.0.0.1', 'gateway'));
+/** The gateway as a service, for which docker/prometheus.yml has a job. */
+const register = `curl -f -X PUT http://127.0.0.1:8500/v1/agent/service/register -d '{
+  "ID": "front-1", "Name": "front", "Tags": ["metrics"], "Address": "gateway", "Port": 8500,
+  "Check": {"HTTP": "http://gateway:8500/v1/status/leader", "Interval": "2s"}}'`;
 
 const [readmeUp, ...readmeSteps] = documentedCommands('../README.md', 'Register and discover services');
 
@@ -58,19 +66,18 @@ await 'curl -s "http://127.0.0.1:9090/api/v1/query?query=up==1" | grep -q host.d
 )`;
 
 export const FIRST_STEPS = `
-docker network create pool
 ${README_STEPS}
 say "token hints: $(docker compose logs --tail 3 init | grep -c 'export CONSUL_HTTP_TOKEN')"
 # A user works in the checkout.
 for file in README.md CHANGELOG.md monitoring/alerts.yml shared/instances/local-checks.test.ts; do echo >>$file; done
+cp .env.example .env
 ${start}
+sign_in
 say "users: $(docker compose exec -T client1 id -u) $(docker compose exec -T gateway id -u)"
 ${register}
 say "containers kept: $(members | comm -12 - ../members.before | wc -l)"
 await_client '[ -n "$(service)" ]'
-say "by DNS: port $({ ${lookUp} } | awk '$4 == "SRV" { print $7 }')"
-say "reads of the key: $({ ${keys} } | grep -o '"Flags": *42' | wc -l)"
-proconsul kv delete web/key2
+say "by DNS: port $(service)"
 API=http://127.0.0.1:8500/v1
 warnings() { curl -i -X PUT -d "$2" $API/agent/$1/register | sed -n 's/^x-proconsul-warning: //Ip' | grep -oE '^(no address|a check of localhost)' | paste -sd,; }
 LOCAL='"HTTP": "http://127.0.0.1:9100/metrics", "Interval": "1s"'
@@ -82,20 +89,22 @@ curl -X PUT $API/agent/service/deregister/typo
 say "checks of localhost: $(proconsul doctor | grep -c localhost)"
 await 'docker compose exec -T server2 ls /consul/backups | grep -q snap$'
 for name in server2 client1 gateway; do say "$name sees:" $(docker compose exec -T $name ls -A /consul/cluster); done
-# Five agents, the gateway, service health, and the examples of the README and the walk-through.
+# Five agents, the gateway, service health, the README's exporter and front.
 await 'holds "sum(up) == 9 and min(up) == 1"'
 await 'holds service:proconsul_instances:healthy'
 say "cluster alerts: $(curl http://127.0.0.1:9090/api/v1/rules | grep -c ProconsulNoSpareServer)"
-say "members: $({ ${inspect.replace('npx ', '')} } | grep -c :8301)"
+curl -f -X PUT $API/agent/service/deregister/front-1
 await '[ -z "$(service)" ]'
 `;
 
 export const PUBLISH_STEPS = `
+${prometheusToken}
 ${tokens}
 say "by default: $(other curl -s http://192.0.2.1:8500/ready || echo refused)"
 ${publish}
 say "published: $(other curl -sS http://192.0.2.1:8500/ready), warnings: $(docker compose logs init | grep -c Warning)"
 ${https}
+${names}
 say "containers kept: $(members | comm -12 - ../members.before | wc -l)"
 cp ca.pem *.token ../other
 other sh -e <<'END'

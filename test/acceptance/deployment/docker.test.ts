@@ -30,9 +30,11 @@ import { Network } from '../../chaos/network.ts';
 import { verifyShellClients } from '../../doctor-rule/shell.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { DOCKER_PLUGINS, DockerDaemon } from '../../e2e/docker-daemon.ts';
+import { patternOf, withoutSpace } from '../../e2e/documented-commands.ts';
 import { canUseNamespaces, hasTool } from '../../e2e/tools.ts';
 import { TIER } from '../../tier.ts';
 import * as steps from './compose-steps.ts';
+import * as guide from './guide.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
@@ -63,6 +65,7 @@ const canRun =
     EXPORTER,
     'dig',
     'curl',
+    'jq',
   ].every(hasTool);
 
 describe.runIf(canRun)('Docker', () => {
@@ -114,6 +117,7 @@ describe.runIf(canRun)('Docker', () => {
     for (const name of ['bench', 'node_modules']) symlinkSync(join(ROOT, name), join(folder.path, name));
     await restoreCachedImages();
     await daemon.start(network.hub);
+    await docker('network', 'create', 'pool');
   });
 
   afterEach(() => verifyShellClients(clone));
@@ -200,6 +204,13 @@ describe.runIf(canRun)('Docker', () => {
     expect(await counts()).toEqual({ containers: 0, networks: 0 });
   });
 
+  if (TIER === 'all')
+    test("the guide's examples print what it shows", async () => {
+      const printed = (await shell(guide.STEPS)).split(guide.END_OF_EXAMPLE);
+      for (const [i, { commands, output }] of guide.EXAMPLES.entries())
+        expect.soft(withoutSpace(printed[i]), commands).toMatch(patternOf(output));
+    });
+
   test('the containers form a cluster', async () => {
     startIn(network.hub, EXPORTER, EXPORTER_FLAGS);
     expect(await shell(steps.FIRST_STEPS)).toMatchInlineSnapshot(`
@@ -209,7 +220,6 @@ describe.runIf(canRun)('Docker', () => {
       users: 1000 1000
       containers kept: 6
       by DNS: port 8500
-      reads of the key: 2
       without an address: no address
       on loopback: a check of localhost
       in a later check: a check of localhost
@@ -218,7 +228,6 @@ describe.runIf(canRun)('Docker', () => {
       client1 sees: client
       gateway sees: gateway
       cluster alerts: 1
-      members: 5
       "
     `);
   });
@@ -241,7 +250,7 @@ describe.runIf(canRun)('Docker', () => {
       "volumes: 15
       Restored snapshot
       with an old token: yes
-      untracked: front.json
+      untracked:
       "
     `);
     await exporter.stop('SIGTERM');

@@ -47,7 +47,7 @@ const [init = '', toServers = '', verifyCommands = '', toOthers = ''] = document
   'operate/operations.md',
   'Day one',
 ).map(localize);
-const [cron = '', rehearsal = ''] = documentedCommands('operate/backups.md').map(localize);
+const [cron = '', rehearsal = ''] = documentedCommands('reference/snapshots.md').map(localize);
 const [install = '', restarts = ''] = documentedCommands('operate/upgrading.md', 'Rolling upgrade').map(
   localize,
 );

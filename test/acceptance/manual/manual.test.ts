@@ -11,19 +11,24 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT, type Member } from '../../../launch/member.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { documentedCommands, documentedExamples, documentedPage } from '../../e2e/documented-commands.ts';
+import {
+  documentedCommands,
+  documentedExamples,
+  documentedPage,
+  patternOf,
+  withoutSpace,
+} from '../../e2e/documented-commands.ts';
 import { canUseNamespaces } from '../../e2e/tools.ts';
 import { TUNING_VARIABLES } from '../../tuning.ts';
 
 const PAGES = [
-  'start/concepts.md',
+  'start/services.md',
   'guides/kv.md',
   'guides/filters.md',
   'guides/prepared-queries.md',
   'guides/watches.md',
-  'reference/acl-rules.md',
   'reference/http-api.md',
-  'guides/changing-services.md',
+  'guides/undo.md',
 ];
 const END_OF_EXAMPLE = '-- end of example --';
 /** Where `.ci/run` installs `jq`. */
@@ -143,7 +148,8 @@ function writeProgram(name: string, script: string) {
 
 /** Runs code blocks in one shell, after the manual's setup, and returns the output of each. */
 async function run(blocks: readonly string[]): Promise<string[]> {
-  const [setup] = documentedCommands('start/concepts.md', 'Running the examples');
+  const [connect] = documentedCommands('start/compose.md', 'Connecting');
+  const setup = connect.replace(/.*docker compose.*\n/g, '');
   const script = setup + blocks.map((block) => `${block}echo '${END_OF_EXAMPLE}'\n`).join('');
   const { stdout } = await promisify(execFile)(
     'bash',
@@ -159,12 +165,4 @@ async function run(blocks: readonly string[]): Promise<string[]> {
     },
   );
   return stdout.split(END_OF_EXAMPLE);
-}
-
-/** The pages add line breaks to compact JSON and between responses. */
-const withoutSpace = (text: string) => text.replace(/\s/g, '');
-
-/** `…` matches any text. */
-function patternOf(output: string): RegExp {
-  return new RegExp(`^${withoutSpace(output).split('…').map(RegExp.escape).join('.*')}$`);
 }

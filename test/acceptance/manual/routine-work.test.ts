@@ -250,7 +250,7 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
 
       test('deploying', async () => {
         await deploy();
-        const [monitor] = documentedCommands('operate/monitoring.md', 'Alerts and dashboard');
+        const [monitor] = documentedCommands('operate/operations.md', 'Connecting Prometheus');
         await configurePrometheus(GATEWAYS);
         await operate(`${monitor.replace(/^prometheus .*/m, '')}
       ${prometheus} --config.file=prometheus.yml --storage.tsdb.path=../metrics --web.listen-address=127.0.0.1:9090 --web.enable-lifecycle >/dev/null 2>&1 &`);

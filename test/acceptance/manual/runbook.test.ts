@@ -1,4 +1,4 @@
-/** Runs the commands of docs/operate/monitoring.md, with one network namespace per machine. */
+/** Runs the commands of docs/operate/operations.md, with one network namespace per machine. */
 
 import { execFile } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -21,7 +21,7 @@ const prometheus = findPrometheus();
 
 // The second block needs systemd and is covered by packages.test.ts.
 const [init = '', , verifyCommands = ''] = documentedCommands('operate/operations.md', 'Day one');
-const [monitoring = ''] = documentedCommands('operate/monitoring.md', 'Alerts and dashboard');
+const [monitoring = ''] = documentedCommands('operate/operations.md', 'Connecting Prometheus');
 
 describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', () => {
   const folder = temporaryFolder();

@@ -76,7 +76,7 @@ describe.runIf(canUseNamespaces())('the runbooks', () => {
   beforeAll(async () => {
     machines = new Machines();
     const [, start, verify] = documentedCommands('operate/operations.md', 'Day one');
-    const [init, nodeToken] = documentedCommands('operate/operations.md', 'Application hosts');
+    const [init, nodeToken] = documentedCommands('operate/security.md', 'Application hosts');
     await run(init + start);
     await eventually(() => run(`${verify.replace('proconsul doctor', '')}proconsul acl token list`));
     await run(nodeToken);

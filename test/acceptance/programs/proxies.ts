@@ -12,7 +12,7 @@ import { runScenario, type Scenario, UNPRIVILEGED } from './scenario.ts';
 type ProxyName = 'nginx' | 'haproxy';
 
 const PROXY = '127.0.0.1:8400';
-const MANUAL = readFileSync(join(import.meta.dirname, '../../../docs/gateway/held-requests.md'), 'utf8');
+const MANUAL = readFileSync(join(import.meta.dirname, '../../../docs/gateway/crash-detection.md'), 'utf8');
 const RELEASED_CLIENT = join(releaseBuild('0.5.0').agent, '../../client/index.js');
 const COMMANDS = {
   nginx: `${UNPRIVILEGED} nginx -e stderr -c "$PWD/proxy.conf" -g "daemon off; pid $PWD/proxy.pid; error_log stderr warn;"`,

@@ -1,4 +1,4 @@
-/** The procedures of docs/operate/backups.md lose nothing and harm nothing. */
+/** The procedures of docs/reference/snapshots.md lose nothing and harm nothing. */
 
 import { execFile } from 'node:child_process';
 import { randomBytes, randomUUID } from 'node:crypto';
@@ -250,7 +250,7 @@ test('the backup drill contacts no target of a check', async () => {
   }).listen(port, '127.0.0.1');
   await using udp = createSocket('udp4', () => contacts++).bind(port, '127.0.0.1');
   await Promise.all([once(tcp, 'listening'), once(udp, 'listening')]);
-  const [commands] = documentedCommands('operate/backups.md', 'Testing a backup');
+  const [commands] = documentedCommands('reference/snapshots.md', 'Testing a backup');
   const drill = { url: `http://127.0.0.1:${drillPorts[0]}` };
   const args = /^proconsul (agent .*?) >/ms
     .exec(commands)[1]

@@ -178,7 +178,7 @@ test.concurrent('the runbook restores a cluster whose init files are lost', asyn
   await Promise.all([SERVER, CLIENT].map(site.destroy));
   await deploy(site);
   await site.shell(
-    documentedCommands('operate/backups.md', 'Restoring without the original files').join('\n'),
+    documentedCommands('reference/snapshots.md', 'Restoring without the original files').join('\n'),
   );
   await site.expectWorking(CLIENT);
   expect(await site.call(CLIENT, 'GET', 'kv/saved')).toMatchObject([{ Value: btoa('yes') }]);

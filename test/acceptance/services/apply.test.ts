@@ -407,13 +407,14 @@ test.skipIf(DISCOVERIES.some(([, program]) => !program)).each(DISCOVERIES)(
       - { target_label: __address__, replacement: '127.0.0.1:1' }\n`;
     const documented = [...page.matchAll(/```yaml\n(.*?)```/gs)]
       .find(([, job]) => job.includes(discovery))[1]
+      .replace(/ *authorization: .*\n/, '')
       .replace(/job_name: \w+/, 'job_name: consul')
       .replace(
         "'127.0.0.1:8500'",
         `'${new URL(site.gateway.url).host}'\n        token: ${site.cluster.token}`,
       )
       .replace(
-        /http:\/\/gateway.example.com:8500(.*)/,
+        /http:\/\/127.0.0.1:8500(.*)/,
         `${site.gateway.url}$1\n        bearer_token: ${site.cluster.token}\n    relabel_configs:`,
       );
     const config = `${documented}${probe}      - { source_labels: [__meta_consul_service_metadata_proconsul_owner], regex: sd, action: keep }

@@ -1,5 +1,5 @@
 /**
- * The install commands of docs/start/install.md, run outside the checkout. They install the last commit, not the work tree.
+ * The install commands of docs/reference/deployment.md, run outside the checkout. They install the last commit, not the work tree.
  *
  * @module-tag starts-first
  */
@@ -66,7 +66,10 @@ describe.runIf([NODES[20], NODES[22], NODES[24]].every((path) => hasTool(`"${pat
     const repository = join(folder.path, 'repository');
     const prefix = join(folder.path, 'global');
     const project = createProject('my files 项目/project');
-    const [fromCheckout = '', fromTarball = '', fromGit = ''] = documentedCommands('start/install.md', 'npm');
+    const [fromCheckout = '', fromTarball = '', fromGit = ''] = documentedCommands(
+      'reference/deployment.md',
+      'npm',
+    );
     /** Runs commands with the defaults of npm 12, which blocks install scripts and git dependencies. */
     const shell = async (cwd: string, commands: string) => {
       const variables = `PATH="${await npmTool('npm@12.2.3')}:$PATH" npm_config_prefix="${prefix}" REPOSITORY="${pathToFileURL(repository)}"`;

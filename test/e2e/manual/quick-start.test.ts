@@ -36,13 +36,18 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network na
     return execFileSync(program, args, { cwd: folder.path, encoding: 'utf8', stdio: 'pipe' });
   };
 
-  const followWalkThrough = async () => {
-    const [register = '', lookUp = ''] = documentedCommands('start/walk-through.md');
-    expect(shell(`curl() { command curl -i "$@"; }\n${register}`)).not.toMatch(/proconsul-warning/i);
-    await eventually(() => /\sSRV\s+1 10 8500 /.test(shell(lookUp)), 'the healthy instance in DNS');
+  const followQuickStart = async () => {
+    const [register = '', lookUp = ''] = documentedCommands('start/compose.md', 'Your first service');
+    const onLoopback = `curl -fs -X PUT $API/agent/service/register -d '{"Name": "front", "Address": "127.0.0.1",
+      "Check": {"HTTP": "http://127.0.0.1:8500/v1/status/leader", "Interval": "2s"}}'`;
+    expect(
+      shell(`curl() { command curl -i "$@"; }\nAPI=http://127.0.0.1:8500/v1\n${register}${onLoopback}`),
+    ).not.toMatch(/proconsul-warning/i);
+    await eventually(() => shell(lookUp) === '10.0.0.5\n', 'the instance in DNS');
+    await eventually(() => shell(lookUp.replace('hello', 'front')) === '127.0.0.1\n', 'the passing check');
   };
 
-  test('the README example and the walk-through work, and a second start reports the port conflict', async () => {
+  test('the README example and the quick start work, and a second start reports the port conflict', async () => {
     const first = launch('start');
     await eventually(() => first.output().includes('Proconsul is running'), 'the start');
     const [, exporter = '', , example = ''] = documentedCommands(
@@ -50,7 +55,7 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network na
       'Register and discover services',
     );
     expect(shell(exporter + example)).toMatch(/^1 1 8080 /);
-    await followWalkThrough();
+    await followQuickStart();
     for (const port of [8500, 8501]) {
       const put = (flags: string) =>
         shell(`curl -s -o /dev/null -w '%{http_code}' -X PUT ${flags} http://127.0.0.1:${port}/v1/kv/a`);
@@ -92,12 +97,12 @@ describe.skipIf(!canUseNamespaces() || !hasTool('dig'))('in a private network na
     await eventually(() => execFileSync('ip', ['netns', 'pids', network.hub]).length === 0);
   });
 
-  test('the walk-through works on a cluster', async () => {
+  test('the quick start works on a cluster', async () => {
     const cluster = launch('cluster');
     try {
       await eventually(() => cluster.output().includes('Ctrl-C stops everything'), 'the start');
       expect(cluster.output()).toMatch(/Web UI: http:\/\/127.0.0.1:8500\/ui\/.*data is temporary/s);
-      await followWalkThrough();
+      await followQuickStart();
     } finally {
       await cluster.stop('SIGINT', 120_000);
     }
