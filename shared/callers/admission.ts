@@ -1,6 +1,7 @@
 /** Counts and queues one HTTP request, DNS query or RPC, from its arrival to the end of its response. */
 
 import type { Clock } from '../env.ts';
+import { requestMemory } from '../http/request-memory.ts';
 import { Flow, NOTABLE_WAIT_MS, OVERLOAD_MS, type Scheduler, type Task } from './scheduler.ts';
 
 /**
@@ -91,6 +92,7 @@ export class Admission {
     const mustWait =
       bytes > 0 && scheduler.isSharing && this.#sinceMs - (caller.fullSinceMs ?? Infinity) > OVERLOAD_MS;
     this.ready = mustWait ? this.#afterUploads(bytes) : this.#enqueue(bytes);
+    if (isWatcher && this.ready !== undefined) reserveWait(this.ready);
   }
 
   /** Whether the request is late, and one of many that its caller waits for. */
@@ -169,6 +171,12 @@ export class Admission {
       };
     });
   }
+}
+
+/** Without it, the memory limit would admit a whole burst before the first of its waits counts. */
+function reserveWait(untilReady: Promise<boolean>): void {
+  requestMemory.addWaits(1);
+  void untilReady.then(() => requestMemory.addWaits(-1));
 }
 
 const BLOCKS = /[?&](?:index=0*[1-9]|hash=[^&])/;

@@ -40,6 +40,8 @@ export class RequestMemory {
   #otherHeapBytes = 0;
   #largeBytes = 0;
   #unparsedBytes = 0;
+  /** The part of the waits that `usage` leaves out; see `addWaits`. */
+  #excessWaitBytes = 0;
 
   /** Whether idle connections should make room. */
   get isShort(): boolean {
@@ -61,7 +63,7 @@ export class RequestMemory {
    */
   admit(bytes: number, target: string, isMultiplexed = false): boolean {
     const level = isMultiplexed ? LEVELS.multiplexedBlocking : LEVELS.blocking;
-    if (!(this.#fitsHeap() && this.#fits(bytes, level)) && BLOCKING.test(target)) return this.#refuse();
+    if (!this.#fitsBlocking(bytes, level) && BLOCKING.test(target)) return this.#refuse();
     if (bytes > LARGE_REQUEST_BYTES) {
       if (this.#largeBytes + bytes > SHARES.large * this.limitBytes || !this.#fits(bytes, LEVELS.large))
         return this.#refuse();
@@ -78,7 +80,7 @@ export class RequestMemory {
   /** For RPCs, which turn out to be blocking queries only after their admission. */
   admitBlocking(): boolean {
     const hasShare = this.#smallBytes <= SHARES.blocking * this.limitBytes;
-    return (hasShare && this.#fitsHeap() && this.#fits(0, LEVELS.multiplexedBlocking)) || this.#refuse();
+    return (hasShare && this.#fitsBlocking(0, LEVELS.multiplexedBlocking)) || this.#refuse();
   }
 
   /** Whether a client may open a TLS connection or an HTTP/2 stream. */
@@ -92,9 +94,15 @@ export class RequestMemory {
     this.addToTotal(-bytes);
   }
 
-  /** Counts blocking queries that begin, or with a negative number end, their wait. */
+  /**
+   * Counts blocking queries that begin, or with a negative number end, their wait. A wait can begin long after its
+   * admission, as after an election. Beyond their level, waits therefore count only against further blocking queries.
+   */
   addWaits(count: number): void {
-    this.addToTotal(count * WAIT_BYTES, count * WAIT_BYTES);
+    const bytes = this.#excessWaitBytes + count * WAIT_BYTES;
+    const fittingBytes = Math.min(bytes, Math.max(0, this.#roomBytes(LEVELS.multiplexedBlocking)));
+    this.#excessWaitBytes = bytes - fittingBytes;
+    this.addToTotal(fittingBytes, count * WAIT_BYTES);
   }
 
   /** Counts memory outside the requests' shares. The caller subtracts it again. @param heapBytes the part on the heap */
@@ -119,13 +127,18 @@ export class RequestMemory {
   }
 
   #fits(bytes: number, level: number): boolean {
-    let usedBytes = bytes;
-    for (const each of this.#usage) usedBytes += each;
-    return usedBytes <= level * this.totalBytes;
+    return bytes <= this.#roomBytes(level);
   }
 
-  #fitsHeap(): boolean {
-    return this.#smallBytes + this.#otherHeapBytes <= HEAP_SHARE * this.heapBytes;
+  #roomBytes(level: number): number {
+    let usedBytes = 0;
+    for (const each of this.#usage) usedBytes += each;
+    return Math.floor(level * this.totalBytes) - usedBytes;
+  }
+
+  #fitsBlocking(bytes: number, level: number): boolean {
+    const fitsHeap = this.#smallBytes + this.#otherHeapBytes <= HEAP_SHARE * this.heapBytes;
+    return fitsHeap && this.#fits(bytes + this.#excessWaitBytes, level);
   }
 
   #refuse(): false {

@@ -4,8 +4,10 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { connect } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
+import { CallerTable } from '../callers/caller-table.ts';
 import { RequestMemory, requestBytes, requestMemory } from '../http/request-memory.ts';
 import { eventually } from '../testing/eventually.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
 import { admitting, openAccount } from './request-admission.ts';
 
 const MIB = 2 ** 20;
@@ -72,4 +74,41 @@ test.each([
   const memory = Object.assign(new RequestMemory(), { totalBytes: 512 * MIB });
   memory.addToTotal(512 * MIB);
   expect(memory.admit(requestBytes(target), target)).toBe(isAdmitted);
+});
+
+test('blocking queries that begin to wait long after their admission exclude only further ones', () => {
+  const memory = Object.assign(new RequestMemory(), { totalBytes: 128 * MIB });
+  const target = '/v1/kv/a?index=7';
+  const fill = () => {
+    let count = 0;
+    while (memory.admit(requestBytes(target), target, true)) count++;
+    return count;
+  };
+  const end = (count: number) => {
+    memory.addWaits(-count);
+    for (let i = 0; i < count; i++) memory.release(requestBytes(target));
+  };
+  const watchers = fill();
+  memory.addWaits(watchers);
+  expect([memory.admitConnection(50_000), memory.admit(500_000, '/v1/kv/a')]).toEqual([true, true]);
+  memory.release(500_000);
+  end(100);
+  expect([fill(), memory.admitBlocking()]).toEqual([0, false]);
+  end(watchers - 100);
+  expect(fill()).toBe(watchers);
+});
+
+test('a queued blocking query counts as waiting, until it starts or is dropped', async () => {
+  requestMemory.totalBytes = 32 * MIB;
+  onTestFinished(() => {
+    requestMemory.totalBytes = Number.POSITIVE_INFINITY;
+  });
+  const table = new CallerTable(simulatedEnv(1).clock);
+  for (const isDropped of [false, true]) {
+    const burst = Array.from({ length: 8000 }, () => table.admit(table.of('', 'a'), { isWatcher: true }));
+    expect(requestMemory.admitBlocking()).toBe(false);
+    if (isDropped) for (const each of burst) each.end();
+    await Promise.all(burst.map(({ ready }) => ready));
+    expect(requestMemory.admitBlocking()).toBe(true);
+  }
 });
