@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { Cancellation } from '../../shared/async/cancellation.ts';
 import { TokenBucket } from '../../shared/async/token-bucket.ts';
 import { UNKNOWN_WRITE_SESSION } from '../../shared/http/request-id.ts';
+import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
 import { silentLogger } from '../../shared/log.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { type Counters, createCounters } from '../counters.ts';
@@ -427,4 +428,15 @@ describe('2,000 interrupted blocking queries', () => {
     expect(resentMs.length).toBeLessThanOrEqual(3 * 2000 + 500 + 10 * 50);
     expect((await send(request())).status).toBe(200);
   });
+});
+
+test.each([
+  ['a stale watch moves to a server with room', '?index=7&stale', 2, 200, 3],
+  ['a stale watch tries each server once', '?index=7&stale', 9, 503, 3],
+  ['a watch that only the leader can hold is not resent', '?index=7', 9, 503, 1],
+])('at the memory limit, %s', async (_, query, refusals, status, attempts) => {
+  const send = await setUp();
+  script = () => (requested.length < refusals ? reply(503, MEMORY_EXHAUSTED) : reply(200));
+  const response = await runUntilSettled(send(internalRead(`/v1/kv/a${query}`, [])));
+  expect([response.status, requested.length, new Set(requested).size]).toEqual([status, attempts, attempts]);
 });

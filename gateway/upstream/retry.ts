@@ -4,12 +4,20 @@ import { type Backoff, backoffMs } from '../../shared/async/backoff.ts';
 import { sleep } from '../../shared/env.ts';
 import { ConsulError, withDivision } from '../../shared/errors.ts';
 import { UNKNOWN_WRITE_SESSION } from '../../shared/http/request-id.ts';
+import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isBlockingQuery, type Upstream } from './attempt.ts';
 import { isUsable, type NodePool, type PoolNode } from './node-pool.ts';
 import { type Dispatch, type PoolRequest, withWait } from './request.ts';
 import { Resumptions } from './resumptions.ts';
-import { type Failure, isFailure, mayHaveApplied, unwrappedError, verdictOf } from './retry-rules.ts';
+import {
+  type Failure,
+  isFailure,
+  mayHaveApplied,
+  unwrappedError,
+  type Verdict,
+  verdictOf,
+} from './retry-rules.ts';
 import { UpstreamError } from './transport.ts';
 
 /** An attempt's response or error, and its failure classification. */
@@ -67,6 +75,15 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     return failingForMs >= DETOUR_AFTER_MS && poller.hasLeader();
   };
 
+  /** A server at its memory limit looks least busy, so it attracts the stale watches that another could hold. */
+  const verdictAfter = (attempts: number, { kind }: PoolRequest, { failure }: Outcome): Verdict => {
+    if (failure === undefined) return 'answer';
+    const isFull = failure.kind === 'answer' && failure.text === MEMORY_EXHAUSTED;
+    if (!isFull || !kind.blocking || kind.prefer.kind !== 'server') return verdictOf(failure, kind.replay);
+    const servers = pool.usable(clock.monotonicMs()).filter(({ role }) => role === 'server');
+    return attempts < servers.length ? 'elsewhere' : 'answer';
+  };
+
   /** @param first the attempt that began at `startedMs`, unless no agent was eligible */
   const retry = async (request: PoolRequest, startedMs: number, first?: Sent): Promise<UpstreamResponse> => {
     const { kind, cancel } = request;
@@ -114,7 +131,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
         attempts++;
         if (last.response !== undefined && last.failure === undefined) return last.response;
         isTainted ||= last.failure !== undefined && mayHaveApplied(last.failure);
-        const verdict = last.failure === undefined ? 'answer' : verdictOf(last.failure, kind.replay);
+        const verdict = verdictAfter(attempts, request, last);
         const isGivenUp = kind.isRead && cancel.isCancelled;
         if (isGivenUp || verdict === 'answer' || attempts >= maxAttempts) break;
         poller.nudge();
