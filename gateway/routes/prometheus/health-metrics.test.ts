@@ -144,3 +144,16 @@ test('serves the last state while the cluster has no leader', async () => {
   const poller = { hasLeader: () => false, isPlainConsul: () => false };
   expect(await setUp({ read, poller }).scrape()).toMatch(/^consul_raft_leader 0$.*status="passing"} 1$/ms);
 });
+
+test('a retirement appears within a minute, even if the catalog is unchanged', async () => {
+  const catalog = json(dump('passing'));
+  const retirements = [];
+  const { clock, scrape } = setUp({
+    read: async () => catalog,
+    live: async ({ target }) => json(target.includes('peers') ? [] : retirements),
+  });
+  await scrape();
+  retirements.push({ Service: 'old', IsInUse: false });
+  await clock.advanceAsync(60_000);
+  expect(await scrape()).toContain('proconsul_service_retired{service_name="old"} 1');
+});

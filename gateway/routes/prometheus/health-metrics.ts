@@ -69,7 +69,7 @@ const encoder = new TextEncoder();
 export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRoute {
   const { clock, concurrency, poller } = options;
   const countPeers = peerCounter(options);
-  const readRetirements = retirementReader(options.live);
+  const readRetirements = retirementReader(options.live, clock);
   const renderDump = dumpRenderer(clock);
 
   return catalogRoute(options.read, async (parameters, readAny, select, credentials) => {

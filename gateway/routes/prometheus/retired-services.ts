@@ -1,5 +1,6 @@
 /** Reads the leader's list of retired services for the health metrics. It only ends alerts, so it never fails a scrape. */
 
+import type { Clock } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import type { Retirement } from '../../../shared/model/ui.ts';
 import { discard, type HeaderList, jsonOf } from '../../http/message.ts';
@@ -7,6 +8,8 @@ import { type Dispatch, internalRead } from '../../upstream/request.ts';
 import type { Selection } from './selection.ts';
 
 const TIMEOUT_MS = 1000;
+/** An empty list rarely changes without the catalog, as when gossip forgets an agent that has left. */
+const EMPTY_TTL_MS = 60_000;
 
 /** @param dump the body of the whole catalog, if the scrape has read it */
 type ReadRetirements = (
@@ -15,11 +18,10 @@ type ReadRetirements = (
   dump: Uint8Array | undefined,
 ) => Promise<readonly Retirement[]>;
 
-export function retirementReader(live: Dispatch): ReadRetirements {
-  // An empty list stays empty until the catalog changes.
-  const withoutRetirements = new WeakSet<Uint8Array>();
+export function retirementReader(live: Dispatch, clock: Clock): ReadRetirements {
+  const emptyUntilMs = new WeakMap<Uint8Array, number>();
   return async ({ datacenterQuery, services }, credentials, dump) => {
-    if (dump !== undefined && withoutRetirements.has(dump)) return [];
+    if (dump !== undefined && clock.monotonicMs() < (emptyUntilMs.get(dump) ?? 0)) return [];
     const request = internalRead(
       `/v1/internal/ui/retirements?${datacenterQuery.replace(/^stale&?/, '')}`,
       credentials,
@@ -29,7 +31,7 @@ export function retirementReader(live: Dispatch): ReadRetirements {
       const list = response.status === 200 ? jsonOf(response) : undefined;
       discard(response);
       if (!Array.isArray(list)) return [];
-      if (list.length === 0 && dump !== undefined) withoutRetirements.add(dump);
+      if (list.length === 0 && dump !== undefined) emptyUntilMs.set(dump, clock.monotonicMs() + EMPTY_TTL_MS);
       const selected = services && new Set(services.map((name) => name.toLowerCase()));
       return list.filter(({ Service }: Retirement) => selected?.has(Service.toLowerCase()) ?? true);
     } catch (error) {
