@@ -27,7 +27,11 @@ export function documentedPage(page: string): string {
 /** The pages add line breaks to compact JSON and between responses. */
 export const withoutSpace = (text: string): string => text.replace(/\s/g, '');
 
-/** `…` matches any text. */
+/** `…` matches any text. Punctuation becomes hexadecimal escapes, so the source also suits a quoted `grep -P`. */
 export function patternOf(output: string): RegExp {
-  return new RegExp(`^${withoutSpace(output).split('…').map(RegExp.escape).join('.*')}$`);
+  const escaped = withoutSpace(output).replace(
+    /[!-/:-@[-`{-~]/g,
+    (mark) => `\\x${mark.charCodeAt(0).toString(16)}`,
+  );
+  return new RegExp(`^${escaped.replaceAll('…', '.*')}$`);
 }
