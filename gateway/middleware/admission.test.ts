@@ -1,4 +1,5 @@
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { parseDurationMs } from '../../shared/formats/durations.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { FakePool } from '../testing/fake-pool.ts';
 import { openTestApp } from '../testing/harness.ts';
@@ -77,4 +78,16 @@ test.each([
   expect(await (await gateway.app.request('/metrics')).text()).toContain(
     `proconsul_gateway_requests_total{code="5xx"} ${failures}`,
   );
+});
+
+test("the time in the queue counts towards a blocking query's wait", async () => {
+  const { gateway, get, arrived } = await open();
+  await get('a', 'first');
+  const ahead = Array.from({ length: 30 }, (_, i) => get('b', `${i}?recurse`));
+  const watch = get('b', 'watched?index=1&wait=120s');
+  const nowMs = gateway.clock.monotonicMs.bind(gateway.clock);
+  using _ = vi.spyOn(gateway.clock, 'monotonicMs').mockImplementation(() => nowMs() + 20_000);
+  await Promise.all([...ahead, watch]);
+  const wait = new URLSearchParams(arrived.find((url) => url.includes('watched'))).get('wait');
+  expect(parseDurationMs(wait)).toBeLessThanOrEqual(100_000);
 });

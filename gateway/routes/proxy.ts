@@ -8,7 +8,7 @@ import { type HeaderList, headerOf, textResponse, type UpstreamResponse } from '
 import type { Route } from '../http/route.ts';
 import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
-import { type Dispatch, kindOf, type PoolRequest, poolRequest } from '../upstream/request.ts';
+import { type Dispatch, kindOf, type PoolRequest, poolRequest, withWait } from '../upstream/request.ts';
 import type { SendToAgent } from './virtual-agent/agents.ts';
 import { assignedNodeOf } from './virtual-agent/assigned-node.ts';
 import { FLOATING, NODE_HEADER } from './virtual-agent/virtual-agent.ts';
@@ -24,12 +24,15 @@ interface Dependencies extends AgentCallDependencies {
 
 type ClientRequest = Pick<Exchange, 'method' | 'target' | 'headers' | 'clientAddress' | 'body' | 'gone'>;
 
+/** Clients allow for a shorter delay, and an unchanged target is cheaper to forward. */
+const LONG_QUEUE_MS = 1000;
+
 export function proxy(services: Dependencies): Route {
   const { cached, isLongRunning, lookups, settings } = services;
   const toPoolRequest = poolRequests(settings.trustedProxies);
   return (c) => {
     const exchange = exchangeOf(c);
-    const request = toPoolRequest(exchange);
+    const request = withRemainingWait(toPoolRequest(exchange), exchange);
     const pending = request.kind.isAgentCall
       ? callAgent(services, request, headerOf(exchange.headers, NODE_HEADER))
       : cached(request);
@@ -53,6 +56,14 @@ export function proxy(services: Dependencies): Route {
 export function agentCalls(services: AgentCallDependencies): Dispatch<ClientRequest> {
   const toPoolRequest = poolRequests(services.settings.trustedProxies);
   return (request) => callAgent(services, toPoolRequest(request), headerOf(request.headers, NODE_HEADER));
+}
+
+/** A client's timeout runs from when it sent the blocking query, and allows little more than its wait. */
+function withRemainingWait(request: PoolRequest, { admission }: Exchange): PoolRequest {
+  const { blocking } = request.kind;
+  if (blocking === undefined || admission === undefined) return request;
+  const { ageMs } = admission;
+  return ageMs < LONG_QUEUE_MS ? request : withWait(request, blocking.waitMs - ageMs);
 }
 
 function poolRequests(trustedProxies: AddressBlocks): (exchange: ClientRequest) => PoolRequest {

@@ -95,6 +95,11 @@ export class Admission {
     if (isWatcher && this.ready !== undefined) reserveWait(this.ready);
   }
 
+  /** The time since the request arrived. */
+  get ageMs(): number {
+    return this.#clock.monotonicMs() - this.#sinceMs;
+  }
+
   /** Whether the request is late, and one of many that its caller waits for. */
   get isBacklogged(): boolean {
     return this.#scheduler.isSharing && this.#caller.open - this.#caller.watchers > BACKLOG && this.#isLate();
