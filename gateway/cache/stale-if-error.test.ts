@@ -264,7 +264,7 @@ describe('with ACLs and a long token TTL', () => {
       if (!agent.isUp) throw new ConsulError('no-servers', 503, 'unreachable');
       return target === '/v1/acl/token/self?stale'
         ? response(token, agent.tokenHeaders)
-        : textResponse(agent.status, 'secret');
+        : { ...textResponse(agent.status, 'secret'), receivedMs: agent.receivedMs };
     };
     const memory = createMemoryState(10_000, () => clock.monotonicMs());
     const storedKeys: string[] = [];
@@ -304,7 +304,7 @@ describe('with ACLs and a long token TTL', () => {
       await clock.advanceAsync(5000);
       return read();
     };
-    return { agent, read, readInOutage, storedKeys };
+    return { agent, clock, read, readInOutage, storedKeys };
   }
 
   test('a refusal evicts the stored response', async () => {
@@ -329,6 +329,18 @@ describe('with ACLs and a long token TTL', () => {
       expect(await readInOutage()).toBe(status);
     },
   );
+
+  test('a response that was queued during a change of permissions is not stored', async () => {
+    const { agent, clock, read, readInOutage } = setUp();
+    await read('/v1/kv/other?stale');
+    const receivedMs = clock.monotonicMs();
+    await clock.advanceAsync(3000);
+    Object.assign(agent, { status: 403, tokenHeaders: [FINGERPRINT_HEADER, 'b'] });
+    await read('/v1/kv/other');
+    await clock.advanceAsync(3000);
+    Object.assign(agent, { status: 200, receivedMs });
+    expect([await read(), await readInOutage()]).toEqual([200, 503]);
+  });
 
   test('a token expires during an outage', async () => {
     const { read, readInOutage } = setUp(8000);

@@ -146,7 +146,7 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
       const response = await (sent ?? next({ ...request, retryForMs }));
       if (await isLeadershipLost(response)) return { isUsable: false, response };
       if (response.status === 403) await evict(keyOf(request));
-      else void store(request, response);
+      else void store(request, response, response.receivedMs);
       return { isUsable: true, response };
     } catch (error) {
       if (!(error instanceof ConsulError)) throw error;

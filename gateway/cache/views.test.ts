@@ -59,6 +59,15 @@ describe('a view', () => {
     expect(text(get())).toBe('["b"]');
   });
 
+  test('is dated by the arrival of a queued response', async () => {
+    const read = fakeRead({ body: '["a"]' });
+    const receivedMs = read.env.clock.monotonicMs() - 3000;
+    const dispatch = async (request) => ({ ...(await read.dispatch(request)), receivedMs });
+    const { get, warm } = setUp({}, { ...read, dispatch });
+    await warm();
+    expect(get().confirmedMs).toBe(receivedMs);
+  });
+
   test('is not opened for infrequent reads', async () => {
     const { read, get } = setUp();
     for (let i = 0; i < 10; i++) {

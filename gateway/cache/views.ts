@@ -176,7 +176,7 @@ export function createViews(options: ViewsOptions): Views {
         // An agent with caching disabled treats `?cached` as a normal read, which a view must not replace.
         if (isCached && headerOf(response.headers, 'x-cache') === undefined) return refuse();
         const before = view.state?.body;
-        view.state = stateOf(response, before, clock.monotonicMs());
+        view.state = stateOf(response, before, response.receivedMs ?? clock.monotonicMs());
         view.isBroken = false;
         view.ready.resolve();
         grow(view, response.body.length - (before?.length ?? 0));

@@ -20,6 +20,8 @@ export type RequestBody =
 interface ResponseHead {
   readonly status: number;
   readonly headers: HeaderList;
+  /** The monotonic time of arrival, if the response was queued. The token's permissions may have changed since. */
+  readonly receivedMs?: number;
 }
 
 /** A response that can be shared, cached and inspected. */

@@ -1,6 +1,7 @@
 /** The multiplexed transport: one connection per agent, with plain HTTP as the fallback. */
 
 import { Agent, type buildConnector } from 'undici';
+import { BurstPacer } from '../../shared/async/burst-pacer.ts';
 import { Slots } from '../../shared/collections/slots.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
@@ -44,6 +45,11 @@ const READS_PER_BATCH = 16;
 const WRITES_PER_BATCH = 32;
 /** Blocking queries leave these to short requests and to the polls of the pool. */
 const RESERVED_STREAMS = 384;
+/**
+ * Thousands of blocking queries can end at once, and each response then passes through all layers. In one event-loop
+ * turn that takes seconds, and a new client needs several turns.
+ */
+const WATCH_RESPONSES_PER_TURN = 256;
 
 interface AgentLink {
   connection: Connection | undefined;
@@ -71,6 +77,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   const sentHeads = new WeakMap<HeaderList, string>();
   const parseHeaders = headerParser();
   const deadlines = new Slots<Deadline>();
+  const watchResponses = new BurstPacer(WATCH_RESPONSES_PER_TURN);
   let timer: Timer | undefined;
   let timerDueMs = Number.POSITIVE_INFINITY;
 
@@ -103,6 +110,11 @@ export function createWireTransport(options: WireTransportOptions): Transport {
     return text;
   };
 
+  const paced = (response: UpstreamResponse): UpstreamResponse | Promise<UpstreamResponse> => {
+    const receivedMs = clock.monotonicMs();
+    return watchResponses.admit()?.then(() => ({ ...response, receivedMs })) ?? response;
+  };
+
   const call = (
     baseUrl: string,
     connection: Connection,
@@ -131,7 +143,9 @@ export function createWireTransport(options: WireTransportOptions): Transport {
         answered(status, text, response) {
           deadline.atMs = Number.POSITIVE_INFINITY;
           const received = parseHeaders(text);
-          if (response instanceof Uint8Array || delivery === 'stream')
+          if (response instanceof Uint8Array && request.isBlockingQuery)
+            resolve(paced({ status, headers: received, body: response }));
+          else if (response instanceof Uint8Array || delivery === 'stream')
             resolve({ status, headers: received, body: response } as UpstreamResponse);
           else
             collect(response, responseLimitBytes).then(
