@@ -78,8 +78,10 @@ export async function updateCluster(out: string, update: Update): Promise<string
   const before = new Map(paths.map((path) => [path, read(join(out, path))]));
   let files: Files = before;
   // The cluster may still have a member with a deleted folder's name.
-  let last =
-    deleted.addresses.length + Math.max(...known.map(({ folder }) => Number(folder.replace('server', ''))));
+  let last = Math.max(
+    ...known.map(({ folder }) => numberOf(folder) + deleted.addresses.length),
+    ...deleted.names.map(numberOf),
+  );
   for (const address of addresses) {
     if (servers.some((server) => server.address === address)) continue;
     const name = `server${++last}`;
@@ -113,6 +115,7 @@ A running cluster keeps its min_quorum. Once it has these servers, run:
 `;
 }
 
+const numberOf = (name: string) => Number(name.replace('server', ''));
 const read = (path: string) => readNamedFile(path, 'Error reading the cluster: ');
 
 function readSettings(path: string): AgentFile {

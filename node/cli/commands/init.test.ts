@@ -281,6 +281,10 @@ describe('-update', () => {
     expect(config('client').retry_join).toEqual(['seed.example', '10.0.0.1', '10.0.0.2', '10.0.0.9']);
     expect(gateway().GATEWAY_NODES).not.toContain('10.0.0.3');
     expect(config('server4').floating_hosts).toEqual(['server1', 'server2', 'server4']);
+
+    rmSync(join(out, 'server4'), { recursive: true });
+    await init('-update', ...servers(1, 2, 8));
+    expect(config('server1').floating_hosts).toEqual(['server1', 'server2', 'server5']);
   });
 
   test('does not take an address that the operator added to all lists for a deleted server', async () => {
