@@ -1,4 +1,4 @@
-# Scrapes a cluster created by `proconsul init`. docs/operate/monitoring.md explains how to create monitoring.token.
+# Scrapes a cluster created by `proconsul init`. docs/operate/operations.md explains how to create monitoring.token.
 global:
   scrape_interval: 15s
 
