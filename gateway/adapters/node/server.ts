@@ -81,9 +81,11 @@ main(process.argv.slice(2)).then(
     if (status !== undefined) process.exitCode = status;
   },
   (error: unknown) => {
-    process.stderr.write(`proconsul-gateway: ${messageOf(error)}\n`);
     process.exitCode = error instanceof SettingsError ? 2 : 1;
-    // The IPC channel would keep a worker alive.
-    cluster.worker?.disconnect();
+    // The IPC channel would keep a worker alive, and closing it in order hangs after a lost message.
+    process.stderr.write(
+      `proconsul-gateway: ${messageOf(error)}\n`,
+      () => cluster.isWorker && process.exit(),
+    );
   },
 );
