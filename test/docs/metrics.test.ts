@@ -22,7 +22,7 @@ test('docs/reference/metrics.md lists every metric', async () => {
   expect(new Set(agent.map(({ name }) => name)).size).toBe(agent.length);
   const page = `# Metrics
 
-The metrics of agents and gateways. [monitoring.md](telemetry.md#metrics) explains how to export them.
+The metrics of agents and gateways. [Telemetry and logs](telemetry.md#metrics) explains how to export them.
 
 ## Agents
 
