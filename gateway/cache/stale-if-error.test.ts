@@ -342,6 +342,18 @@ describe('with ACLs and a long token TTL', () => {
     expect([await read(), await readInOutage()]).toEqual([200, 503]);
   });
 
+  test.each([403, 404])('a queued response that a %i has overtaken is not stored', async (status) => {
+    const { agent, clock, read, readInOutage } = setUp();
+    await read();
+    await clock.advanceAsync(3000);
+    const receivedMs = clock.monotonicMs();
+    await clock.advanceAsync(100);
+    agent.status = status;
+    await read();
+    Object.assign(agent, { status: 200, receivedMs });
+    expect([await read(), await readInOutage()]).toEqual([200, 503]);
+  });
+
   test('a token expires during an outage', async () => {
     const { read, readInOutage } = setUp(8000);
     expect([await read(), await readInOutage(), await readInOutage()]).toEqual([200, 200, 503]);
@@ -460,4 +472,30 @@ test('a blocking query that its client cancels is not served from the store', as
   gone.cancel();
   await expect(read(internalRead('/v1/kv/a?stale&index=7', [], gone))).rejects.toThrow('disconnected');
   expect(served).toBe(0);
+});
+
+describe('a response that was queued for 2 s', () => {
+  function setUp() {
+    const { clock } = simulatedEnv(1);
+    const state = createMemoryState(10_000, () => clock.monotonicMs());
+    const cache = createLastKnownGood({ state, ttlMs: 60_000, clock });
+    const storeQueued = (response) =>
+      cache.store('key', { ...response, receivedMs: clock.monotonicMs() - 2000 }, false, 2000);
+    return { cache, clock, storeQueued };
+  }
+
+  test('is that much staler than its server reported', async () => {
+    const { cache, storeQueued } = setUp();
+    await storeQueued(textResponse(200, 'old', ['X-Consul-Lastcontact', '3000']));
+    expect(await cache.lookup('key', 4999)).toBeUndefined();
+    expect(await cache.lookup('key', 5000)).toBeDefined();
+  });
+
+  test.each([200, 404])('does not replace a newer one with a %i', async (status) => {
+    const { cache, clock, storeQueued } = setUp();
+    await cache.store('key', textResponse(200, 'new'));
+    await clock.advanceAsync(1500);
+    await storeQueued(textResponse(status, 'old'));
+    expect(new TextDecoder().decode((await cache.lookup('key', 5000))?.body)).toBe('new');
+  });
 });

@@ -288,13 +288,26 @@ export function createLastKnownGood({
   /** When each key was last written, so that a hot read doesn't become a hot write. */
   const writtenMs = new LruCache<string, number>(MAX_KEYS);
   const admitsEmpty = emptyListAdmission(ttlMs);
-  const evict = async (key: string): Promise<void> => {
+  /** When the response that last wrote or removed each entry arrived. Short reads overtake queued responses. */
+  const newestMs = new LruCache<string, number>(MAX_KEYS);
+  /** @returns the entry's name, unless a newer response has changed it */
+  const claim = (key: string, ageMs: number): string | undefined => {
+    // Keys hold tokens; only their hash leaves the process.
+    const name = `lkg:${hashed(key)}`;
+    const arrivedMs = clock.monotonicMs() - ageMs;
+    if (arrivedMs < (newestMs.get(name) ?? arrivedMs)) return undefined;
+    newestMs.set(name, arrivedMs);
+    return name;
+  };
+  const evict = async (key: string, ageMs = 0): Promise<void> => {
+    const name = ttlMs > 0 ? claim(key, ageMs) : undefined;
+    if (name === undefined) return;
     writtenMs.delete(key);
-    if (ttlMs > 0) await state.delete(`lkg:${hashed(key)}`);
+    await state.delete(name);
   };
   return {
     store: async (key, response, aclsEnabled = false, ageMs = 0, fingerprint = undefined) => {
-      if (response.status === 404 && writtenMs.has(key)) return evict(key);
+      if (response.status === 404 && writtenMs.has(key)) return evict(key, ageMs);
       if (
         ttlMs === 0 ||
         response.status !== 200 ||
@@ -305,7 +318,11 @@ export function createLastKnownGood({
       const nowMs = clock.monotonicMs();
       if (nowMs - (writtenMs.get(key) ?? Number.NEGATIVE_INFINITY) < REWRITE_MS) return;
       if (isEmptyList(response.body) && !writtenMs.has(key) && !admitsEmpty(key, nowMs)) return;
+      const name = claim(key, ageMs);
+      if (name === undefined) return;
       writtenMs.set(key, nowMs);
+      // A view has added its age to the header, but a queue has not.
+      const addedMs = response.receivedMs === undefined ? ageMs : 0;
       const headers = withoutHeaders(response.headers, NOT_STORED);
       const head: StoredHead = {
         status: response.status,
@@ -313,13 +330,12 @@ export function createLastKnownGood({
         storedMs: clock.nowMs() - ageMs,
         isGuarded: aclsEnabled,
         fingerprint,
-        // A view has added its age to the header.
-        contactMs: Math.max(0, Math.round(lastContactMs(response.headers) - ageMs)),
+        contactMs: Math.max(0, Math.round(lastContactMs(response.headers) - addedMs)),
       };
-      // A line of JSON, then the body. Keys hold tokens; only their hash leaves the process.
+      // A line of JSON, then the body.
       const line = new TextEncoder().encode(`${JSON.stringify(head)}\n`);
       const stored = concatChunks([line, response.body], line.length + response.body.length);
-      await state.set(`lkg:${hashed(key)}`, stored, ttlMs);
+      await state.set(name, stored, ttlMs);
     },
     evict,
     lookup: async (key, maxStaleMs, aclsEnabled = false, maxAgeMs = () => ttlMs) => {
