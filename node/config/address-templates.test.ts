@@ -109,7 +109,17 @@ test.each([
   ['{{ GetInterfaceIP "docker0" }}{{ GetPublicIP }}', true, '203.1.114.5', 0],
   ['{{ GetInterfaceIP "docker0" }} {{- GetPublicIP }}', true, '203.1.114.5', 0],
   ['{{ GetInterfaceIP "docker0" }} {{ GetPublicIP }}', false, ' 203.1.114.5', 0],
-  ['{{ GetPrivateInterfaces | exclude "name" "eth" | attr "address" }}', false, '172.17.0.1', 1],
+  ['{{ GetPrivateInterfaces | exclude "name" "eth" | attr "address" }}', true, '172.17.0.1', 1],
+  ['{{ GetPrivateInterfaces | exclude "name" "eth" | attr "address" }}', false, '', 1],
+  ['{{ GetPrivateInterfaces | include "network" "172.16.0.0/12" | attr "address" }}', false, '', 1],
+  ['{{ GetPrivateInterfaces | include "network" "172.16.0.0/12" | attr "address" }}', true, '172.17.0.1', 0],
+  ['{{ GetAllInterfaces | include "name" "docker0" | attr "address" }}', false, '172.17.0.1', 0],
+  [
+    '{{ GetInterfaceIP "eth9" }}{{ GetPrivateInterfaces | exclude "name" "eth" | attr "address" }}',
+    false,
+    '',
+    1,
+  ],
   ['127.0.0.1 {{ GetInterfaceIP "eth9" }}', true, '127.0.0.1 ', 1],
 ])('beside an interface without a carrier, %s (list: %s) is %j', (text, isList, expected, warnings) => {
   const unmatched = [];

@@ -39,6 +39,7 @@ type Value = string | readonly InterfaceAddress[];
 
 const TEMPLATE = /(?:\s*\{\{-(?=\s)|\{\{)(.*?)(?:\s-\}\}\s*|\}\}|$)/gs;
 const LIST_ITEM = new RegExp(`(?:${TEMPLATE.source}|\\S)+`, 'gs');
+const NAMES_INTERFACE = /GetInterfaceIP|include\s+["`]name/;
 
 /**
  * Replaces each template in `text` with its result, or with '' if no address matches.
@@ -47,15 +48,25 @@ const LIST_ITEM = new RegExp(`(?:${TEMPLATE.source}|\\S)+`, 'gs');
  * @throws ShapeError naming the invalid template and the reason
  */
 export function expandTemplates(text: string, host: HostNetwork, isList = false): string {
+  if (isList) return text.replace(LIST_ITEM, (item) => expandAddress(item, host, () => true));
+  // An agent that bound or advertised an idle bridge by accident would stay unreachable.
+  return expandAddress(text, host, (template) => NAMES_INTERFACE.test(template));
+}
+
+function expandAddress(
+  text: string,
+  host: HostNetwork,
+  mayLackCarrier: (template: string) => boolean,
+): string {
   if (!text.includes('{{')) return text;
-  if (isList) return text.replace(LIST_ITEM, (item) => expandTemplates(item, host));
   // Several templates for one address are alternatives, of which one has to match.
   const unmatched = text.replace(TEMPLATE, '');
   const addresses = allOf(host);
   const usual = expand(text, { ...host, addresses });
   if (usual !== unmatched) return usual;
   const others = (host.carrierless?.() ?? []).map((each) => interfaceAddress(each, false));
-  const wider = expand(text, { ...host, addresses: [...addresses, ...others] });
+  const eligible = text.replace(TEMPLATE, (template) => (mayLackCarrier(template) ? template : ''));
+  const wider = expand(eligible, { ...host, addresses: [...addresses, ...others] });
   if (wider === unmatched) host.warn?.(`address template ${text.trim()} matches no address`);
   // Without a name or network, the intended interface may only lack its address so far.
   else if (!/GetInterfaceIP|include\s+["`](name|network|address)/.test(text))
