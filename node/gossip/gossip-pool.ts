@@ -282,6 +282,10 @@ class Pool implements GossipPool {
     return 0;
   }
 
+  recordedAddress(name: string): string | undefined {
+    return this.#snapshot?.addressOf(name);
+  }
+
   /** @throws Error listing every failure if no address was reached */
   async #contact(addresses: readonly string[], ignoreOldEvents: boolean): Promise<number> {
     const failures: string[] = [];

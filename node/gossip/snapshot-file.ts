@@ -79,6 +79,11 @@ export class SnapshotFile {
     return file;
   }
 
+  /** @returns `host:port`, unless the member is unknown or was seen to fail or leave */
+  addressOf(name: string): string | undefined {
+    return this.#content.alive.get(name);
+  }
+
   record(event: GossipEvent): void {
     if (event.kind === 'user') {
       this.#recordClock('event', event.lTime);

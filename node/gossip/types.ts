@@ -185,6 +185,8 @@ export interface GossipPool {
   subscribe(listener: (event: GossipEvent) => void): () => void;
   /** Tries to join the members in the snapshot file, and resolves with the number reached. */
   rejoinFromSnapshot(): Promise<number>;
+  /** The `host:port` of a member that was alive when this agent last knew of it, also before a restart. */
+  recordedAddress(name: string): string | undefined;
   /** Fetches the member lists at join addresses within three seconds, and changes neither side. Never rejects. */
   peek(addresses: readonly string[]): Promise<PeekedMembers>;
 }

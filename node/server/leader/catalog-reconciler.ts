@@ -21,6 +21,7 @@ import {
 import { type ServerMember, serverMember } from '../../rpc/server-members.ts';
 import { clusterLevel } from '../../state/cluster-level.ts';
 import { nameKey } from '../../state/collections/byte-text.ts';
+import type { Tables } from '../../state/tables.ts';
 import type { DrainResult, Failover } from './floating/failover.ts';
 import type { LeaderContext } from './leader-context.ts';
 
@@ -80,12 +81,7 @@ export class CatalogReconciler {
 
   /** Deregisters nodes that have a `serfHealth` check but are no longer in the pool. */
   async reapUnknownNodes(members: readonly GossipMember[], keepsClients = false): Promise<void> {
-    const known = new Set(members.map((member) => member.name.toLowerCase()));
-    const unknownNodes = this.#options
-      .tables()
-      .nodes.values()
-      .filter(({ checks, node }) => !known.has(node.Node.toLowerCase()) && checks.some(isSerfCheck));
-    for (const { node } of unknownNodes) {
+    for (const node of unknownNodes(this.#options.tables(), members)) {
       const { Node } = node;
       const found = this.#options.state.read(catalogNodeServices, { node: Node, filter: '' });
       const isServer = found !== null && Object.hasOwn(found.Services, CONSUL_SERVICE);
@@ -254,6 +250,15 @@ export class CatalogReconciler {
     const { role, dc } = member.tags;
     return dc === this.#options.datacenter && (role === 'node' || role === 'consul');
   }
+}
+
+/** The nodes that have a `serfHealth` check but are not among the members. */
+export function unknownNodes(tables: Tables, members: readonly GossipMember[]): Node[] {
+  const known = new Set(members.map((member) => member.name.toLowerCase()));
+  return tables.nodes
+    .values()
+    .filter(({ checks, node }) => !known.has(node.Node.toLowerCase()) && checks.some(isSerfCheck))
+    .map(({ node }) => node);
 }
 
 function nodeOp(verb: 'cas' | 'set', { CreateIndex: _, ModifyIndex, ...node }: Node): TxnNodeOp {

@@ -10,11 +10,13 @@ import { CatalogReconciler, type ServerRoster } from './catalog-reconciler.ts';
 import { Failover } from './floating/failover.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { MEMBER_TIME, RECONCILE_TIME, startTiming } from './leader-metrics.ts';
+import { rejoinMissingMembers } from './missing-members.ts';
 
 /** More events than that are replaced by one full reconciliation. */
 const MAX_QUEUED_EVENTS = 1024;
 /** Time for the members to rejoin gossip after all servers have restarted. */
 const REJOIN_MS = 5000;
+const REJOIN_RETRY_MS = 500;
 /** An agent serves requests for seconds after it has left, and gateways may still place services on it. */
 const LATE_PLACEMENT_MS = 500;
 
@@ -49,11 +51,15 @@ export class ReconcileQueue {
   start(): void {
     const { env, lan, reconcileIntervalMs } = this.#options;
     this.#unsubscribe = lan.subscribe((event) => this.#onGossip(event));
+    rejoinMissingMembers(this.#options);
+    const retries = repeat(env.clock, REJOIN_RETRY_MS, () => rejoinMissingMembers(this.#options));
     this.#timers = [
+      retries,
       repeat(env.clock, reconcileIntervalMs, () => this.reconcileAll()),
       repeat(env.clock, LATE_PLACEMENT_MS, () => this.#moveLatePlacements()),
     ];
     this.#rejoining = env.clock.setTimer(REJOIN_MS, () => {
+      retries.cancel();
       this.#rejoining = undefined;
       this.reconcileAll();
     });

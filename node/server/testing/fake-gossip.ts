@@ -73,6 +73,7 @@ export class FakeLan {
       },
       peek: async () => ({ members: [], isComplete: true }),
       rejoinFromSnapshot: async () => 0,
+      recordedAddress: () => undefined,
     };
   }
 }

@@ -113,6 +113,7 @@ export class PoolOracle {
       keyOperation: () => Promise.reject(new Error('this pool has no keys')),
       peek: async () => ({ members: [], isComplete: true }),
       rejoinFromSnapshot: async () => 0,
+      recordedAddress: () => undefined,
     };
   }
 
