@@ -17,6 +17,7 @@ import { callRoute, type Route, type Wrapper } from '../http/route.ts';
 import { isEndless } from '../http/streams.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { errorHandler } from './error-handler.ts';
+import { maxCancelledWatches, waitReservations } from './watch-bursts.ts';
 
 const OVERLOADED = textResponse(
   503,
@@ -49,6 +50,8 @@ export function admission({
   logger,
 }: Dependencies): Wrapper {
   const errorResponse = errorHandler(logger);
+  const reserveWait = waitReservations();
+  let cancelledWatches = 0;
   return (next) => {
     const whenPoolIsKnown: Route = (c) => poller.refreshIfStale()?.then(() => next(c)) ?? next(c);
     return (c) => {
@@ -56,15 +59,30 @@ export function admission({
       const caller = callers && callerOf(callers, exchange, settings.trustedProxies);
       const isFull = !hasRoom(inFlight.total(), settings.maxInFlight, caller);
       if (isFull && caller !== undefined) callers?.count(caller.token, caller.address, 1, 0);
-      const admitted = isFull ? undefined : callers && caller && admit(callers, caller, exchange);
+      // Cancelled watches hold memory that is no longer counted. Full reservations leave room for it.
+      const sharesWait = settings.coalesce && cancelledWatches === 0;
+      const admitted = isFull ? undefined : callers && caller && admit(callers, caller, exchange, sharesWait);
+      if (sharesWait && admitted?.ready && admitted.isWatcher) reserveWait(exchange, admitted.ready);
       const share = inFlight.open();
       share.add(1);
+      let hasSlot = true;
+      let isCancelled = false;
+      // A reloading client sends its new watches before the cancelled ones have ended.
+      if (admitted?.isWatcher && 'onCancel' in exchange && !isEndless(exchange.target))
+        exchange.onCancel = () => {
+          isCancelled = true;
+          if (++cancelledWatches > maxCancelledWatches(settings.maxInFlight)) return;
+          hasSlot = false;
+          share.add(-1);
+        };
       const complete = (result: Response): Response => {
         const response =
           result.status === 503 && isEndedWatch(exchange) ? respond(exchange, CLIENT_GONE) : result;
         const { status } = response;
         const end = () => {
-          share.add(-1);
+          if (exchange.onCancel) exchange.onCancel = undefined;
+          if (hasSlot) share.add(-1);
+          if (isCancelled) cancelledWatches--;
           admitted?.countBytes(exchange.responseBytes ?? exchange.streamedBytes ?? 0);
           admitted?.end();
         };
@@ -108,10 +126,16 @@ function callerOf(callers: CallerTable, exchange: Exchange, trustedProxies: Addr
   return callers.of(token, addressOf(clientAddress, headers, trustedProxies));
 }
 
-function admit(callers: CallerTable, caller: CallerState, exchange: Exchange): Admission {
+function admit(
+  callers: CallerTable,
+  caller: CallerState,
+  exchange: Exchange,
+  isWaitReserved: boolean,
+): Admission {
   const { method, target, headers, gone } = exchange;
   const admitted = callers.admit(caller, {
     isWatcher: (method === 'GET' && isEndless(target)) || isBlockingQuery(method, target),
+    isWaitReserved,
     isWrite: method !== 'GET',
     bodyBytes: method === 'GET' ? 0 : declaredBytes(headerOf(headers, 'content-length')),
   });

@@ -55,6 +55,8 @@ export interface Arrival {
   /** Whether a gateway or another agent has counted the request. */
   readonly isForwarded?: boolean;
   readonly isWatcher?: boolean;
+  /** A gateway that coalesces watchers reserves the memory for their waits itself. */
+  readonly isWaitReserved?: boolean;
   /** Its client may close without waiting for the response, so it is dropped only from a lasting backlog. */
   readonly isWrite?: boolean;
   /** A disconnect would destroy the unread body, so the request is queued only in `bodyReceived`. */
@@ -92,7 +94,11 @@ export class Admission {
     const mustWait =
       bytes > 0 && scheduler.isSharing && this.#sinceMs - (caller.fullSinceMs ?? Infinity) > OVERLOAD_MS;
     this.ready = mustWait ? this.#afterUploads(bytes) : this.#enqueue(bytes);
-    if (isWatcher && this.ready !== undefined) reserveWait(this.ready);
+    if (isWatcher && !arrival.isWaitReserved && this.ready !== undefined) reserveWait(this.ready);
+  }
+
+  get isWatcher(): boolean {
+    return this.#arrival.isWatcher === true;
   }
 
   /** The time since the request arrived. */

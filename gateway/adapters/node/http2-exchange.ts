@@ -38,6 +38,7 @@ export class Http2Exchange implements Exchange {
   streamedBytes = 0;
   admission: Admission | undefined;
   streamEnd: Cancellation | undefined;
+  onCancel: (() => void) | undefined = undefined;
   readonly gone = new Cancellation();
   readonly #stream: ServerHttp2Stream;
 
@@ -50,7 +51,9 @@ export class Http2Exchange implements Exchange {
     this.#stream = stream;
     stream.on('error', ignore).on('close', () => {
       // A cancelled stream reports `writableFinished` too.
-      if (stream.aborted || !stream.writableFinished) cancellations.run(() => this.gone.cancel());
+      if (!stream.aborted && stream.writableFinished) return;
+      this.onCancel?.();
+      cancellations.run(() => this.gone.cancel());
     });
   }
 
