@@ -399,3 +399,13 @@ test('a drain completes its blocking queries in batches', async () => {
   await clock.advanceAsync(10);
   expect(resent).toBe(3 * BATCH_SIZE);
 });
+
+test('a response that is delivered in batches is dated by its arrival', async () => {
+  const upstream = Promise.withResolvers();
+  const { clock, read } = sharing(() => upstream.promise);
+  const all = Array.from({ length: 3 * BATCH_SIZE }, () => read(internalRead('/v1/kv/a', [])));
+  const arrivedMs = clock.monotonicMs();
+  upstream.resolve({ status: 200, headers: [], body: new Uint8Array() });
+  await clock.advanceAsync(10);
+  expect((await Promise.all(all)).at(-1).receivedMs).toBe(arrivedMs);
+});

@@ -243,7 +243,8 @@ function distribute(
   clock: Clock,
 ): void {
   if (isBuffered(response)) {
-    inBatches(served, ({ resolve }) => resolve(response), clock);
+    const dated = served.length > BATCH_SIZE ? { receivedMs: clock.monotonicMs(), ...response } : response;
+    inBatches(served, ({ resolve }) => resolve(dated), clock);
     return;
   }
   const [first, ...others] = served;

@@ -491,6 +491,13 @@ describe('a response that was queued for 2 s', () => {
     expect(await cache.lookup('key', 5000)).toBeDefined();
   });
 
+  test('is not stored after a newer 404, even as the first of its key', async () => {
+    const { cache, storeQueued } = setUp();
+    await cache.store('key', textResponse(404, ''));
+    await storeQueued(textResponse(200, 'deleted'));
+    expect(await cache.lookup('key', 5000)).toBeUndefined();
+  });
+
   test.each([200, 404])('does not replace a newer one with a %i', async (status) => {
     const { cache, clock, storeQueued } = setUp();
     await cache.store('key', textResponse(200, 'new'));

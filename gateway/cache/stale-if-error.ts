@@ -288,7 +288,7 @@ export function createLastKnownGood({
   /** When each key was last written, so that a hot read doesn't become a hot write. */
   const writtenMs = new LruCache<string, number>(MAX_KEYS);
   const admitsEmpty = emptyListAdmission(ttlMs);
-  /** When the response that last wrote or removed each entry arrived. Short reads overtake queued responses. */
+  /** When each entry's newest stored response, 403 or 404 arrived. Short reads overtake queued responses. */
   const newestMs = new LruCache<string, number>(MAX_KEYS);
   /** @returns the entry's name, unless a newer response has changed it */
   const claim = (key: string, ageMs: number): string | undefined => {
@@ -308,6 +308,7 @@ export function createLastKnownGood({
   return {
     store: async (key, response, aclsEnabled = false, ageMs = 0, fingerprint = undefined) => {
       if (response.status === 404 && writtenMs.has(key)) return evict(key, ageMs);
+      if (response.status === 404 && ttlMs > 0) claim(key, ageMs);
       if (
         ttlMs === 0 ||
         response.status !== 200 ||
