@@ -24,12 +24,14 @@ test.each([
     ['peek'],
   ],
   ["a node from another installation's snapshot", { isRecorded: false }, []],
+  ['an agent during a recovery', { cluster: { awaitsClients: true } }, []],
   ['a current member', { known: [CLIENT] }, []],
-])('contacts with %s', async (_, { isRecorded = true, known = [], listed }, expected) => {
+])('contacts with %s', async (_, { cluster, isRecorded = true, known = [], listed }, expected) => {
   const [lan, harness, calls] = [new FakeLan(), new Harness(), []];
   for (const member of [SELF, ...known]) lan.set(member);
   harness.write(catalogRegister, registration('c1', { ID, Check: check('serfHealth', 'passing') }));
   const context = fakeLeaderContext({
+    cluster,
     tables: () => harness.store.tables,
     lan: {
       ...lan.pool('n1'),
@@ -41,7 +43,7 @@ test.each([
       },
     },
   });
-  rejoinMissingMembers(context);
+  rejoinMissingMembers(context, () => {});
   await context.env.clock.advanceAsync(1);
   expect(calls).toEqual(expected.map((call) => [call, ADDRESS]));
 });

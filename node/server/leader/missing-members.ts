@@ -13,30 +13,43 @@ import type { LeaderContext } from './leader-context.ts';
 /** One agent that kept running knows all others. */
 const MAX_CONTACTS = 8;
 
-/** Contacts a random few of them in the background. */
-export function rejoinMissingMembers(context: LeaderContext): void {
-  const { env, lan, log, tables } = context;
+/**
+ * Contacts a random few of them in the background.
+ *
+ * @param onPostponed called for a running agent that still lists this server at another address
+ */
+export function rejoinMissingMembers(context: LeaderContext, onPostponed: () => void): void {
+  const { cluster, env, lan, log, tables } = context;
+  // After a recovery, the clients decide whether to follow.
+  if (cluster?.awaitsClients) return;
   // The catalog's addresses would not do: after a restore, they may be another installation's.
   const missing = unknownNodes(tables(), lan.members()).flatMap((node) => {
     const address = lan.recordedAddress(node.Node);
     return address === undefined ? [] : { address, node };
   });
   for (const { address, node } of shuffle(env.random, missing).slice(0, MAX_CONTACTS))
-    rejoin(context, node, address).catch((error: unknown) =>
+    rejoin(context, node, address, onPostponed).catch((error: unknown) =>
       log.debug('failed to rejoin member', { member: node.Node, error: messageOf(error) }),
     );
 }
 
-async function rejoin({ lan }: LeaderContext, node: Node, address: string): Promise<void> {
+async function rejoin(
+  { lan }: LeaderContext,
+  node: Node,
+  address: string,
+  onPostponed: () => void,
+): Promise<void> {
   const { members } = await lan.peek([address]);
   const self = lan.localMember();
   // The address may have been reused, or the machine may be back in Consul.
   const isSameAgent = members.some(
     ({ tags }) => tags.id?.toLowerCase() === node.ID.toLowerCase() && VERSION_TAG in tags,
   );
-  // This server may run on a copy of a live server's data.
-  const hasOriginal = members.some(
+  if (!isSameAgent) return;
+  // This server may run on a copy of a live server's data. If it has only moved, gossip soon drops its former address.
+  const isListedElsewhere = members.some(
     (each) => each.name === self.name && (each.address !== self.address || each.port !== self.port),
   );
-  if (isSameAgent && !hasOriginal) await lan.join([address], false);
+  if (isListedElsewhere) onPostponed();
+  else await lan.join([address], false);
 }

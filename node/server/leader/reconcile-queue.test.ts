@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { sleep } from '../../../shared/env.ts';
 import { catalogDeregister, catalogRegister } from '../../rpc/endpoints.ts';
+import { VERSION_TAG } from '../../rpc/server-members.ts';
 import { clientTags, FakeLan, fakeMember } from '../testing/fake-gossip.ts';
 import { Harness } from '../testing/harness.ts';
 import { fakeLeaderContext } from '../testing/leader-context.ts';
@@ -48,3 +49,38 @@ test.each([
     queue.stop();
   },
 );
+
+test.each([
+  [12_000, ['gone']],
+  [Number.POSITIVE_INFINITY, ['client', 'gone']],
+])('if a client lists the leader at another address for %d ms, %j are reaped', async (listedMs, expected) => {
+  const [lan, harness, removed] = [new FakeLan(), new Harness(), []];
+  const self = fakeMember('n1', {});
+  const client = fakeMember('client', { ...clientTags(ID), [VERSION_TAG]: '0.7.0' });
+  lan.set(self);
+  const Check = check('serfHealth', 'passing');
+  harness.write(catalogRegister, registration('client', { ID, Check }));
+  harness.write(catalogRegister, registration('gone', { Check }));
+  let elapsedMs = 0;
+  const parts = fakeLeaderContext({
+    lan: {
+      ...lan.pool('n1'),
+      recordedAddress: () => '192.0.2.1:8301',
+      peek: async () => ({ members: [client, ...(elapsedMs < listedMs ? [{ ...self, port: 1 }] : [])] }),
+      join: async () => lan.set(client),
+    },
+    tables: () => harness.store.tables,
+    state: {
+      read: (endpoint, args) => harness.value(endpoint, args),
+      write: async (endpoint, args) => {
+        if (endpoint === catalogDeregister) removed.push(args.Node);
+        return harness.write(endpoint, args);
+      },
+    },
+  });
+  const queue = new ReconcileQueue(parts, { add: async () => {}, remove: async () => {} }, () => {});
+  queue.start();
+  for (; elapsedMs <= 30_000; elapsedMs += 500) await parts.env.clock.advanceAsync(500);
+  expect(removed).toEqual(expected);
+  queue.stop();
+});

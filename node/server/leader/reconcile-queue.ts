@@ -16,6 +16,8 @@ import { rejoinMissingMembers } from './missing-members.ts';
 const MAX_QUEUED_EVENTS = 1024;
 /** Time for the members to rejoin gossip after all servers have restarted. */
 const REJOIN_MS = 5000;
+/** The limit if running agents must first notice that this server's former address has failed. */
+const MAX_REJOIN_MS = 30_000;
 const REJOIN_RETRY_MS = 500;
 /** An agent serves requests for seconds after it has left, and gateways may still place services on it. */
 const LATE_PLACEMENT_MS = 500;
@@ -51,18 +53,11 @@ export class ReconcileQueue {
   start(): void {
     const { env, lan, reconcileIntervalMs } = this.#options;
     this.#unsubscribe = lan.subscribe((event) => this.#onGossip(event));
-    rejoinMissingMembers(this.#options);
-    const retries = repeat(env.clock, REJOIN_RETRY_MS, () => rejoinMissingMembers(this.#options));
     this.#timers = [
-      retries,
       repeat(env.clock, reconcileIntervalMs, () => this.reconcileAll()),
       repeat(env.clock, LATE_PLACEMENT_MS, () => this.#moveLatePlacements()),
     ];
-    this.#rejoining = env.clock.setTimer(REJOIN_MS, () => {
-      retries.cancel();
-      this.#rejoining = undefined;
-      this.reconcileAll();
-    });
+    this.#awaitMembers();
     this.reconcileAll();
   }
 
@@ -78,6 +73,22 @@ export class ReconcileQueue {
   reconcileAll(): void {
     this.#needsFull = true;
     void this.#work();
+  }
+
+  #awaitMembers(): void {
+    const { clock } = this.#options.env;
+    const startMs = clock.monotonicMs();
+    let endMs = startMs + REJOIN_MS;
+    const postpone = () => {
+      endMs = Math.min(clock.monotonicMs() + REJOIN_MS, startMs + MAX_REJOIN_MS);
+    };
+    const attempt = () => {
+      const isOver = clock.monotonicMs() >= endMs;
+      this.#rejoining = isOver ? undefined : clock.setTimer(REJOIN_RETRY_MS, attempt);
+      if (isOver) this.reconcileAll();
+      else rejoinMissingMembers(this.#options, postpone);
+    };
+    attempt();
   }
 
   #onGossip(event: GossipEvent): void {
