@@ -38,9 +38,12 @@ export class ServerCluster extends OwnCluster {
 
   /** Whether gossip may still lack client agents, because they belonged to another cluster when this server started. */
   get awaitsClients(): boolean {
-    if (this.record?.recovering !== undefined) return true;
-    const isRecent = (atMs: number) => this.nowMs() - atMs < ARRIVAL_MS;
-    return isRecent(this.#recoveringMs) || (this.hasRefused && isRecent(this.#openedMs));
+    return this.isRecovering || (this.hasRefused && this.nowMs() - this.#openedMs < ARRIVAL_MS);
+  }
+
+  /** Whether a recovery is uncommitted, or so recent that client agents may not have followed it. */
+  get isRecovering(): boolean {
+    return this.record?.recovering !== undefined || this.nowMs() - this.#recoveringMs < ARRIVAL_MS;
   }
 
   override get recentRefusal(): string | undefined {

@@ -24,7 +24,12 @@ test.each([
     ['peek'],
   ],
   ["a node from another installation's snapshot", { isRecorded: false }, []],
-  ['an agent during a recovery', { cluster: { awaitsClients: true } }, []],
+  ['an agent during a recovery', { cluster: { awaitsClients: true, isRecovering: true } }, []],
+  [
+    'an agent after another was refused',
+    { cluster: { awaitsClients: true }, listed: [CLIENT] },
+    ['peek', 'join'],
+  ],
   ['a current member', { known: [CLIENT] }, []],
 ])('contacts with %s', async (_, { cluster, isRecorded = true, known = [], listed }, expected) => {
   const [lan, harness, calls] = [new FakeLan(), new Harness(), []];

@@ -21,7 +21,7 @@ const MAX_CONTACTS = 8;
 export function rejoinMissingMembers(context: LeaderContext, onPostponed: () => void): void {
   const { cluster, env, lan, log, tables } = context;
   // After a recovery, the clients decide whether to follow.
-  if (cluster?.awaitsClients) return;
+  if (cluster?.isRecovering) return;
   // The catalog's addresses would not do: after a restore, they may be another installation's.
   const missing = unknownNodes(tables(), lan.members()).flatMap((node) => {
     const address = lan.recordedAddress(node.Node);
@@ -46,7 +46,7 @@ async function rejoin(
     ({ tags }) => tags.id?.toLowerCase() === node.ID.toLowerCase() && VERSION_TAG in tags,
   );
   if (!isSameAgent) return;
-  // This server may run on a copy of a live server's data. If it has only moved, gossip soon drops its former address.
+  // This server may run on a copy of a live server's data. If it has only moved, gossip will drop its former address.
   const isListedElsewhere = members.some(
     (each) => each.name === self.name && (each.address !== self.address || each.port !== self.port),
   );

@@ -51,7 +51,7 @@ test.each([
 );
 
 test.each([
-  [12_000, ['gone']],
+  [45_000, ['gone']],
   [Number.POSITIVE_INFINITY, ['client', 'gone']],
 ])('if a client lists the leader at another address for %d ms, %j are reaped', async (listedMs, expected) => {
   const [lan, harness, removed] = [new FakeLan(), new Harness(), []];
@@ -80,7 +80,7 @@ test.each([
   });
   const queue = new ReconcileQueue(parts, { add: async () => {}, remove: async () => {} }, () => {});
   queue.start();
-  for (; elapsedMs <= 30_000; elapsedMs += 500) await parts.env.clock.advanceAsync(500);
+  for (; elapsedMs <= 92_000; elapsedMs += 500) await parts.env.clock.advanceAsync(500);
   expect(removed).toEqual(expected);
   queue.stop();
 });

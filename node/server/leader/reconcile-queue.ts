@@ -16,9 +16,10 @@ import { rejoinMissingMembers } from './missing-members.ts';
 const MAX_QUEUED_EVENTS = 1024;
 /** Time for the members to rejoin gossip after all servers have restarted. */
 const REJOIN_MS = 5000;
-/** The limit if running agents must first notice that this server's former address has failed. */
-const MAX_REJOIN_MS = 30_000;
+/** The limit if agents must first declare this server's former address failed. A lone agent needs about 40 s. */
+const MAX_REJOIN_MS = 90_000;
 const REJOIN_RETRY_MS = 500;
+const POSTPONED_RETRY_MS = 2000;
 /** An agent serves requests for seconds after it has left, and gateways may still place services on it. */
 const LATE_PLACEMENT_MS = 500;
 
@@ -83,8 +84,10 @@ export class ReconcileQueue {
       endMs = Math.min(clock.monotonicMs() + REJOIN_MS, startMs + MAX_REJOIN_MS);
     };
     const attempt = () => {
-      const isOver = clock.monotonicMs() >= endMs;
-      this.#rejoining = isOver ? undefined : clock.setTimer(REJOIN_RETRY_MS, attempt);
+      const nowMs = clock.monotonicMs();
+      const isOver = nowMs >= endMs;
+      const retryMs = nowMs - startMs < REJOIN_MS ? REJOIN_RETRY_MS : POSTPONED_RETRY_MS;
+      this.#rejoining = isOver ? undefined : clock.setTimer(retryMs, attempt);
       if (isOver) this.reconcileAll();
       else rejoinMissingMembers(this.#options, postpone);
     };
