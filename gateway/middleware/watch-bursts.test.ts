@@ -1,4 +1,8 @@
-/** Admits bursts of blocking queries near the limits. The HTTP/2 streams are fakes, so a burst takes one event-loop turn. */
+/**
+ * Admits bursts of blocking queries near the limits. The HTTP/2 streams are fakes, so a burst takes one event-loop turn.
+ *
+ * @module-tag unit-isolated
+ */
 
 import { EventEmitter } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
