@@ -64,7 +64,7 @@ export const BUGS: readonly ReadBug[] = [
     '',
   ]),
   bugsOf('simulator', 'outage')('stored-response-not-replaced', 'stale-if-error', /gateway stale /, [
-    'gateway/cache/stale-if-error.ts',
+    'gateway/cache/last-known-good.ts',
     'const REWRITE_MS = 1000;',
     'const REWRITE_MS = 3_600_000;',
   ]),

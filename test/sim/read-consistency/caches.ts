@@ -52,7 +52,7 @@ export const HIT_COUNTERS: readonly HitCounter[] = [
     'digest === known',
   ]),
   counter('stale-if-error', 'Stale-if-error', 'simulator', [
-    'gateway/cache/stale-if-error.ts',
+    'gateway/cache/last-known-good.ts',
     'return markedStale({ ...head,',
     'true',
   ]),

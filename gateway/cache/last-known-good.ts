@@ -1,0 +1,199 @@
+/** Stores the last successful response to each read, for use during an outage. */
+
+import { LruCache } from '../../shared/collections/lru-cache.ts';
+import type { Clock } from '../../shared/env.ts';
+import { concatChunks } from '../../shared/http/body.ts';
+import {
+  type BufferedResponse,
+  isBuffered,
+  isRecord,
+  parseJson,
+  type UpstreamResponse,
+  withoutHeaders,
+} from '../http/message.ts';
+import { hashed } from '../http/secrets.ts';
+import type { SharedState } from './store.ts';
+import { lastContactMs } from './views.ts';
+
+export interface LastKnownGoodOptions {
+  readonly state: SharedState;
+  /** How long a stored response may be served; 0 disables the cache. */
+  readonly ttlMs: number;
+  readonly clock: Clock;
+}
+
+export interface LastKnownGood {
+  /** Stores a successful response, at most once a second per key. A 404 removes it. Never rejects. */
+  store(
+    key: string,
+    response: UpstreamResponse,
+    aclsEnabled?: boolean,
+    ageMs?: number,
+    fingerprint?: string,
+  ): Promise<void>;
+  /**
+   * Returns a recent enough response with `X-Proconsul-Stale: true` and `Age`.
+   *
+   * @param maxStaleMs limit on the time since its server's last contact with the leader, as in `max_stale`
+   * @param aclsEnabled unless true, only responses stored without ACLs are returned
+   * @param maxAgeMs limit on the time since it was received, for the permissions that it was stored with
+   */
+  lookup(
+    key: string,
+    maxStaleMs: number,
+    aclsEnabled?: boolean,
+    maxAgeMs?: (fingerprint: string | undefined) => number,
+  ): Promise<BufferedResponse | undefined>;
+  /** Removes the response for all gateways that share the store. Never rejects. */
+  evict(key: string): Promise<void>;
+}
+
+/** Gateways of different releases share this format through Redis, so the field names are fixed. */
+interface StoredHead {
+  readonly status: number;
+  readonly headers: readonly string[];
+  /** Wall-clock time; the gateways' clocks are expected to agree within seconds. */
+  readonly storedMs: number;
+  /** Stored while ACLs were enabled, so serving it requires a validated token. */
+  readonly isGuarded?: boolean;
+  /** The permissions of the token when it was stored. */
+  readonly fingerprint?: string | undefined;
+  /** How long its server had been without contact with the leader at `storedMs`. */
+  readonly contactMs?: number;
+}
+
+export const REWRITE_MS = 1000;
+const MAX_KEYS = 10_000;
+/** Beyond this many per TTL, an empty list is stored only when it is read again. */
+const MAX_NEW_EMPTY = 1000;
+const MAX_BODY_BYTES = 1024 * 1024;
+const LINE_FEED = 0x0a;
+/** A response that is dated further in the future has an unknown age. */
+const MAX_SKEW_MS = 60_000;
+
+/** Headers that are regenerated each time the response is served. */
+const NOT_STORED: ReadonlySet<string> = new Set([
+  'age',
+  'date',
+  'x-consul-knownleader',
+  'x-consul-lastcontact',
+]);
+
+export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOptions): LastKnownGood {
+  /** When each key was last written, so that a hot read doesn't become a hot write. */
+  const writtenMs = new LruCache<string, number>(MAX_KEYS);
+  const admitsEmpty = emptyListAdmission(ttlMs);
+  /** When each entry's newest stored response, 403 or 404 arrived. Short reads overtake queued responses. */
+  const newestMs = new LruCache<string, number>(MAX_KEYS);
+  /** @returns the entry's name, unless a newer response has changed it */
+  const claim = (key: string, ageMs: number): string | undefined => {
+    // Keys hold tokens; only their hash leaves the process.
+    const name = `lkg:${hashed(key)}`;
+    const arrivedMs = clock.monotonicMs() - ageMs;
+    if (arrivedMs < (newestMs.get(name) ?? arrivedMs)) return undefined;
+    newestMs.set(name, arrivedMs);
+    return name;
+  };
+  const evict = async (key: string, ageMs = 0): Promise<void> => {
+    const name = ttlMs > 0 ? claim(key, ageMs) : undefined;
+    if (name === undefined) return;
+    writtenMs.delete(key);
+    await state.delete(name);
+  };
+  return {
+    store: async (key, response, aclsEnabled = false, ageMs = 0, fingerprint = undefined) => {
+      if (response.status === 404 && writtenMs.has(key)) return evict(key, ageMs);
+      if (response.status === 404 && ttlMs > 0) claim(key, ageMs);
+      if (
+        ttlMs === 0 ||
+        response.status !== 200 ||
+        !isBuffered(response) ||
+        response.body.length > MAX_BODY_BYTES
+      )
+        return;
+      const nowMs = clock.monotonicMs();
+      if (nowMs - (writtenMs.get(key) ?? Number.NEGATIVE_INFINITY) < REWRITE_MS) return;
+      if (isEmptyList(response.body) && !writtenMs.has(key) && !admitsEmpty(key, nowMs)) return;
+      const name = claim(key, ageMs);
+      if (name === undefined) return;
+      writtenMs.set(key, nowMs);
+      // A view has added its age to the header, but a queue has not.
+      const addedMs = response.receivedMs === undefined ? ageMs : 0;
+      const headers = withoutHeaders(response.headers, NOT_STORED);
+      const head: StoredHead = {
+        status: response.status,
+        headers,
+        storedMs: clock.nowMs() - ageMs,
+        isGuarded: aclsEnabled,
+        fingerprint,
+        contactMs: Math.max(0, Math.round(lastContactMs(response.headers) - addedMs)),
+      };
+      // A line of JSON, then the body.
+      const line = new TextEncoder().encode(`${JSON.stringify(head)}\n`);
+      const stored = concatChunks([line, response.body], line.length + response.body.length);
+      await state.set(name, stored, ttlMs);
+    },
+    evict,
+    lookup: async (key, maxStaleMs, aclsEnabled = false, maxAgeMs = () => ttlMs) => {
+      const nowMs = clock.nowMs();
+      const stored = await state.get(`lkg:${hashed(key)}`);
+      const lineEnd = stored?.indexOf(LINE_FEED) ?? -1;
+      const head = stored === undefined || lineEnd === -1 ? undefined : headOf(stored.subarray(0, lineEnd));
+      if (stored === undefined || head === undefined || (head.isGuarded && !aclsEnabled)) return undefined;
+      if (head.storedMs > nowMs + MAX_SKEW_MS) return undefined;
+      const ageMs = Math.floor(Math.max(0, nowMs - head.storedMs));
+      const { contactMs = 0, fingerprint } = head;
+      if (ageMs > Math.min(maxStaleMs - contactMs, ttlMs, maxAgeMs(fingerprint))) return undefined;
+      return markedStale({ ...head, body: stored.subarray(lineEnd + 1) }, ageMs, contactMs);
+    },
+  };
+}
+
+/** Keeps a flood of lookups of missing names from evicting the responses that matter in an outage. */
+function emptyListAdmission(periodMs: number): (key: string, nowMs: number) => boolean {
+  const skipped = new LruCache<string, true>(MAX_KEYS);
+  let periodEndMs = Number.NEGATIVE_INFINITY;
+  let count = 0;
+  return (key, nowMs) => {
+    if (nowMs >= periodEndMs) {
+      periodEndMs = nowMs + periodMs;
+      count = 0;
+      skipped.clear();
+    }
+    if (++count <= MAX_NEW_EMPTY || skipped.has(key)) return true;
+    skipped.set(key, true);
+    return false;
+  };
+}
+
+function isEmptyList(body: Uint8Array): boolean {
+  return body.length <= '[]\n'.length && String.fromCharCode(...body).startsWith('[]');
+}
+
+export function markedStale(
+  { status, headers, body }: BufferedResponse,
+  ageMs: number,
+  contactMs: number,
+): BufferedResponse {
+  const contact = ['X-Consul-Knownleader', 'false', 'X-Consul-Lastcontact', String(contactMs + ageMs)];
+  const marks = ['Age', String(Math.floor(ageMs / 1000)), 'X-Proconsul-Stale', 'true'];
+  return { status, headers: [...withoutHeaders(headers, NOT_STORED), ...contact, ...marks], body };
+}
+
+/** Treats a malformed entry as a miss, because another gateway version may have written it. */
+function headOf(json: Uint8Array): StoredHead | undefined {
+  const head = parseJson(new TextDecoder().decode(json));
+  if (!isRecord(head)) return undefined;
+  const { status, headers, storedMs, isGuarded, fingerprint, contactMs } = head;
+  if (typeof status !== 'number' || typeof storedMs !== 'number' || !Array.isArray(headers)) return undefined;
+  return headers.every((part) => typeof part === 'string')
+    ? {
+        status,
+        headers,
+        storedMs,
+        isGuarded: isGuarded === true,
+        fingerprint: typeof fingerprint === 'string' ? fingerprint : undefined,
+        contactMs: typeof contactMs === 'number' ? contactMs : 0,
+      }
+    : undefined;
+}
