@@ -126,3 +126,22 @@ describe('a response that was queued for 2 s', () => {
     expect(new TextDecoder().decode((await cache.lookup('key', 5000))?.body)).toBe('new');
   });
 });
+
+describe("another process's entry at index 7", () => {
+  const at = (status, index) => textResponse(status, 'v', index ? ['X-Consul-Index', index] : []);
+
+  test.each([
+    ['a later deletion', false, [at(404, '8')]],
+    ["a later deletion and a lagging server's 404", false, [at(404, '8'), at(404, '6')]],
+    ["a lagging server's 404", true, [at(404, '6')]],
+    ['a 404 without an index', true, [at(404)]],
+    ['a deletion and a restore', true, [at(404, '8'), at(200, '7')]],
+  ])('is served after %s: %s', async (_, isServed, seen) => {
+    const { clock } = simulatedEnv(1);
+    const options = { state: createMemoryState(10_000, () => 0), ttlMs: 60_000, clock };
+    const [writer, reader] = [createLastKnownGood(options), createLastKnownGood(options)];
+    await writer.store('key', at(200, '7'));
+    for (const response of seen) await reader.store('key', response);
+    expect((await reader.lookup('key', 5000)) !== undefined).toBe(isServed);
+  });
+});

@@ -5,6 +5,7 @@ import type { Clock } from '../../shared/env.ts';
 import { concatChunks } from '../../shared/http/body.ts';
 import {
   type BufferedResponse,
+  headerOf,
   isBuffered,
   isRecord,
   parseJson,
@@ -85,38 +86,43 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
   const admitsEmpty = emptyListAdmission(ttlMs);
   /** When each entry's newest stored response, 403 or 404 arrived. Short reads overtake queued responses. */
   const newestMs = new LruCache<string, number>(MAX_KEYS);
+  /** The highest index at which each entry was not found. Another process may have stored it before that. */
+  const missingIndex = new LruCache<string, number>(MAX_KEYS);
   /** @returns the entry's name, unless a newer response has changed it */
   const claim = (key: string, ageMs: number): string | undefined => {
-    // Keys hold tokens; only their hash leaves the process.
-    const name = `lkg:${hashed(key)}`;
+    const name = nameOf(key);
     const arrivedMs = clock.monotonicMs() - ageMs;
     if (arrivedMs < (newestMs.get(name) ?? arrivedMs)) return undefined;
     newestMs.set(name, arrivedMs);
     return name;
   };
-  const evict = async (key: string, ageMs = 0): Promise<void> => {
-    const name = ttlMs > 0 ? claim(key, ageMs) : undefined;
+  const evict = async (key: string): Promise<void> => {
+    const name = ttlMs > 0 ? claim(key, 0) : undefined;
     if (name === undefined) return;
+    writtenMs.delete(key);
+    await state.delete(name);
+  };
+  const storeMissing = async (key: string, index: number, ageMs: number): Promise<void> => {
+    const name = claim(key, ageMs);
+    if (name === undefined) return;
+    if (index > (missingIndex.get(name) ?? 0)) missingIndex.set(name, index);
+    // Otherwise each read of a missing key would become a write.
+    if (!writtenMs.has(key)) return;
     writtenMs.delete(key);
     await state.delete(name);
   };
   return {
     store: async (key, response, aclsEnabled = false, ageMs = 0, fingerprint = undefined) => {
-      if (response.status === 404 && writtenMs.has(key)) return evict(key, ageMs);
-      if (response.status === 404 && ttlMs > 0) claim(key, ageMs);
-      if (
-        ttlMs === 0 ||
-        response.status !== 200 ||
-        !isBuffered(response) ||
-        response.body.length > MAX_BODY_BYTES
-      )
-        return;
+      if (ttlMs === 0) return;
+      if (response.status === 404) return storeMissing(key, indexOf(response), ageMs);
+      if (response.status !== 200 || !isBuffered(response) || response.body.length > MAX_BODY_BYTES) return;
       const nowMs = clock.monotonicMs();
       if (nowMs - (writtenMs.get(key) ?? Number.NEGATIVE_INFINITY) < REWRITE_MS) return;
       if (isEmptyList(response.body) && !writtenMs.has(key) && !admitsEmpty(key, nowMs)) return;
       const name = claim(key, ageMs);
       if (name === undefined) return;
       writtenMs.set(key, nowMs);
+      missingIndex.delete(name);
       // A view has added its age to the header, but a queue has not.
       const addedMs = response.receivedMs === undefined ? ageMs : 0;
       const headers = withoutHeaders(response.headers, NOT_STORED);
@@ -136,17 +142,29 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
     evict,
     lookup: async (key, maxStaleMs, aclsEnabled = false, maxAgeMs = () => ttlMs) => {
       const nowMs = clock.nowMs();
-      const stored = await state.get(`lkg:${hashed(key)}`);
+      const name = nameOf(key);
+      const stored = await state.get(name);
       const lineEnd = stored?.indexOf(LINE_FEED) ?? -1;
       const head = stored === undefined || lineEnd === -1 ? undefined : headOf(stored.subarray(0, lineEnd));
       if (stored === undefined || head === undefined || (head.isGuarded && !aclsEnabled)) return undefined;
       if (head.storedMs > nowMs + MAX_SKEW_MS) return undefined;
+      if (indexOf(head) < (missingIndex.get(name) ?? 0)) return undefined;
       const ageMs = Math.floor(Math.max(0, nowMs - head.storedMs));
       const { contactMs = 0, fingerprint } = head;
       if (ageMs > Math.min(maxStaleMs - contactMs, ttlMs, maxAgeMs(fingerprint))) return undefined;
       return markedStale({ ...head, body: stored.subarray(lineEnd + 1) }, ageMs, contactMs);
     },
   };
+}
+
+/** Keys hold tokens; only their hash leaves the process. */
+function nameOf(key: string): string {
+  return `lkg:${hashed(key)}`;
+}
+
+/** @returns NaN if the response has no index */
+function indexOf({ headers }: Pick<StoredHead, 'headers'>): number {
+  return Number(headerOf(headers, 'x-consul-index'));
 }
 
 /** Keeps a flood of lookups of missing names from evicting the responses that matter in an outage. */
