@@ -29,6 +29,7 @@ import type {
   KeyOperation,
   KeyOperationResult,
   PeekedMembers,
+  RecordedAddress,
 } from './types.ts';
 
 const BROADCAST_TIMEOUT_MS = 5000;
@@ -282,7 +283,7 @@ class Pool implements GossipPool {
     return 0;
   }
 
-  recordedAddress(name: string): string | undefined {
+  recordedAddress(name: string): RecordedAddress | undefined {
     return this.#snapshot?.addressOf(name);
   }
 

@@ -77,9 +77,15 @@ describe('snapshot lines', () => {
     const text = 'alive: a 10.0.0.1:8301\nclock: 9\nleave\nclock: 10\n';
     expect(replaySnapshot(text, false)).toEqual({
       alive: new Map(),
+      beforeLeave: new Map([['a', '10.0.0.1:8301']]),
       clocks: { member: 10n, event: 0n, query: 0n },
     });
     expect(replaySnapshot(text, true).alive.size).toBe(1);
+  });
+
+  it('addresses outlast several leaves, unless their member has gone', () => {
+    const text = 'alive: a h:1\nalive: b h:2\nleave\nalive: c h:3\nnot-alive: b\nleave\n';
+    expect([...replaySnapshot(text, false).beforeLeave.keys()]).toEqual(['a', 'c']);
   });
 
   it('names that would forge lines are not recorded', () => {

@@ -15,7 +15,7 @@ import {
   type SnapshotContent,
   snapshotLine,
 } from './serf/snapshot-lines.ts';
-import type { GossipEvent } from './types.ts';
+import type { GossipEvent, RecordedAddress } from './types.ts';
 
 const FLUSH_INTERVAL_MS = 500;
 const MIN_COMPACT_BYTES = 128 * 1024;
@@ -38,7 +38,7 @@ interface SnapshotDependencies {
  */
 export class SnapshotFile {
   /** The live members and clocks recorded by the previous run. */
-  readonly previous: SnapshotContent;
+  readonly previous: Pick<SnapshotContent, 'alive' | 'clocks'>;
   readonly #path: string;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -79,9 +79,11 @@ export class SnapshotFile {
     return file;
   }
 
-  /** @returns `host:port`, unless the member is unknown or was seen to fail or leave */
-  addressOf(name: string): string | undefined {
-    return this.#content.alive.get(name);
+  /** @returns undefined if the member is unknown or was seen to fail or leave */
+  addressOf(name: string): RecordedAddress | undefined {
+    const { alive, beforeLeave } = this.#content;
+    const address = alive.get(name) ?? beforeLeave.get(name);
+    return address === undefined ? undefined : { address, isBeforeLeave: !alive.has(name) };
   }
 
   record(event: GossipEvent): void {
@@ -99,6 +101,7 @@ export class SnapshotFile {
         this.#append(snapshotLine.alive(name, at));
       } else {
         this.#content.alive.delete(name);
+        this.#content.beforeLeave.delete(name);
         this.#append(snapshotLine.notAlive(name));
       }
     }

@@ -185,8 +185,15 @@ export interface GossipPool {
   subscribe(listener: (event: GossipEvent) => void): () => void;
   /** Tries to join the members in the snapshot file, and resolves with the number reached. */
   rejoinFromSnapshot(): Promise<number>;
-  /** The `host:port` of a member that was alive when this agent last knew of it, also before a restart. */
-  recordedAddress(name: string): string | undefined;
+  /** The address of a member that was alive when this agent last knew of it, also before a restart. */
+  recordedAddress(name: string): RecordedAddress | undefined;
   /** Fetches the member lists at join addresses within three seconds, and changes neither side. Never rejects. */
   peek(addresses: readonly string[]): Promise<PeekedMembers>;
+}
+
+export interface RecordedAddress {
+  /** `host:port`. */
+  readonly address: string;
+  /** Whether this agent has left the pool since, without `rejoin_after_leave`. */
+  readonly isBeforeLeave: boolean;
 }

@@ -9,6 +9,8 @@ export interface SnapshotClocks {
 export interface SnapshotContent {
   /** `host:port` by name. */
   readonly alive: Map<string, string>;
+  /** What leaves have removed from `alive`. Compaction drops it from the file. */
+  readonly beforeLeave: Map<string, string>;
   readonly clocks: SnapshotClocks;
 }
 
@@ -26,7 +28,11 @@ const CLOCK_LABEL = { member: 'clock', event: 'event-clock', query: 'query-clock
 
 /** Replays a snapshot. Invalid lines are skipped, so that a torn last line does not invalidate the file. */
 export function replaySnapshot(text: string, rejoinAfterLeave: boolean): SnapshotContent {
-  const content: SnapshotContent = { alive: new Map(), clocks: { member: 0n, event: 0n, query: 0n } };
+  const content: SnapshotContent = {
+    alive: new Map(),
+    beforeLeave: new Map(),
+    clocks: { member: 0n, event: 0n, query: 0n },
+  };
   for (const line of text.split('\n')) replayLine(content, line, rejoinAfterLeave);
   return content;
 }
@@ -53,6 +59,8 @@ export function isRecordable(name: string): boolean {
 function replayLine(content: SnapshotContent, line: string, rejoinAfterLeave: boolean): void {
   if (line === 'leave') {
     if (rejoinAfterLeave) return;
+    for (const [name, address] of content.alive)
+      if (content.beforeLeave.size < MAX_NODES) content.beforeLeave.set(name, address);
     content.alive.clear();
     content.clocks.member = 0n;
     content.clocks.event = 0n;
@@ -65,8 +73,10 @@ function replayLine(content: SnapshotContent, line: string, rejoinAfterLeave: bo
     const blank = rest.lastIndexOf(' ');
     if (blank > 0 && content.alive.size < MAX_NODES)
       content.alive.set(rest.slice(0, blank), rest.slice(blank + 1));
-  } else if (label === 'not-alive') content.alive.delete(rest);
-  else if (/^\d{1,20}$/.test(rest)) {
+  } else if (label === 'not-alive') {
+    content.alive.delete(rest);
+    content.beforeLeave.delete(rest);
+  } else if (/^\d{1,20}$/.test(rest)) {
     if (label === 'clock') content.clocks.member = BigInt(rest);
     else if (label === 'event-clock') content.clocks.event = BigInt(rest);
     else if (label === 'query-clock') content.clocks.query = BigInt(rest);

@@ -80,8 +80,14 @@ export class CatalogReconciler {
   }
 
   /** Deregisters nodes that have a `serfHealth` check but are no longer in the pool. */
-  async reapUnknownNodes(members: readonly GossipMember[], keepsClients = false): Promise<void> {
-    for (const node of unknownNodes(this.#options.tables(), members)) {
+  async reapUnknownNodes(
+    members: readonly GossipMember[],
+    keepsClients = false,
+    isAwaited?: (node: Node) => boolean,
+  ): Promise<void> {
+    // Decided before the first write, because an awaited node may rejoin during the writes.
+    const gone = unknownNodes(this.#options.tables(), members).filter((node) => !isAwaited?.(node));
+    for (const node of gone) {
       const { Node } = node;
       const found = this.#options.state.read(catalogNodeServices, { node: Node, filter: '' });
       const isServer = found !== null && Object.hasOwn(found.Services, CONSUL_SERVICE);

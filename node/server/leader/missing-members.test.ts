@@ -5,11 +5,11 @@ import { FakeLan, fakeMember } from '../testing/fake-gossip.ts';
 import { Harness } from '../testing/harness.ts';
 import { fakeLeaderContext } from '../testing/leader-context.ts';
 import { check, registration } from '../testing/samples.ts';
-import { rejoinMissingMembers } from './missing-members.ts';
+import { MissingMembers } from './missing-members.ts';
 
 const ID = '9bde2b94-6ad3-bcb1-ef2e-000000000001';
 const ADDRESS = '192.0.2.1:8301';
-const SELF = fakeMember('n1', {});
+const SELF = fakeMember('n1', { id: 'own', role: 'consul' });
 const CLIENT = fakeMember('c1', { id: ID, [VERSION_TAG]: '0.7.0' });
 
 test.each([
@@ -40,7 +40,7 @@ test.each([
     tables: () => harness.store.tables,
     lan: {
       ...lan.pool('n1'),
-      recordedAddress: () => (isRecorded ? ADDRESS : undefined),
+      recordedAddress: () => (isRecorded ? { address: ADDRESS } : undefined),
       join: async (addresses) => calls.push(['join', ...addresses]),
       async peek(addresses) {
         calls.push(['peek', ...addresses]);
@@ -48,7 +48,36 @@ test.each([
       },
     },
   });
-  rejoinMissingMembers(context, () => {});
+  new MissingMembers(context, () => {}).start();
   await context.env.clock.advanceAsync(1);
   expect(calls).toEqual(expected.map((call) => [call, ADDRESS]));
+});
+
+test.each([
+  ['has no server', 90_000, () => [CLIENT]],
+  ['has missed the leave', 90_000, () => [CLIENT, SELF]],
+  ['stops after 20 s', 25_000, (atMs) => (atMs < 20_000 ? [CLIENT] : [])],
+  ['has moved to another cluster', 5000, () => [CLIENT, fakeMember('n1', { id: 'other', role: 'consul' })]],
+  ['does not respond', 5000, () => []],
+])('after a leave, an agent that %s is awaited for %i ms and never joined', async (_, waitMs, listedAt) => {
+  const [lan, harness, joins] = [new FakeLan(), new Harness(), []];
+  lan.set(SELF);
+  harness.write(catalogRegister, registration('c1', { ID, Check: check('serfHealth', 'passing') }));
+  let elapsedMs = 0;
+  const context = fakeLeaderContext({
+    tables: () => harness.store.tables,
+    lan: {
+      ...lan.pool('n1'),
+      recordedAddress: () => ({ address: ADDRESS, isBeforeLeave: true }),
+      join: async (addresses) => joins.push(addresses),
+      peek: async () => ({ members: listedAt(elapsedMs) }),
+    },
+  });
+  const missing = new MissingMembers(context, () => {});
+  missing.start();
+  for (; missing.isAwaited({ ID }) && elapsedMs < 100_000; elapsedMs += 500)
+    await context.env.clock.advanceAsync(500);
+  expect(elapsedMs).toBeGreaterThanOrEqual(waitMs);
+  expect(elapsedMs).toBeLessThan(waitMs + 2000);
+  expect(joins).toEqual([]);
 });

@@ -52,7 +52,7 @@ test.each([
 
 test.each([
   [45_000, ['gone']],
-  [Number.POSITIVE_INFINITY, ['client', 'gone']],
+  [Number.POSITIVE_INFINITY, ['gone', 'client']],
 ])('if a client lists the leader at another address for %d ms, %j are reaped', async (listedMs, expected) => {
   const [lan, harness, removed] = [new FakeLan(), new Harness(), []];
   const self = fakeMember('n1', {});
@@ -65,7 +65,7 @@ test.each([
   const parts = fakeLeaderContext({
     lan: {
       ...lan.pool('n1'),
-      recordedAddress: () => '192.0.2.1:8301',
+      recordedAddress: () => ({ address: '192.0.2.1:8301' }),
       peek: async () => ({ members: [client, ...(elapsedMs < listedMs ? [{ ...self, port: 1 }] : [])] }),
       join: async () => lan.set(client),
     },
@@ -80,6 +80,8 @@ test.each([
   });
   const queue = new ReconcileQueue(parts, { add: async () => {}, remove: async () => {} }, () => {});
   queue.start();
+  for (; elapsedMs <= 5000; elapsedMs += 500) await parts.env.clock.advanceAsync(500);
+  expect(removed).toEqual(['gone']);
   for (; elapsedMs <= 92_000; elapsedMs += 500) await parts.env.clock.advanceAsync(500);
   expect(removed).toEqual(expected);
   queue.stop();

@@ -10,16 +10,10 @@ import { CatalogReconciler, type ServerRoster } from './catalog-reconciler.ts';
 import { Failover } from './floating/failover.ts';
 import type { LeaderContext } from './leader-context.ts';
 import { MEMBER_TIME, RECONCILE_TIME, startTiming } from './leader-metrics.ts';
-import { rejoinMissingMembers } from './missing-members.ts';
+import { MissingMembers } from './missing-members.ts';
 
 /** More events than that are replaced by one full reconciliation. */
 const MAX_QUEUED_EVENTS = 1024;
-/** Time for the members to rejoin gossip after all servers have restarted. */
-const REJOIN_MS = 5000;
-/** The limit if agents must first declare this server's former address failed. A lone agent needs about 40 s. */
-const MAX_REJOIN_MS = 90_000;
-const REJOIN_RETRY_MS = 500;
-const POSTPONED_RETRY_MS = 2000;
 /** An agent serves requests for seconds after it has left, and gateways may still place services on it. */
 const LATE_PLACEMENT_MS = 500;
 
@@ -33,11 +27,10 @@ export class ReconcileQueue {
   readonly #options: LeaderContext;
   readonly #reconciler: CatalogReconciler;
   readonly #floating: Failover;
+  readonly #missing: MissingMembers;
   readonly #serverJoined: () => void;
   #unsubscribe: (() => void) | undefined;
   #timers: readonly Timer[] = [];
-  /** Set while a new leader may not know its members yet. */
-  #rejoining: Timer | undefined;
   #tasks: Task[] = [];
   #needsFull = false;
   #isWorking = false;
@@ -48,6 +41,7 @@ export class ReconcileQueue {
     this.#options = parts;
     this.#serverJoined = serverJoined;
     this.#floating = new Failover(parts, () => this.reconcileAll());
+    this.#missing = new MissingMembers(parts, () => this.reconcileAll());
     this.#reconciler = new CatalogReconciler(parts, roster, this.#floating);
   }
 
@@ -58,7 +52,7 @@ export class ReconcileQueue {
       repeat(env.clock, reconcileIntervalMs, () => this.reconcileAll()),
       repeat(env.clock, LATE_PLACEMENT_MS, () => this.#moveLatePlacements()),
     ];
-    this.#awaitMembers();
+    this.#missing.start();
     this.reconcileAll();
   }
 
@@ -66,7 +60,7 @@ export class ReconcileQueue {
     this.#isStopped = true;
     this.#unsubscribe?.();
     for (const timer of this.#timers) timer.cancel();
-    this.#rejoining?.cancel();
+    this.#missing.stop();
     this.#floating.stop();
   }
 
@@ -74,24 +68,6 @@ export class ReconcileQueue {
   reconcileAll(): void {
     this.#needsFull = true;
     void this.#work();
-  }
-
-  #awaitMembers(): void {
-    const { clock } = this.#options.env;
-    const startMs = clock.monotonicMs();
-    let endMs = startMs + REJOIN_MS;
-    const postpone = () => {
-      endMs = Math.min(clock.monotonicMs() + REJOIN_MS, startMs + MAX_REJOIN_MS);
-    };
-    const attempt = () => {
-      const nowMs = clock.monotonicMs();
-      const isOver = nowMs >= endMs;
-      const retryMs = nowMs - startMs < REJOIN_MS ? REJOIN_RETRY_MS : POSTPONED_RETRY_MS;
-      this.#rejoining = isOver ? undefined : clock.setTimer(retryMs, attempt);
-      if (isOver) this.reconcileAll();
-      else rejoinMissingMembers(this.#options, postpone);
-    };
-    attempt();
   }
 
   #onGossip(event: GossipEvent): void {
@@ -128,10 +104,11 @@ export class ReconcileQueue {
     const { cluster, lan } = this.#options;
     for (const member of lan.members()) await this.#runTask({ member, isReaped: false });
     // Reaping removes a node's services, and its agent cannot bring back those whose token is gone.
-    if (this.#rejoining === undefined)
-      await this.#attempt('failed to reconcile', {}, () =>
-        this.#reconciler.reapUnknownNodes(lan.members(), cluster?.awaitsClients),
-      );
+    await this.#attempt('failed to reconcile', {}, () =>
+      this.#reconciler.reapUnknownNodes(lan.members(), cluster?.awaitsClients, (node) =>
+        this.#missing.isAwaited(node),
+      ),
+    );
     await this.#sweep();
     reconciled();
   }

@@ -5,19 +5,34 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { startCluster } from '../../../launch/local-cluster.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
-import { requestJson } from '../../../shared/testing/request.ts';
+
+const SECURED = { servers: 1, hasGateway: false, isSecured: true };
+
+/** The removal of a node without an agent shows that the leader has reaped. */
+async function untilReaped(cluster) {
+  const [server] = cluster.servers;
+  const Check = { CheckID: 'serfHealth', Name: 'Serf', Status: 'passing' };
+  await eventually(() =>
+    cluster.call(server, 'catalog/register', { Node: 'gone', Address: '127.0.0.1', Check }),
+  );
+  await eventually(async () => (await cluster.call(server, 'catalog/node/gone')) === null);
+}
+
+/** Starts a client agent without join addresses. */
+async function startAlone(cluster, name) {
+  const agent = await cluster.agent(name, { retry_join: [] }, 'client');
+  agent.start();
+  await eventually(() => cluster.fetch(agent, 'unknown'));
+  return agent;
+}
 
 test('a client keeps its session if the server rejoins through a member that does not know it', async () => {
   const settings = { gossip_lan: { suspicion_mult: 60 } };
-  await using cluster = await startCluster({ servers: 1, clients: 1, hasGateway: false, settings });
+  await using cluster = await startCluster({ ...SECURED, clients: 1, settings });
   const [server, client] = cluster.agents;
-  const api = (agent, path, body?) => requestJson(`${agent.url}/v1/${path}`, { body });
-  const { ID } = await eventually(() => api(client, 'session/create', {}));
+  const { ID } = await eventually(() => cluster.call(client, 'session/create', {}));
   // Like another server that has just restarted, it has an empty member list.
-  const other = await cluster.agent('other');
-  other.settings.retry_join = [];
-  other.start();
-  await eventually(() => api(other, 'agent/members'));
+  const other = await startAlone(cluster, 'other');
   const snapshot = join(server.dataDir, 'serf', 'local.snapshot');
   await eventually(() => readFileSync(snapshot, 'utf8').includes('alive: client1'));
 
@@ -26,9 +41,24 @@ test('a client keeps its session if the server rejoins through a member that doe
   for (let i = 0; i < 1000; i++) appendFileSync(snapshot, `alive: other${i} ${other.gossipAddress}\n`);
   server.start();
 
-  // The removal of a node without an agent shows that the leader has reaped.
-  const Check = { CheckID: 'serfHealth', Name: 'Serf', Status: 'passing' };
-  await eventually(() => api(server, 'catalog/register', { Node: 'gone', Address: '127.0.0.1', Check }));
-  await eventually(async () => (await api(server, 'catalog/node/gone')) === null);
-  expect(await api(server, `session/info/${ID}`)).toMatchObject([{ ID, Node: 'client1' }]);
+  await untilReaped(cluster);
+  expect(await cluster.call(server, `session/info/${ID}`)).toMatchObject([{ ID, Node: 'client1' }]);
+});
+
+test('a client keeps its session if it is slow to rejoin a server that had left', async () => {
+  await using cluster = await startCluster({ ...SECURED, settings: { leave_on_terminate: true } });
+  const [server] = cluster.servers;
+  const client = await startAlone(cluster, 'client1');
+  const joinClient = () => cluster.fetch(server, `agent/join/${client.gossipAddress}`, { method: 'PUT' });
+  await joinClient();
+  const { ID } = await eventually(() => cluster.call(client, 'session/create', {}));
+
+  await server.process.stop('SIGTERM', 60_000);
+  server.start();
+
+  await untilReaped(cluster);
+  expect(await cluster.call(server, 'agent/members')).toMatchObject([{ Name: 'server1' }]);
+  await joinClient();
+  await cluster.waitForAgents();
+  expect(await cluster.call(client, `session/info/${ID}`)).toMatchObject([{ ID, Node: 'client1' }]);
 });
