@@ -19,8 +19,6 @@ export interface Exchange {
   readonly embedding?: { readonly server: NodeServer; readonly isHttp1: boolean } | undefined;
   /** Fires when the client disconnects before the response is complete. */
   readonly gone: Cancellation;
-  /** An adapter that may delay `gone` declares this member, and calls it without delay. */
-  onCancel?: (() => void) | undefined;
   /** Set by the `bodyLimit` middleware. */
   body: RequestBody;
   /** The length of the response body, if it is buffered. */

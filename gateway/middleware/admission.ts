@@ -17,7 +17,7 @@ import { callRoute, type Route, type Wrapper } from '../http/route.ts';
 import { isEndless } from '../http/streams.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { errorHandler } from './error-handler.ts';
-import { maxCancelledWatches, waitReservations } from './watch-bursts.ts';
+import { waitReservations } from './watch-bursts.ts';
 
 const OVERLOADED = textResponse(
   503,
@@ -51,7 +51,7 @@ export function admission({
 }: Dependencies): Wrapper {
   const errorResponse = errorHandler(logger);
   const reserveWait = waitReservations();
-  let cancelledWatches = 0;
+  const sharesWait = settings.coalesce;
   return (next) => {
     const whenPoolIsKnown: Route = (c) => poller.refreshIfStale()?.then(() => next(c)) ?? next(c);
     return (c) => {
@@ -59,30 +59,16 @@ export function admission({
       const caller = callers && callerOf(callers, exchange, settings.trustedProxies);
       const isFull = !hasRoom(inFlight.total(), settings.maxInFlight, caller);
       if (isFull && caller !== undefined) callers?.count(caller.token, caller.address, 1, 0);
-      // Cancelled watches hold memory that is no longer counted. Full reservations leave room for it.
-      const sharesWait = settings.coalesce && cancelledWatches === 0;
       const admitted = isFull ? undefined : callers && caller && admit(callers, caller, exchange, sharesWait);
       if (sharesWait && admitted?.ready && admitted.isWatcher) reserveWait(exchange, admitted.ready);
       const share = inFlight.open();
       share.add(1);
-      let hasSlot = true;
-      let isCancelled = false;
-      // A reloading client sends its new watches before the cancelled ones have ended.
-      if (admitted?.isWatcher && 'onCancel' in exchange && !isEndless(exchange.target))
-        exchange.onCancel = () => {
-          isCancelled = true;
-          if (++cancelledWatches > maxCancelledWatches(settings.maxInFlight)) return;
-          hasSlot = false;
-          share.add(-1);
-        };
       const complete = (result: Response): Response => {
         const response =
           result.status === 503 && isEndedWatch(exchange) ? respond(exchange, CLIENT_GONE) : result;
         const { status } = response;
         const end = () => {
-          if (exchange.onCancel) exchange.onCancel = undefined;
-          if (hasSlot) share.add(-1);
-          if (isCancelled) cancelledWatches--;
+          share.add(-1);
           admitted?.countBytes(exchange.responseBytes ?? exchange.streamedBytes ?? 0);
           admitted?.end();
         };
@@ -100,7 +86,7 @@ export function admission({
         : (admitted?.ready?.then((mayRun) =>
             mayRun ? whenPoolIsKnown(c) : respond(exchange, CLIENT_GONE),
           ) ?? callRoute(whenPoolIsKnown, c));
-      return (admitted?.paced(pending) ?? pending).then(complete, (error: unknown) =>
+      return (admitted?.paced(pending, exchange.gone) ?? pending).then(complete, (error: unknown) =>
         complete(errorResponse(error, c)),
       );
     };

@@ -1,19 +1,21 @@
 /**
- * Admits bursts of blocking queries near the limits. The HTTP/2 streams are fakes, so a burst takes one event-loop turn.
+ * Admits bursts of blocking queries near the limits.
  *
  * @module-tag unit-isolated
  */
 
-import { EventEmitter } from 'node:events';
-import { expect, onTestFinished, test } from 'vitest';
+import { EventEmitter, once } from 'node:events';
+import { connect, constants } from 'node:http2';
+import { setImmediate } from 'node:timers/promises';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { requestMemory } from '../../shared/http/request-memory.ts';
-import { eventually } from '../../shared/testing/eventually.ts';
 import { Http2Exchange } from '../adapters/node/http2-exchange.ts';
 import { FakePool } from '../testing/fake-pool.ts';
-import { openTestApp } from '../testing/harness.ts';
+import { openTestApp, startTestGateway } from '../testing/harness.ts';
 
 const WATCH = '/v1/kv/a?index=9';
 
+/** The HTTP/2 streams are fakes, so a burst takes one event-loop turn. */
 async function open(changes = {}, memory = {}) {
   const pool = await FakePool.start(['s1']);
   pool.override = (_, { url }) => url.includes('index=');
@@ -28,14 +30,10 @@ async function open(changes = {}, memory = {}) {
       served.push(new Http2Exchange(stream, { ':path': path }, headers).serve(gateway.app.fetch));
     }
   };
-  /** Cancels the oldest requests. */
-  const cancel = (count = streams.length) => {
-    for (const stream of streams.splice(0, count)) stream.emit('close');
-    return Promise.all(served.splice(0, count));
+  const cancel = () => {
+    for (const stream of streams.splice(0)) stream.emit('close');
+    return Promise.all(served.splice(0));
   };
-  let refused = 0;
-  // Only a refused request is counted this way.
-  gateway.callers.count = () => void refused++;
   Object.assign(requestMemory, memory);
   onTestFinished(async () => {
     await cancel();
@@ -43,8 +41,7 @@ async function open(changes = {}, memory = {}) {
     await gateway.stop();
     await pool.stop();
   });
-  const dequeued = () => eventually(async () => gateway.callers.scheduler.waiting === 0, 'an empty queue');
-  return { gateway, send, cancel, dequeued, refused: () => refused };
+  return { gateway, send, cancel };
 }
 
 test.each([
@@ -62,42 +59,32 @@ test.each([
   expect(requestMemory.admitBlocking()).toBe(true);
 });
 
+test('cancelled watches end without being queued again', async () => {
+  const { gateway, send, cancel } = await open();
+  send(60);
+  const enqueue = vi.spyOn(gateway.callers.scheduler, 'enqueue');
+  await cancel();
+  expect([gateway.inFlight.total(), enqueue.mock.calls.length]).toEqual([0, 0]);
+});
+
 test("a reloading client's new watches take the place of its cancelled ones, and no more", async () => {
-  const { gateway, send, cancel, dequeued, refused } = await open({ maxInFlight: 300 });
-  for (const round of [1, 2, 3]) {
-    const ended = cancel();
-    send(301);
-    expect(refused()).toBe(round);
-    await ended;
-    await dequeued();
-    expect(gateway.inFlight.total()).toBe(300);
-  }
-});
-
-test.each([
-  ['twice the limit', Infinity, 600],
-  ['what fits into memory', 400 * 12 * 1024, 400],
-  ['the limit, if memory is the lower bound', 1024, 300],
-])('cancelled and open watches together stay within %s', async (_, limitBytes, most) => {
-  const { gateway, send, cancel, refused } = await open({ maxInFlight: 300 }, { limitBytes });
-  const ended = [1, 2, 3, 4].map(() => {
-    send(300);
-    return cancel();
+  const pool = await FakePool.start(['s1']);
+  pool.override = (_, { url }) => url.includes('index=');
+  const gateway = await startTestGateway(pool, { maxInFlight: 1000 });
+  const session = connect(gateway.url);
+  onTestFinished(async () => {
+    session.destroy();
+    await gateway.stop();
+    await pool.stop();
   });
-  expect(4 * 300 - refused()).toBe(most);
-  await Promise.all(ended);
-  expect(gateway.inFlight.total()).toBe(0);
-});
-
-test('identical queries count in full while cancelled ones still hold memory', async () => {
-  const { send, cancel, dequeued } = await open({}, { totalBytes: 128 * 1024, limitBytes: 2 ** 27 });
-  send(200);
-  await dequeued();
-  const ended = cancel();
-  send(60);
-  expect(requestMemory.admitBlocking()).toBe(false);
-  await ended;
-  await dequeued();
-  send(60);
-  expect(requestMemory.admitBlocking()).toBe(true);
+  await once(session, 'remoteSettings');
+  let streams = [];
+  for (let round = 0; round < 4; round++) {
+    // Within a stream's callback, Node.js would send the resets after the new requests.
+    await setImmediate();
+    for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
+    streams = Array.from({ length: 1001 }, () => session.request({ ':path': WATCH }).resume());
+    const responses = streams.map(async (stream, i) => [i, (await once(stream, 'response'))[0][':status']]);
+    expect(await Promise.race(responses)).toEqual([1000, 503]);
+  }
 });

@@ -1,13 +1,10 @@
-/** Counts the blocking queries that a burst leaves queued: new ones against memory, and cancelled ones on their own. */
+/** Counts the blocking queries that a burst leaves queued against the memory limit. */
 
 import { requestMemory } from '../../shared/http/request-memory.ts';
 import { coalescingKey } from '../cache/cache-key.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { requestHeaders } from '../http/headers.ts';
 import { kindOf } from '../upstream/request.ts';
-
-/** Keeps open and cancelled blocking queries together within their share of `requestMemory`. */
-const MEMORY_PER_WATCH_BYTES = 12 * 1024;
 
 /** Reserves the memory of one upstream wait for all queued blocking queries that will be coalesced. */
 export function waitReservations(): (exchange: Exchange, untilReady: Promise<boolean>) => void {
@@ -25,11 +22,6 @@ export function waitReservations(): (exchange: Exchange, untilReady: Promise<boo
       requestMemory.addWaits(-1);
     });
   };
-}
-
-/** How many cancelled blocking queries may await their end without counting against `maxInFlight`. */
-export function maxCancelledWatches(maxInFlight: number): number {
-  return Math.min(maxInFlight, requestMemory.limitBytes / MEMORY_PER_WATCH_BYTES - maxInFlight);
 }
 
 /** The gateway's own routes have no operation. */

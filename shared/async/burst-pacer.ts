@@ -28,6 +28,11 @@ export class BurstPacer {
     else this.#waiting.push(work);
   }
 
+  /** Runs one piece of waiting work ahead of its batch, out of order. */
+  runOneEarly(): void {
+    this.#waiting.pop()?.();
+  }
+
   /** @returns undefined if the work fits into the current batch, otherwise a promise for a later one */
   admit(): Promise<void> | undefined {
     return this.#take() ? undefined : new Promise((resolve) => this.#waiting.push(resolve));

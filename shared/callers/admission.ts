@@ -1,5 +1,6 @@
 /** Counts and queues one HTTP request, DNS query or RPC, from its arrival to the end of its response. */
 
+import type { Cancellation } from '../async/cancellation.ts';
 import type { Clock } from '../env.ts';
 import { requestMemory } from '../http/request-memory.ts';
 import { Flow, NOTABLE_WAIT_MS, OVERLOAD_MS, type Scheduler, type Task } from './scheduler.ts';
@@ -112,8 +113,8 @@ export class Admission {
   }
 
   /** Queues a blocking query's response too, because one change or timeout can end thousands. */
-  paced<T>(response: Promise<T>): Promise<T> {
-    return this.#arrival.isWatcher ? this.#scheduler.resumeAfter(response, this.#caller) : response;
+  paced<T>(response: Promise<T>, gone?: Cancellation): Promise<T> {
+    return this.#arrival.isWatcher ? this.#scheduler.resumeAfter(response, this.#caller, gone) : response;
   }
 
   /** Call when the body has been read. Handling one that is large, or arrived later, is a new task. */

@@ -4,6 +4,7 @@
  */
 
 import { watchAcceptedConnections } from '../async/accepted-connections.ts';
+import type { Cancellation } from '../async/cancellation.ts';
 import { DeadlineQueue } from '../collections/deadline-queue.ts';
 import type { Clock } from '../env.ts';
 
@@ -120,10 +121,16 @@ export class Scheduler {
     if (task.resolve !== undefined) this.#dequeue(task, false, this.#clock.monotonicMs());
   }
 
-  /** Queues a caller again after `pending`. One event can otherwise resume thousands of requests in one turn. */
-  resumeAfter<T>(pending: Promise<T>, flow = this.current): Promise<T> {
+  /**
+   * Queues a caller again after `pending`. One event can otherwise resume thousands of requests in one turn.
+   *
+   * @param gone a cancelled request is not queued, so that it frees its memory at once
+   */
+  resumeAfter<T>(pending: Promise<T>, flow = this.current, gone?: Cancellation): Promise<T> {
     if (flow === undefined) return pending;
-    return pending.then((value) => this.enqueue(flow)?.ready.then(() => value) ?? value);
+    return pending.then((value) =>
+      gone?.isCancelled ? value : (this.enqueue(flow)?.ready.then(() => value) ?? value),
+    );
   }
 
   /** Charges the present callback to a caller, without queueing it. */

@@ -26,6 +26,11 @@ import { copyBody, reusedHeaders, STALL_MS, withLength } from './node-exchange.t
 /** A client's reload cancels all of its blocking queries at once. */
 const cancellations = new BurstPacer(64);
 
+/** Call before admitting a stream, so that a reload's new watches never add to its cancelled ones. */
+export function endCancelledStream(): void {
+  cancellations.runOneEarly();
+}
+
 export class Http2Exchange implements Exchange {
   readonly method: string;
   readonly target: string;
@@ -38,7 +43,6 @@ export class Http2Exchange implements Exchange {
   streamedBytes = 0;
   admission: Admission | undefined;
   streamEnd: Cancellation | undefined;
-  onCancel: (() => void) | undefined = undefined;
   readonly gone = new Cancellation();
   readonly #stream: ServerHttp2Stream;
 
@@ -52,7 +56,6 @@ export class Http2Exchange implements Exchange {
     stream.on('error', ignore).on('close', () => {
       // A cancelled stream reports `writableFinished` too.
       if (!stream.aborted && stream.writableFinished) return;
-      this.onCancel?.();
       cancellations.run(() => this.gone.cancel());
     });
   }

@@ -19,7 +19,7 @@ import { onFirstBytes } from '../../../shared/node/parked-socket.ts';
 import { admitting, isResponding, openAccount } from '../../../shared/node/request-admission.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
-import { Http2Exchange } from './http2-exchange.ts';
+import { endCancelledStream, Http2Exchange } from './http2-exchange.ts';
 import { createRequestListener, type RequestListener, STALL_MS } from './node-exchange.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
@@ -183,6 +183,7 @@ function openHttp2Server(
     session.on('stream', (stream, fields, _flags, rawHeaders) => {
       openStreams++;
       stream.on('close', onStreamClose);
+      endCancelledStream();
       if (admitStream(stream, fields[':path'] ?? '', rawHeaders))
         void new Http2Exchange(stream, fields, rawHeaders).serve(fetch);
     });

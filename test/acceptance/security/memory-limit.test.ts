@@ -123,11 +123,11 @@ async function start(
           .request({ ':path': path, ...headers })
           .on('error', () => undefined)
           .resume();
-      return async (count: number, offset = 0) => {
+      return async (count: number, offset = 0, burst = 500) => {
         const streams = [];
         for (let i = 1; i <= count; i++) {
           streams.push(send(watch(offset + i)).on('response', () => target.ended++));
-          if (i % 500 === 0 || i === count)
+          if (i % burst === 0 || i === count)
             expect(
               (await Promise.race([once(send('/v1/status/leader'), 'response'), hasClosed]))[0][':status'],
             ).toBe(200);
@@ -196,3 +196,19 @@ describe.runIf(process.platform === 'linux').each(['a gateway', 'an agent'])('%s
     await eventually(isAdmitted, 'room for a blocking query');
   });
 });
+
+test.runIf(process.platform === 'linux')(
+  'a nearly full gateway admits a reload that arrives in one burst',
+  async () => {
+    const target = await start('a gateway', { servers: 3 });
+    const clients = [target.http2(), target.http2()];
+    const watchAll = (burst) => Promise.all(clients.map((client, i) => client(8500, i * 8500, burst)));
+    const streams = (await watchAll(500)).flat();
+    // Otherwise Node.js would send the resets after the new requests.
+    await Promise.all(
+      streams.map((stream) => new Promise((sent) => stream.close(constants.NGHTTP2_CANCEL, sent))),
+    );
+    await watchAll(8500);
+    expect([target.ended, await target.refusals()]).toEqual([0, 0]);
+  },
+);
