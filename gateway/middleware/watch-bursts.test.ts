@@ -6,9 +6,9 @@
 
 import { EventEmitter, once } from 'node:events';
 import { connect, constants } from 'node:http2';
-import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { requestMemory } from '../../shared/http/request-memory.ts';
+import { turns } from '../../shared/testing/eventually.ts';
 import { Http2Exchange } from '../adapters/node/http2-exchange.ts';
 import { FakePool } from '../testing/fake-pool.ts';
 import { openTestApp, startTestGateway } from '../testing/harness.ts';
@@ -81,7 +81,7 @@ test("a reloading client's new watches take the place of its cancelled ones, and
   let streams = [];
   for (let round = 0; round < 4; round++) {
     // Within a stream's callback, Node.js would send the resets after the new requests.
-    await setImmediate();
+    await turns(1);
     for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
     streams = Array.from({ length: 1001 }, () => session.request({ ':path': WATCH }).resume());
     const responses = streams.map(async (stream, i) => [i, (await once(stream, 'response'))[0][':status']]);

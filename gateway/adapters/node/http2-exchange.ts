@@ -26,7 +26,7 @@ import { copyBody, reusedHeaders, STALL_MS, withLength } from './node-exchange.t
 /** A client's reload cancels all of its blocking queries at once. */
 const cancellations = new BurstPacer(64);
 
-/** Call before admitting a stream, so that a reload's new watches never add to its cancelled ones. */
+/** Call before admitting a stream, so that a reload's new watches replace its cancelled ones. */
 export function endCancelledStream(): void {
   cancellations.runOneEarly();
 }
