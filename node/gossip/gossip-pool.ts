@@ -166,7 +166,9 @@ class Pool implements GossipPool {
     );
     // A name lookup has no timeout of its own.
     const isInTime = await Promise.race([fetched.then(() => true), sleep(clock, PEEK_TIMEOUT_MS)]);
-    return { members: lists.flat(), isComplete: isInTime === true && failures.length === 0 };
+    const isComplete = isInTime === true && failures.length === 0;
+    const isRefused = failures.some((failure) => failure.endsWith('connection refused'));
+    return { members: lists.flat(), isComplete, ...(isRefused && { isRefused }) };
   }
 
   leave(): Promise<void> {

@@ -166,6 +166,14 @@ describe('pools with files', () => {
     expect(await eager.pool.rejoinFromSnapshot()).toBe(1);
   });
 
+  it('the address of a stopped member refuses a peek', async () => {
+    const [a, b] = [await started('a'), await started('b')];
+    const address = addressOf(b);
+    expect((await a.pool.peek([address])).isRefused).toBeUndefined();
+    await b.pool.shutdown();
+    expect((await a.pool.peek([address])).isRefused).toBe(true);
+  });
+
   it('keys are written once, override the configuration and are saved on change', async () => {
     const keyringPath = join(folder, 'serf', 'local.keyring');
     const first = new Uint8Array(16).fill(1);

@@ -114,6 +114,8 @@ export interface PeekedMembers {
   readonly members: readonly GossipMember[];
   /** Whether every address has responded. */
   readonly isComplete: boolean;
+  /** Set if nothing listens at one of the addresses. */
+  readonly isRefused?: true;
 }
 
 export type KeyOperation = 'install' | 'use' | 'remove' | 'list';

@@ -26,6 +26,8 @@ export class MissingMembers {
   readonly #onWaitEnded: () => void;
   /** When each agent that cannot be joined yet was last reported alive, by node ID. */
   readonly #seenMs = new Map<string, number>();
+  /** The IDs of agents whose port is closed, which gossip takes longer to notice. */
+  readonly #stopped = new Set<string>();
   #awaited: ReadonlySet<string> | 'all' = 'all';
   #lastResponder: string | undefined;
   #timer: Timer | undefined;
@@ -55,12 +57,20 @@ export class MissingMembers {
     let missing = unknownNodes(tables(), lan.members()).filter((node) => this.isAwaited(node));
     if (!isEarly) {
       const before = this.#awaited;
-      const isRunning = (node: Node) => nowMs - (this.#seenMs.get(idOf(node)) ?? startMs) < REJOIN_MS;
+      const isRunning = (node: Node) =>
+        !this.#stopped.has(idOf(node)) && nowMs - (this.#seenMs.get(idOf(node)) ?? startMs) < REJOIN_MS;
       missing = nowMs - startMs < MAX_REJOIN_MS ? missing.filter(isRunning) : [];
       this.#awaited = new Set(missing.map(idOf));
       if (before === 'all' || before.size > missing.length) this.#onWaitEnded();
       if (missing.length === 0) return;
-      if (before === 'all') log.info('waiting for running agents to rejoin', { count: missing.length });
+      if (before === 'all')
+        log.info('waiting for running agents to rejoin', {
+          count: missing.length,
+          members: missing
+            .slice(0, MAX_CONTACTS)
+            .map(({ Node }) => Node)
+            .join(' '),
+        });
     }
     this.#timer = env.clock.setTimer(isEarly ? EARLY_RETRY_MS : LATE_RETRY_MS, () => this.#round(startMs));
     this.#contactSome(missing);
@@ -86,7 +96,9 @@ export class MissingMembers {
 
   async #contact(node: Node, { address, isBeforeLeave }: RecordedAddress): Promise<void> {
     const { env, lan } = this.#context;
-    const { members } = await lan.peek([address]);
+    const { isRefused, members } = await lan.peek([address]);
+    if (isRefused) this.#stopped.add(idOf(node));
+    else this.#stopped.delete(idOf(node));
     const self = lan.localMember();
     // The address may have been reused, or the machine may be back in Consul.
     if (!members.some(({ tags }) => tags.id?.toLowerCase() === idOf(node) && VERSION_TAG in tags)) return;

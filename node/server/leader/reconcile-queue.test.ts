@@ -57,16 +57,21 @@ test.each([
   const [lan, harness, removed] = [new FakeLan(), new Harness(), []];
   const self = fakeMember('n1', {});
   const client = fakeMember('client', { ...clientTags(ID), [VERSION_TAG]: '0.7.0' });
+  // It has stopped, and the client has not noticed yet.
+  const gone = fakeMember('gone', clientTags(ID.replace(/1$/, '2')));
   lan.set(self);
   const Check = check('serfHealth', 'passing');
   harness.write(catalogRegister, registration('client', { ID, Check }));
-  harness.write(catalogRegister, registration('gone', { Check }));
+  harness.write(catalogRegister, registration('gone', { ID: gone.tags.id, Check }));
   let elapsedMs = 0;
   const parts = fakeLeaderContext({
     lan: {
       ...lan.pool('n1'),
-      recordedAddress: () => ({ address: '192.0.2.1:8301' }),
-      peek: async () => ({ members: [client, ...(elapsedMs < listedMs ? [{ ...self, port: 1 }] : [])] }),
+      recordedAddress: (name) => ({ address: name }),
+      peek: async ([address]) =>
+        address === 'gone'
+          ? { members: [], isRefused: true }
+          : { members: [client, gone, ...(elapsedMs < listedMs ? [{ ...self, port: 1 }] : [])] },
       join: async () => lan.set(client),
     },
     tables: () => harness.store.tables,
