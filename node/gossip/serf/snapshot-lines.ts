@@ -9,7 +9,7 @@ export interface SnapshotClocks {
 export interface SnapshotContent {
   /** `host:port` by name. */
   readonly alive: Map<string, string>;
-  /** What leaves have removed from `alive`. Compaction drops it from the file. */
+  /** Members that were alive before a graceful leave. Compaction drops them from the file. */
   readonly beforeLeave: Map<string, string>;
   readonly clocks: SnapshotClocks;
 }

@@ -20,7 +20,7 @@ const LATE_RETRY_MS = 2000;
 /** One agent that kept running knows all others. */
 const MAX_CONTACTS = 8;
 
-/** Invariant: a further round is scheduled as long as any node is awaited. */
+/** Invariant: between `start` and `stop`, a retry is scheduled while any node is awaited. */
 export class MissingMembers {
   readonly #context: LeaderContext;
   readonly #onWaitEnded: () => void;
