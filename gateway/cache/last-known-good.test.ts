@@ -144,4 +144,20 @@ describe("another process's entry at index 7", () => {
     for (const response of seen) await reader.store('key', response);
     expect((await reader.lookup('key', 5000)) !== undefined).toBe(isServed);
   });
+
+  test.each([
+    [59_000, false],
+    [61_000, true],
+  ])('is served %i ms after a 404 at a higher index: %s', async (elapsedMs, isServed) => {
+    let nowMs = 0;
+    const clock = { ...simulatedEnv(1).clock, nowMs: () => nowMs, monotonicMs: () => nowMs };
+    const options = { state: createMemoryState(10_000, () => nowMs), ttlMs: 60_000, clock };
+    const [writer, reader] = [createLastKnownGood(options), createLastKnownGood(options)];
+    await reader.store('key', at(404, '900'));
+    nowMs = 30_000;
+    await reader.store('key', at(404, '6'));
+    nowMs = elapsedMs;
+    await writer.store('key', at(200, '7'));
+    expect((await reader.lookup('key', 5000)) !== undefined).toBe(isServed);
+  });
 });

@@ -87,7 +87,12 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
   /** When each entry's newest stored response, 403 or 404 arrived. Short reads overtake queued responses. */
   const newestMs = new LruCache<string, number>(MAX_KEYS);
   /** The highest index at which each entry was not found. Another process may have stored it before that. */
-  const missingIndex = new LruCache<string, number>(MAX_KEYS);
+  const missing = new LruCache<string, { index: number; seenMs: number }>(MAX_KEYS);
+  /** Expires with the entries that it hides, because a rebuilt cluster starts at a lower index. */
+  const missingIndex = (name: string): number => {
+    const seen = missing.get(name);
+    return seen !== undefined && clock.monotonicMs() - seen.seenMs <= ttlMs ? seen.index : 0;
+  };
   /** @returns the entry's name, unless a newer response has changed it */
   const claim = (key: string, ageMs: number): string | undefined => {
     const name = nameOf(key);
@@ -105,7 +110,7 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
   const storeMissing = async (key: string, index: number, ageMs: number): Promise<void> => {
     const name = claim(key, ageMs);
     if (name === undefined) return;
-    if (index > (missingIndex.get(name) ?? 0)) missingIndex.set(name, index);
+    if (index >= missingIndex(name)) missing.set(name, { index, seenMs: clock.monotonicMs() });
     // Otherwise each read of a missing key would become a write.
     if (!writtenMs.has(key)) return;
     writtenMs.delete(key);
@@ -122,7 +127,7 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
       const name = claim(key, ageMs);
       if (name === undefined) return;
       writtenMs.set(key, nowMs);
-      missingIndex.delete(name);
+      missing.delete(name);
       // A view has added its age to the header, but a queue has not.
       const addedMs = response.receivedMs === undefined ? ageMs : 0;
       const headers = withoutHeaders(response.headers, NOT_STORED);
@@ -148,7 +153,7 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
       const head = stored === undefined || lineEnd === -1 ? undefined : headOf(stored.subarray(0, lineEnd));
       if (stored === undefined || head === undefined || (head.isGuarded && !aclsEnabled)) return undefined;
       if (head.storedMs > nowMs + MAX_SKEW_MS) return undefined;
-      if (indexOf(head) < (missingIndex.get(name) ?? 0)) return undefined;
+      if (indexOf(head) < missingIndex(name)) return undefined;
       const ageMs = Math.floor(Math.max(0, nowMs - head.storedMs));
       const { contactMs = 0, fingerprint } = head;
       if (ageMs > Math.min(maxStaleMs - contactMs, ttlMs, maxAgeMs(fingerprint))) return undefined;
