@@ -134,6 +134,20 @@ export function receiveDead(context: SwimContext, dead: Dead, onBroadcast?: () =
   node.changedAtMs = context.nowMs;
   context.effects.push({ kind: 'gone', node: snapshotOf(node) });
   if (node.state === 'dead') finishPendingMove(context, node);
+  // The leave may predate a restart. Gossip skips nodes that have left, so this is the node's chance to refute it.
+  else if (node.name !== context.config.nodeName) sendAlone(context, node.host, node.port, dead);
+}
+
+/** Tells a peer that lists this node as left that it is running. Gossip skips the peer if the mistake is mutual. */
+export function denyLeave(context: SwimContext, dead: Dead, host: string, port: number): void {
+  const self = context.nodes.get(context.config.nodeName);
+  if (self?.state === 'alive' && dead.node === self.name && dead.from === self.name)
+    sendAlone(context, host, port, ownAlive(self));
+}
+
+/** Adds no broadcasts, because they would introduce other members to a node that has left. */
+function sendAlone(context: SwimContext, host: string, port: number, message: SwimMessage): void {
+  context.effects.push({ kind: 'send', host, port, messages: [encodeMessage(message)], withCrc: false });
 }
 
 /** Raises the local incarnation above the claimed one and broadcasts an alive message. */
@@ -141,16 +155,11 @@ function refute(context: SwimContext, self: SwimNode, claimedIncarnation: number
   context.incarnation = nextIncarnation(context, claimedIncarnation);
   self.incarnation = context.incarnation;
   context.awareness.apply(1);
-  const { name, address, port, meta, incarnation } = self;
-  broadcast(context, name, {
-    type: 'alive',
-    incarnation,
-    node: name,
-    address,
-    port,
-    meta,
-    versions: OWN_VERSIONS,
-  });
+  broadcast(context, self.name, ownAlive(self));
+}
+
+function ownAlive({ name, address, port, meta, incarnation }: SwimNode): Alive {
+  return { type: 'alive', incarnation, node: name, address, port, meta, versions: OWN_VERSIONS };
 }
 
 function nextIncarnation(context: SwimContext, claimed: number): number {

@@ -24,7 +24,7 @@ import { Awareness } from './lifeguard.ts';
 import { NodeTable, type SwimNode } from './node-table.ts';
 import { sendWithBroadcasts, takeBroadcasts } from './packet-fill.ts';
 import { CRC_PROTOCOL, Prober } from './prober.ts';
-import { announceSelf, endSuspicion, receiveAlive, receiveDead, receiveSuspect } from './rules.ts';
+import { announceSelf, denyLeave, endSuspicion, receiveAlive, receiveDead, receiveSuspect } from './rules.ts';
 
 /**
  * The caller supplies non-decreasing time, executes the effects in order and sends `tick` at `nextDueMs`.
@@ -274,6 +274,7 @@ export class Swim {
         return;
       case 'dead':
         receiveDead(this.#context, message);
+        denyLeave(this.#context, message, host, port);
         return;
       default:
         message satisfies never;
