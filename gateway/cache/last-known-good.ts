@@ -88,7 +88,7 @@ export function createLastKnownGood({ state, ttlMs, clock }: LastKnownGoodOption
   const newestMs = new LruCache<string, number>(MAX_KEYS);
   /** The highest index at which each entry was not found. Another process may have stored it before that. */
   const missing = new LruCache<string, { index: number; seenMs: number }>(MAX_KEYS);
-  /** Expires with the entries that it hides, because a rebuilt cluster starts at a lower index. */
+  /** Expires with the entries stored before it, because a rebuilt cluster starts at a lower index. */
   const missingIndex = (name: string): number => {
     const seen = missing.get(name);
     return seen !== undefined && clock.monotonicMs() - seen.seenMs <= ttlMs ? seen.index : 0;

@@ -240,6 +240,24 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     },
   );
 
+  it('a member that left and runs alone is not pulled back by a peer that hears of the leave late', async () => {
+    const world = new World(1);
+    // Without probes, the peer cannot notice the restart in any other way.
+    await world.grow(3, { timers: { ...LAN_TIMERS, probeIntervalMs: 1e9, pushPullIntervalMs: 0 } });
+    await world.passSeconds(10);
+    world.network.partition((host) => (host === hostOf(2) ? 1 : 0));
+    await world.during(world.member(1).pool.leave());
+    await world.member(1).pool.shutdown();
+    await world.passSeconds(10);
+    await world.start(1);
+    world.network.heal();
+    expect(world.member(2).statuses().n1).toBe('alive');
+    await world.during(world.member(2).pool.join([hostOf(0)], true));
+    await world.passSeconds(10);
+    expect(world.member(0).statuses().n1).toBe('left');
+    expect(world.member(2).statuses().n1).not.toBe('alive');
+  });
+
   /** Stops member 1 and starts one of its name at another address. @returns the other members */
   async function replace(world, size, downSeconds, id) {
     await world.grow(size);

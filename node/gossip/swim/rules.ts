@@ -138,11 +138,15 @@ export function receiveDead(context: SwimContext, dead: Dead, onBroadcast?: () =
   else if (node.name !== context.config.nodeName) sendAlone(context, node.host, node.port, dead);
 }
 
-/** Tells a peer that lists this node as left that it is running. Gossip skips the peer if the mistake is mutual. */
-export function denyLeave(context: SwimContext, dead: Dead, host: string, port: number): void {
+/** Handles a report that this node has left, which may refer to an earlier run. */
+export function receiveOwnLeave(context: SwimContext, dead: Dead, host: string, port: number): void {
   const self = context.nodes.get(context.config.nodeName);
-  if (self?.state === 'alive' && dead.node === self.name && dead.from === self.name)
-    sendAlone(context, host, port, ownAlive(self));
+  if (self?.state !== 'alive') return;
+  // An unknown sender may belong to the pool that this node left, and a refutation would rejoin it.
+  if (!Array.from(context.nodes.all()).some((node) => node.host === host && node.port === port)) return;
+  receiveDead(context, dead);
+  // Gossip would skip the sender if each lists the other as left.
+  sendAlone(context, host, port, ownAlive(self));
 }
 
 /** Adds no broadcasts, because they would introduce other members to a node that has left. */

@@ -24,7 +24,14 @@ import { Awareness } from './lifeguard.ts';
 import { NodeTable, type SwimNode } from './node-table.ts';
 import { sendWithBroadcasts, takeBroadcasts } from './packet-fill.ts';
 import { CRC_PROTOCOL, Prober } from './prober.ts';
-import { announceSelf, denyLeave, endSuspicion, receiveAlive, receiveDead, receiveSuspect } from './rules.ts';
+import {
+  announceSelf,
+  endSuspicion,
+  receiveAlive,
+  receiveDead,
+  receiveOwnLeave,
+  receiveSuspect,
+} from './rules.ts';
 
 /**
  * The caller supplies non-decreasing time, executes the effects in order and sends `tick` at `nextDueMs`.
@@ -273,8 +280,9 @@ export class Swim {
         receiveSuspect(this.#context, message);
         return;
       case 'dead':
-        receiveDead(this.#context, message);
-        denyLeave(this.#context, message, host, port);
+        if (message.node === this.#context.config.nodeName && message.from === message.node)
+          receiveOwnLeave(this.#context, message, host, port);
+        else receiveDead(this.#context, message);
         return;
       default:
         message satisfies never;
