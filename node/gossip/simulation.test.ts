@@ -240,6 +240,33 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     },
   );
 
+  it('restarted members refute their old leaves when packets come from unadvertised addresses', async () => {
+    const world = new World(1);
+    const transportOf = world.network.transport.bind(world.network);
+    world.network.transport = (host) => {
+      const transport = transportOf(host);
+      return {
+        ...transport,
+        bind: (address, port, listener) =>
+          transport.bind(address, port, {
+            ...listener,
+            onPacket: (packet, from) => listener.onPacket(packet, { ...from, host: '172.17.0.1' }),
+          }),
+      };
+    };
+    await world.grow(4);
+    await world.passSeconds(10);
+    for (const { pool } of world.pools.slice(0, 3)) {
+      await world.during(pool.leave());
+      await pool.shutdown();
+    }
+    await world.grow(3);
+    await world.passSeconds(5);
+    await world.during(world.member(3).pool.join([hostOf(0)], true));
+    await world.passSeconds(2);
+    expect(world.allSee(range(0, 4), range(0, 4), 'alive')).toBe(true);
+  });
+
   it('a member that left and runs alone is not pulled back by a peer that hears of the leave late', async () => {
     const world = new World(1);
     // Without probes, the peer cannot notice the restart in any other way.
@@ -256,6 +283,25 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     await world.passSeconds(10);
     expect(world.member(0).statuses().n1).toBe('left');
     expect(world.member(2).statuses().n1).not.toBe('alive');
+  });
+
+  it("a late leave does not remove a namesake in the pool that now has the leaver's address", async () => {
+    const world = new World(1);
+    await world.grow(3, { timers: { ...LAN_TIMERS, probeIntervalMs: 1e9, pushPullIntervalMs: 0 } });
+    await world.start(20, { nodeName: 'n1' });
+    await world.passSeconds(10);
+    world.network.partition((host) => (host === hostOf(2) ? 1 : 0));
+    await world.during(world.member(1).pool.leave());
+    await world.member(1).pool.shutdown();
+    const heir = await world.start(1, { nodeName: 'heir' });
+    await world.during(heir.pool.join([hostOf(20)], true));
+    await world.passSeconds(10);
+    world.network.heal();
+    await world.during(world.member(2).pool.join([hostOf(0)], true));
+    await world.passSeconds(30);
+    expect(world.member(2).statuses().n1).not.toBe('alive');
+    expect([...heir.named('member-failed'), ...heir.named('member-leave')]).toEqual([]);
+    expect(heir.statuses()).toEqual({ heir: 'alive', n1: 'alive' });
   });
 
   /** Stops member 1 and starts one of its name at another address. @returns the other members */

@@ -134,19 +134,26 @@ export function receiveDead(context: SwimContext, dead: Dead, onBroadcast?: () =
   node.changedAtMs = context.nowMs;
   context.effects.push({ kind: 'gone', node: snapshotOf(node) });
   if (node.state === 'dead') finishPendingMove(context, node);
-  // The leave may predate a restart. Gossip skips nodes that have left, so this is the node's chance to refute it.
-  else if (node.name !== context.config.nodeName) sendAlone(context, node.host, node.port, dead);
+  else if (node.name !== context.config.nodeName) reportLeave(context, node);
 }
 
-/** Handles a report that this node has left, which may refer to an earlier run. */
-export function receiveOwnLeave(context: SwimContext, dead: Dead, host: string, port: number): void {
+/**
+ * Lets a node refute a leave that predates its restart, since gossip skips nodes that have left. The report is a
+ * suspicion in the node's own name. A dead message would remove a namesake if another pool has reused the address.
+ */
+function reportLeave(context: SwimContext, { name, host, port, incarnation }: SwimNode): void {
+  sendAlone(context, host, port, { type: 'suspect', incarnation, node: name, from: name });
+}
+
+/** Handles a peer's `reportLeave` about this node. */
+export function receiveOwnLeave(context: SwimContext, report: Suspect, host: string, port: number): void {
   const self = context.nodes.get(context.config.nodeName);
-  if (self?.state !== 'alive') return;
-  // An unknown sender may belong to the pool that this node left, and a refutation would rejoin it.
-  if (!Array.from(context.nodes.all()).some((node) => node.host === host && node.port === port)) return;
-  receiveDead(context, dead);
-  // Gossip would skip the sender if each lists the other as left.
-  sendAlone(context, host, port, ownAlive(self));
+  // A node without peers would keep the refutation queued, and rejoin the pool that it left with its next ack.
+  if (self?.state !== 'alive' || context.nodes.size === 1) return;
+  receiveSuspect(context, report);
+  // Gossip would skip the sender if each lists the other as left. An unknown sender may belong to the old pool.
+  if (Array.from(context.nodes.all()).some((node) => node.host === host && node.port === port))
+    sendAlone(context, host, port, ownAlive(self));
 }
 
 /** Adds no broadcasts, because they would introduce other members to a node that has left. */

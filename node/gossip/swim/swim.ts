@@ -277,12 +277,12 @@ export class Swim {
         receiveAlive(this.#context, message);
         return;
       case 'suspect':
-        receiveSuspect(this.#context, message);
-        return;
-      case 'dead':
         if (message.node === this.#context.config.nodeName && message.from === message.node)
           receiveOwnLeave(this.#context, message, host, port);
-        else receiveDead(this.#context, message);
+        else receiveSuspect(this.#context, message);
+        return;
+      case 'dead':
+        receiveDead(this.#context, message);
         return;
       default:
         message satisfies never;
