@@ -2,6 +2,8 @@
  * The opposite of the doctor rule: routine work on the cluster from `init` fails no request, fires no alert, logs no
  * error, and leaves `doctor` without a warning and the Overview green.
  *
+ * @module-tag faults
+ * @module-tag nightly
  * @module-tag starts-first
  */
 
