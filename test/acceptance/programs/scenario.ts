@@ -46,7 +46,7 @@ export async function runScenario(
   steps: (scenario: Scenario) => Promise<void>,
   { settings = {}, gatewayEnv = {} }: Pick<Topology, 'settings' | 'gatewayEnv'> = {},
 ): Promise<never> {
-  assert.deepEqual(Object.keys(networkInterfaces()), ['lo'], 'run this through programs.test.ts');
+  assert.deepEqual(Object.keys(networkInterfaces()), ['lo'], 'run this through its test');
   applyRuleToProgram();
   const cluster = new LocalCluster();
   process.chdir(cluster.folder);
