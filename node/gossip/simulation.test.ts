@@ -220,19 +220,24 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
     ).toBe(hostOf(9));
   });
 
+  /** Members 0 to 2 leave and form a new pool. Member 3 still lists them as left. */
+  async function restartThreeOfFour(world) {
+    await world.grow(4);
+    await world.passSeconds(10);
+    for (const { pool } of world.pools.slice(0, 3)) {
+      await world.during(pool.leave());
+      await pool.shutdown();
+    }
+    await world.grow(3);
+    await world.passSeconds(5);
+  }
+
   it.for([1, 3])(
     'restarted members refute their old leaves when a survivor joins %i of them',
     async (count) => {
       for (const seed of range(1, 41)) {
         const world = new World(seed);
-        await world.grow(4);
-        await world.passSeconds(10);
-        for (const { pool } of world.pools.slice(0, 3)) {
-          await world.during(pool.leave());
-          await pool.shutdown();
-        }
-        await world.grow(3);
-        await world.passSeconds(5);
+        await restartThreeOfFour(world);
         await world.during(world.member(3).pool.join(range(0, count).map(hostOf), true));
         await world.passSeconds(2);
         expect(world.allSee(range(0, 4), range(0, 4), 'alive'), `seed ${seed}`).toBe(true);
@@ -254,14 +259,7 @@ describe('single members', { timeout: TIMEOUT_MS }, () => {
           }),
       };
     };
-    await world.grow(4);
-    await world.passSeconds(10);
-    for (const { pool } of world.pools.slice(0, 3)) {
-      await world.during(pool.leave());
-      await pool.shutdown();
-    }
-    await world.grow(3);
-    await world.passSeconds(5);
+    await restartThreeOfFour(world);
     await world.during(world.member(3).pool.join([hostOf(0)], true));
     await world.passSeconds(2);
     expect(world.allSee(range(0, 4), range(0, 4), 'alive')).toBe(true);
