@@ -58,6 +58,10 @@ test.each([
 test('passes through errors unrelated to files', () => {
   const port = systemError('EACCES', 'listen');
   expect(startFailure('/data', port)).toBe(port);
+  const gossipPort = Object.assign(new Error('Failed to start TCP listener', { cause: port }), {
+    code: 'EACCES',
+  });
+  expect(startFailure('/data', gossipPort)).toBe(gossipPort);
   const other = new Error('no quorum');
   expect(startFailure('/data', other)).toBe(other);
   const full = systemError('ENOSPC', 'write');

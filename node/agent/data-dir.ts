@@ -61,7 +61,8 @@ function ownerRemedy(): string {
 
 /** Excludes bind errors, which use the same codes. */
 function isFileSystemError(error: Error): boolean {
-  return !('syscall' in error && (error.syscall === 'listen' || error.syscall === 'bind'));
+  if ('syscall' in error) return error.syscall !== 'listen' && error.syscall !== 'bind';
+  return !(error.cause instanceof Error) || isFileSystemError(error.cause);
 }
 
 /**
