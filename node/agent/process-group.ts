@@ -1,6 +1,7 @@
 /** Starts a command so that it can later be killed together with its descendants. */
 
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
+import { guardFailedSpawns } from '../../shared/node/failed-spawns.ts';
 
 /**
  * Standard output and error are pipes, which are missing if the start failed for lack of descriptors.
@@ -23,6 +24,7 @@ export function spawnGroup(
 
 /** Like `spawn`, but a failed signal or pipe is no uncaught exception. Callers learn the outcome from the exit status. */
 export function spawnGuarded(program: string, args: readonly string[], options: SpawnOptions): ChildProcess {
+  guardFailedSpawns();
   const child = spawn(program, args, options);
   for (const emitter of [child, child.stdin, child.stdout, child.stderr])
     emitter?.on('error', () => undefined);

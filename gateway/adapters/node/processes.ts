@@ -4,6 +4,7 @@ import cluster, { type Worker } from 'node:cluster';
 import type { Clock } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { guardFailedSpawns } from '../../../shared/node/failed-spawns.ts';
 import { onUnhandledRejections } from '../../../shared/node/unhandled-rejections.ts';
 import type { GatewaySettings } from '../../settings.ts';
 import { IpcChannel, STARTED } from './ipc-channel.ts';
@@ -40,6 +41,7 @@ export function settingsPerProcess(settings: GatewaySettings, processes: number)
  * failed to start.
  */
 export async function runProcesses(count: number, clock: Clock, logger: Logger): Promise<number> {
+  guardFailedSpawns();
   const workers = new Set<Worker>();
   const state = new PrimaryState(clock);
   const ended = Promise.withResolvers<number>();

@@ -8,7 +8,7 @@ import { missing } from '../../e2e/tools.ts';
 import type { Fault } from './faults.ts';
 
 /** Debian's version cannot select descriptors. */
-const STRACE = join(import.meta.dirname, '../../../.cache/conda/strace/bin/strace');
+export const STRACE = join(import.meta.dirname, '../../../.cache/conda/strace/bin/strace');
 /** libuv aborts if the descriptors that wake its event loop fail. */
 const EVENT_LOOP = /^(?:anon_inode|pipe):/;
 const STDERR = '2';

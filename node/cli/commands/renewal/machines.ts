@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { messageOf } from '../../../../shared/errors.ts';
+import { guardFailedSpawns } from '../../../../shared/node/failed-spawns.ts';
 import { readNamedFile } from '../../../../shared/node/text-file.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
 
@@ -62,6 +63,7 @@ export async function installOnMachines(machines: readonly Machine[], io: CliIo)
 
 function run(program: string, args: readonly string[], { env }: CliIo): Promise<void> {
   return new Promise((done, fail) => {
+    guardFailedSpawns();
     execFile(program, args, { env, timeout: TIMEOUT_MS }, (error, _stdout, stderr) => {
       if (error === null) done();
       else fail(new Error(error.killed ? `${program} timed out` : stderr.trim() || error.message));
