@@ -13,6 +13,7 @@ export const RELEASES = {
   '0.5.0': 'aaf3bd01',
   '0.6.0': '3d94c0f9',
   '0.7.0': 'f37290b9',
+  '0.8.0': '7deba4e0',
 } as const;
 
 /** The releases whose behaviour is compared with the current build's. */

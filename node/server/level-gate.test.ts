@@ -120,6 +120,7 @@ test.each([
   [5, '0.5.0'],
   [6, '0.6.0'],
   [7, '0.7.0'],
+  [8, '0.8.0'],
 ])('level %i has exactly the commands, tables, RPCs and arguments of %s', (level) => {
   const earlier = new Set(listing(level - 1));
   const recorded = readFileSync(new URL(`./testing/level-${level}.txt`, import.meta.url), 'utf8');
