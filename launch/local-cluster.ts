@@ -1,6 +1,6 @@
 /** The cluster fixture of tests, benchmarks and `npm run cluster`: agents and gateways as separate processes. */
 
-import { execFile, execFileSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -9,6 +9,7 @@ import { makeFolder } from '../node/agent/data-dir.ts';
 import { AbortPolling, eventually } from '../shared/testing/eventually.ts';
 import { freePorts as takePorts } from '../shared/testing/ports.ts';
 import { requestJson, requestText } from '../shared/testing/request.ts';
+import { consulSettings, createConsulTokens } from './consul.ts';
 import {
   AgentMember,
   type Build,
@@ -26,7 +27,7 @@ import { freePorts, REQUEST_TIMEOUT_MS } from './programs.ts';
 type Variables = Readonly<Record<string, string>>;
 
 export interface ClusterOptions {
-  /** The Consul binary that the agents run instead of Proconsul. */
+  /** The Consul binary that the agents run instead of Proconsul. If secured, gateways reach them over mutual TLS. */
   readonly consul?: string | undefined;
   /** Defaults to the build in `dist/`. */
   readonly release?: Build | undefined;
@@ -114,10 +115,10 @@ export class LocalCluster implements AsyncDisposable {
   readonly gateways: GatewayMember[] = [];
   /** The management token; empty on an open cluster. */
   token: string;
+  /** The addresses at which a gateway reaches the agents, in their order. */
+  readonly gatewayNodes: string[] = [];
   readonly #options: ClusterOptions;
   readonly #launcher: Launcher;
-  /** The addresses at which a gateway reaches the agents. */
-  readonly #nodes: string[] = [];
   /** The output of each member that has not been printed yet, across restarts. */
   readonly #logs = new Map<string, string>();
   #isSecured = false;
@@ -210,7 +211,7 @@ export class LocalCluster implements AsyncDisposable {
       settings: {
         ...(consul === undefined
           ? { ...secured, ...(https !== undefined && { addresses: {}, ports: { https } }) }
-          : consulSettings(consul, secured, this.token)),
+          : consulSettings(consul, secured, this.token, https)),
         ...(!this.#isInstallation && { retry_join: this.agents.map((each) => each.gossipAddress) }),
         node_name: name,
         data_dir: join(this.folder, name),
@@ -219,7 +220,7 @@ export class LocalCluster implements AsyncDisposable {
       },
     });
     this.agents.push(agent);
-    this.#nodes.push(https === undefined ? agent.url : `https://${host.address}:${https}`);
+    this.gatewayNodes.push(https === undefined ? agent.url : `https://${host.address}:${https}`);
     return agent;
   }
 
@@ -230,7 +231,13 @@ export class LocalCluster implements AsyncDisposable {
         ...parseEnv(this.readInitFile('gateway/gateway.env')),
         GATEWAY_STATE_DIR: join(this.folder, `${name}-state`),
       }),
-      ...(!this.#isInstallation && { GATEWAY_NODES: this.#nodes.join(',') }),
+      ...(this.#isSecuredConsul && {
+        GATEWAY_NODES_CERT: join(this.folder, 'init/client/cert.pem'),
+        GATEWAY_NODES_KEY: join(this.folder, 'init/client/key.pem'),
+        // The default, because many hosts of a Consul cluster have the same IDs.
+        GATEWAY_AMBIGUOUS_WRITES: 'warn',
+      }),
+      ...(!this.#isInstallation && { GATEWAY_NODES: this.gatewayNodes.join(',') }),
       GATEWAY_LISTEN: env.GATEWAY_LISTEN ?? `${LOOPBACK}:${(await takePorts(1))[0]}`,
       ...env,
     });
@@ -242,6 +249,15 @@ export class LocalCluster implements AsyncDisposable {
   async start(): Promise<void> {
     for (const agent of this.agents) agent.start();
     await this.#waitUntilReady([]);
+    if (this.#isSecuredConsul)
+      await createConsulTokens(
+        this.agents.map(({ url }) => url),
+        this.token,
+        {
+          gateway: parseEnv(this.readInitFile('gateway/gateway.env')).GATEWAY_TOKEN ?? '',
+          discovery: this.readInitFile('discovery.token').trim(),
+        },
+      );
     for (const gateway of this.gateways) gateway.start();
     await this.waitUntilReady();
   }
@@ -354,6 +370,10 @@ export class LocalCluster implements AsyncDisposable {
     return this.#isSecured && this.#options.network !== undefined;
   }
 
+  get #isSecuredConsul(): boolean {
+    return this.#isSecured && this.#options.consul !== undefined;
+  }
+
   #spawn(options: ProcessOptions): LocalProcess {
     const { name } = options;
     const { env, logs, onOutput } = this.#options;
@@ -416,30 +436,4 @@ export class LocalCluster implements AsyncDisposable {
   #pollOptions() {
     return { token: this.token, signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) };
   }
-}
-
-interface SecuritySettings {
-  readonly encrypt: string;
-  readonly acl: object;
-  readonly tls: { readonly defaults: object; readonly internal_rpc: object };
-}
-
-/**
- * The settings with which several Consul agents run on one machine without contacting another. Those from `init`
- * get the names that predate Consul 1.11.
- */
-function consulSettings(program: string, secured: SecuritySettings | false, token: string): object {
-  const version = execFileSync(program, ['version'], { encoding: 'utf8' });
-  const minor = Number(/^Consul v?1\.(\d+)/.exec(version)?.[1] ?? Number.POSITIVE_INFINITY);
-  return {
-    disable_update_check: true,
-    // Since 1.14 all servers default to the same gRPC port. Earlier releases reject the setting.
-    ...(minor >= 14 && { ports: { grpc_tls: -1 } }),
-    ...(secured && {
-      encrypt: secured.encrypt,
-      ...secured.tls.defaults,
-      ...secured.tls.internal_rpc,
-      acl: { ...secured.acl, tokens: { master: token, agent: token } },
-    }),
-  };
 }

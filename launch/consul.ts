@@ -1,0 +1,77 @@
+/** The settings and tokens with which the cluster fixture runs Consul instead of Proconsul. */
+
+import { execFileSync } from 'node:child_process';
+import { eventually } from '../shared/testing/eventually.ts';
+import { requestJson } from '../shared/testing/request.ts';
+
+/** The part of an agent's configuration from `init` that Consul can use. */
+export interface SecuritySettings {
+  readonly encrypt: string;
+  readonly acl: object;
+  readonly tls: { readonly defaults: object; readonly internal_rpc: object };
+}
+
+/** The policies of the tokens from `init`, which Consul's leader does not create by itself. */
+const RULES = {
+  gateway: 'node_prefix "" { policy = "read" } agent_prefix "" { policy = "read" }',
+  discovery: 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }',
+};
+
+/** @returns 8 for Consul 1.8, and Infinity for a later major version */
+export function consulMinorVersion(program: string): number {
+  const version = execFileSync(program, ['version'], { encoding: 'utf8' });
+  return Number(/^Consul v?1\.(\d+)/.exec(version)?.[1] ?? Number.POSITIVE_INFINITY);
+}
+
+/**
+ * The settings with which several Consul agents run on one machine without contacting another. Those from `init`
+ * get the names that predate Consul 1.11.
+ *
+ * @param https a port that requires a client certificate
+ */
+export function consulSettings(
+  program: string,
+  secured: SecuritySettings | false,
+  token: string,
+  https: number | undefined,
+): object {
+  return {
+    disable_update_check: true,
+    // Since 1.14 all servers default to the same gRPC port. Earlier releases reject the setting.
+    ports: { https, ...(consulMinorVersion(program) >= 14 && { grpc_tls: -1 }) },
+    ...(secured && {
+      encrypt: secured.encrypt,
+      ...secured.tls.defaults,
+      ...secured.tls.internal_rpc,
+      acl: { ...secured.acl, tokens: { master: token, agent: token } },
+    }),
+  };
+}
+
+/**
+ * Creates the tokens that do not exist yet, and waits until every agent accepts them.
+ *
+ * @param urls all agents, a server first
+ * @param token the management token
+ */
+export async function createConsulTokens(
+  urls: readonly string[],
+  token: string,
+  secrets: Readonly<Record<keyof typeof RULES, string>>,
+): Promise<void> {
+  const call = <T>(path: string, body?: object) =>
+    requestJson<T>(`${urls[0]}/v1/acl/${path}`, { token, ...(body && { body }) });
+  for (const Name of ['gateway', 'discovery'] as const) {
+    const SecretID = secrets[Name];
+    // Consul 1.8 refuses policies until its servers have left legacy ACL mode.
+    const policies = await eventually(() => call<{ Name: string }[]>('policies'), 'ACLs to be ready');
+    if (policies.some((policy) => policy.Name === Name)) continue;
+    await eventually(() => call('policy', { Name, Rules: RULES[Name] }), `the policy ${Name}`);
+    await call('token', { SecretID, Policies: [{ Name }] });
+    for (const url of urls)
+      await eventually(
+        () => requestJson(`${url}/v1/acl/token/self?stale`, { token: SecretID }),
+        `${url} to know the token ${Name}`,
+      );
+  }
+}
