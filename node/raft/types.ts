@@ -152,7 +152,7 @@ export interface RaftNode {
    * Waits until a linearizable read is safe. The leader confirms its leadership with one quorum round, shared
    * by concurrent callers. A follower sends the leader one ReadIndex request per turn.
    *
-   * @returns the local applied index, at least the leader's commit index at the time of the call
+   * @returns the local applied index, at least the leader's applied index at the time of the call and its term's first entry
    */
   readBarrier(): Promise<LogIndex>;
   /** Lets a leader send its heartbeats from within a long event loop turn, in which no timer fires. */

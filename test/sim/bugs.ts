@@ -161,6 +161,11 @@ export const BUGS: readonly Bug[] = [
         find: 'leadership.waitingReads.length === 0 || !hasCommittedInTerm(state)',
         replace: 'leadership.waitingReads.length === 0',
       },
+      {
+        file: 'node/raft/core/read-index.ts',
+        find: 'Math.max(leadership.announcedIndex, leadership.firstIndex)',
+        replace: 'leadership.announcedIndex',
+      },
     ],
   },
   {

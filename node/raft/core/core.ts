@@ -34,7 +34,7 @@ import {
 import { type Message, NO_STAMP } from './messages.ts';
 import { type CoreOptions, checkTiming } from './options.ts';
 import { onReadIndex, onReadIndexReply, requestReadIndex } from './read-index.ts';
-import { flushLeader } from './replicate.ts';
+import { flushLeader, onApplied } from './replicate.ts';
 import { becomeFollower, restartElectionTimer } from './roles.ts';
 import { type CoreState, createState, hasCommittedInTerm, isSoleVoter, type RestoredState } from './state.ts';
 import { onDiverged, onStorage } from './storage-health.ts';
@@ -120,6 +120,9 @@ export class RaftCore {
         state.outbox.persisted(input.sequence, state.log);
         countOwnVote(state);
         advanceLeaderCommit(state);
+        return DONE;
+      case 'applied':
+        onApplied(state, input.index);
         return DONE;
       case 'snapshot-taken':
         this.#snapshotTaken(input.meta, input.compactTo);

@@ -22,6 +22,8 @@ export type Input =
   | { readonly kind: 'bootstrap'; readonly peers: readonly RaftPeer[] }
   /** The write with this sequence, and so all before it, is durable. */
   | { readonly kind: 'persisted'; readonly sequence: number }
+  /** The state machine reflects the entries up to this index. */
+  | { readonly kind: 'applied'; readonly index: LogIndex }
   /** A local snapshot is durable, so entries up to `compactTo` can be discarded. */
   | { readonly kind: 'snapshot-taken'; readonly meta: SnapshotMeta; readonly compactTo: LogIndex }
   | { readonly kind: 'snapshot-installed'; readonly meta: SnapshotMeta }

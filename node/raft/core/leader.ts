@@ -128,6 +128,8 @@ export function advanceLeaderCommit(state: CoreState): void {
 function stepDownIfRemoved(state: CoreState, leadership: Leadership): void {
   const { index, peers } = state.configurations.current;
   if (index > state.commitIndex || isVoterIn(peers, state.options.id)) return;
+  // This server serves no further read as the leader.
+  leadership.announcedIndex = state.commitIndex;
   broadcastHeartbeat(state, leadership);
   const successor = bestSuccessor(state, leadership);
   if (successor !== undefined) sendTimeoutNow(state, leadership, successor);

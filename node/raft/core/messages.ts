@@ -60,8 +60,8 @@ export interface Heartbeat {
   readonly kind: 'heartbeat';
   readonly term: Term;
   /**
-   * Capped at the receiver's match index until that reaches this term. From then on its whole log matches, and the full
-   * value tells it how far behind it is.
+   * The leader's `announcedIndex`, capped at the receiver's match index until that reaches this term. From then on its
+   * whole log matches, and the full value tells it how far behind it is.
    */
   readonly commitIndex: LogIndex;
   readonly stamp: Stamp;

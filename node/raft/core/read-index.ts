@@ -2,16 +2,20 @@
 
 import type { NodeId } from '../types.ts';
 import { quorumValue } from './configuration.ts';
+import { asIndex } from './entry.ts';
 import type { ReadIndex, ReadIndexReply } from './messages.ts';
 import { type CoreState, hasCommittedInTerm, type Leadership, type ReadRound, send } from './state.ts';
 
-/** Starts one heartbeat round for all waiting reads. */
+/**
+ * Starts one heartbeat round for all waiting reads. They need not wait for entries that the leader is still applying,
+ * because no client can have seen those.
+ */
 export function openReadRound(state: CoreState, leadership: Leadership): void {
   if (leadership.waitingReads.length === 0 || !hasCommittedInTerm(state)) return;
   leadership.isHeartbeatDue = true;
   leadership.confirmingReads.push({
     round: leadership.round + 1,
-    index: state.commitIndex,
+    index: asIndex(Math.max(leadership.announcedIndex, leadership.firstIndex)),
     reads: leadership.waitingReads,
   });
   leadership.waitingReads = [];

@@ -18,12 +18,23 @@ export function flushLeader(state: CoreState, leadership: Leadership): void {
   confirmReads(state);
 }
 
+/** Lets the leader announce the commit of the entries that it has applied. */
+export function onApplied(state: CoreState, index: LogIndex): void {
+  const { leadership } = state;
+  if (leadership === undefined || index <= leadership.announcedIndex) return;
+  leadership.announcedIndex = index;
+  for (const { departing } of leadership.progress.values()) {
+    if (departing !== undefined) leadership.commitNoticeAtMs = state.nowMs;
+    leadership.commitNoticeAtMs ??= state.nowMs + (state.options.timing.commitNoticeMs ?? 0);
+  }
+}
+
 /** Sends the commit index in a heartbeat unless an append carries it within `commitNoticeMs`. */
 function sendCommitIndex(state: CoreState, leadership: Leadership): void {
   const delayMs = state.options.timing.commitNoticeMs ?? 0;
   let waits = false;
   for (const [id, progress] of leadership.progress) {
-    const known = Math.min(state.commitIndex, progress.match);
+    const known = Math.min(leadership.announcedIndex, progress.match);
     if (known <= progress.sentCommitIndex) continue;
     const isDue = delayMs === 0 || state.nowMs >= (leadership.commitNoticeAtMs ?? Number.POSITIVE_INFINITY);
     // Notify a removed peer immediately, since it may be about to shut down.
@@ -41,8 +52,9 @@ export function broadcastHeartbeat(state: CoreState, leadership: Leadership): vo
 }
 
 function sendHeartbeat(state: CoreState, leadership: Leadership, id: NodeId, progress: Progress): void {
-  progress.sentCommitIndex = asIndex(Math.min(state.commitIndex, progress.match));
-  const commitIndex = progress.match >= leadership.firstIndex ? state.commitIndex : progress.sentCommitIndex;
+  const { announcedIndex, firstIndex } = leadership;
+  progress.sentCommitIndex = asIndex(Math.min(announcedIndex, progress.match));
+  const commitIndex = progress.match >= firstIndex ? announcedIndex : progress.sentCommitIndex;
   send(state, id, { kind: 'heartbeat', term: state.term, commitIndex, stamp: stampOf(state, leadership) });
 }
 
@@ -79,7 +91,7 @@ function sendAppend(
   if (progress.state === 'probe') progress.isProbeInFlight = true;
   else if (last !== undefined) progress.sent(last.index, bytes, state.nowMs);
   progress.sentCommitIndex = asIndex(
-    Math.max(progress.sentCommitIndex, Math.min(state.commitIndex, progress.match)),
+    Math.max(progress.sentCommitIndex, Math.min(message.commitIndex, progress.match)),
   );
   send(state, id, message);
 }
@@ -94,7 +106,8 @@ function appendAfter(
   prevIndex: LogIndex,
   maxEntries: number,
 ): CachedAppend | undefined {
-  const { log, commitIndex, nowMs } = state;
+  const { log, nowMs } = state;
+  const commitIndex = leadership.announcedIndex;
   const before = leadership.lastAppend;
   const isSame =
     before !== undefined &&

@@ -89,6 +89,7 @@ export function becomeLeader(state: CoreState, tally: number): void {
   state.leadership = {
     electedAtMs: state.nowMs,
     firstIndex: next,
+    announcedIndex: state.commitIndex,
     progress,
     round: 1,
     nextHeartbeatMs: state.nowMs + timing.heartbeatMs,

@@ -40,6 +40,11 @@ export interface Leadership {
    * Index of the term's initial no-op. Older entries commit only with it, and reads wait until it commits.
    */
   readonly firstIndex: LogIndex;
+  /**
+   * The commit index that followers are told. It advances only as this server applies entries, so that no follower
+   * shows an entry that a later read from the leader would miss.
+   */
+  announcedIndex: LogIndex;
   readonly progress: Map<NodeId, Progress>;
   /** Number of the newest quorum round; every message to a peer carries it. */
   round: number;

@@ -276,8 +276,11 @@ export class RaftDriver implements RaftNode {
   #apply({ applier, core }: Running): void {
     const [startMs, before] = [this.#nowMs(), applier.appliedIndex];
     if (applier.run(core)) this.#turns.schedule();
-    if (applier.appliedIndex > before)
-      this.#options.replication?.applied(this.#nowMs() - startMs, core.state.role === 'leader');
+    if (applier.appliedIndex === before) return;
+    const endMs = this.#nowMs();
+    // This needs no further pass: the next append or the core's deadline announces the index.
+    core.step({ kind: 'applied', index: applier.appliedIndex }, endMs);
+    this.#options.replication?.applied(endMs - startMs, core.state.role === 'leader');
   }
 
   #send(running: Running, messages: Ready['messages']): void {

@@ -38,6 +38,8 @@ export interface Server {
   incarnation: number;
   /** The process is paused until this time. */
   pausedUntilMs: number;
+  /** The end of the CPU time that the current event loop turn has used. */
+  busyUntilMs: number;
 }
 
 /** Short timeouts and no delayed commit updates, which makes cause and effect easy to follow. */
@@ -79,6 +81,7 @@ export class Cluster {
       events: [],
       incarnation: 0,
       pausedUntilMs: 0,
+      busyUntilMs: 0,
     };
     this.servers.push(server);
     return server;
@@ -133,7 +136,7 @@ export class Cluster {
       trailingLogs: 10_240,
       endOfTurn: (run) => {
         const { incarnation } = server;
-        this.clock.setTimer(0, () => {
+        this.clock.setTimer(server.busyUntilMs - this.clock.monotonicMs(), () => {
           if (server.incarnation === incarnation) run();
         });
       },
@@ -156,6 +159,11 @@ export class Cluster {
   pause(server: Server, ms: number): void {
     server.pausedUntilMs = this.clock.monotonicMs() + ms;
     this.network.pause(server.peer.address, server.pausedUntilMs);
+  }
+
+  /** Uses CPU time: the server's clock advances at once, and its next turn starts later. */
+  spend(server: Server, ms: number): void {
+    server.busyUntilMs = Math.max(server.busyUntilMs, this.clock.monotonicMs()) + ms;
   }
 
   /** Shuts the server down gracefully. */
@@ -236,7 +244,7 @@ export class Cluster {
       random,
       clock: {
         nowMs: () => clock.nowMs(),
-        monotonicMs: () => clock.monotonicMs() * rate,
+        monotonicMs: () => Math.max(clock.monotonicMs(), server.busyUntilMs) * rate,
         setTimer: (delayMs, fire) =>
           clock.setTimer(delayMs / rate, () => {
             const leftMs = server.pausedUntilMs - clock.monotonicMs();

@@ -75,6 +75,8 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   installed: (t, [id = '']) => t.installed(t.actor(id)),
   /** `disk n1 stuck` or `disk n1 works` */
   disk: (t, [id = '', what]) => t.step(id, { kind: 'storage', isStuck: what === 'stuck' }),
+  /** `apply n1 held` or `apply n1 resumed`. Otherwise `ready` first applies all committed entries. */
+  apply: (t, [id = '', what]) => void t.isApplyHeld[what === 'held' ? 'add' : 'delete'](id),
   unreachable: (t, [id = '', peer = '']) => t.step(id, { kind: 'unreachable', id: asNodeId(peer) }),
   'stream-closed': (t, [id = '', peer = '']) => t.step(id, { kind: 'stream-closed', id: asNodeId(peer) }),
   /** `ready n1`: drains the server's effects and puts its messages in flight. */
@@ -135,6 +137,7 @@ class Transcript {
   nowMs = 0;
   timing = TIMING;
   readonly isCut = new Set<NodeId>();
+  readonly isApplyHeld = new Set<string>();
   readonly #actors = new Map<NodeId, Actor>();
   #inFlight: Sent[] = [];
   #output: string[] = [];
@@ -226,6 +229,8 @@ class Transcript {
 
   /** @returns whether there was anything to do */
   ready(actor: Actor): boolean {
+    if (!this.isApplyHeld.has(actor.id))
+      this.step(actor.id, { kind: 'applied', index: actor.core.applicableIndex });
     const ready = actor.core.ready(this.nowMs);
     for (const notice of ready.notices) this.print(`${actor.id} ${formatNotice(notice)}`);
     if (ready.write !== undefined) {
