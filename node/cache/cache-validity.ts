@@ -54,10 +54,19 @@ export class CacheValidity {
     return `${slot} ${Atomics.load(this.#generations, slot)}`;
   }
 
-  /** Publishes the remaining leader lease. 0 revokes it. */
-  setLease(leftMs: number): void {
-    // Round down, so that the lease expires early rather than late.
-    Atomics.store(this.#generations, LEASE, (this.#nowMs() + Math.max(0, Math.floor(leftMs))) | 0);
+  /**
+   * Publishes the remaining leader lease, and returns it. The clock is read first and the lease rounded down, so that a
+   * pause of this thread cannot extend it.
+   */
+  renewLease(leaseLeftMs: () => number): number {
+    const nowMs = this.#nowMs();
+    const leftMs = leaseLeftMs();
+    Atomics.store(this.#generations, LEASE, (nowMs + Math.floor(leftMs)) | 0);
+    return leftMs;
+  }
+
+  revokeLease(): void {
+    this.renewLease(() => 0);
   }
 
   /** Publishes the time since the last leader contact, 0 on the leader. */

@@ -61,7 +61,7 @@ test.runIf(canSharePorts)("hits in a worker thread's cache are counted", async (
   const cacheValidity = new CacheValidity();
   const { counted, get, server } = await start({ threads: 1, cacheValidity });
   server.backend.stamp = cacheValidity.stamp(cacheValidity.allocate() ?? 0);
-  cacheValidity.setLease(1e6);
+  cacheValidity.renewLease(() => 1e6);
   let sent = 0;
   for (; sent < server.backend.calls.length + 5; sent++)
     await get('health/service/web', { 'X-Consul-Token': 't' });

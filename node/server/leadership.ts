@@ -86,7 +86,7 @@ export class Leadership {
     const wasLeader = this.#isLeader;
     this.#isLeader = event.role === 'leader';
     if (!this.#isLeader) this.#isReady = false;
-    if (!this.#isReady) this.#validity?.setLease(0);
+    if (!this.#isReady) this.#validity?.revokeLease();
     this.#leaderAddress = event.leader?.address ?? '';
     this.#contactAtMs = Number.NEGATIVE_INFINITY;
     this.#wake();
@@ -109,9 +109,8 @@ export class Leadership {
   /** Whether the leader lease allows serving reads locally. */
   canReadUnderLease(): boolean {
     if (!this.#isReady || !this.#isFit) return false;
-    const leftMs = this.#raft.leaseLeftMs();
-    if (leftMs > 0) this.#validity?.setLease(leftMs);
-    return leftMs > 0;
+    const leftMs = () => this.#raft.leaseLeftMs();
+    return (this.#validity?.renewLease(leftMs) ?? leftMs()) > 0;
   }
 
   /**

@@ -42,7 +42,7 @@ export function createRaftNode(
       await config.cluster?.recover(survivors, former);
       onRecovered();
     },
-    onHandOver: () => server.cacheValidity?.setLease(0),
+    onHandOver: () => server.cacheValidity?.revokeLease(),
   };
   return platform?.createRaft(options) ?? new RaftDriver(options);
 }

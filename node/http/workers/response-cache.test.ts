@@ -5,7 +5,7 @@ import { type CachedResponse, ResponseCache } from './response-cache.ts';
 
 test('cache memory stays bounded regardless of key size and backing buffers', () => {
   const cacheValidity = new CacheValidity();
-  cacheValidity.setLease(1e6);
+  cacheValidity.renewLease(() => 1e6);
   const stamp = cacheValidity.stamp(cacheValidity.allocate() ?? 0);
   const kept = new ResponseCache(new CacheValidityView(cacheValidity.memory), realEnv.clock);
   const requests = Array.from({ length: 1000 }, (_, i) => `GET /v1/kv/a X-Long ${i} ${'x'.repeat(60_000)}`);

@@ -62,7 +62,7 @@ describe.runIf(canSharePorts)('HTTP worker threads', () => {
     const mark = cacheValidity.allocate() ?? 0;
     backend.stamp = cacheValidity.stamp(mark);
     expect([await asked(), await asked()]).toEqual([1, 2]);
-    cacheValidity.setLease(1e6);
+    cacheValidity.renewLease(() => 1e6);
     expect([await asked(), await asked(), await asked('other')]).toEqual([2, 2, 3]);
     cacheValidity.invalidate(mark);
     expect([await asked(), await asked()]).toEqual([4, 5]);
@@ -77,7 +77,7 @@ describe.runIf(canSharePorts)('HTTP worker threads', () => {
     expect([await asked(), await asked()]).toEqual([8, 8]);
     backend.stub('Health.ServiceNodes', () => []);
     for (let i = 0; i < 3; i++) await send(server, 'GET', '/v1/health/service/a%20b?tag=v1');
-    cacheValidity.setLease(0);
+    cacheValidity.revokeLease();
     expect(await asked()).toBe(9);
     await eventually(async () => {
       const { Counters } = metrics.report();

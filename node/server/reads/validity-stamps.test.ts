@@ -88,7 +88,7 @@ test.each([
   const { random } = simulatedEnv(3);
   const pick = <T>(items: readonly T[]): T => items[Math.floor(random.next() * items.length)] as T;
   const cacheValidity = new CacheValidity(() => 0);
-  cacheValidity.setLease(1000);
+  cacheValidity.renewLease(() => 1000);
   const view = new CacheValidityView(cacheValidity.memory, () => 0);
   const queryCache = new ReadCache(harness.store, harness.env, undefined, cacheValidity);
   const fresh = () => new ReadCache(harness.store, harness.env);
