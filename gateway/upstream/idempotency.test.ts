@@ -43,6 +43,7 @@ let env: SimulatedEnv;
 /** Scripted responses to session creation. */
 let sessions: (UpstreamResponse | ConsulError)[];
 let opened: number;
+let commitMs: number;
 let openQueries: string[];
 let sent: string[];
 let responses: (UpstreamResponse | Promise<UpstreamResponse>)[];
@@ -51,16 +52,18 @@ beforeEach(() => {
   env = simulatedEnv(1);
   sessions = [opening(FIRST), opening(SECOND)];
   opened = 0;
+  commitMs = 0;
   openQueries = [];
   sent = [];
   responses = [];
 });
 
 function open(isLongRunning = true): Dispatch {
-  const dispatch: Dispatch = async ({ method, target, headers }) => {
+  const dispatch: Dispatch = async ({ method, target, headers, limitMs }) => {
     const [path, query = ''] = target.split('?');
     expect([method, path, headers]).toEqual(['PUT', WRITE_SESSION_PATH, ['X-Consul-Token', 'own']]);
     openQueries.push(query);
+    if (limitMs < commitMs) throw new ConsulError('timeout', 504, 'no response');
     opened++;
     const outcome = sessions.shift() ?? new ConsulError('no-servers', 503, 'nobody');
     if (outcome instanceof ConsulError) throw outcome;
@@ -105,6 +108,15 @@ describe('request IDs', () => {
     expect(await numberAfter(59_000)).toEqual(['if-not-applied none', 1]);
     expect(await numberAfter(1000)).toEqual(['if-not-applied none', 2]);
     expect(await numberAfter(1000)).toEqual([`once ${FIRST}.1.1`, 3]);
+  });
+
+  test('are used although a commit takes 4 s', async () => {
+    commitMs = 4000;
+    const write = open();
+    await write(WRITE);
+    env.clock.advance(1000);
+    await write(WRITE);
+    expect(sent).toEqual(['if-not-applied none', `once ${FIRST}.1.1`]);
   });
 
   test('use no shared pending session request on Workers', async () => {

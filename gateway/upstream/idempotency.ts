@@ -47,6 +47,8 @@ interface SessionSlot {
   session?: Session | undefined;
   opening?: Promise<void> | undefined;
   notBeforeMs: number;
+  /** Whether the next opening uses `SLOW_OPEN_TIMEOUT_MS`. */
+  expectsSlowCommit?: boolean;
 }
 
 /** A session is reopened once. A second rejection means that the write reaches a datacenter without it. */
@@ -78,7 +80,10 @@ export function idempotencyKeys(
     newSlots.put(datacenter, { notBeforeMs: Number.NEGATIVE_INFINITY });
 
   const open = async (slot: SessionSlot, datacenter: string): Promise<void> => {
-    const outcome = await openSession(dispatch, token, datacenter);
+    const limitMs = slot.expectsSlowCommit ? SLOW_OPEN_TIMEOUT_MS : OPEN_TIMEOUT_MS;
+    const outcome = await openSession(dispatch, token, datacenter, limitMs);
+    // A timeout means a broken link or slow disks, so the limits for the two alternate.
+    slot.expectsSlowCommit = outcome === 'failed' && !slot.expectsSlowCommit;
     if (outcome === 'unsupported') slot.notBeforeMs = clock.monotonicMs() + UNSUPPORTED_MS;
     else if (outcome === 'failed') slot.notBeforeMs = clock.monotonicMs() + FAILED_MS;
     else usedSlots.put(datacenter, slot).session ??= { id: outcome.session, open: new Map(), next: 1 };
@@ -185,8 +190,10 @@ const UNKNOWN_OUTCOMES: ReadonlyMap<string, string> = new Map([
   ],
 ]);
 
-const OPEN_TIMEOUT_MS = 2000;
 /** Leaves time for other agents after one that this gateway cannot reach. */
+const OPEN_TIMEOUT_MS = 2000;
+/** A commit takes up to two disk writes. */
+const SLOW_OPEN_TIMEOUT_MS = 5000;
 const OPEN_RETRY_MS = 5000;
 
 /** Safe to retry, because an extra session is harmless. */
@@ -197,7 +204,6 @@ const OPEN_SESSION: PoolRequest = {
   body: NO_BODY,
   kind: { ...kindOf('PUT', WRITE_SESSION_PATH), replay: 'always' },
   cancel: new Cancellation(),
-  limitMs: OPEN_TIMEOUT_MS,
   retryForMs: OPEN_RETRY_MS,
 };
 
@@ -209,10 +215,11 @@ async function openSession(
   dispatch: Dispatch,
   token: string,
   datacenter: string,
+  limitMs: number,
 ): Promise<{ readonly session: string } | 'unsupported' | 'failed'> {
   try {
     const target = WRITE_SESSION_PATH + (datacenter && `?dc=${encodeURIComponent(datacenter)}`);
-    const response = await dispatch({ ...OPEN_SESSION, target, headers: credentials(token) });
+    const response = await dispatch({ ...OPEN_SESSION, target, headers: credentials(token), limitMs });
     if (response.status === 404 || response.status === 405) return 'unsupported';
     if (response.status !== 200 || !isBuffered(response)) return 'failed';
     const body = jsonOf(response);
