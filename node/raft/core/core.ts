@@ -9,7 +9,7 @@
 import type { LogIndex, MembershipChange, NodeId, RaftPeer } from '../types.ts';
 import { appendOwn } from './append-own.ts';
 import { changedPeers, encodePeers } from './configuration.ts';
-import { campaign, countOwnVote, onVoteReply, onVoteRequest } from './election.ts';
+import { campaign, isVotePending, onVoteDurable, onVoteReply, onVoteRequest } from './election.ts';
 import { asIndex, asTerm, ENTRY_OVERHEAD_BYTES, type LogEntry, type SnapshotMeta } from './entry.ts';
 import {
   onAppend,
@@ -116,11 +116,13 @@ export class RaftCore {
       }
       case 'bootstrap':
         return this.#bootstrap(input.peers);
-      case 'persisted':
+      case 'persisted': {
+        const wasVotePending = isVotePending(state);
         state.outbox.persisted(input.sequence, state.log);
-        countOwnVote(state);
+        if (wasVotePending && !isVotePending(state)) onVoteDurable(state);
         advanceLeaderCommit(state);
         return DONE;
+      }
       case 'applied':
         onApplied(state, input.index);
         return DONE;
@@ -137,7 +139,7 @@ export class RaftCore {
         onSnapshotSent(state, input.to, input.ok);
         return DONE;
       case 'storage':
-        onStorage(state, input.isStuck);
+        onStorage(state, input.condition);
         return DONE;
       case 'diverged':
         onDiverged(state, input.isDiverged);
@@ -258,7 +260,7 @@ export class RaftCore {
       return { kind: 'refused', reason: 'transferring', text: 'leadership transfer in progress' };
     // Only a sole voter remains leader with stuck storage. Accepting proposals would block their callers on
     // the disk.
-    if (state.storage.isStuck)
+    if (state.storage.condition === 'stuck')
       return {
         kind: 'refused',
         reason: 'overloaded',

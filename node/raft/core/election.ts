@@ -14,11 +14,20 @@ import {
 } from './roles.ts';
 import { type CoreState, isSoleVoter, mayCampaign, send } from './state.ts';
 
+/** Limits the delay after a disk that hung, which says nothing about the other servers' disks. */
+const MAX_VOTE_WRITE_MS = 2000;
+
 /** Campaigns after an election timeout or, if `isForced`, a leadership transfer. */
 export function campaign(state: CoreState, isForced: boolean): void {
-  // During a snapshot installation, the log's membership and last index are obsolete. With stuck storage, the
-  // server cannot persist its vote for itself.
-  if (state.installing !== undefined || state.storage.isStuck || state.isDiverged || !mayCampaign(state)) {
+  // The election in which this server has voted cannot end before the vote is sent.
+  if (state.leader === undefined && isVotePending(state)) {
+    state.electionDeadlineMs = state.nowMs + state.options.timing.heartbeatMs;
+    return;
+  }
+  // During a snapshot installation, the log's membership and last index are obsolete. With a write overdue, the
+  // server's vote for itself would have to wait.
+  const isUnfit = state.storage.condition !== 'ok' || state.isDiverged;
+  if (state.installing !== undefined || isUnfit || !mayCampaign(state)) {
     refuseToCampaign(state);
     return;
   }
@@ -75,6 +84,8 @@ export function onVoteRequest(state: CoreState, from: NodeId, request: VoteReque
     refuse(state, from, request);
     return;
   }
+  // The reply would arrive together with the pending vote, and help to depose the leader that it elects.
+  if (request.isPreVote && isVotePending(state)) return;
   if (!request.isPreVote && request.term > state.term) becomeFollower(state, request.term, undefined);
   const isFree = request.isPreVote
     ? request.term > state.term
@@ -84,7 +95,10 @@ export function onVoteRequest(state: CoreState, from: NodeId, request: VoteReque
     return;
   }
   if (!request.isPreVote) {
-    if (state.vote === undefined) state.outbox.hardStateChanged();
+    if (state.vote === undefined) {
+      state.outbox.hardStateChanged();
+      state.storage.votedAtMs = state.nowMs;
+    }
     state.vote = from;
     restartElectionTimer(state);
   } else yieldToCandidate(state, from, request);
@@ -127,37 +141,52 @@ function hasRecentLeaderContact(state: CoreState): boolean {
 }
 
 export function onVoteReply(state: CoreState, from: NodeId, reply: VoteReply): void {
-  const isPreVote = state.role === 'pre-candidate';
-  if (state.role !== 'candidate' && !isPreVote) return;
-  if (reply.isPreVote !== isPreVote) return;
-  if (reply.granted && reply.term !== (isPreVote ? state.term + 1 : state.term)) return;
-  recordVote(state, from, reply.granted);
+  if (reply.granted && reply.term !== (reply.isPreVote ? state.term + 1 : state.term)) return;
+  if (reply.isPreVote) {
+    // A pre-vote rejected because of recent leader contact may be granted on a retry.
+    if (state.role === 'pre-candidate' && reply.granted) recordPreVote(state, from);
+    return;
+  }
+  // A candidate that has timed out can still win its term. A slow voter's vote arrives before its next pre-vote.
+  const isLate = state.role === 'pre-candidate' && state.votes.has(state.options.id);
+  if (state.role === 'candidate' || isLate) recordVote(state, from, reply.granted);
 }
 
-/** Counts a candidate's vote for itself once its term and vote are durable. */
-export function countOwnVote(state: CoreState): void {
-  if (state.role !== 'candidate' || !state.outbox.isHardStateDurable) return;
-  if (!state.votes.has(state.options.id)) recordVote(state, state.options.id, true);
+/** Whether this server has voted in the current term, and is still writing that vote. */
+export function isVotePending(state: CoreState): boolean {
+  return state.vote !== undefined && !state.outbox.isHardStateDurable;
+}
+
+/**
+ * The other voters may need as long for their writes, and twice that behind another write, so the election gets that
+ * much more time. A candidate's vote for itself counts from now on.
+ */
+export function onVoteDurable(state: CoreState): void {
+  const writeMs = Math.min(state.nowMs - state.storage.votedAtMs, MAX_VOTE_WRITE_MS);
+  if (state.leader === undefined) state.electionDeadlineMs += 2 * writeMs;
+  if (state.role === 'candidate') recordVote(state, state.options.id, true);
+}
+
+function recordPreVote(state: CoreState, from: NodeId): void {
+  state.preVotes.add(from);
+  const voters = voterIds(state.configurations.current.peers);
+  const tally = voters.filter((voter) => state.preVotes.has(voter)).length;
+  if (tally >= quorumOf(voters.length)) startElection(state, false);
 }
 
 function recordVote(state: CoreState, from: NodeId, granted: boolean): void {
+  const { role, votes } = state;
+  if (votes.has(from)) return;
   // The first refusal suggests a split vote rather than stalled voters, so it ends the grace period.
-  if (
-    state.role === 'candidate' &&
-    !granted &&
-    !state.votes.has(from) &&
-    [...state.votes.values()].every(Boolean)
-  )
+  if (role === 'candidate' && !granted && [...votes.values()].every(Boolean))
     state.electionDeadlineMs -= state.options.timing.replyGraceMs ?? 0;
-  // A pre-vote rejected because of recent leader contact may be granted on a retry.
-  if (state.role === 'pre-candidate' ? granted : !state.votes.has(from)) state.votes.set(from, granted);
+  votes.set(from, granted);
   const voters = voterIds(state.configurations.current.peers);
-  const tally = voters.filter((voter) => state.votes.get(voter) === true).length;
-  const refusals = voters.filter((voter) => state.votes.get(voter) === false).length;
+  const tally = voters.filter((voter) => votes.get(voter) === true).length;
+  const refusals = voters.filter((voter) => votes.get(voter) === false).length;
   if (tally >= quorumOf(voters.length)) {
-    if (state.role === 'pre-candidate') startElection(state, false);
-    else if (state.outbox.isHardStateDurable) becomeLeader(state, tally);
-  } else if (state.role === 'candidate' && refusals >= quorumOf(voters.length)) {
+    if (state.outbox.isHardStateDurable) becomeLeader(state, tally);
+  } else if (role === 'candidate' && refusals >= quorumOf(voters.length)) {
     becomeFollower(state, state.term, undefined);
   }
 }

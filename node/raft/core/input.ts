@@ -4,6 +4,7 @@ import type { LogIndex, MembershipChange, NodeId, RaftPeer, Term } from '../type
 import type { SnapshotMeta } from './entry.ts';
 import type { Envelope, Message } from './messages.ts';
 import type { Notice, Write } from './outbox.ts';
+import type { StorageCondition } from './state.ts';
 
 export type Input =
   /** Advances time. Due at `nextDeadlineMs`. */
@@ -31,8 +32,7 @@ export type Input =
   | { readonly kind: 'snapshot-failed' }
   /** A snapshot transfer ended. `ok` means that the peer accepted every chunk. */
   | { readonly kind: 'snapshot-sent'; readonly to: NodeId; readonly ok: boolean }
-  /** Log storage became stuck (full disk or stalled write) or recovered. */
-  | { readonly kind: 'storage'; readonly isStuck: boolean }
+  | { readonly kind: 'storage'; readonly condition: StorageCondition }
   /** The applied state turned out to differ from the other servers', or has been repaired. */
   | { readonly kind: 'diverged'; readonly isDiverged: boolean }
   | { readonly kind: 'unreachable'; readonly id: NodeId }

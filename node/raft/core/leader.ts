@@ -1,6 +1,6 @@
 /** Leader logic: tracks replication, advances the commit index and checks quorum contact. */
 
-import type { LogIndex, NodeId } from '../types.ts';
+import type { NodeId } from '../types.ts';
 import { isVoterIn, quorumValue } from './configuration.ts';
 import { asIndex, entryBytes } from './entry.ts';
 import type { AppendReply, HeartbeatReply, Stamp } from './messages.ts';
@@ -8,7 +8,7 @@ import type { Progress } from './progress.ts';
 import { broadcastHeartbeat } from './replicate.ts';
 import { becomeFollower } from './roles.ts';
 import type { CoreState, Leadership } from './state.ts';
-import { stepDownIfStuck } from './storage-health.ts';
+import { handOverIfUnfit, isUnfitToLead } from './storage-health.ts';
 import { abortTransfer, bestSuccessor, sendTimeoutNow, transferIfCaughtUp } from './transfer.ts';
 
 export function onAppendReply(state: CoreState, from: NodeId, reply: AppendReply): void {
@@ -16,7 +16,7 @@ export function onAppendReply(state: CoreState, from: NodeId, reply: AppendReply
   const progress = leadership?.progress.get(from);
   if (leadership === undefined || progress === undefined || reply.index > state.log.lastIndex) return;
   acknowledge(state, progress, reply.stamp);
-  if (reply.accepted) onAccepted(state, leadership, from, progress, reply.index);
+  if (reply.accepted) onAccepted(state, leadership, from, progress, reply);
   else onRejected(state, from, progress, reply);
 }
 
@@ -25,9 +25,10 @@ function onAccepted(
   leadership: Leadership,
   from: NodeId,
   progress: Progress,
-  index: LogIndex,
+  { index, stamp }: AppendReply,
 ): void {
   const hasAdvanced = progress.accepted(index, state.nowMs);
+  if (hasAdvanced && stamp.round > 0) progress.recordLatency(stamp.sentAtMs, state.nowMs);
   if (hasAdvanced) progress.matchedInRound = leadership.round;
   progress.isCheckDue = false;
   if (progress.state === 'probe') progress.becomeReplicate();
@@ -166,9 +167,10 @@ export function tickLeader(state: CoreState, leadership: Leadership): void {
   }
   if (leadership.transfer !== undefined && state.nowMs >= leadership.transfer.deadlineMs) {
     abortTransfer(state, leadership);
-    stepDownIfStuck(state);
-    if (state.leadership === undefined) return;
-  }
+    // The followers then hold an election.
+    if (isUnfitToLead(state, leadership)) becomeFollower(state, state.term, undefined);
+  } else handOverIfUnfit(state, leadership);
+  if (state.leadership === undefined) return;
   if (state.nowMs >= leadership.nextHeartbeatMs) {
     leadership.isHeartbeatDue = true;
     leadership.nextHeartbeatMs = state.nowMs + timing.heartbeatMs;

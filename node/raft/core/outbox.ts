@@ -34,7 +34,7 @@ export type Notice =
   | { readonly kind: 'no-known-peers' }
   | { readonly kind: 'not-a-voter' }
   | { readonly kind: 'configuration'; readonly index: LogIndex }
-  | { readonly kind: 'transfer-aborted'; readonly to: NodeId }
+  | { readonly kind: 'transfer-aborted'; readonly to: NodeId; readonly isTimeoutNowSent: boolean }
   /** A peer no longer has the entries up to `acknowledged`. */
   | { readonly kind: 'peer-lost-entries'; readonly id: NodeId; readonly acknowledged: LogIndex }
   /** The leader is stepping down because it cannot write its log. */

@@ -19,6 +19,11 @@ export interface InflightLimits {
   readonly maxInflightBytes: number;
 }
 
+/** Below the second after which a leader may consider its own disk slow, and above a round trip between continents. */
+const SLOW_REPLY_MS = 800;
+/** A struggling disk completes some writes quickly, so one quick acknowledgement does not clear a peer. */
+const SLOW_MEMORY_MS = 3000;
+
 /** Invariant: `match < next`; `inflight` ascends by index and is empty unless `state` is `replicate`. */
 export class Progress {
   state: ProgressState = 'probe';
@@ -47,6 +52,9 @@ export class Progress {
   departing: { readonly index: LogIndex; readonly deadlineMs: number } | undefined;
   readonly #inflight: { readonly index: LogIndex; readonly bytes: number }[] = [];
   #inflightBytes = 0;
+  /** The time of the last slow acknowledgement, and whether no quick one has followed. */
+  #slowAtMs = Number.NEGATIVE_INFINITY;
+  #wasLastSlow = false;
 
   constructor(next: LogIndex, nowMs: number) {
     this.next = next;
@@ -88,6 +96,19 @@ export class Progress {
       return true;
     }
     return false;
+  }
+
+  /** Records the time that the peer took to store an append. */
+  recordLatency(sentAtMs: number, nowMs: number): void {
+    this.#wasLastSlow = nowMs - sentAtMs >= SLOW_REPLY_MS;
+    if (this.#wasLastSlow) this.#slowAtMs = nowMs;
+  }
+
+  /** How quickly the peer stores entries. */
+  pace(nowMs: number): 'quick' | 'slow' | 'unreachable' {
+    if (this.state !== 'replicate' || nowMs - this.lastReplyAtMs >= SLOW_REPLY_MS) return 'unreachable';
+    const isOverdue = this.#inflight.length > 0 && nowMs - this.lastProgressAtMs >= SLOW_REPLY_MS;
+    return isOverdue || this.#wasLastSlow || nowMs - this.#slowAtMs < SLOW_MEMORY_MS ? 'slow' : 'quick';
   }
 
   /** Discards the peer's acknowledgements, because its disk no longer has those entries. */

@@ -46,13 +46,16 @@ export function becomeFollower(state: CoreState, term: Term, leader: NodeId | un
 
 export function becomePreCandidate(state: CoreState): void {
   const hasChanged = state.role === 'follower';
-  if (hasChanged) state.outbox.notice({ kind: 'heartbeat-timeout', lastLeader: state.leader });
+  if (hasChanged) {
+    state.outbox.notice({ kind: 'heartbeat-timeout', lastLeader: state.leader });
+    state.votes.clear();
+  }
   state.role = 'pre-candidate';
   state.leader = undefined;
   state.leaderRound = 0;
   failRemoteReads(state);
-  state.votes.clear();
-  state.votes.set(state.options.id, true);
+  state.preVotes.clear();
+  state.preVotes.add(state.options.id);
   if (hasChanged)
     state.outbox.notice({ kind: 'became-candidate', term: asTerm(state.term + 1), isPreVote: true });
 }
@@ -67,6 +70,7 @@ export function becomeCandidate(state: CoreState): void {
   failRemoteReads(state);
   state.term = asTerm(state.term + 1);
   state.vote = state.options.id;
+  state.storage.votedAtMs = state.nowMs;
   state.outbox.hardStateChanged();
   state.votes.clear();
   const { electionMs, replyGraceMs = 0 } = state.options.timing;
@@ -100,7 +104,7 @@ export function becomeLeader(state: CoreState, tally: number): void {
     uncommittedBytes: 0,
     lastAppend: undefined,
     transfer: undefined,
-    transferFence: undefined,
+    transferFences: new Map(),
   };
   state.outbox.notice({ kind: 'won-election', term: state.term, tally, isTransfer });
   appendOwn(state, 'noop', NO_BYTES);

@@ -13,6 +13,9 @@ import { RemoteReads } from './remote-reads.ts';
 /** `RaftRole` plus `pre-candidate`, the pre-vote phase before the term is incremented. */
 export type CoreRole = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
+/** `slow`: a write is overdue. `stuck`: the disk is full, or has hung for so long that it is presumed broken. */
+export type StorageCondition = 'ok' | 'slow' | 'stuck';
+
 /** A local read, or a follower's batch of reads, waiting for a heartbeat round. */
 export interface WaitingRead {
   readonly from: NodeId | undefined;
@@ -58,9 +61,9 @@ export interface Leadership {
   lastAppend: CachedAppend | undefined;
   transfer: { readonly to: NodeId; readonly deadlineMs: number; isTimeoutNowSent: boolean } | undefined;
   /**
-   * After an aborted transfer, suspends the lease until this peer acknowledges this round (see transfer.ts).
+   * After aborted transfers, suspends the lease until each target acknowledges its round (see transfer.ts).
    */
-  transferFence: { readonly to: NodeId; readonly round: number } | undefined;
+  readonly transferFences: Map<NodeId, number>;
 }
 
 export interface CoreState {
@@ -85,15 +88,23 @@ export interface CoreState {
   electionDeadlineMs: number;
   /** The highest round seen from the current leader. */
   leaderRound: number;
+  /** The replies to this server's vote requests in the current term, while it is a candidate or pre-candidate. */
   readonly votes: Map<NodeId, boolean>;
+  /** The voters that granted the latest pre-vote. */
+  readonly preVotes: Set<NodeId>;
   /** The last term in which this server yielded to another candidate. */
   yieldedInTerm: Term | undefined;
   /** Whether the current election is part of a leadership transfer. */
   isForcedElection: boolean;
   /** Whether ineligibility to campaign has been logged since the last membership change. */
   hasLoggedIneligible: boolean;
-  /** Whether log writes are stuck, and until when this server delays its campaigns because of a stall. */
-  readonly storage: { isStuck: boolean; degradedUntilMs: number };
+  readonly storage: {
+    condition: StorageCondition;
+    /** Until when this server delays its campaigns because of a stall. */
+    degradedUntilMs: number;
+    /** When this server last voted, for itself or another. */
+    votedAtMs: number;
+  };
   /** The applied state is wrong. The server still votes and stores entries, but neither applies them nor leads. */
   isDiverged: boolean;
   /** Follower reads awaiting the leader's confirmation. */
@@ -132,10 +143,11 @@ export function createState(options: CoreOptions, restored: RestoredState, nowMs
     electionDeadlineMs: nowMs,
     leaderRound: 0,
     votes: new Map(),
+    preVotes: new Set(),
     yieldedInTerm: undefined,
     isForcedElection: false,
     hasLoggedIneligible: false,
-    storage: { isStuck: false, degradedUntilMs: Number.NEGATIVE_INFINITY },
+    storage: { condition: 'ok', degradedUntilMs: Number.NEGATIVE_INFINITY, votedAtMs: nowMs },
     isDiverged: false,
     remoteReads: new RemoteReads(),
     leadership: undefined,

@@ -4,8 +4,12 @@ import type { NodeId } from '../types.ts';
 import { isVoterIn, voterIds } from './configuration.ts';
 import { type CoreState, type Leadership, send } from './state.ts';
 
+/** A slow target must store two batches and its vote, at up to 2 s each. */
+const SLOW_TARGET_MS = 6000;
+
 /**
- * Starts a transfer. Proposals are rejected until it completes or is aborted after one election timeout.
+ * Starts a transfer. Proposals are rejected until it completes or is aborted after one election timeout, or later if
+ * the target is slow and this server can wait.
  *
  * @returns an error message, or undefined if the transfer is in progress
  */
@@ -22,9 +26,11 @@ export function startTransfer(
   if (leadership.transfer !== undefined) {
     return leadership.transfer.to === target ? undefined : 'leadership transfer is already in progress';
   }
+  const isFit = state.storage.condition !== 'stuck' && !state.isDiverged;
+  const extraMs = isFit && leadership.progress.get(target)?.pace(state.nowMs) === 'slow' ? SLOW_TARGET_MS : 0;
   leadership.transfer = {
     to: target,
-    deadlineMs: state.nowMs + state.options.timing.electionMs,
+    deadlineMs: state.nowMs + state.options.timing.electionMs + extraMs,
     isTimeoutNowSent: false,
   };
   transferIfCaughtUp(state);
@@ -54,24 +60,32 @@ export function abortTransfer(state: CoreState, leadership: Leadership): void {
   if (transfer === undefined) return;
   leadership.transfer = undefined;
   if (transfer.isTimeoutNowSent) {
-    leadership.transferFence = { to: transfer.to, round: leadership.round + 1 };
+    leadership.transferFences.set(transfer.to, leadership.round + 1);
     leadership.isHeartbeatDue = true;
   }
-  state.outbox.notice({ kind: 'transfer-aborted', to: transfer.to });
+  state.outbox.notice({
+    kind: 'transfer-aborted',
+    to: transfer.to,
+    isTimeoutNowSent: transfer.isTimeoutNowSent,
+  });
 }
 
 /** Whether a TimeoutNow message may be in flight. */
 export function isTransferPossible(leadership: Leadership): boolean {
   if (leadership.transfer !== undefined) return true;
-  const fence = leadership.transferFence;
-  if (fence === undefined) return false;
-  return (leadership.progress.get(fence.to)?.ackedRound ?? 0) < fence.round;
+  for (const [id, round] of leadership.transferFences)
+    if ((leadership.progress.get(id)?.ackedRound ?? 0) < round) return true;
+  return false;
 }
 
 /** Returns the other voter with the highest match index. */
-export function bestSuccessor(state: CoreState, leadership: Leadership): NodeId | undefined {
+export function bestSuccessor(
+  state: CoreState,
+  leadership: Leadership,
+  among = voterIds(state.configurations.current.peers),
+): NodeId | undefined {
   let best: NodeId | undefined;
-  for (const id of voterIds(state.configurations.current.peers)) {
+  for (const id of among) {
     if (id === state.options.id) continue;
     const match = leadership.progress.get(id)?.match ?? 0;
     if (best === undefined || match > (leadership.progress.get(best)?.match ?? 0)) best = id;

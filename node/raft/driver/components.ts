@@ -50,7 +50,7 @@ export function assemble(
     clock: env.clock,
     onPersisted: (sequence) => {
       driver.step({ kind: 'persisted', sequence });
-      if (core.state.storage.isStuck) driver.checkStorage();
+      if (core.state.storage.condition !== 'ok') driver.checkStorage();
     },
     onStored: (elapsedMs, items) =>
       options.replication?.stored(elapsedMs, {

@@ -1,10 +1,13 @@
-/** Decides whether the log's disk is too slow or too full for this server to lead. */
+/** Decides whether the log's disk is slow, hung or full. */
 
+import type { StorageCondition } from '../core/state.ts';
 import type { RaftStatus } from '../types.ts';
 import type { LogWriter } from './log-writer.ts';
 
-/** Minimum stall before storage counts as stuck. Healthy disks occasionally come close to it. */
-const MIN_STUCK_MS = 1000;
+/** Minimum delay before storage counts as slow. Healthy disks occasionally come close to it. */
+const MIN_SLOW_MS = 1000;
+/** A batch that starts a segment needs three syncs and may wait for another batch, which takes 8 s at 2 s each. */
+const STUCK_MS = 10_000;
 
 export class DiskWatch {
   readonly #writer: LogWriter;
@@ -14,7 +17,7 @@ export class DiskWatch {
 
   constructor(writer: LogWriter, electionMs: number) {
     this.#writer = writer;
-    this.#lateMs = Math.max(2 * electionMs, MIN_STUCK_MS);
+    this.#lateMs = Math.max(2 * electionMs, MIN_SLOW_MS);
   }
 
   get condition(): RaftStatus['disk'] {
@@ -23,14 +26,15 @@ export class DiskWatch {
   }
 
   /**
-   * Whether the disk is full, or the same batch was overdue at two consecutive checks. The second check rules out a
-   * process pause during which the write completed unnoticed. The delay is harmless while the other servers form a quorum.
+   * A delay counts if the same batch was overdue at two consecutive checks. The second check rules out a process pause
+   * during which the write completed unnoticed. The delay is harmless while the other servers form a quorum.
    */
-  checkIsStuck(): boolean {
+  check(): StorageCondition {
     const { condition } = this;
-    if (condition === 'full') return true;
+    if (condition === 'full') return 'stuck';
     const isLateStill = condition === 'stalled' && this.#lateBatch === this.#writer.batch;
     this.#lateBatch = condition === 'stalled' ? this.#writer.batch : undefined;
-    return isLateStill;
+    if (!isLateStill) return 'ok';
+    return this.#writer.behindMs() >= STUCK_MS ? 'stuck' : 'slow';
   }
 }

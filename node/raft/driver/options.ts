@@ -129,7 +129,8 @@ export function coreLimits(maxEntriesPerAppend: number): CoreLimits {
   return {
     maxEntriesPerAppend,
     maxBytesPerAppend: MIB,
-    maxInflightAppends: 32,
+    // Five seconds of batches at the longest batch delay, so that a slow disk does not keep entries from a follower's memory.
+    maxInflightAppends: 256,
     // Well below the unsent bytes at which a connection is closed.
     maxInflightBytes: 8 * MIB,
     maxUncommittedBytes: 64 * MIB,

@@ -323,8 +323,8 @@ export class RaftDriver implements RaftNode {
   #checkStorage(): void {
     const running = this.#running;
     if (running === undefined) return;
-    const isStuck = running.disk.checkIsStuck();
-    if (isStuck !== running.core.state.storage.isStuck) this.#step({ kind: 'storage', isStuck });
+    const condition = running.disk.check();
+    if (condition !== running.core.state.storage.condition) this.#step({ kind: 'storage', condition });
   }
 
   #dispatchNotice(running: Running, notice: Notice): void {
@@ -355,7 +355,7 @@ export class RaftDriver implements RaftNode {
         if (notice.kind === 'storage-stuck' || !notice.isTransfer) this.#options.replication?.failedOver();
         return;
       case 'transfer-aborted':
-        this.#requests.transferAborted();
+        this.#requests.transferAborted(notice.isTimeoutNowSent ? 'unknown' : 'no');
         return;
       default:
         return;

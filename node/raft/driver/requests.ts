@@ -3,7 +3,7 @@
  */
 
 import { SlotMap } from '../../../shared/collections/slots.ts';
-import { ConsulError, refused } from '../../../shared/errors.ts';
+import { type Applied, ConsulError, refused } from '../../../shared/errors.ts';
 import type { RaftCore } from '../core/core.ts';
 import { asIndex } from '../core/entry.ts';
 import type { Outcome } from '../core/input.ts';
@@ -150,9 +150,10 @@ export class Requests {
     for (const read of waiting) if (read.index <= appliedIndex) read.waiter.resolve(appliedIndex);
   }
 
-  transferAborted(): void {
+  /** @param applied 'unknown' if the target was told to campaign, and may still win */
+  transferAborted(applied: Applied): void {
     for (const waiting of this.#transfers)
-      waiting.reject(new ConsulError('timeout', 500, 'leadership transfer timeout', { applied: 'no' }));
+      waiting.reject(new ConsulError('timeout', 500, 'leadership transfer timeout', { applied }));
     this.#transfers = [];
   }
 

@@ -3,7 +3,7 @@
  */
 
 import type { Clock, Random } from '../../../shared/env.ts';
-import { randomInt } from '../../../shared/env.ts';
+import { randomInt, sleep } from '../../../shared/env.ts';
 import type { AppendFile, Disk } from '../wal/disk.ts';
 
 interface SimulatedFile {
@@ -44,6 +44,7 @@ export class SimulatedDisk {
   #limitBytes: number | undefined;
   #isStuck = false;
   readonly #stuck: (() => void)[] = [];
+  #syncDelayMs: readonly [number, number] | undefined;
 
   constructor(options: SimulatedDiskOptions) {
     this.#options = options;
@@ -72,6 +73,11 @@ export class SimulatedDisk {
   unstick(): void {
     this.#isStuck = false;
     for (const resume of this.#stuck.splice(0)) resume();
+  }
+
+  /** Each sync takes a random time in this range, also after a crash. Undefined ends the fault. */
+  delaySyncs(rangeMs: readonly [min: number, max: number] | undefined): void {
+    this.#syncDelayMs = rangeMs;
   }
 
   /** Contents as readers see them, for assertions and for damaging them. */
@@ -140,8 +146,15 @@ export class SimulatedDisk {
         }),
       rename: (from, to) => call(() => this.#change((names) => renameIn(names, from, to))),
       remove: (path) => call(() => this.#change((names) => removeIn(names, path))),
-      syncDirectory: (directory) => call(() => this.#syncDirectory(directory)),
+      syncDirectory: (directory) => this.#sync(epoch, () => this.#syncDirectory(directory)),
     };
+  }
+
+  #sync<T>(epoch: number, action: () => T | Promise<T>): Promise<T> {
+    if (this.#syncDelayMs === undefined) return this.#call(epoch, action);
+    const [minMs, maxMs] = this.#syncDelayMs;
+    const { clock, random } = this.#options;
+    return sleep(clock, minMs + random.next() * (maxMs - minMs)).then(() => this.#call(epoch, action));
   }
 
   #call<T>(epoch: number, action: () => T | Promise<T>): Promise<T> {
@@ -192,7 +205,7 @@ export class SimulatedDisk {
     };
     const sync = () => {
       const synced = file.current;
-      return this.#call(epoch, () => {
+      return this.#sync(epoch, () => {
         this.#countSync(path);
         const makeDurable = () => {
           if (synced.length > file.durable.length) file.durable = synced;

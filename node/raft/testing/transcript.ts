@@ -73,8 +73,9 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   snapshot: (t, [id = '', index = '0']) => t.snapshot(t.actor(id), Number(index)),
   /** `installed n3`: completes the pending snapshot installation. */
   installed: (t, [id = '']) => t.installed(t.actor(id)),
-  /** `disk n1 stuck` or `disk n1 works` */
-  disk: (t, [id = '', what]) => t.step(id, { kind: 'storage', isStuck: what === 'stuck' }),
+  /** `disk n1 slow`, `disk n1 stuck` or `disk n1 works` */
+  disk: (t, [id = '', what]) =>
+    t.step(id, { kind: 'storage', condition: what === 'slow' || what === 'stuck' ? what : 'ok' }),
   /** `apply n1 held` or `apply n1 resumed`. Otherwise `ready` first applies all committed entries. */
   apply: (t, [id = '', what]) => void t.isApplyHeld[what === 'held' ? 'add' : 'delete'](id),
   unreachable: (t, [id = '', peer = '']) => t.step(id, { kind: 'unreachable', id: asNodeId(peer) }),

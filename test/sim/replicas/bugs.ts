@@ -77,8 +77,8 @@ export const BUGS: readonly ReplicaBug[] = [
   ]),
   bug('diverged-keeps-leading', 'altered-leader', /leads/, [
     'raft/core/storage-health',
-    'if (isDiverged) relinquishLeadership(state);',
-    '',
+    "condition === 'stuck' || state.isDiverged",
+    "condition === 'stuck'",
   ]),
   bug('diverged-campaigns', 'altered-follower', /leads/, ['raft/core/election', 'state.isDiverged', 'false']),
   bug('minority-wins', 'two-altered', /minority|false alarm/, [
