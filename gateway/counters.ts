@@ -13,7 +13,7 @@ export class Counter<Label extends string> extends Map<Label, number> {
   }
 }
 
-const ERROR_KINDS = ['not-sent', 'broken', 'timeout', 'abandoned', 'over-limit'] as const;
+const ERROR_KINDS = ['not-sent', 'broken', 'timeout', 'abandoned', 'over-limit', 'connection-limit'] as const;
 
 /** Name, label, unit, description and the label's values. */
 const COUNTERS = {

@@ -48,7 +48,8 @@ export function ready(services: Dependencies): Handler {
     c.header(TIME_HEADER, String(Math.floor(clock.nowMs())));
     if (isReady) return c.text('ready\n');
     c.header(CERTIFICATE_ERROR_HEADER, certificateError(services));
-    return c.text(`${poller.isTokenRejected() ? TOKEN_REJECTED : 'no leader is known'}\n`, 503);
+    const reason = poller.isTokenRejected() ? TOKEN_REJECTED : poller.connectionLimitError();
+    return c.text(`${reason ?? 'no leader is known'}\n`, 503);
   };
 }
 

@@ -4,6 +4,8 @@ import { interruptionPacer } from '../../shared/async/burst-pacer.ts';
 import type { TokenBucket } from '../../shared/async/token-bucket.ts';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import type { Env } from '../../shared/env.ts';
+import { messageOf } from '../../shared/errors.ts';
+import { collect } from '../../shared/http/body.ts';
 import { requestMemory } from '../../shared/http/request-memory.ts';
 import type { Counters } from '../counters.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
@@ -15,6 +17,7 @@ import { type RecentLatencies, SlowAgents } from './latencies.ts';
 import { type AbandonReason, isMovable, type NodePool, type PoolNode } from './node-pool.ts';
 import { awaitsServers } from './outage.ts';
 import type { PoolPoller } from './pool-poller.ts';
+import { connectionLimitText, isRefusedConnection } from './refused-connection.ts';
 import { type Dispatch, longestWaitMs, type PoolRequest } from './request.ts';
 import { isFailure, isLeadershipLost } from './retry-rules.ts';
 import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
@@ -53,6 +56,7 @@ export interface Attempt extends PoolRequest {
 
 /** Profiles and snapshots can have a long time to first byte. */
 const STREAM_TIMEOUT_MS = 600_000;
+const MAX_REFUSAL_BYTES = 4096;
 
 /** Blocking queries and streams each occupy a connection unless it is multiplexed. */
 export function isBlockingQuery({ kind }: PoolRequest): boolean {
@@ -70,7 +74,7 @@ function limitMs({ kind, body, limitMs: givenMs }: PoolRequest, settings: Gatewa
  * to the agent's circuit breaker.
  */
 export function overTransport(upstream: Upstream): Dispatch<Attempt> {
-  const { transport, pool, poller, settings, isLongRunning, clock } = upstream;
+  const { transport, pool, poller, settings, isLongRunning, clock, counters } = upstream;
   const health = healthRecorder(upstream);
   const pacer = interruptionPacer(clock);
   // Workers cancel a request without running its callbacks, so there it leaves no count or callback in the pool.
@@ -80,6 +84,17 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
     if (!isBlocking) return;
     node.blockingQueries += load;
     requestMemory.addWaits(load);
+  };
+  /** An agent at its limit is not ejected, because it still serves the connections that it has. */
+  const throwIfRefused = async (node: PoolNode, given: UpstreamResponse): Promise<UpstreamResponse> => {
+    const response = await withShortBody(given);
+    if (isRefusedConnection(response)) {
+      node.refusedAtMs = clock.monotonicMs();
+      counters.upstreamErrors.add('connection-limit');
+      throw new UpstreamError('connection-limit', connectionLimitText(node.url));
+    }
+    health.responded(node, undefined);
+    return response;
   };
   return (request) => {
     const { node, kind, cancel, method, target, headers, requestId, digest, body } = request;
@@ -128,6 +143,7 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
     });
     return pending.then(
       (response) => {
+        if (response.status === 429) return throwIfRefused(node, response).finally(() => settle(false));
         settle(!isBuffered(response));
         health.responded(node, startedMs);
         if (isBuffered(response)) return isFailure(response) ? noteLostLeadership(node, response) : response;
@@ -143,6 +159,15 @@ export function overTransport(upstream: Upstream): Dispatch<Attempt> {
 }
 
 const NOOP = (): void => undefined;
+
+/** Buffers the error text of a request for a stream, such as a snapshot. */
+async function withShortBody(response: UpstreamResponse): Promise<UpstreamResponse> {
+  try {
+    return { ...response, body: await collect(response.body, MAX_REFUSAL_BYTES) } as UpstreamResponse;
+  } catch (error) {
+    throw new UpstreamError('broken', messageOf(error), error);
+  }
+}
 
 /** Turns a throw into a rejection, so that the attempt's load is released. */
 function send(transport: Transport, url: string, request: UpstreamRequest): Promise<UpstreamResponse> {

@@ -34,6 +34,8 @@ export interface PoolNode {
   hasResponded: boolean;
   /** Why its latest poll failed; '' unless it did. */
   pollError: string;
+  /** The monotonic time at which it last refused a request's connection at its per-address limit. */
+  refusedAtMs: number;
   /** Monotonic time until which it counts as cut off from the leader. See `leader-contact.ts`. */
   cutOffUntilMs: number;
   /** In-flight requests. */
@@ -336,6 +338,7 @@ function newNode(url: string): PoolNode {
     deaths: 0,
     hasResponded: false,
     pollError: '',
+    refusedAtMs: Number.NEGATIVE_INFINITY,
     isDraining: false,
     isProconsul: false,
     hasLevel7: false,

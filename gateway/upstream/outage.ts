@@ -4,6 +4,7 @@ import { type Clock, sleep, type Timer, until } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
 import type { NodePool, PoolNode } from './node-pool.ts';
 import type { Get } from './pool-listing.ts';
+import { isRefusedConnection } from './refused-connection.ts';
 import type { SavedPool } from './saved-pool.ts';
 import { UpstreamError } from './transport.ts';
 
@@ -86,10 +87,13 @@ export function createOutageDetector({
   };
   const probe = async (node: PoolNode): Promise<void> => {
     pending.add(node);
-    const status = await get(node.url, PROBE_TARGET).then(({ status }) => status, unreachable);
+    const response = await get(node.url, PROBE_TARGET).catch(unreachable);
     pending.delete(node);
     if (isStopped) return;
-    if (status < 500) {
+    const isRefused = response !== undefined && isRefusedConnection(response);
+    // A server at its connection limit neither begins nor ends an outage.
+    if (isRefused && node.role === 'server' && !isOutage) isServed = true;
+    if (response !== undefined && response.status < 500 && !isRefused) {
       isRelayed = node.role === 'client' && (isRelayed || !isServed);
       settle(true);
       return;
@@ -167,7 +171,7 @@ export function awaitsServers({ role }: PoolNode, { kind }: UpstreamError, outag
   return role === 'client' && kind === 'timeout' && outage.isDegraded();
 }
 
-function unreachable(error: unknown): number {
+function unreachable(error: unknown): undefined {
   if (!(error instanceof UpstreamError)) throw error;
-  return 503;
+  return undefined;
 }

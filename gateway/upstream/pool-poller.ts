@@ -17,6 +17,7 @@ import { abandonRequests, isUsable, markDead, type NodePool, type PoolNode } fro
 import { awaitsServers, createOutageDetector, type OutageDetector, type OutageState } from './outage.ts';
 import { type Get, listPool, type PoolListing } from './pool-listing.ts';
 import { Presence } from './presence.ts';
+import { connectionLimitText, isRefusedConnection } from './refused-connection.ts';
 import { createSavedCluster, createSavedPool } from './saved-pool.ts';
 import { isOverLimit, type PoolStore, type Transport, UpstreamError } from './transport.ts';
 
@@ -40,6 +41,8 @@ export interface PoolPoller extends OutageState {
   hasLeader(): boolean;
   /** Whether the last poll got no listing, and an agent did not know the gateway's token. */
   isTokenRejected(): boolean;
+  /** The error text if the last poll found no leader, and an agent refused it at its connection limit. */
+  connectionLimitError(): string | undefined;
   /** Whether the agents run Consul, which lacks Proconsul's internal endpoints. */
   isPlainConsul(): boolean;
   /** Whether the agents are known to run Proconsul. Before the first listing, neither this nor `isPlainConsul` holds. */
@@ -105,6 +108,7 @@ interface Polling extends PoolPollerOptions {
   readonly restrict: RestrictListing;
   readonly isStopped: () => boolean;
   readonly onTokenRejected: () => void;
+  readonly onRefused: (url: string) => void;
   readonly outage: OutageDetector;
   readonly survey: ClusterSurvey | undefined;
   /** Undefined on Workers, which do not poll in the background. */
@@ -123,6 +127,9 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     survey: given.cluster && new ClusterSurvey({ ...given, cluster: given.cluster, get: getAnywhere }),
     isStopped: () => isStopped,
     onTokenRejected: () => rejections++,
+    onRefused: (url) => {
+      refusal = { text: connectionLimitText(url) };
+    },
     presence: given.isLongRunning
       ? new Presence(given.name ?? randomUuid(given.random), given.pollMs)
       : undefined,
@@ -150,6 +157,9 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   let hasLeader = false;
   let rejections = 0;
   let isTokenRejected = false;
+  /** A new object for each refused poll. */
+  let refusal: { readonly text: string } | undefined;
+  let limitError: string | undefined;
   const open: PendingPolls = new Map();
   /** The last known leader, and when it became unresponsive or stepped down. */
   let leader: PoolNode | undefined;
@@ -179,15 +189,18 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     startedAtMs = clock.monotonicMs();
     if (savedCluster !== undefined && latest === undefined) cluster?.resume(await savedCluster.load());
     const earlierRejections = rejections;
+    const earlierRefusal = refusal;
     const listing =
       (isLeaderDoubted && (await askFollower())) ||
       (await pollAgents(options, options.isLongRunning ? open : new Map()));
     if (!listing?.hasLeader && (await survey(false))) return poll();
     isTokenRejected = listing === undefined && rejections > earlierRejections;
+    limitError = listing?.hasLeader || refusal === earlierRefusal ? undefined : refusal?.text;
     if (listing === undefined) {
       if (wasReachable && !isStopped)
         logger.error('failed to list the pool from any agent', {
           tried: pool.nodes().length,
+          ...(limitError !== undefined && { error: limitError }),
           ...(isTokenRejected && { error: TOKEN_REJECTED }),
         });
       wasReachable = false;
@@ -314,6 +327,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     commonHeaders: () => latest?.commonHeaders ?? [],
     hasLeader: () => hasLeader,
     isTokenRejected: () => isTokenRejected,
+    connectionLimitError: () => limitError,
     isOutage: outage.isOutage,
     isDegraded: () => outage.isDegraded() || !hasLeader || isElecting(),
     waitFor: outage.waitFor,
@@ -388,6 +402,7 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
     const get: Get = async (url, target) => {
       const response = await send(url, target);
       if (options.token !== '' && isUnknownToken(response)) options.onTokenRejected();
+      if (isRefusedConnection(response)) options.onRefused(url);
       return response;
     };
     const listing = await listPool(node.url, seeds, get, fanOutWidth(options.transport));

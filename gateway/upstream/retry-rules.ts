@@ -65,6 +65,7 @@ export function verdictOf(failure: Failure, replay: Replay): Verdict {
     case 'over-limit':
       return 'answer';
     case 'not-sent':
+    case 'connection-limit':
       return replay === 'never' ? 'answer' : 'elsewhere';
     case 'broken':
     case 'timeout':
@@ -85,7 +86,7 @@ export async function isLeadershipLost(response: UpstreamResponse): Promise<bool
 /** Whether something may have been applied although the attempt failed. */
 export function mayHaveApplied(failure: Failure): boolean {
   if (failure.kind === 'answer') return isInterrupted(failure.text);
-  return failure.kind !== 'not-sent' && failure.kind !== 'over-limit';
+  return failure.kind !== 'not-sent' && failure.kind !== 'over-limit' && failure.kind !== 'connection-limit';
 }
 
 function isInterrupted(text: string): boolean {

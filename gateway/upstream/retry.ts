@@ -94,6 +94,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     let deadlineMs = startedMs + retryForMs;
     let last: Outcome | undefined;
     let isTainted = false;
+    let refusal: UpstreamError | undefined;
     let attempts = 0;
     let failedNode: PoolNode | undefined;
     let freeResends = FREE_RESENDS;
@@ -124,6 +125,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
           last = await outcomeOf(response);
         } catch (error) {
           if (!(error instanceof UpstreamError)) throw error;
+          if (error.kind === 'connection-limit') refusal = error;
           last = { error, failure: { kind: error.kind } };
         }
         tried.add(sent.node);
@@ -150,7 +152,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
       if (kind.isRead && cancel.isCancelled) break;
       if (!isImmediate) tried.clear();
     }
-    return conclude(request, last, tried, isTainted);
+    return conclude(request, last, tried, isTainted, refusal);
   };
 
   // Nearly every first attempt succeeds, and needs none of the loop's state.
@@ -203,12 +205,14 @@ function hasUntried(pool: NodePool, tried: ReadonlySet<PoolNode>, nowMs: number)
  * Returns the last response if there is one, and otherwise throws an error with the cause and a remedy.
  *
  * @param isTainted whether a failed attempt may have been applied
+ * @param refusal the last refusal at an agent's connection limit, which explains more than another agent's being down
  */
 function conclude(
   { kind: { replay } }: PoolRequest,
   last: Outcome | undefined,
   tried: ReadonlySet<PoolNode>,
   isTainted: boolean,
+  refusal: UpstreamError | undefined,
 ): UpstreamResponse {
   const isUnknown = isTainted && replay !== 'always';
   const where = [...tried].map(({ url }) => url).join(', ');
@@ -226,6 +230,8 @@ function conclude(
     });
   }
   if (isUnknown) throw outcomeUnknown(where, cause);
+  if (refusal !== undefined)
+    throw new ConsulError('rate-limited', 503, `${refusal.message} Nothing was changed.`, { cause: refusal });
   if (cause?.kind === 'over-limit')
     throw new ConsulError('rate-limited', 503, OVER_LIMIT, { cause, applied: 'no' });
   const reason = cause === undefined ? '' : ` (last error: ${cause.message})`;

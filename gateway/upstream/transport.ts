@@ -33,8 +33,15 @@ export interface UpstreamRequest {
  * - `timeout`: the first-byte timeout elapsed; the request may have been applied.
  * - `abandoned`: the gateway aborted it, because the client disconnected or the agent was reported dead.
  * - `over-limit`: not sent, because the Workers invocation has used up its subrequests. No agent is at fault.
+ * - `connection-limit`: the agent refused the connection at its per-address limit, without reading the request.
  */
-export type UpstreamErrorKind = 'not-sent' | 'broken' | 'timeout' | 'abandoned' | 'over-limit';
+export type UpstreamErrorKind =
+  | 'not-sent'
+  | 'broken'
+  | 'timeout'
+  | 'abandoned'
+  | 'over-limit'
+  | 'connection-limit';
 
 export class UpstreamError extends Error {
   override readonly name = 'UpstreamError';

@@ -1,11 +1,13 @@
 /** The multiplexed transport: one connection per agent, with plain HTTP as the fallback. */
 
+import type { Duplex } from 'node:stream';
 import { Agent, type buildConnector } from 'undici';
 import { BurstPacer } from '../../shared/async/burst-pacer.ts';
 import { Slots } from '../../shared/collections/slots.ts';
 import type { Clock, Timer } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { collect } from '../../shared/http/body.ts';
+import { CONNECTION_LIMIT_HEADER, TOO_MANY_CONNECTIONS } from '../../shared/http/connection-limit.ts';
 import { REQUEST_ID_HEADER } from '../../shared/http/request-id.ts';
 import { Connection, MAX_STREAMS } from '../../shared/wire/connection.ts';
 import type { WireError } from '../../shared/wire/frames.ts';
@@ -19,6 +21,7 @@ import {
 } from '../../shared/wire/http.ts';
 import type { StreamListener } from '../../shared/wire/stream.ts';
 import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
+import { isRefusedConnection } from './refused-connection.ts';
 import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
 export interface WireTransportOptions {
@@ -59,6 +62,16 @@ interface AgentLink {
 
 /** The close reason when an agent sends a normal HTTP response to the upgrade. */
 const HTTP_ONLY = new Error('the agent speaks HTTP only');
+
+/** The close reason when an agent is at its connection limit. Each waiting request gets the agent's response. */
+class Refused extends Error {
+  readonly response: UpstreamResponse;
+
+  constructor(response: UpstreamResponse) {
+    super('the agent refused the connection');
+    this.response = response;
+  }
+}
 
 /** A request's first-byte deadline. */
 interface Deadline {
@@ -159,6 +172,7 @@ export function createWireTransport(options: WireTransportOptions): Transport {
             abandon = own;
           };
           if (error?.cause === HTTP_ONLY) resolve(fallback.send(baseUrl, { ...request, onStart }));
+          else if (error?.cause instanceof Refused) resolve(error.cause.response);
           else if (error !== undefined) reject(upstreamError(error));
         },
       };
@@ -210,14 +224,15 @@ export function createWireTransport(options: WireTransportOptions): Transport {
       },
     });
     connections.add(connection);
-    const request = { origin: baseUrl, path: UPGRADE_PATH, protocol: UPGRADE_PROTOCOL, signal: ended.signal };
-    dispatcher.upgrade(request).then(
-      ({ socket }) => connection.start(socket),
-      (error: Error) => {
-        const isRefused = error.message === 'bad upgrade';
-        if (isRefused) link.httpUntilMs = clock.monotonicMs() + UPGRADE_RETRY_MS;
-        connection.close(isRefused ? HTTP_ONLY : error);
+    upgrade(dispatcher, baseUrl, ended.signal).then(
+      (result) => {
+        if (!('status' in result)) return connection.start(result);
+        // Plain HTTP would need even more connections.
+        if (isRefusedConnection(result)) return connection.close(new Refused(result));
+        link.httpUntilMs = clock.monotonicMs() + UPGRADE_RETRY_MS;
+        connection.close(HTTP_ONLY);
       },
+      (error: Error) => connection.close(error),
     );
     return connection;
   };
@@ -254,6 +269,52 @@ export function createWireTransport(options: WireTransportOptions): Transport {
       await fallback.close();
     },
   };
+}
+
+/**
+ * Like undici's `upgrade`, which does not report what the agent sent instead.
+ *
+ * @returns the socket, or the agent's response. Only that of a 429 has its body, or the start of it
+ */
+function upgrade(dispatcher: Agent, origin: string, signal: AbortSignal): Promise<Duplex | UpstreamResponse> {
+  return new Promise((resolve, reject) => {
+    let body: Uint8Array = EMPTY;
+    let abort = (): void => undefined;
+    const decline = (status: number): void => resolve({ status, headers: [], body });
+    dispatcher.dispatch(
+      {
+        origin,
+        method: 'GET',
+        path: UPGRADE_PATH,
+        upgrade: UPGRADE_PROTOCOL,
+        headers: [CONNECTION_LIMIT_HEADER, 'report'],
+      },
+      {
+        onRequestStart(controller) {
+          abort = () => controller.abort(signal.reason ?? HTTP_ONLY);
+          if (signal.aborted) abort();
+          else signal.addEventListener('abort', abort);
+        },
+        onRequestUpgrade(_controller, _status, _headers, socket) {
+          signal.removeEventListener('abort', abort);
+          resolve(socket);
+        },
+        onResponseStart(_controller, status) {
+          if (status === 429) return;
+          decline(status);
+          abort();
+        },
+        onResponseData(_controller, chunk) {
+          body = Buffer.concat([body, chunk]);
+          if (body.length < TOO_MANY_CONNECTIONS.length) return;
+          decline(429);
+          abort();
+        },
+        onResponseEnd: () => decline(429),
+        onResponseError: (_controller, error) => reject(error),
+      },
+    );
+  });
 }
 
 /** Adds the HTTP framing header, on which the agent's size errors depend. */

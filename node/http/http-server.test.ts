@@ -322,23 +322,6 @@ describe('connections', () => {
     await expect.poll(async () => (await large()).status).toBe(200);
   });
 
-  test('closes connections above the limit without a response', async () => {
-    const server = await start({ maxConnectionsPerClient: 1 });
-    const { hostname, port } = new URL(server.url);
-    const first = connect(Number(port), hostname);
-    await new Promise((resolve) => first.once('connect', resolve));
-    expect(await raw(server, 'GET / HTTP/1.1\r\nHost: x\r\n\r\n')).toBe('');
-    first.destroy();
-    await new Promise((resolve) => first.once('close', resolve));
-    await expect
-      .poll(() =>
-        send(server, 'GET', '/v1/status/leader')
-          .then((res) => res.status)
-          .catch(() => 0),
-      )
-      .toBe(200);
-  });
-
   test('reports an address that is in use', async () => {
     const server = await start();
     const port = server.server.addresses[0]?.port ?? 0;

@@ -1,7 +1,10 @@
 /** The agent's HTTP server: wires the listeners to the dispatcher and handles graceful shutdown. */
 
+import { CONNECTION_LIMIT_SETTING } from '../../shared/http/connection-limit.ts';
 import { AgentCache } from '../cache/agent-cache.ts';
+import { defineMetric } from '../lib/metric-definitions.ts';
 import type { JsonReply } from '../rpc/backend.ts';
+import { limitReporter } from '../rpc/listener.ts';
 import { BlockingQueryTracker } from './blocking-query-tracker.ts';
 import { createDispatcher, type Dispatcher } from './dispatch.ts';
 import { acceptGateways } from './gateways.ts';
@@ -13,6 +16,12 @@ import { openWorkerListeners } from './workers/workers.ts';
 export type { HttpServer, HttpServerOptions } from './options.ts';
 
 const DEFAULT_GRACE_MS = 5000;
+const LIMIT_REFUSALS = defineMetric(
+  'counter',
+  'api.connection_limit.refused',
+  'connections',
+  'HTTP connections and held requests refused at `limits.http_max_conns_per_client`.',
+);
 
 /**
  * Binds all addresses, or none.
@@ -27,6 +36,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   let dispatcher = createDispatcher(ROUTER, dependencies, config, lifetime);
   const dispatch: Dispatcher['dispatch'] = (incoming, response) => dispatcher.dispatch(incoming, response);
   const gateways = acceptGateways(dispatch, clock, dependencies.log);
+  const refusals = dependencies.metrics?.counter(LIMIT_REFUSALS);
   const listening: ListenersOptions = {
     listen,
     settings: config,
@@ -34,6 +44,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     tls,
     dispatch,
     openGateway: (socket, firstBytes) => gateways.open(socket, firstBytes),
+    onLimit: limitReporter(CONNECTION_LIMIT_SETTING, dependencies.log, clock, () => refusals?.add()),
   };
   const listeners: Listeners = await (threads > 0
     ? openWorkerListeners(

@@ -8,6 +8,7 @@ import { countAcceptedConnection } from '../../shared/async/accepted-connections
 import type { Clock, Timer } from '../../shared/env.ts';
 import { joinHostPort, listenError } from '../../shared/formats/go-errors.ts';
 import { plainAddress } from '../../shared/formats/ip.ts';
+import { CONNECTION_LIMIT_SETTING } from '../../shared/http/connection-limit.ts';
 import { HOLD_PREFIX } from '../../shared/http/held-requests.ts';
 import { inOrder } from '../../shared/http/http-pipelining.ts';
 import { bindTcp, ignoreAcceptErrors } from '../../shared/node/bind-tcp.ts';
@@ -22,6 +23,7 @@ import { enableFastPath } from './http1-exchange.ts';
 import { enableHttps, type Http2Sessions } from './https.ts';
 import type { Incoming, Outgoing, PeerAddress } from './message.ts';
 import type { BoundAddress, HttpConfig, ListenAddress } from './options.ts';
+import { refusedConnections } from './refused-connections.ts';
 import { writeResponse } from './respond.ts';
 import { listenAtPath } from './unix-socket.ts';
 
@@ -37,6 +39,8 @@ export interface ListenersOptions {
   readonly dispatch: (incoming: Incoming, response: Outgoing) => void;
   /** Takes over the connection of a gateway. */
   readonly openGateway: (socket: Duplex & PeerAddress, firstBytes: Buffer) => void;
+  /** Called for each connection or held request that is refused at the per-address limit. */
+  readonly onLimit: (address: string) => void;
   /** The shared connection counter, if several threads listen on the same addresses. */
   readonly sharing?: { readonly count: CountConnections };
 }
@@ -53,7 +57,7 @@ export interface Listeners {
 }
 
 const TCP_KEEP_ALIVE_MS = 15_000;
-const TOO_MANY_HELD = 'Too many held requests from this address. Raise limits.http_max_conns_per_client.';
+const TOO_MANY_HELD = `Too many held requests from this address. Raise ${CONNECTION_LIMIT_SETTING}.`;
 
 /**
  * Binds all addresses, or none.
@@ -63,12 +67,13 @@ const TOO_MANY_HELD = 'Too many held requests from this address. Raise limits.ht
 export async function openListeners(options: ListenersOptions): Promise<Listeners> {
   const { clock, listen, openGateway, settings, sharing, tls } = options;
   const connections = new ConnectionLimit(settings.maxConnectionsPerClient, sharing?.count);
+  const refused = refusedConnections(tls, clock);
   const dispatch: ListenersOptions['dispatch'] = (incoming, response) => {
-    const isAdmitted =
-      !incoming.url?.startsWith(HOLD_PREFIX) ||
-      connections.admitHeld(response, plainAddress(incoming.socket.remoteAddress ?? ''));
-    if (isAdmitted) options.dispatch(incoming, response);
-    else writeResponse(response, 429, ['Connection', 'close'], TOO_MANY_HELD, TOO_MANY_HELD.length);
+    if (!incoming.url?.startsWith(HOLD_PREFIX)) return options.dispatch(incoming, response);
+    const address = plainAddress(incoming.socket.remoteAddress ?? '');
+    if (connections.admitHeld(response, address)) return options.dispatch(incoming, response);
+    options.onLimit(address);
+    writeResponse(response, 429, ['Connection', 'close'], TOO_MANY_HELD, TOO_MANY_HELD.length);
   };
   // If the upgrade path is blocked, gateways get the usual 403 and fall back to plain HTTP.
   const acceptsGateways = !settings.blockEndpoints.some((prefix) => UPGRADE_PATH.startsWith(prefix));
@@ -99,10 +104,16 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     // As in Go, idle connections have no timeout. TCP keepalive detects dead ones and the limit bounds the
     // rest.
     server.keepAliveTimeout = 0;
-    server.on('connection', (socket) => {
+    // A refused connection must never reach a parser, which could serve its request.
+    const accepting = server.listeners('connection');
+    server.removeAllListeners('connection').on('connection', (socket) => {
       countAcceptedConnection();
-      // A connection above the limit is closed without a response.
-      if (!connections.admit(socket, plainAddress(socket.remoteAddress ?? ''))) socket.destroy();
+      const address = plainAddress(socket.remoteAddress ?? '');
+      if (connections.admit(socket, address)) for (const accept of accepting) accept.call(server, socket);
+      else {
+        options.onLimit(address);
+        refused.refuse(socket, isSecure === true);
+      }
     });
     server.on('clientError', rejectMalformedRequest);
     return server;
@@ -113,7 +124,10 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     setMaxConnectionsPerClient(limit) {
       connections.limit = limit;
     },
-    close: (graceMs) => closeAll(servers, http2, fastPaths, clock, graceMs),
+    close(graceMs) {
+      refused.destroyAll();
+      return closeAll(servers, http2, fastPaths, clock, graceMs);
+    },
   };
 }
 

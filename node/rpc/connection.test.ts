@@ -429,8 +429,17 @@ describe('the listener', () => {
   });
 
   test('enforces the per-client connection limit', async () => {
-    const listener = await listen(echo, { maxConnectionsPerClient: 2 });
-    for (const expected of [true, true, false]) expect(await isServed(listener)).toBe(expected);
+    const records: LogRecord[] = [];
+    const sink = { wants: (level) => level === 'WARN', write: (record) => void records.push(record) };
+    let refusals = 0;
+    const listener = await listen(echo, {
+      maxConnectionsPerClient: 2,
+      log: createLogger('rpc', [sink], () => 0),
+      onLimit: () => refusals++,
+    });
+    for (const expected of [true, true, false, false]) expect(await isServed(listener)).toBe(expected);
+    expect(refusals).toBe(2);
+    expect(records).toMatchObject([{ fields: { setting: 'limits.rpc_max_conns_per_client' } }]);
   });
 
   async function isServed(listener: RpcListener): Promise<boolean> {

@@ -29,6 +29,8 @@ export interface RpcListenerOptions {
   readonly afterRead?: () => void;
   /** Per source address; default 100 (limits.rpc_max_conns_per_client). */
   readonly maxConnectionsPerClient?: number;
+  /** Called for each connection that is closed at that limit. */
+  readonly onLimit?: () => void;
   /** Default 5000 (limits.rpc_handshake_timeout). */
   readonly handshakeTimeoutMs?: number;
   /** Defaults to TCP. */
@@ -109,9 +111,15 @@ export async function listenForRpc(options: RpcListenerOptions): Promise<RpcList
     if (afterRead !== undefined) socket.on('data', afterRead);
   }
 
-  const { close, port } = await network.listen(bindAddress, options.port, accept, (socket) =>
-    limit.admit(socket, plainAddress(socket.remoteAddress ?? '')),
+  const reportRefusal = limitReporter('limits.rpc_max_conns_per_client', log, env.clock, () =>
+    options.onLimit?.(),
   );
+  const { close, port } = await network.listen(bindAddress, options.port, accept, (socket) => {
+    const address = plainAddress(socket.remoteAddress ?? '');
+    const isAdmitted = limit.admit(socket, address);
+    if (!isAdmitted) reportRefusal(address);
+    return isAdmitted;
+  });
   const disconnect = (): void => {
     for (const connection of [...connections]) connection.close();
   };
@@ -134,6 +142,21 @@ export async function listenForRpc(options: RpcListenerOptions): Promise<RpcList
   };
 }
 
+/** Counts each refusal at a per-address limit, and logs it at most once a minute for each address. */
+export function limitReporter(
+  setting: string,
+  log: Logger,
+  clock: Clock,
+  count: () => void,
+): (address: string) => void {
+  const limiter = new RefusalLogLimiter(clock);
+  return (address) => {
+    count();
+    if (limiter.shouldLog(address))
+      log.warn('refusing connections of a client that has too many open', { from: address, setting });
+  };
+}
+
 /** Limits open connections per address. */
 export class ConnectionLimit {
   /** 0 and below: no limit. */
@@ -152,8 +175,12 @@ export class ConnectionLimit {
   admit(socket: Pick<AcceptedSocket, 'on'>, address: string): boolean {
     if (address === '') return true;
     const open = this.#count(address, 1);
-    socket.on('close', () => this.#count(address, -1));
-    return this.limit <= 0 || open <= this.limit || open - this.#count(`held ${address}`, 0) <= this.limit;
+    const isAdmitted =
+      this.limit <= 0 || open <= this.limit || open - this.#count(`held ${address}`, 0) <= this.limit;
+    // A refused connection may stay open for its response, and must not cause further refusals.
+    if (isAdmitted) socket.on('close', () => this.#count(address, -1));
+    else this.#count(address, -1);
+    return isAdmitted;
   }
 
   /**

@@ -115,6 +115,7 @@ export class ServerLifecycle {
       log: log.named('rpc'),
       network: this.#network,
       maxConnectionsPerClient: this.#options.rpcMaxConnsPerClient,
+      onLimit: () => this.#running?.core.metrics.refusedConnections.add(),
       handshakeTimeoutMs: this.#options.rpcHandshakeTimeoutMs,
       // Under load, one turn reads from every agent's connection, which can outlast the election timeout.
       afterRead: () => this.#running?.core.raft.sendOverdueHeartbeats(),

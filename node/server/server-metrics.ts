@@ -31,6 +31,7 @@ export interface ServerMetrics {
   readonly crossDatacenter: Counter;
   readonly connections: Counter;
   readonly raftConnections: Counter;
+  readonly refusedConnections: Counter;
   readonly fsmSnapshot: Sample;
   restored(elapsedMs: number): void;
   /** Time of a command in the state machine; undefined when it is not measured. */
@@ -187,6 +188,12 @@ const CONNECTIONS = defineMetric(
   'connections',
   'Connections to the RPC port that completed their handshake.',
 );
+const REFUSED_CONNECTIONS = defineMetric(
+  'counter',
+  'rpc.connection_limit.refused',
+  'connections',
+  'RPC connections closed at `limits.rpc_max_conns_per_client`.',
+);
 const RAFT_CONNECTIONS = defineMetric(
   'counter',
   'rpc.raft_handoff',
@@ -243,6 +250,7 @@ export function createServerMetrics(metrics: Metrics): ServerMetrics {
     crossDatacenter: metrics.counter(CROSS_DATACENTER),
     connections: metrics.counter(CONNECTIONS),
     raftConnections: metrics.counter(RAFT_CONNECTIONS),
+    refusedConnections: metrics.counter(REFUSED_CONNECTIONS),
     fsmSnapshot: metrics.sample(FSM_SNAPSHOT),
     restored(elapsedMs) {
       restoreMs = elapsedMs;

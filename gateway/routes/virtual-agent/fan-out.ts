@@ -13,6 +13,7 @@ import {
 } from '../../http/message.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
 import type { NodePool } from '../../upstream/node-pool.ts';
+import { recentRefusal } from '../../upstream/refused-connection.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
 import { allAgents, liveAgents, nameOf, type SendToAgent } from './agents.ts';
 import { gather } from './gather.ts';
@@ -68,7 +69,7 @@ export function createFanOut(
     const { responses, behind, superseded } = await gather(sendTo, width, nodes, request);
     const given = responses.filter((response) => response !== undefined);
     const [first] = given;
-    if (first === undefined) return textResponse(503, NO_AGENT_REACHABLE);
+    if (first === undefined) return textResponse(503, recentRefusal(pool, nowMs()) ?? NO_AGENT_REACHABLE);
     const chosen = choose(given, superseded.filter(({ status }) => status !== 404).map(textOf)) ?? first;
     const headers = [...chosen.headers];
     const missing = [...nodes.filter((_, i) => responses[i] === undefined), ...behind, ...ejected].map(

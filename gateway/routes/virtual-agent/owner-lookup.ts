@@ -10,6 +10,7 @@ import type { Upstream } from '../../upstream/attempt.ts';
 import { fanOutWidth } from '../../upstream/connection-limits.ts';
 import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
 import { settlesWithin } from '../../upstream/outage.ts';
+import { recentRefusal } from '../../upstream/refused-connection.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
 import { agentHas, internalRequest, liveAgents, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
 import { isFiltered } from './fan-out.ts';
@@ -67,6 +68,8 @@ export interface OwnerResult {
   readonly refusal?: UpstreamResponse;
   /** The servers or an agent could not be asked, so finding no owner does not mean that there is none. */
   readonly isIncomplete?: boolean;
+  /** Names the connection limit, if an agent has refused the gateway during an incomplete lookup. */
+  readonly limitError?: string | undefined;
 }
 
 export type FindOwner = (query: OwnerQuery) => Promise<OwnerResult>;
@@ -134,7 +137,8 @@ export function createOwnerLookup(
       nowMs() < deadlineMs && !caller.cancel.isCancelled && !poller.isOutage(settings.retryDeadlineMs);
     for (;;) {
       const found = await findOnce(query);
-      if (!found.isStalled || found.agents.length > 0 || !mayWait()) return found;
+      if (!found.isStalled || found.agents.length > 0 || !mayWait())
+        return found.isIncomplete ? { ...found, limitError: recentRefusal(pool, nowMs()) } : found;
       const nextMs = nowMs() + ASK_AGENTS_MS;
       do await sleep(clock, RECHECK_MS);
       while (poller.isOutage() && nowMs() < nextMs && mayWait());

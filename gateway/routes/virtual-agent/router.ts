@@ -146,7 +146,7 @@ export function lookupFailure(call: IdCall, found: OwnerResult): UpstreamRespons
   if (found.isForbidden) return found.refusal ?? FORBIDDEN;
   if (found.outsider !== undefined && found.agents.length === 0)
     call.warn(`Agent ${JSON.stringify(found.outsider)}, outside the gateway's pool, has this ID.`);
-  return found.isIncomplete && found.agents.length === 0 ? lookupFailed(call) : undefined;
+  return found.isIncomplete && found.agents.length === 0 ? lookupFailed(call, found) : undefined;
 }
 
 export function reassignmentPending({ kind, id }: IdCall): ConsulError {
@@ -155,7 +155,8 @@ export function reassignmentPending({ kind, id }: IdCall): ConsulError {
 }
 
 /** A response rather than an error, because the lookup has already retried where that can help. */
-function lookupFailed({ kind, id }: IdCall): UpstreamResponse {
+function lookupFailed({ kind, id }: IdCall, { limitError }: OwnerResult): UpstreamResponse {
+  if (limitError !== undefined) return textResponse(503, `${limitError} Nothing was changed.`);
   const text = `Could not determine the agent of ${kind} ${JSON.stringify(id)}, because servers or agents are unavailable. Nothing was changed.`;
   return textResponse(503, text);
 }

@@ -192,6 +192,7 @@ async function run(): Promise<void> {
       }
     },
     openGateway: relayGateway,
+    onLimit: (address) => postToMain({ kind: 'limited', address }),
     sharing: { count },
   });
   parentPort?.on('message', (message: ToHttpWorker) => {

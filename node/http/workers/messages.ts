@@ -55,6 +55,7 @@ export type ToHttpWorker =
 export type FromHttpWorker =
   | WorkerLifecycleMessage
   | { readonly kind: 'refused' }
+  | { readonly kind: 'limited'; readonly address: string }
   | { readonly kind: 'served'; readonly requests: readonly CacheHits[] }
   /** Carries the `shared/wire` connection for forwarded requests. */
   | { readonly kind: 'requests'; readonly port: MessagePort }

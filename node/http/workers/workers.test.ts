@@ -225,13 +225,17 @@ describe.runIf(canSharePorts)('HTTP worker threads', () => {
   });
 
   test('share the per-address connection limit', async () => {
-    const server = await start({ maxConnectionsPerClient: 3 });
+    const metrics = new Metrics();
+    const server = await start({ maxConnectionsPerClient: 3 }, { metrics });
     const { hostname, port } = new URL(server.url);
     const open = () => createConnection({ host: hostname, port: Number(port) }).on('error', () => undefined);
     const sockets = Array.from({ length: 8 }, open);
-    const closed = () => sockets.filter((socket) => socket.destroyed || socket.readableEnded).length;
-    for (const socket of sockets) socket.resume();
-    await eventually(async () => closed() === 5, 'all above the limit to be closed');
+    const responses = [];
+    for (const socket of sockets) socket.once('data', (bytes) => responses.push(String(bytes).slice(0, 12)));
+    await eventually(() => responses.length === 5, 'all above the limit to get a response');
+    expect(new Set(responses)).toEqual(new Set(['HTTP/1.1 429']));
+    const counter = () => metrics.report().Counters.find(({ Name }) => Name.endsWith('limit.refused'));
+    await eventually(() => counter()?.Count === 5, 'the main thread to count them');
     for (const socket of sockets) socket.destroy();
   });
 

@@ -88,6 +88,9 @@ export async function openWorkerListeners(
       case 'refused':
         requestMemory.onRefusal?.();
         break;
+      case 'limited':
+        options.onLimit(message.address);
+        break;
       case 'served':
         for (const served of message.requests) options.served(served);
         break;

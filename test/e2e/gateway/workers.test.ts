@@ -1,70 +1,28 @@
 /** The Workers build in workerd, Cloudflare's own runtime, in front of real agents. */
 
-import { type ChildProcess, spawn } from 'node:child_process';
-import { copyFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import type { Readable } from 'node:stream';
-import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { GATEWAY_PROGRAM } from '../../../launch/programs.ts';
 import { request } from '../../../shared/testing/request.ts';
 import { cli, startAgent, type TestAgent, temporaryFolder, waitForLeader } from '../agent-process.ts';
-
-const WORKER_BUNDLE = GATEWAY_PROGRAM.replace('server.js', 'worker.js');
-const WORKERD = fileURLToPath(new URL('../../../node_modules/.bin/workerd', import.meta.url));
+import { type RunningWorker, startWorker } from '../workerd.ts';
 
 const folder = temporaryFolder();
 let agent: TestAgent;
-let workerd: ChildProcess;
+let worker: RunningWorker;
 let url: string;
 
 beforeAll(async () => {
   agent = await startAgent(folder.path, 'behind-workers', ['-server', '-bootstrap']);
   await waitForLeader(agent);
-  copyFileSync(WORKER_BUNDLE, join(folder.path, 'worker.js'));
-  writeFileSync(join(folder.path, 'config.capnp'), workerdConfig(agent.url));
-  workerd = spawn(WORKERD, ['serve', join(folder.path, 'config.capnp'), '--control-fd=3'], {
-    stdio: ['ignore', 'inherit', 'inherit', 'pipe'],
-  });
-  url = `http://127.0.0.1:${await listeningPort(workerd.stdio[3] as Readable)}`;
+  // With this maximum upstream wait, a short blocking query spans several upstream requests.
+  worker = await startWorker(folder.path, { GATEWAY_NODES: agent.url, GATEWAY_LEG: '300ms' });
+  ({ url } = worker);
 });
 
 afterAll(async () => {
-  const exited = new Promise((resolve) => workerd?.once('exit', resolve));
-  workerd?.kill('SIGKILL');
-  await exited;
+  await worker?.[Symbol.asyncDispose]();
   await agent?.process.stop('SIGKILL');
   folder.remove();
 });
-
-/** The maximum upstream wait is 300 ms, so that a short blocking query spans several upstream requests. */
-function workerdConfig(nodes: string): string {
-  return `using Workerd = import "/workerd/workerd.capnp";
-const config :Workerd.Config = (
-  services = [
-    (name = "gateway", worker = .gateway),
-    (name = "agents", network = (allow = ["private", "local"])),
-  ],
-  sockets = [(name = "http", address = "127.0.0.1:0", http = (), service = "gateway")],
-);
-const gateway :Workerd.Worker = (
-  modules = [(name = "worker", esModule = embed "worker.js")],
-  compatibilityDate = "2026-06-01",
-  compatibilityFlags = ["enable_request_signal"],
-  bindings = [(name = "GATEWAY_NODES", text = "${nodes}"), (name = "GATEWAY_LEG", text = "300ms")],
-  globalOutbound = "agents",
-);
-`;
-}
-
-/** workerd reports its ports as JSON lines on the control descriptor. */
-async function listeningPort(control: Readable): Promise<number> {
-  for await (const chunk of control) {
-    const port = /"port":(\d+)/.exec(String(chunk))?.[1];
-    if (port !== undefined) return Number(port);
-  }
-  throw new Error('workerd ended before it listened');
-}
 
 test('serves a registration, a catalog query and a DoH lookup', async () => {
   const body = JSON.stringify({ Name: 'web', Port: 80, Address: '10.1.2.3' });
