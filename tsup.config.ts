@@ -6,6 +6,7 @@ import { NOTICES_FILE } from './node/cli/license-notices.ts';
 import { collectNotices, formatNotices, type Notices } from './packaging/notices.ts';
 import { sourceDateSeconds } from './packaging/source-date.ts';
 import { UI_FILE_TYPES } from './shared/http/ui-bundle.ts';
+import { REQUIREMENTS } from './shared/model/api/requirements.ts';
 
 mkdirSync('dist', { recursive: true });
 const notices: Notices = new Map();
@@ -71,6 +72,14 @@ await build({
       name: 'separate-readers',
       setup: ({ onResolve }) =>
         onResolve({ filter: /apply\/preview\.ts$/ }, () => ({ path: './readers.js', external: true })),
+    },
+    {
+      // The declarations that this table derives from would bring along every schema.
+      name: 'evaluate-requirements',
+      setup: ({ onLoad }) =>
+        onLoad({ filter: /api[\\/]requirements\.ts$/ }, () => ({
+          contents: `export const REQUIREMENTS = ${JSON.stringify(REQUIREMENTS)};`,
+        })),
     },
     {
       // Only the API reference shows these descriptions, which would add 2 kB to the compressed bundle.

@@ -4,6 +4,8 @@ import { CallerTable } from '../shared/callers/caller-table.ts';
 import type { Timer } from '../shared/env.ts';
 import type { UiFiles } from '../shared/http/ui-bundle.ts';
 import type { Logger } from '../shared/log.ts';
+import { OPERATIONS } from '../shared/model/api/operations.ts';
+import { lacks } from '../shared/model/api/support.ts';
 import { MAX_BATCH_READS } from '../shared/model/read-batch.ts';
 import type { MetricFamily } from '../shared/telemetry/telemetry-export.ts';
 import { createDnsResolvers, type DnsResolvers } from './cache/dns-resolvers.ts';
@@ -169,7 +171,7 @@ export function createServices(runtime: Runtime): Services {
 /** The dispatcher for one Workers invocation that makes many reads. */
 function invocationReads(live: Dispatch, { transport, poller, clock }: Upstream): Dispatch {
   const limited = withinInvocationLimit(live, transport.maxConcurrency ?? Number.POSITIVE_INFINITY, clock);
-  return poller.isPlainConsul() ? limited : batchReads(limited, clock);
+  return lacks(poller.backend(), OPERATIONS.internalBatch.origin) ? limited : batchReads(limited, clock);
 }
 
 function prometheusRouteOf(

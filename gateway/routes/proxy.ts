@@ -1,11 +1,15 @@
 /** The catch-all route: `/v1/agent/*` goes to the virtual agent, and everything else through the caches to the pool. */
 
+import { warningHeaders } from '../../shared/http/warning-header.ts';
+import { absenceText, type Backend, lacks } from '../../shared/model/api/support.ts';
 import { type AddressBlocks, addressOf } from '../http/caller.ts';
 import { exchangeOf, executionContextOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
+import { findOperation } from '../http/find-operation.ts';
 import { CLIENT_ADDRESS_HEADER, requestHeaders } from '../http/headers.ts';
 import { type HeaderList, headerOf, textResponse, type UpstreamResponse } from '../http/message.ts';
 import type { Route } from '../http/route.ts';
+import { splitTarget } from '../http/target.ts';
 import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, kindOf, type PoolRequest, poolRequest, withWait } from '../upstream/request.ts';
@@ -28,7 +32,7 @@ type ClientRequest = Pick<Exchange, 'method' | 'target' | 'headers' | 'clientAdd
 const LONG_QUEUE_MS = 1000;
 
 export function proxy(services: Dependencies): Route {
-  const { cached, isLongRunning, lookups, settings } = services;
+  const { cached, isLongRunning, lookups, poller, settings } = services;
   const toPoolRequest = poolRequests(settings.trustedProxies);
   return (c) => {
     const exchange = exchangeOf(c);
@@ -48,8 +52,23 @@ export function proxy(services: Dependencies): Route {
     // Lets a write finish on Workers after its client has disconnected.
     if (!isLongRunning && !request.kind.isRead)
       executionContextOf(c)?.waitUntil(Promise.allSettled([pending]));
-    return pending.then((response) => respond(exchange, response));
+    return pending.then((response) =>
+      respond(exchange, withAbsenceWarning(response, request, poller.backend())),
+    );
   };
+}
+
+/** Consul's 404 for an operation that it lacks may have no body, and would read as an empty result. */
+function withAbsenceWarning(
+  response: UpstreamResponse,
+  { method, target }: PoolRequest,
+  backend: Backend,
+): UpstreamResponse {
+  if (response.status !== 404 && response.status !== 405) return response;
+  const { origin, path } = findOperation(method, splitTarget(target).path ?? '') ?? {};
+  if (origin === undefined || !lacks(backend, origin)) return response;
+  const warning = warningHeaders([`${method} ${path}: ${absenceText(backend, origin)}`]);
+  return { ...response, headers: [...response.headers, ...warning] };
 }
 
 /** Sends a `/v1/agent/*` request as the proxy would, for routes that call an agent on a client's behalf. */

@@ -1,9 +1,9 @@
 /** Sends this gateway's member report to the leader: its presence, clock, conditions and counts. */
 
-import { isEndpointUnsupported } from '../../shared/callers/busiest.ts';
 import { pause, repeat, type Timer } from '../../shared/env.ts';
 import type { ConditionKind } from '../../shared/members/conditions.ts';
 import { sendAsConsumerReport, toStatus, toWarnings } from '../../shared/members/released-reports.ts';
+import { isEndpointUnsupported } from '../../shared/model/api/support.ts';
 import { CONSUMER_REPORT_PATH } from '../../shared/model/consumers.ts';
 import { GATEWAY_STATUS_PATH, STATUS_INTERVAL_MS } from '../../shared/model/gateway-status.ts';
 import { GATEWAY_WARNINGS_PATH } from '../../shared/model/gateway-warnings.ts';

@@ -32,6 +32,17 @@ export class ApiError extends Error {
   }
 }
 
+/** The cluster lacks the request's operation. */
+export class AbsenceError extends ApiError {
+  /** Why, as a clause. */
+  readonly absence: string;
+
+  constructor(absence: string, status = 404) {
+    super(status, absence);
+    this.absence = absence;
+  }
+}
+
 export const NO_LEADER = 'No cluster leader';
 
 export interface ApiRequest {
@@ -160,6 +171,7 @@ export interface Explanation {
 /** Turns an API error into a title and advice for the user. */
 export function explain(error: ApiError): Explanation {
   const { status, message } = error;
+  if (error instanceof AbsenceError) return plain('Not available', '');
   if (status === 0)
     return outage('No response', 'The agent cannot be reached from this browser. Is it running?');
   if (/ACL support disabled/i.test(message)) return plain('ACLs are disabled', 'All requests are allowed.');

@@ -6,6 +6,7 @@ import { messageOf } from '../../shared/errors.ts';
 import { addressPath, parseAddress } from './address.ts';
 import { ConfirmationDialog } from './components/dialogs.tsx';
 import { BackgroundWrites } from './instance-editing/writer.tsx';
+import { Support } from './live/support.ts';
 import { createWatches } from './live/watches.ts';
 import { type Confirmation, type Scope, ScopeContext } from './scope.ts';
 import { isPaletteKey, onKey } from './shell/keyboard.ts';
@@ -105,13 +106,16 @@ export function Root({ root, apiPrefix, env }: RootProps) {
     return () => timer.cancel();
   }, [notice, undoUrl, env]);
 
-  const api = useMemo(() => createWatches(call, env), [call, env]);
+  const [support] = useState(() => new Support());
+  const [backend, setBackend] = useState(support.backend);
+  const api = useMemo(() => createWatches(support.guard(call), env), [call, env, support]);
   useEffect(() => api.close, [api]);
 
   const scope = useMemo(
     (): Scope => ({
       call: api.call,
       watch: api.watch,
+      backend,
       dc: address.dc,
       origin: location.origin + apiPrefix,
       clock: env.clock,
@@ -136,7 +140,7 @@ export function Root({ root, apiPrefix, env }: RootProps) {
       confirm: setConfirmation,
       announce: setNotice,
     }),
-    [api, address.dc, go, place.search, place.hash, root, apiPrefix, env, unsaved],
+    [api, backend, address.dc, go, place.search, place.hash, root, apiPrefix, env, unsaved],
   );
 
   const signOut = () =>
@@ -147,6 +151,10 @@ export function Root({ root, apiPrefix, env }: RootProps) {
     );
   const isLockedOut = state.kind === 'anonymous' && state.isLockedOut;
   const showsPages = state.kind !== 'loading' && !isLockedOut;
+  useLayoutEffect(
+    () => (showsPages ? support.follow(call, env.clock, () => setBackend(support.backend)) : undefined),
+    [showsPages, support, call, env],
+  );
   const problem =
     failure || (state.kind === 'anonymous' && state.hasExpired ? 'Your sign-in has expired.' : '');
   const isExpired = state.kind === 'expired';

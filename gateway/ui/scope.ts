@@ -3,7 +3,9 @@
 import { type ComponentChildren, createContext } from 'preact';
 import { useContext, useEffect, useLayoutEffect, useMemo, useReducer, useState } from 'preact/hooks';
 import type { Clock } from '../../shared/env.ts';
-import type { ApiRequest, ApiResponse, CallApi } from './api.ts';
+import { REQUIREMENTS } from '../../shared/model/api/requirements.ts';
+import { absenceText, type Backend, lacks } from '../../shared/model/api/support.ts';
+import { AbsenceError, type ApiRequest, type ApiResponse, type CallApi } from './api.ts';
 import type { Editing } from './kv/kv-editing.ts';
 import type { Live } from './live/live.ts';
 
@@ -11,7 +13,9 @@ export interface Scope {
   readonly dc: string;
   /** `http://127.0.0.1:8500`, for command lines that the user may copy. */
   readonly origin: string;
+  /** Fails with `AbsenceError` if the cluster lacks the operation. So do watches. */
   readonly call: CallApi;
+  readonly backend: Backend;
   /** Starts a watch. Pages call it through `useLive`. Its identity changes with the token. */
   readonly watch: <T>(
     request: ApiRequest,
@@ -74,6 +78,13 @@ export function useLive<T>(request: ApiRequest, read: (response: ApiResponse) =>
   // Close synchronously to free the blocking-query slot for other watches.
   useLayoutEffect(() => () => live.close(), [live]);
   return live;
+}
+
+/** Returns the error that an operation would fail with, if the cluster is known to lack it. */
+export function useAbsence(operation: keyof typeof REQUIREMENTS): AbsenceError | undefined {
+  const { backend } = useScope();
+  const needed = REQUIREMENTS[operation];
+  return needed && lacks(backend, needed) ? new AbsenceError(absenceText(backend, needed)) : undefined;
 }
 
 /** Returns the time in Unix milliseconds and re-renders the component every `everyMs`. */

@@ -27,8 +27,8 @@ export interface PoolNode {
   /** See `ListedAgent`. */
   isDraining: boolean;
   isProconsul: boolean;
-  hasLevel7: boolean;
-  hasLevel8?: boolean;
+  /** Its protocol level; 0 for Consul and before the first listing. */
+  level: number;
   circuit: Circuit;
   /** Whether it has ever responded to this process. */
   hasResponded: boolean;
@@ -262,8 +262,7 @@ export class NodePool {
     node.role = agent.role;
     node.isDraining = agent.isDraining === true;
     node.isProconsul = agent.isProconsul === true;
-    node.hasLevel7 = agent.hasLevel7 === true;
-    node.hasLevel8 = agent.hasLevel8 === true;
+    node.level = agent.level ?? 0;
     node.isLeader = agent.isLeader && agent.isAlive;
     if (!agent.isAlive) markDead(node);
     node.isAlive = agent.isAlive;
@@ -341,8 +340,7 @@ function newNode(url: string): PoolNode {
     refusedAtMs: Number.NEGATIVE_INFINITY,
     isDraining: false,
     isProconsul: false,
-    hasLevel7: false,
-    hasLevel8: false,
+    level: 0,
     circuit: CLOSED,
     cutOffUntilMs: Number.NEGATIVE_INFINITY,
     outstanding: 0,

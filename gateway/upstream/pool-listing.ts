@@ -2,6 +2,13 @@
 
 import { inParallel } from '../../shared/async/in-parallel.ts';
 import { CLUSTER_HEADER, type ClusterReport, parseReport } from '../../shared/cluster-identity.ts';
+import {
+  type Backend,
+  backendOfPool,
+  backendWithoutPool,
+  POOL_PATH,
+} from '../../shared/model/api/support.ts';
+import { levelOfRelease, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
 import { type HeaderList, headerOf, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
 import { UpstreamError } from './transport.ts';
 
@@ -17,10 +24,8 @@ export interface ListedAgent {
   readonly isDraining?: boolean;
   /** It relays heartbeats and honours `CLAIM_HEADER`, unlike Consul. */
   readonly isProconsul?: boolean;
-  /** It accepts patches and `PassingStatusCodes`. */
-  readonly hasLevel7?: boolean;
-  /** It honours `move-checks`. */
-  readonly hasLevel8?: boolean;
+  /** What its release supports. Undefined for Consul. */
+  readonly level?: ProtocolLevel;
   /** The ID of its cluster. */
   readonly cluster?: string;
   /** A filter of the names of the floating services that it keeps from a lost cluster. */
@@ -39,6 +44,8 @@ export interface PoolListing {
   readonly isHidden?: boolean;
   /** It comes from the pool endpoint. */
   readonly isProconsul?: boolean;
+  /** Undefined if the responses do not show what the agents run. */
+  readonly backend?: Backend | undefined;
   /** The sender's cluster. Consul reports none. */
   readonly cluster?: ClusterReport | undefined;
   /** The name and node ID of the agent that sent the listing. */
@@ -54,7 +61,7 @@ export interface PoolListing {
  */
 export type Get = (url: string, target: string) => Promise<UpstreamResponse>;
 
-export const POOL_PATH = '/v1/internal/proconsul/pool';
+export { POOL_PATH };
 
 /** Longer listings are truncated. */
 const MAX_AGENTS = 10_000;
@@ -74,12 +81,17 @@ export async function listPool(
   if (response.status === 404) return listPlainConsul(seeds, get, width);
   // Never downgrade from HTTPS to HTTP.
   const isSecure = seeds.some((seed) => seed.startsWith('https:'));
-  const listing = response.status === 200 ? parsePool(jsonOf(response), isSecure) : undefined;
+  const json = response.status === 200 ? jsonOf(response) : undefined;
+  const listing = parsePool(json, isSecure);
+  const backend = backendOfPool(
+    json,
+    headerOf(response.headers, 'x-consul-results-filtered-by-acls') === 'true',
+  );
   const cluster = parseReport(headerOf(response.headers, CLUSTER_HEADER));
   // An agent always lists itself, so an empty listing was filtered by ACLs.
   if (listing?.agents.length === 0)
-    return { ...(await listPlainConsul(seeds, get, width)), isHidden: true, cluster };
-  return listing && { ...listing, cluster, commonHeaders: commonHeadersOf(response) };
+    return { ...(await listPlainConsul(seeds, get, width)), isHidden: true, backend, cluster };
+  return listing && { ...listing, backend, cluster, commonHeaders: commonHeadersOf(response) };
 }
 
 /**
@@ -98,14 +110,12 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
     if (typeof status !== 'string' || typeof httpAddress !== 'string') return [];
     const address = URL.parse(String(isSecure ? httpsAddress : httpAddress));
     const url = address?.protocol === (isSecure ? 'https:' : 'http:') ? address.origin : '';
-    const version = String(entry.version ?? '');
     const traits = {
       ...(typeof entry.cluster === 'string' && { cluster: entry.cluster }),
       ...(typeof entry.orphans === 'string' && { orphans: entry.orphans }),
       ...(entry.isDraining === true && { isDraining: true }),
       isProconsul: true,
-      ...(!/^$|^0\.[1-6]\./.test(version) && { hasLevel7: true }),
-      ...(!/^$|^0\.[1-7]\./.test(version) && { hasLevel8: true }),
+      level: levelOfRelease(String(entry.version ?? '')),
     };
     return [{ name: node, role, url, isAlive: status === 'alive', isLeader: isLeader === true, ...traits }];
   });
@@ -125,11 +135,13 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
 /** Uses the configured agents as the pool, and identifies the leader by the host of its Raft address. */
 async function listPlainConsul(seeds: readonly string[], get: Get, width: number): Promise<PoolListing> {
   let commonHeaders: HeaderList | undefined;
+  let backend: Backend | undefined;
   // Each agent takes two requests.
   const described = await inParallel(seeds, Math.ceil(width / 2), async (url) => {
     try {
       const [self, leader] = await Promise.all([get(url, '/v1/agent/self'), get(url, '/v1/status/leader')]);
       commonHeaders ??= commonHeadersOf(leader);
+      backend ??= backendWithoutPool(jsonOf(leader));
       const config = fieldOf(jsonOf(self), 'Config');
       // Without permission for agent/self the name stays unknown; requests still work.
       const name = fieldOf(config, 'NodeName') ?? '';
@@ -152,6 +164,7 @@ async function listPlainConsul(seeds: readonly string[], get: Get, width: number
     })),
     hasLeader: described.some(({ leaderHost }) => leaderHost !== ''),
     isPlain: true,
+    backend,
     commonHeaders,
   };
 }

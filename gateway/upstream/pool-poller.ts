@@ -6,6 +6,7 @@
 import { IGNORED, LOOKUP_HEADER } from '../../shared/consumers/header.ts';
 import { type Clock, type Random, randomUuid, repeat, type Timer } from '../../shared/env.ts';
 import type { Logger } from '../../shared/log.ts';
+import { type Backend, UNKNOWN_BACKEND } from '../../shared/model/api/support.ts';
 import { credentials, type HeaderList, isUnknownToken, NO_BODY } from '../http/message.ts';
 import type { AwaitedServices } from './awaited-services.ts';
 import { admits } from './circuit-breaker.ts';
@@ -43,7 +44,9 @@ export interface PoolPoller extends OutageState {
   isTokenRejected(): boolean;
   /** The error text if the last poll found no leader, and an agent refused it at its connection limit. */
   connectionLimitError(): string | undefined;
-  /** Whether the agents run Consul, which lacks Proconsul's internal endpoints. */
+  /** What the agents run, according to the last listing that showed it. */
+  backend(): Backend;
+  /** Whether the pool is only the configured agents: they run Consul, or hide the listing from the gateway's token. */
   isPlainConsul(): boolean;
   /** Whether the agents are known to run Proconsul. Before the first listing, neither this nor `isPlainConsul` holds. */
   isProconsul(): boolean;
@@ -151,6 +154,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   /** Stopping closes the transport, which fails a poll in flight. On Workers, the poller is never started. */
   let isStopped = false;
   let latest: PoolListing | undefined;
+  let backend = UNKNOWN_BACKEND;
   let startedAtMs = Number.NEGATIVE_INFINITY;
   let wasReachable = true;
   let unreachable: ReadonlySet<PoolNode> = new Set();
@@ -209,6 +213,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     }
     if (!wasReachable) logger.info('the pool is reachable again');
     wasReachable = true;
+    backend = listing.backend ?? backend;
     hasLeader = listing.hasLeader;
     if (hasLeader) outage.clear();
     savedCluster?.save(cluster?.known);
@@ -331,6 +336,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     isOutage: outage.isOutage,
     isDegraded: () => outage.isDegraded() || !hasLeader || isElecting(),
     waitFor: outage.waitFor,
+    backend: () => backend,
     isPlainConsul: () => !hasListed && latest?.isPlain === true,
     isProconsul: () => latest?.isProconsul === true,
     named: (headers) => presence?.named(headers) ?? headers,

@@ -1,12 +1,12 @@
 /** Sends an agent's member report, with its clock and counts, to the leader. */
 
-import { isEndpointUnsupported } from '../../shared/callers/busiest.ts';
 import type { LookupCounter } from '../../shared/consumers/lookup-counter.ts';
 import { startReporting } from '../../shared/consumers/reporter.ts';
 import type { Env, Timer } from '../../shared/env.ts';
 import { toConsulError } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { sendAsConsumerReport } from '../../shared/members/released-reports.ts';
+import { isEndpointUnsupported } from '../../shared/model/api/support.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import { isUnresolved } from '../acl/remote-tokens.ts';
 import type { Config } from '../config/config.ts';

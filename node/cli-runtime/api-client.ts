@@ -21,6 +21,14 @@ import { ConnectionError } from '../../shared/client/watch.ts';
 import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { dialError, isDialError, systemText, transportError } from '../../shared/formats/go-errors.ts';
+import {
+  absenceIn,
+  type ProbeResponse,
+  probeBackend,
+  requirementOf,
+  suggestsAbsence,
+  UNKNOWN_BACKEND,
+} from '../../shared/model/api/support.ts';
 import { readNamedFile, readPemFile } from '../../shared/node/text-file.ts';
 import type { FlagValue } from '../config/flags.ts';
 import { parseBool } from '../lib/parse-bool.ts';
@@ -29,6 +37,7 @@ import { stderrLog } from './stderr-log.ts';
 
 /** How many requests a command sends at once. */
 export const PARALLEL_REQUESTS = 16;
+const PROBE_TIMEOUT_MS = 5000;
 
 /**
  * Failures are `RequestError`s: `Unexpected response code: 500 (text)`, or a `ConnectionError` with
@@ -105,7 +114,32 @@ export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io:
     const response = await exchange(input);
     const status = response.statusCode ?? 0;
     if (status === 200 || input.accept?.includes(status)) return response;
-    throw responseError(status, await readBody(response));
+    throw await explained(input, responseError(status, await readBody(response)));
+  }
+
+  /** Says so if the request failed because the cluster lacks its operation. The class, status and reason stay. */
+  async function explained(input: OpenInput, error: RequestError): Promise<RequestError> {
+    const { reason, status } = error;
+    if (!suggestsAbsence(status, reason)) return error;
+    const needed = requirementOf(
+      (await import('../../shared/model/api/requirements.ts')).REQUIREMENTS,
+      input,
+    );
+    if (needed === undefined) return error;
+    // Without a response, the error is explained as that of an older release.
+    const backend = await probeBackend(probe).catch(() => undefined);
+    const absence = absenceIn(backend ?? UNKNOWN_BACKEND, needed, status, reason);
+    if (absence === undefined) return error;
+    // Other responses name what is missing, and on which agent.
+    const message = status === 404 ? `Unexpected response code: 404 (${absence})` : error.message;
+    return Object.assign(error, { absence, message });
+  }
+
+  async function probe(path: string, query: Query = {}): Promise<ProbeResponse> {
+    const options = { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) };
+    const response = await exchange({ method: 'GET', path, query, options });
+    const isPartial = response.headers['x-consul-results-filtered-by-acls'] === 'true';
+    return { status: response.statusCode ?? 0, text: (await readBody(response)).toString(), isPartial };
   }
 
   const transport: Transport = {

@@ -2,6 +2,7 @@
 
 import { batches } from '../../shared/catalog/transaction-batches.ts';
 import { RequestError } from '../../shared/client/transport.ts';
+import { isEndpointUnsupported, namingAbsence } from '../../shared/model/api/support.ts';
 import {
   type LedgerEntry,
   MIGRATION_PATH,
@@ -11,7 +12,6 @@ import {
   NO_MIGRATION,
 } from '../../shared/model/migration.ts';
 import type { Input } from '../../shared/model/schema.ts';
-import { UPGRADE_REQUIRED } from '../../shared/wire/protocol-level.ts';
 import type { ApiClient } from '../cli-runtime/api-client.ts';
 
 type Update = Input<typeof MigrationUpdate>;
@@ -34,7 +34,7 @@ export async function readMigration(client: ApiClient): Promise<Migration> {
   try {
     return await client.get<Migration>(MIGRATION_PATH, { consistent: true });
   } catch (error) {
-    if (isUnsupported(error)) return NO_MIGRATION;
+    if (isEndpointUnsupported(error)) return NO_MIGRATION;
     throw error;
   }
 }
@@ -44,8 +44,7 @@ export async function requireMigrationSupport(client: ApiClient): Promise<void> 
   try {
     await client.get(MIGRATION_PATH);
   } catch (error) {
-    if (!isUnsupported(error)) throw error;
-    throw new Error('-mirror needs Proconsul 0.4.0 or later on all servers of this cluster and on its agent');
+    throw namingAbsence('-mirror', error);
   }
 }
 
@@ -54,10 +53,6 @@ export async function updateMigration(client: ApiClient, update: Update): Promis
   const outcome = await client.write<MigrationOutcome>('PUT', MIGRATION_PATH, {}, update);
   if (outcome === 'superseded') throw new Superseded('another importer has taken over');
   return outcome === 'applied';
-}
-
-function isUnsupported(error: unknown): boolean {
-  return error instanceof RequestError && (error.status === 404 || error.reason.includes(UPGRADE_REQUIRED));
 }
 
 /**
@@ -86,7 +81,7 @@ export class Ledger {
       return new Ledger(entries, (update) => updateMigration(client, { ...update, ...fence }));
     } catch (error) {
       const isDenied = error instanceof RequestError && error.status === 403;
-      if (importer === undefined && (isDenied || isUnsupported(error))) return new Ledger();
+      if (importer === undefined && (isDenied || isEndpointUnsupported(error))) return new Ledger();
       throw error;
     }
   }

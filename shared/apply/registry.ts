@@ -3,6 +3,7 @@
 import { ASSIGNED_NODE_HEADER } from '../http/placement-headers.ts';
 import { identifiedChecks, idOf } from '../instances/canonical-definition.ts';
 import { unmanagedReason } from '../instances/unmanaged.ts';
+import { namingAbsence } from '../model/api/support.ts';
 import type { ServiceDefinition } from '../model/definitions.ts';
 import type { InstanceDefinition } from '../model/instance-definition.ts';
 
@@ -24,8 +25,6 @@ export interface RegisteredInstance extends InstanceDefinition {
 
 export const CATALOG_DEFINITIONS_PATH = '/v1/internal/proconsul/definitions';
 export const AGENT_DEFINITIONS_PATH = '/v1/agent/definitions';
-export const UNSUPPORTED =
-  'Managing instances needs Proconsul 0.3.0 or later on this agent and on every server.';
 
 /** The catalog compares IDs without regard to case. */
 export const idKey = ({ Definition }: InstanceDefinition): string => idOf(Definition).toLowerCase();
@@ -47,7 +46,7 @@ export async function readInstances(send: Send, id = ''): Promise<RegisteredInst
     ]);
     return mergeInstances(catalog, Object.values(local));
   } catch (error) {
-    throw statusOf(error) === 404 ? new Error(UNSUPPORTED) : error;
+    throw namingAbsence('Managing instances', error);
   }
 }
 

@@ -1,8 +1,6 @@
 /** Selects the busiest callers, and puts them into tables for the CLI and the web UI. */
 
-import { messageOf } from '../errors.ts';
 import type { ClusterLoad, Usage } from '../model/load.ts';
-import { UPGRADE_REQUIRED } from '../wire/protocol-level.ts';
 
 export interface LoadTable {
   readonly title: string;
@@ -59,16 +57,4 @@ export function loadTables({ Tokens, Addresses, Prefixes }: ClusterLoad): LoadTa
       rows: Prefixes.map((row) => [row.Prefix || '(no prefix)', `${row.Keys}`, kilo(row.Bytes)]),
     },
   ].filter(({ rows }) => rows.length > 0);
-}
-
-export const LOAD_NEEDS_UPGRADE = 'this needs Proconsul 0.6.0 or later on the agent and on every server';
-
-/** An older agent lacks the route, and an older server the RPC. */
-export function isEndpointUnsupported(error: unknown): boolean {
-  const message = messageOf(error);
-  return (
-    Object(error).status === 404 ||
-    message.includes("can't find method") ||
-    message.includes(UPGRADE_REQUIRED)
-  );
 }

@@ -1,6 +1,7 @@
 /** Puts a list of consumers into words, for the CLI and the web UI. */
 
 import { messageOf } from '../errors.ts';
+import { reasonOf } from '../model/api/support.ts';
 import type { Callers, Consumer, ConsumerList } from '../model/consumers.ts';
 
 const MAX_NAMED = 5;
@@ -53,11 +54,9 @@ export function coverageOf({ Since, Gaps }: ConsumerList, nowMs: number): string
   return [`Lookups are counted since ${Since} (${ageText(Since, nowMs)} ago).`, ...Gaps];
 }
 
-/** An agent before 0.5.0 lacks the route, and a server the RPC. */
+/** Why the consumers are unknown. */
 export function failureText(error: unknown): string {
-  if (messageOf(error).includes(COUNTING_OFF)) return COUNTING_OFF;
-  const isOld = Object(error).status === 404 || messageOf(error).includes("can't find method");
-  return isOld ? 'this needs Proconsul 0.5.0 or later on the agent and on every server' : messageOf(error);
+  return messageOf(error).includes(COUNTING_OFF) ? COUNTING_OFF : reasonOf(error);
 }
 
 /**

@@ -1,9 +1,10 @@
 /** Reads the previous values of the selected writes, and decides which can be restored. For the CLI and the web UI. */
 
-import { type Send, statusOf } from '../apply/registry.ts';
+import type { Send } from '../apply/registry.ts';
 import { parseUint64Json } from '../formats/uint64-json.ts';
 import { idOf } from '../instances/canonical-definition.ts';
 import { unmanagedReason } from '../instances/unmanaged.ts';
+import { namingAbsence } from '../model/api/support.ts';
 import type { NodeWithServiceList, Service } from '../model/catalog.ts';
 import type { HistoryEntry } from '../model/history.ts';
 import type { UndoItem, UndoStatus, UndoValue } from '../model/undo.ts';
@@ -49,7 +50,6 @@ export interface UndoPlan {
 
 export const UNDO_IS_OFF =
   'Undo is off, so the servers keep no previous values. Set undo_window = "24h" on every server. To restore from a backup, run proconsul undo -snapshot FILE.';
-const UNSUPPORTED = 'Undo needs Proconsul 0.6.0 or later on this agent and on every server.';
 const UNKNOWN_AUTHORS =
   'Some objects changed too often to tell whether this author wrote them. They are listed without -author.';
 const HISTORY_LIMIT = 1000;
@@ -57,7 +57,7 @@ const HISTORY_LIMIT = 1000;
 /** @throws Error if undo is off or unsupported, or a request fails */
 export async function readUndoPlan(send: Send, selectors: UndoSelectors): Promise<UndoPlan> {
   const items = await readJson<UndoItem[]>(send, '/v1/undo', selectors).catch((error: unknown) => {
-    throw statusOf(error) === 404 ? new Error(UNSUPPORTED) : error;
+    throw namingAbsence('Undo', error);
   });
   const candidates = items.filter(({ IsAuthorUnknown }) => !IsAuthorUnknown);
   const since = selectors.since || (items[0]?.Time ?? '');

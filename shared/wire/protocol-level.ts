@@ -19,5 +19,15 @@ export const BASE_LEVEL: ProtocolLevel = 2;
 /** The highest level that this release supports. */
 export const SUPPORTED_LEVEL: ProtocolLevel = 8;
 
+/** The level of an agent with this version. A version that is no release number counts as the current one. */
+export function levelOfRelease(version: string): ProtocolLevel {
+  if (version === '') return BASE_LEVEL;
+  if (!/^\d+\.\d+\./.test(version)) return SUPPORTED_LEVEL;
+  const reached = Object.values(FIRST_RELEASE).filter(
+    (first) => first.localeCompare(version, 'en', { numeric: true }) <= 0,
+  );
+  return Math.max(BASE_LEVEL, BASE_LEVEL + reached.length - 1) as ProtocolLevel;
+}
+
 /** Identifies a level error by its text, because 0.2.0 agents relay only the error codes that they know. */
 export const UPGRADE_REQUIRED = 'Upgrade required: ';

@@ -35,7 +35,7 @@ function setUp(options: Partial<HealthMetricsOptions> = {}) {
       agent.asked.push(target);
       return json(target.includes('peers') ? ['10.0.0.1:8300'] : []);
     },
-    poller: { hasLeader: () => true, isPlainConsul: () => false },
+    poller: { hasLeader: () => true, backend: () => ({ product: 'proconsul' }) },
     clock: agent.env.clock,
     ...options,
   });
@@ -141,7 +141,7 @@ test('lets other requests run while it renders a large catalog', async () => {
 
 test('serves the last state while the cluster has no leader', async () => {
   const read = async () => json(dump('passing'), ['X-Consul-Knownleader', 'false']);
-  const poller = { hasLeader: () => false, isPlainConsul: () => false };
+  const poller = { hasLeader: () => false, backend: () => ({ product: 'proconsul' }) };
   expect(await setUp({ read, poller }).scrape()).toMatch(/^consul_raft_leader 0$.*status="passing"} 1$/ms);
 });
 

@@ -8,6 +8,8 @@ import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { type Clock, sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { collect, concatChunks } from '../../../shared/http/body.ts';
+import { OPERATIONS } from '../../../shared/model/api/operations.ts';
+import { lacks } from '../../../shared/model/api/support.ts';
 import type { HealthCheck, HealthEntry } from '../../../shared/model/catalog.ts';
 import type { NodeInfo } from '../../../shared/model/ui.ts';
 import { CATALOG_DUMP_PATH } from '../../cache/cache-key.ts';
@@ -48,7 +50,7 @@ export interface HealthMetricsOptions {
   readonly concurrency: number;
   /** For the Raft peers and retired services, which have no blocking query. */
   readonly live: Dispatch;
-  readonly poller: Pick<PoolPoller, 'hasLeader' | 'isPlainConsul'>;
+  readonly poller: Pick<PoolPoller, 'backend' | 'hasLeader'>;
   readonly clock: Clock;
 }
 
@@ -83,7 +85,7 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
     const path = selection.isEverything ? CATALOG_DUMP_PATH : '/v1/catalog/nodes';
     const nodes = expectOk(await read(`${path}?${selection.datacenterQuery}`));
     const format: SeriesOptions = {
-      product: poller.isPlainConsul() ? 'consul' : 'proconsul',
+      product: poller.backend().product === 'consul' ? 'consul' : 'proconsul',
       metaKeys: parameters.getAll('meta'),
       isSummary: isSet(parameters, 'summary'),
     };
@@ -102,7 +104,7 @@ export function createHealthMetrics(options: HealthMetricsOptions): PrometheusRo
         : headerOf(nodes.headers, 'x-consul-knownleader') === 'true';
     const isUp = peerCount !== undefined;
     const retirements =
-      isUp && hasLeader && !poller.isPlainConsul()
+      isUp && hasLeader && !lacks(poller.backend(), OPERATIONS.internalUiRetirements.origin)
         ? await readRetirements(selection, credentials, selection.isEverything ? nodes.body : undefined)
         : [];
     const head = encoder.encode(

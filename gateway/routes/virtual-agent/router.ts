@@ -22,7 +22,10 @@ import type { UnlessSilent } from './silent-agents.ts';
 
 export interface VirtualAgentOptions extends RelayOptions {
   readonly transport: Pick<Transport, 'maxConcurrency'>;
-  readonly poller: Pick<PoolPoller, 'hasLeader' | 'isDegraded' | 'isPlainConsul' | 'isProconsul' | 'named'>;
+  readonly poller: Pick<
+    PoolPoller,
+    'backend' | 'hasLeader' | 'isDegraded' | 'isPlainConsul' | 'isProconsul' | 'named'
+  >;
   readonly find: FindOwner;
   /** Handles requests that any agent can serve. */
   readonly dispatch: Dispatch;
@@ -55,8 +58,8 @@ export interface Call {
 export interface IdCall extends Call {
   readonly kind: OwnedKind;
   readonly id: string;
-  /** Agents without this trait cannot serve the request, so they are the last choice. */
-  readonly needs?: 'hasLevel7' | 'hasLevel8' | undefined;
+  /** Agents below this protocol level cannot serve the request, so they are the last choice. */
+  readonly needs?: number | undefined;
 }
 
 const FORBIDDEN = textResponse(403, 'Permission denied');
@@ -93,13 +96,13 @@ export function chooseSubstitute(
 ): PoolNode | undefined {
   const hasNamesakes = isLimited && holders.length > 1;
   const usual = chooseOwner(router, call.id);
-  if (!hasNamesakes && (!call.needs || usual?.[call.needs])) return usual;
+  if (!hasNamesakes && (!call.needs || (usual?.level ?? 0) >= call.needs)) return usual;
   const others = router.pool
     .nodes()
     .filter((node) => ifUsable(router, node) && !holders.some((each) => each.node === node));
   if (hasNamesakes && others.length === 0) throw reassignmentPending(call);
   const ranked = byRendezvous(call.id, others, nameOf);
-  const capable = ranked.filter((node) => call.needs && node[call.needs]);
+  const capable = ranked.filter((node) => call.needs && node.level >= call.needs);
   return capable.find(({ isDraining }) => !isDraining) ?? capable[0] ?? (hasNamesakes ? ranked[0] : usual);
 }
 

@@ -143,7 +143,7 @@ function registerService(router: Router, call: Call): Promise<UpstreamResponse> 
     .map(({ check, serviceId }) => ({ id: fieldOf(check, 'CheckID'), serviceId }))
     .filter((claim) => claim.id !== '');
   const send = router.withKey((request) =>
-    register(router, { kind: 'service', id, request, warn, needs: needsLevel7 ? 'hasLevel7' : undefined }),
+    register(router, { kind: 'service', id, request, warn, needs: needsLevel7 ? 7 : undefined }),
   );
   return claimCheckIds(router, call, claims, (request) =>
     send(floating({ ...request, headers: router.poller.named(request.headers) })),

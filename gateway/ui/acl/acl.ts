@@ -114,7 +114,7 @@ function timeOf(json: unknown): number | undefined {
   return Date.parse(text(json)) || undefined;
 }
 
-/** Whether ACLs are enabled according to `/v1/agent/self`, or undefined while loading. A 403 implies that they are. */
+/** Whether ACLs are enabled according to `/v1/agent/self`, or undefined while loading. After a failure they count as enabled, which keeps the sign-in available. */
 export function useHasAcls(): boolean | undefined {
   const agent = useLive(
     { path: '/v1/agent/self', acceptedStatus: 403, everyMs: 600_000, isConfiguration: true },
@@ -123,5 +123,5 @@ export function useHasAcls(): boolean | undefined {
       return !isPermitted || record(record(JSON.parse(body)).DebugConfig).ACLsEnabled === true;
     },
   );
-  return agent.value ?? (agent.error === undefined ? undefined : false);
+  return agent.value ?? (agent.error === undefined ? undefined : true);
 }

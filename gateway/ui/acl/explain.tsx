@@ -2,7 +2,8 @@
 
 import { useState } from 'preact/hooks';
 import { explainPermission } from '../components/denial-reason.tsx';
-import { useScope } from '../scope.ts';
+import { Unread } from '../components/unread.tsx';
+import { useAbsence, useScope } from '../scope.ts';
 
 const RESOURCES = [
   'service',
@@ -26,6 +27,7 @@ export function Explain({ accessor }: { accessor?: string }) {
   const { call } = useScope();
   const [permission, setPermission] = useState({ Resource: 'service', Access: 'read', Segment: '' });
   const [explanation, setExplanation] = useState('');
+  const absence = useAbsence('aclExplain');
   const change = (part: Partial<typeof permission>) => {
     setPermission({ ...permission, ...part });
     setExplanation('');
@@ -37,6 +39,7 @@ export function Explain({ accessor }: { accessor?: string }) {
       await explainPermission(call, isUnnamed ? { ...permission, Segment: '' } : permission, accessor),
     );
   };
+  if (absence !== undefined) return <Unread of={{ 'permission checks': absence }} />;
   return (
     <form class="explain" onSubmit={submit}>
       <div class="controls">

@@ -7,7 +7,7 @@ import {
   instanceHealth,
 } from '../../../shared/model/instance-state.ts';
 import type { Check } from '../model.ts';
-import { useLive, useScope } from '../scope.ts';
+import { useScope } from '../scope.ts';
 
 export interface AssessedCheck extends Check {
   readonly state: InstanceState;
@@ -70,9 +70,7 @@ export function byUrgency(
   return compareStates(rank(a.state), rank(b.state));
 }
 
-/** A gateway may also serve the UI in front of Consul, which has no history endpoint. */
+/** Consul's checks have no pending state. */
 export function useProduct(): AgentProduct {
-  const { dc } = useScope();
-  const request = { path: '/v1/history', query: { dc, kind: 'leader', limit: 1 } };
-  return useLive(request, ({ isFound }) => (isFound ? 'proconsul' : 'consul')).value ?? 'proconsul';
+  return useScope().backend.product === 'consul' ? 'consul' : 'proconsul';
 }

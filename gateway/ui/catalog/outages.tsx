@@ -1,6 +1,7 @@
 /** The services that are down although no check shows it: removed while failing or in use, or pending for too long. */
 
 import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { COUNTING_OFF } from '../../../shared/consumers/describe.ts';
 import {
   type RemovedService,
   removalText,
@@ -9,22 +10,30 @@ import {
 import { isCurrent, OUTAGES_PATH } from '../../../shared/health/outages.ts';
 import { failureReason } from '../../../shared/health/output-summary.ts';
 import type { Outage } from '../../../shared/model/ui.ts';
-import { parseJson } from '../api.ts';
+import { type ApiError, parseJson } from '../api.ts';
 import { Note, Since, StatusIcon } from '../components/parts.tsx';
+import { missing } from '../components/unread.tsx';
 import { byName, pluralize, timeOf } from '../format.ts';
 import { type CurrentOutage, readServices, type ServiceRow } from '../model.ts';
 import { useLive, useNow, useScope } from '../scope.ts';
 import { useConsumers } from './use-consumers.ts';
 
+interface WithOutages<T> {
+  /** Undefined while loading. */
+  readonly value: T | undefined;
+  /** Why `value` may lack outages. */
+  readonly error: ApiError | undefined;
+}
+
 /**
- * Returns the current outages, or undefined while they load. Consul and earlier releases report none.
+ * Returns the current outages.
  *
  * @param state they are read again when it changes
  */
-export function useOutages(state = ''): readonly CurrentOutage[] | undefined {
+export function useOutages(state = ''): WithOutages<readonly CurrentOutage[]> {
   const live = useLive(
     { path: OUTAGES_PATH, query: { dc: useScope().dc } },
-    (response) => (parseJson(response) ?? []) as Outage[],
+    (response) => parseJson(response) as Outage[],
   );
   const shown = useRef(state);
   useEffect(() => {
@@ -32,22 +41,24 @@ export function useOutages(state = ''): readonly CurrentOutage[] | undefined {
     shown.current = state;
   }, [live, state]);
   const nowMs = useNow();
-  const { list } = useConsumers('', true);
+  const { error, list } = useConsumers('', true);
   const failed = (live.value ?? (live.error && []))?.filter((outage) => isCurrent(outage, nowMs));
   const inUse = (list ? removedInUse(list) : [])
     .filter(({ Service }) => !failed?.some((outage) => outage.Service === Service))
     .map((removed) => ({ Service: removed.Service, Node: '', removed }));
   const current = failed && [...inUse, ...failed];
-  return useMemo(() => current, [JSON.stringify(current)]);
+  // Counting is off on purpose, and the page of each service says so.
+  const listError = list !== undefined || error?.message.includes(COUNTING_OFF) ? undefined : error;
+  return { value: useMemo(() => current, [JSON.stringify(current)]), error: missing(live) ?? listError };
 }
 
 /** Adds the outages to their services. The previous outages bridge the time between a removal and the next ones. */
-export function useWithOutages(rows: readonly ServiceRow[] | undefined): ServiceRow[] | undefined {
+export function useWithOutages(rows: readonly ServiceRow[] | undefined): WithOutages<ServiceRow[]> {
   const unavailable = rows
     ?.filter(isUnavailable)
     .map(({ inMaintenance, name, state }) => [name, state, inMaintenance > 0]);
-  const outages = useOutages(`${rows?.length} ${unavailable}`);
-  return useMemo(() => {
+  const { error, value: outages } = useOutages(`${rows?.length} ${unavailable}`);
+  const value = useMemo(() => {
     if (rows === undefined || outages === undefined) return undefined;
     const byService = new Map(outages.map((outage) => [outage.Service, outage]));
     const registered = new Set(rows.flatMap(({ name, sidecars }) => [name, ...sidecars]));
@@ -63,6 +74,7 @@ export function useWithOutages(rows: readonly ServiceRow[] | undefined): Service
       })
       .sort((a, b) => byName(a.name, b.name));
   }, [rows, outages]);
+  return { error, value };
 }
 
 function isUnavailable({ healthy, states }: ServiceRow): boolean {

@@ -1,34 +1,35 @@
 /** Watches the list of services with the states of their instances. */
 
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { outputSummary } from '../../../shared/health/output-summary.ts';
 import { type AgentProduct, countStates } from '../../../shared/model/instance-state.ts';
-import { parseJson } from '../api.ts';
+import { type ApiError, parseJson } from '../api.ts';
 import type { Live } from '../live/live.ts';
 import { type Fields, readNodes, readServices, records, type ServiceRow } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
-import { healthOf } from './health.ts';
+import { healthOf, useProduct } from './health.ts';
 import { useWithOutages } from './outages.tsx';
 
 /**
  * The summaries of Consul and of earlier releases lack the states, so there they come from the much larger
  * list of nodes.
  */
-export function useServices(): Live<ServiceRow[]> {
+export function useServices(): Live<ServiceRow[]> & { readonly outagesError: ApiError | undefined } {
   const query = { dc: useScope().dc };
-  const [product, setProduct] = useState<AgentProduct>();
-  const live = useLive({ path: `/v1/internal/ui/${product ? 'nodes' : 'services'}`, query }, (response) => {
-    const json = parseJson(response);
-    if (product) return readServices(summarize(json, product));
-    const [first] = records(json);
-    if (first === undefined || first.InstanceStates) return readServices(json);
-    return 'InstancesCritical' in first ? 'proconsul' : 'consul';
-  });
-  const { value } = live;
+  const product = useProduct();
+  const [isDerived, setDerived] = useState(false);
+  const live = useLive({ path: `/v1/internal/ui/${isDerived ? 'nodes' : 'services'}`, query }, parseJson);
+  const rows = useMemo(() => {
+    if (live.value === undefined) return undefined;
+    if (isDerived) return readServices(summarize(live.value, product));
+    const [first] = records(live.value);
+    return first === undefined || first.InstanceStates ? readServices(live.value) : null;
+  }, [live.value, isDerived, product]);
   useEffect(() => {
-    if (typeof value === 'string') setProduct(value);
-  }, [value]);
-  return { ...live, value: useWithOutages(typeof value === 'string' ? undefined : value) };
+    if (rows === null) setDerived(true);
+  }, [rows]);
+  const { error, value } = useWithOutages(rows ?? undefined);
+  return { ...live, value, outagesError: error };
 }
 
 /** Derives what `/v1/internal/ui/services` reports from a `/v1/internal/ui/nodes` response. */

@@ -2,7 +2,8 @@
 
 import { useMemo } from 'preact/hooks';
 import { reasonText } from '../../../shared/health/unknown-health.ts';
-import { type ApiResponse, parseJson } from '../api.ts';
+import { AbsenceError, type ApiResponse, parseJson } from '../api.ts';
+import { unlessAbsent } from '../components/unread.tsx';
 import { type Fields, records, text } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
 import { useLocalDatacenter } from './local-datacenter.ts';
@@ -24,7 +25,7 @@ export function useSyncProblems(): SyncProblemOf {
   const { dc } = useScope();
   const local = useLocalDatacenter();
   const pool = useLive(POLL, readAgents);
-  const entries = useUnknownHealth();
+  const { entries, error } = useUnknownHealth();
   const frozen = useMemo(
     () => new Map(entries.flatMap((entry) => entry.ServiceIDs.map((id) => [`${entry.Node}\n${id}`, entry]))),
     [entries],
@@ -37,7 +38,10 @@ export function useSyncProblems(): SyncProblemOf {
         label: 'Not current',
         reason: `This is the last known status: ${reasonText(entry)}.`,
       };
-    if (!hasAgent) return undefined;
+    if (unlessAbsent(error) !== undefined)
+      return unknown('Whether this status is current could not be read.');
+    // Without the list of agents, the page says so once instead of on each instance.
+    if (!hasAgent || pool.error instanceof AbsenceError) return undefined;
     if (local.value !== undefined && local.value !== dc)
       return unknown(`Only the agents and gateways of ${dc} know whether its agents can sync.`);
     if (
@@ -68,7 +72,7 @@ export function SyncBadge({
 
 /** Returns the agents by lower-case name, or null without a current list. */
 function readAgents(response: ApiResponse): ReadonlyMap<string, Fields> | null {
-  if (!response.isFound || response.isStale === true) return null;
+  if (response.isStale === true) return null;
   return new Map(records(parseJson(response)).map((agent) => [text(agent.node).toLowerCase(), agent]));
 }
 

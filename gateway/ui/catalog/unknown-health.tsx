@@ -3,23 +3,27 @@
 import { useMemo } from 'preact/hooks';
 import { reasonText, UNKNOWN_HEALTH_PATH } from '../../../shared/health/unknown-health.ts';
 import type { UnknownHealth } from '../../../shared/model/unknown-health.ts';
-import { parseJson } from '../api.ts';
+import { type ApiError, parseJson } from '../api.ts';
 import { StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
+import { missing } from '../components/unread.tsx';
 import { pluralize } from '../format.ts';
 import { useLive, useNow, useScope } from '../scope.ts';
 
 const SHOWN_REASONS = 3;
 const NAMED_SERVICES = 6;
 
-/** Consul and earlier releases report none. */
-export function useUnknownHealth(): readonly UnknownHealth[] {
-  const { value } = useLive(
+export function useUnknownHealth(): {
+  readonly entries: readonly UnknownHealth[];
+  readonly error: ApiError | undefined;
+} {
+  const { error, value } = useLive(
     { path: UNKNOWN_HEALTH_PATH, query: { dc: useScope().dc }, isConfiguration: true },
-    (response) => (parseJson(response) ?? []) as UnknownHealth[],
+    (response) => parseJson(response) as UnknownHealth[],
   );
   const nowMs = useNow();
-  return useMemo(() => (value ?? []).filter(({ FromMs }) => FromMs <= nowMs), [value, nowMs]);
+  const entries = useMemo(() => (value ?? []).filter(({ FromMs }) => FromMs <= nowMs), [value, nowMs]);
+  return { entries, error: missing({ error, value }) };
 }
 
 /** Rows for the overview's list of causes. */

@@ -1,19 +1,18 @@
 /** Reads the leader's list of consumers. */
 
-import { consumersPath, failureText } from '../../../shared/consumers/describe.ts';
+import { consumersPath } from '../../../shared/consumers/describe.ts';
 import type { ConsumerList } from '../../../shared/model/consumers.ts';
-import { ApiError, type ApiResponse, parseJson } from '../api.ts';
+import { type ApiError, type ApiResponse, parseJson } from '../api.ts';
 import { useLive, useScope } from '../scope.ts';
 
 export interface ConsumersState {
   readonly list: ConsumerList | undefined;
   /** Why the list is missing or outdated. */
-  readonly failure: string | undefined;
+  readonly error: ApiError | undefined;
 }
 
 /** The list changes with each report, which agents send every 30 s. */
 const POLL_MS = 10_000;
-const NOT_FOUND = new ApiError(404, 'Not found');
 
 /**
  * @param service '' for all
@@ -28,17 +27,11 @@ export function useConsumers(service: string, missing?: true): ConsumersState {
     isConfiguration: true as const,
     withoutLeader: 'fail' as const,
   };
-  // An older agent's 404 is a result, because retrying sooner would not help.
-  const { value, error } = useLive(request, (response) => (response.isFound ? readList(response) : null));
-  const problem = value === null ? NOT_FOUND : error;
-  return {
-    list: error?.status === 403 ? undefined : (value ?? undefined),
-    failure: problem && failureText(problem),
-  };
+  const { value, error } = useLive(request, readList);
+  return { list: error?.status === 403 ? undefined : value, error };
 }
 
 /** @throws ApiError */
 export function readList(response: ApiResponse): ConsumerList {
-  if (!response.isFound) throw NOT_FOUND;
   return parseJson(response) as ConsumerList;
 }

@@ -7,8 +7,7 @@ import { useLive, useScope } from '../scope.ts';
 
 const POLL_MS = 10_000;
 
-/** The value is null if the cluster has no such list. */
-export function useConditions(): Live<GatewayCondition[] | null> {
+export function useConditions(): Live<GatewayCondition[]> {
   return useLive(
     // A failure concerns only this list, and does not mark the page as outdated.
     {
@@ -18,6 +17,6 @@ export function useConditions(): Live<GatewayCondition[] | null> {
       isConfiguration: true,
       withoutLeader: 'fail',
     },
-    (response) => (response.isFound ? (parseJson(response) as GatewayCondition[]) : null),
+    (response) => parseJson(response) as GatewayCondition[],
   );
 }

@@ -1,9 +1,10 @@
 /** Explains a permission error: the rule that denied the request and a rule that would allow it. */
 
 import { useState } from 'preact/hooks';
-import { type ApiError, type CallApi, parseJson } from '../api.ts';
-import { useScope } from '../scope.ts';
+import { AbsenceError, ApiError, type CallApi, parseJson } from '../api.ts';
+import { useAbsence, useScope } from '../scope.ts';
 import { Scroll } from './scroll.tsx';
+import { unreadText } from './unread.tsx';
 
 /** Extracts the missing permission from an error message. */
 const MISSING_PERMISSION = /lacks permission '(\w+):(\w+)'(?: on ("(?:[^"\\]|\\.)*"))?/;
@@ -12,8 +13,9 @@ const MISSING_PERMISSION = /lacks permission '(\w+):(\w+)'(?: on ("(?:[^"\\]|\\.
 export function DenialReason({ error: { message } }: { error: ApiError }) {
   const { call } = useScope();
   const [known, setKnown] = useState({ message: '', text: '' });
+  const absence = useAbsence('aclExplain');
   const [, Resource, Access, name = '""'] = MISSING_PERMISSION.exec(message) ?? [];
-  if (Resource === undefined) return null;
+  if (Resource === undefined || absence !== undefined) return null;
   if (known.message === message)
     return (
       <Scroll label="Reason">
@@ -54,7 +56,11 @@ export function explainPermission(
     body: new TextEncoder().encode(JSON.stringify([permission])),
   })
     .then((response) => formatExplanation(parseJson(response)))
-    .catch((error: Error) => error.message);
+    .catch((error: Error) =>
+      error instanceof ApiError
+        ? `${unreadText('the explanation', error)}${error instanceof AbsenceError ? '' : `\n${error.message}`}`
+        : error.message,
+    );
 }
 
 function formatExplanation(response: unknown): string {

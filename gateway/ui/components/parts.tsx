@@ -3,13 +3,14 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
 import type { InstanceState } from '../../../shared/model/instance-state.ts';
-import { explain } from '../api.ts';
+import { AbsenceError, explain } from '../api.ts';
 import { numbers, type Status, seconds, span, timeOf } from '../format.ts';
 import type { Live } from '../live/live.ts';
 import type { Onset, ServiceRow } from '../model.ts';
 import { useNow, useScope } from '../scope.ts';
 import { DenialReason } from './denial-reason.tsx';
 import { Scroll } from './scroll.tsx';
+import { capitalized } from './unread.tsx';
 
 const GLYPHS: Readonly<Partial<Record<Status, string>>> = {
   critical: '✕',
@@ -162,6 +163,7 @@ export function PageHead({ title, children }: { title: string; children?: Compon
  */
 export function Loaded<T>({ live, children }: { live: Live<T>; children: (value: T) => ComponentChildren }) {
   const { value, error } = live;
+  if (error instanceof AbsenceError) return <Unavailable error={error} />;
   const explanation = error && explain(error);
   const isHidden = explanation?.isAboutToken === true;
   return (
@@ -177,6 +179,19 @@ export function Loaded<T>({ live, children }: { live: Live<T>; children: (value:
   );
 }
 
+/** Replaces the content of a page that needs an operation which the cluster lacks. */
+export function Unavailable({ error, children }: { error: AbsenceError; children?: ComponentChildren }) {
+  const isConsul = useScope().backend.product === 'consul';
+  return (
+    <EmptyState title={isConsul ? capitalized(error.absence) : 'Not available in this cluster'}>
+      {isConsul
+        ? 'This page needs a Proconsul cluster behind the gateway.'
+        : `${capitalized(error.absence)}.`}{' '}
+      {children}
+    </EmptyState>
+  );
+}
+
 /** Shows a watch's error and the time until its next retry. */
 function Failure({ live }: { live: Live<unknown> }) {
   const { clock, openTokenDialog } = useScope();
@@ -189,7 +204,10 @@ function Failure({ live }: { live: Live<unknown> }) {
     <div class="note critical" role="alert">
       <div>
         <strong>{title}</strong>
-        <p>{advice + wait}</p>
+        <p>
+          {live.value === undefined && 'The data could not be read. '}
+          {advice + wait}
+        </p>
         <ServerText text={error.message} />
         <DenialReason error={error} />
       </div>

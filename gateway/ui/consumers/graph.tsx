@@ -25,7 +25,7 @@ interface GraphNode {
 
 export function ConsumerGraph({ service, list }: { service: string; list: ConsumerList }) {
   const health = new Map(list.Services.map(({ Name, Health }) => [Name, Health]));
-  for (const { Service } of useOutages() ?? [])
+  for (const { Service } of useOutages().value ?? [])
     if (health.get(Service) === 'missing') health.set(Service, 'critical');
   const isSelf = (name: string) => name.toLowerCase() === service.toLowerCase();
   const side = (certain: readonly string[], possible: readonly string[]): GraphNode[] => {

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { consumerList } from '../../../shared/testing/consumer-list.ts';
 import { ApiError } from '../api.ts';
+import { Support } from '../live/support.ts';
 import { useScope } from '../scope.ts';
 import { responseOf, showPage } from '../testing/show-page.tsx';
 import { Dependents, RemovalWarning, ServiceConsumers } from './views.tsx';
@@ -23,12 +24,12 @@ test("a service's graph shows its callers and what it looks up, the worst first"
 test('an empty list names its gaps, and a failure is not shown as an empty list', async () => {
   const page = await showPage(<ServiceConsumers service="web" />);
   await page.respond('/v1/consumers/web', undefined);
-  expect(page.text()).toMatch(/^Consumers Consumers could not be determined: .*0\.5\.0/);
+  expect(page.text()).toMatch(/^Consumers Consumers: this needs Proconsul 0\.5\.0/);
   const Gaps = ['Lookups at 1 gateway may be missing.'];
   await page.respond('/v1/consumers/web', { ...consumerList(), Gaps });
   expect(page.text()).toMatch(/No consumer is known. Lookups are counted since .*1 gateway may be missing/);
   await page.fail('/v1/consumers/web', new ApiError(500, 'No cluster leader'));
-  expect(page.text()).toContain('could not be determined: No cluster leader');
+  expect(page.text()).toContain('could not be read: no cluster leader');
 });
 
 test('the overview names the callers of the services that are down', async () => {
@@ -51,7 +52,7 @@ test.each([
 ])('removing one of %i instances warns accordingly', async (count, list, expected) => {
   const all = Array(count).fill({ Definition: { Name: 'web' } });
   const removed = all.slice(0, 1);
-  const call = async ({ path }) => responseOf(path === '/v1/consumers/web' ? list : all);
+  const call = new Support().guard(async ({ path }) => responseOf(path === '/v1/consumers/web' ? list : all));
   const WithApi = () => Object.assign(useScope(), { call }) && <RemovalWarning instances={removed} />;
   const page = await showPage(<WithApi />);
   await expect.poll(page.text).toMatch(expected);

@@ -5,6 +5,7 @@ import { emptiedServices } from '../../../shared/apply/emptied.ts';
 import { CATALOG_DEFINITIONS_PATH } from '../../../shared/apply/registry.ts';
 import {
   ageText,
+  COUNTING_OFF,
   callersText,
   callerText,
   coverageOf,
@@ -17,6 +18,7 @@ import type { InstanceDefinition } from '../../../shared/model/instance-definiti
 import { type CallApi, parseJson } from '../api.ts';
 import { type ConsumersState, readList, useConsumers } from '../catalog/use-consumers.ts';
 import { Scroll } from '../components/scroll.tsx';
+import { Unread } from '../components/unread.tsx';
 import { byName, numbers, withLocalTimes } from '../format.ts';
 import { useNow, useScope } from '../scope.ts';
 import { ConsumerGraph } from './graph.tsx';
@@ -89,9 +91,11 @@ function ConsumerTable({ consumers }: { consumers: readonly Consumer[] }) {
   );
 }
 
-function Coverage({ list, failure }: ConsumersState) {
+function Coverage({ list, error }: ConsumersState) {
   const nowMs = useNow();
-  if (failure !== undefined) return <p class="quiet">Consumers could not be determined: {failure}.</p>;
+  if (error?.message.includes(COUNTING_OFF))
+    return <p class="quiet">Consumers could not be determined: {COUNTING_OFF}.</p>;
+  if (error !== undefined) return <Unread of={{ consumers: error }} />;
   if (list === undefined) return <p class="quiet loading">Loading…</p>;
   const [since, ...gaps] = coverageOf(list, nowMs).map((line) => withLocalTimes(line, nowMs));
   return (
@@ -128,7 +132,7 @@ export function Dependents({ down }: { down: readonly string[] }) {
         ))}
         {groups.length > MAX_DOWN && <li class="quiet">and {groups.length - MAX_DOWN} more services</li>}
       </ul>
-      {state.list === undefined || state.failure !== undefined ? (
+      {state.list === undefined || state.error !== undefined ? (
         <Coverage {...state} />
       ) : (
         <details class="quiet">
@@ -176,5 +180,5 @@ async function readNamesakes(
   const [name = '', other] = new Set(instances.map(({ Definition }) => Definition.Name));
   const query = other === undefined ? { 'service-name': name } : {};
   const response = await call({ path: CATALOG_DEFINITIONS_PATH, query, timeoutMs: TIMEOUT_MS });
-  return (parseJson(response) ?? []) as InstanceDefinition[];
+  return parseJson(response) as InstanceDefinition[];
 }

@@ -84,7 +84,6 @@ function useLabelled(rows: readonly ServiceRow[], isNeeded: boolean) {
       signal,
       withoutLeader: 'stale',
     });
-    if (!definitions.isFound) throw new Error('the agent does not list instance definitions');
     const nodes = await call({ path: '/v1/catalog/nodes', query: { dc }, signal, withoutLeader: 'stale' });
     return readLabelled(parseJson(definitions), parseJson(nodes));
   });

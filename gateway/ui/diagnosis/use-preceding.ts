@@ -24,13 +24,11 @@ export interface PrecedingOptions {
   readonly isRelated?: (entry: HistoryEntry) => boolean;
 }
 
-/** Returns undefined while the changes load. */
-export function usePrecedingChanges({
-  anchor,
-  count,
-  isRelated = () => true,
-  sinceMs,
-}: PrecedingOptions): ChangeRow[] | undefined {
+/** `rows` is undefined while the changes load, and `error` says why there are none. */
+export function usePrecedingChanges({ anchor, count, isRelated = () => true, sinceMs }: PrecedingOptions): {
+  readonly rows?: ChangeRow[];
+  readonly error?: ApiError | undefined;
+} {
   const { dc } = useScope();
   const { untilMs } = anchor;
   const before = useDeliberateChanges(sinceMs, untilMs, ({ cut, entries }) => {
@@ -46,11 +44,12 @@ export function usePrecedingChanges({
   const history = isLoaded ? [...later, ...before.entries].filter(isRelated) : [];
   const valuesOf = useRolloutValues(relevantRuns(history, anchor).slice(0, 2 * count));
   const describe = (run: Run) => valuesOf(run) ?? describeFields(run);
-  if (!isLoaded) return undefined;
+  if (!isLoaded) return {};
   const hasGap = after.value === undefined || later.length === HISTORY_LIMIT;
-  return precedingRows(history, { anchor, count, cut: before.cut, describe }).map((row) =>
+  const rows = precedingRows(history, { anchor, count, cut: before.cut, describe }).map((row) =>
     hasGap && row.rollout ? { ...row, isIncomplete: true } : row,
   );
+  return { rows, error: before.error };
 }
 
 const PAUSE_MS = 2000;

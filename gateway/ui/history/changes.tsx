@@ -10,6 +10,7 @@ import { failureReason } from '../../../shared/health/output-summary.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { checkStatus, StatusBadge, StatusIcon } from '../components/parts.tsx';
 import { type Column, Table } from '../components/table.tsx';
+import { missing, Unread } from '../components/unread.tsx';
 import { pluralize, type Status, timeOf } from '../format.ts';
 import { kvParts } from '../kv/kv-key.ts';
 import { type Scope, useLive, useScope } from '../scope.ts';
@@ -22,9 +23,9 @@ const RECENT_LIMIT = 8;
  */
 export function LastChanges({ of }: { of: Readonly<Record<string, string>> }) {
   const { dc, href } = useScope();
-  const changes =
-    useLive({ path: '/v1/history', query: { dc, ...of, limit: RECENT_LIMIT } }, readChanges).value ?? [];
-  if (changes.length === 0) return null;
+  const live = useLive({ path: '/v1/history', query: { dc, ...of, limit: RECENT_LIMIT } }, readChanges);
+  const changes = live.value ?? [];
+  if (changes.length === 0) return <Unread of={{ 'recent changes': missing(live) }} />;
   return (
     <>
       <h2>Recent changes</h2>

@@ -3,13 +3,13 @@
 import { useEffect, useState } from 'preact/hooks';
 import { isMoveEntry } from '../../../shared/health/history-description.ts';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
-import { type ApiResponse, parseJson } from '../api.ts';
+import { type ApiError, type ApiResponse, parseJson } from '../api.ts';
 import { useLive, useScope } from '../scope.ts';
 
 /** The largest limit that `/v1/history` accepts. */
 export const HISTORY_LIMIT = 1000;
 
-/** Parses history entries, newest first. Empty if the servers have no history. */
+/** Parses history entries, newest first. */
 export function readChanges(response: ApiResponse): HistoryEntry[] {
   const json = parseJson(response);
   return Array.isArray(json) ? json : [];
@@ -38,6 +38,8 @@ export interface ChangeRow extends HistoryEntry {
 }
 
 export interface DeliberateChanges {
+  /** Why no entries were read. */
+  readonly error?: ApiError | undefined;
   /** Newest first. */
   readonly entries: readonly HistoryEntry[];
   /** The oldest change that was read, if there are older ones. */
@@ -69,6 +71,7 @@ export function useDeliberateChanges(
   const last = pages.at(-1) ?? newest;
   const hasMore = last.length === (pages.length === 0 ? query.limit : HISTORY_LIMIT);
   const changes = {
+    error: value === undefined ? error : undefined,
     entries: all.map((entry) => asOf(entry, untilMs)),
     cut: hasMore ? all.at(-1) : undefined,
   };

@@ -1,11 +1,15 @@
 /** The list of causes, each with its reason, its services and its onset. */
 
+import type { UnknownHealth } from '../../../shared/model/unknown-health.ts';
+import { useHasAcls } from '../acl/acl.ts';
+import type { ApiError } from '../api.ts';
 import { parseJson } from '../api.ts';
 import { CheckOutput } from '../catalog/check-output.tsx';
 import { OutageCauses } from '../catalog/outages.tsx';
 import { UnknownHealthRows, useUnknownHealth } from '../catalog/unknown-health.tsx';
 import { Since, StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
+import { missing, Unread } from '../components/unread.tsx';
 import { type Cause, instanceKeyOf, isDown, outagesOf, servicesOn } from '../diagnosis/causes.ts';
 import { onsetOf } from '../diagnosis/preceding.ts';
 import { selectionFragment } from '../diagnosis/selection.tsx';
@@ -13,6 +17,7 @@ import type { Separation } from '../diagnosis/separation.ts';
 import type { Diagnosis } from '../diagnosis/use-diagnosis.ts';
 import { byName, numbers, pluralize } from '../format.ts';
 import type { HealthChanges } from '../history/health-changes.ts';
+import type { Live } from '../live/live.ts';
 import { readSuspectNodes, type ServiceRow } from '../model.ts';
 import { useLive, useScope } from '../scope.ts';
 
@@ -21,21 +26,43 @@ export interface CausesProps {
   readonly changes: HealthChanges | undefined;
   /** Whether ACLs may have filtered the checks. */
   readonly isPartial: boolean;
+  readonly outagesError: ApiError | undefined;
 }
 
 const SHOWN_CAUSES = 6;
 
-export function Causes({ diagnosis, changes, isPartial }: CausesProps) {
+export function Causes(props: CausesProps) {
+  const suspects = useSuspectNodes();
+  const { entries, error } = useUnknownHealth();
+  return (
+    <>
+      <KnownCauses {...props} suspected={suspects.value ?? []} unknown={entries} />
+      <Unread
+        of={{
+          'removed services': props.outagesError,
+          'unresponsive nodes': missing(suspects),
+          'outdated statuses': error,
+        }}
+      />
+    </>
+  );
+}
+
+interface KnownCausesProps extends CausesProps {
+  readonly suspected: readonly string[];
+  readonly unknown: readonly UnknownHealth[];
+}
+
+function KnownCauses({ diagnosis, changes, isPartial, suspected, unknown }: KnownCausesProps) {
   const { causes, flapping, services } = diagnosis;
-  const { href } = useScope();
-  const suspects = useSuspectNodes().filter(
+  const { backend, href } = useScope();
+  const suspects = suspected.filter(
     (node) =>
       !causes.some(
         ({ checks, status }) =>
           status === 'critical' && checks.some((check) => check.serviceId === '' && check.node === node),
       ),
   );
-  const unknown = useUnknownHealth();
   const isCalm =
     unknown.length + causes.length + suspects.length + flapping.length === 0 && !services.some(isDown);
   if (isCalm && isPartial) return <NoVisibleFailures />;
@@ -43,7 +70,7 @@ export function Causes({ diagnosis, changes, isPartial }: CausesProps) {
     return (
       <p class="calm" role="status">
         <span aria-hidden="true">✓</span>
-        No check is critical.
+        {backend.product === 'consul' ? <ConsulCalm /> : 'No check is critical.'}
       </p>
     );
   return (
@@ -212,14 +239,18 @@ export function ServiceLink({ service, isBrief = false }: { service: ServiceRow;
 }
 
 /** Nodes that gossip suspects but has not yet declared failed, which takes several seconds. */
-function useSuspectNodes(): readonly string[] {
-  const pool = useLive({ path: '/v1/internal/proconsul/pool', everyMs: SUSPECT_POLL_MS }, (response) =>
+function useSuspectNodes(): Live<readonly string[]> {
+  return useLive({ path: '/v1/internal/proconsul/pool', everyMs: SUSPECT_POLL_MS }, (response) =>
     readSuspectNodes(parseJson(response)),
   );
-  return pool.value ?? [];
 }
 
 const SUSPECT_POLL_MS = 1000;
+
+/** Older versions of Consul do not say that ACLs have filtered a response. */
+function ConsulCalm() {
+  return <>No check {useHasAcls() !== false && 'that the token can read '}is critical.</>;
+}
 
 /** Replaces the all-clear message when ACLs may hide failures. */
 function NoVisibleFailures() {

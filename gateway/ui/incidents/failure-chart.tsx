@@ -3,6 +3,7 @@
 import { useRef } from 'preact/hooks';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import type { CallApi } from '../api.ts';
+import { missing, Unread } from '../components/unread.tsx';
 import { NO_ANCHOR, splitRollouts } from '../diagnosis/preceding.ts';
 import { describeFields } from '../diagnosis/rollouts.ts';
 import { numbers, pluralize, timeOf } from '../format.ts';
@@ -17,7 +18,7 @@ import {
   withoutRoutineWrites,
 } from '../history/history.ts';
 import { useReadAfterChange } from '../live/read-after-change.ts';
-import { useLive, useScope } from '../scope.ts';
+import { useAbsence, useLive, useScope } from '../scope.ts';
 import { type CurrentFailures, failureSeries, type Step } from './failure-series.ts';
 
 /** Minutes by the value of the URL parameter `range`. */
@@ -30,6 +31,17 @@ const RANGES = new Map([
 const DEFAULT_RANGE = '1h';
 
 export function FailureChart({ current }: { current: CurrentFailures }) {
+  const absence = useAbsence('history');
+  return absence === undefined ? (
+    <Chart current={current} />
+  ) : (
+    <section class="chart">
+      <Unread of={{ 'the chart of past failures': absence }} />
+    </section>
+  );
+}
+
+function Chart({ current }: { current: CurrentFailures }) {
   const { clock, dc, href, narrow, query } = useScope();
   const range = [...RANGES.keys()].find((each) => each === query.get('range')) ?? DEFAULT_RANGE;
   const rangeMs = (RANGES.get(range) ?? 0) * 60_000;
@@ -40,11 +52,11 @@ export function FailureChart({ current }: { current: CurrentFailures }) {
   };
   // The chart ends at the last current response, so that it does not continue through an outage.
   const currentAtMs = useRef(clock.nowMs());
-  const changes =
-    useLive(request, (response) => {
-      if (response.isLeaderKnown && !response.isStale) currentAtMs.current = clock.nowMs();
-      return readChanges(response);
-    }).value ?? [];
+  const history = useLive(request, (response) => {
+    if (response.isLeaderKnown && !response.isStale) currentAtMs.current = clock.nowMs();
+    return readChanges(response);
+  });
+  const changes = history.value ?? [];
   const all = series?.steps ?? [];
   const endMs = Math.max(currentAtMs.current, all.at(-1)?.fromMs ?? 0);
   const steps = all.filter((_, i) => (all[i + 1]?.fromMs ?? endMs) > endMs - rangeMs);
@@ -66,6 +78,7 @@ export function FailureChart({ current }: { current: CurrentFailures }) {
   );
   const notes = [
     series?.problem ?? (widthMs < rangeMs && `no data before ${timeOf(knownMs, endMs)}`),
+    !series?.problem && missing(history) && 'the changes could not be read',
     changes.length === HISTORY_LIMIT && `no marks before ${timeOf(changes.at(-1)?.Time ?? '', endMs)}`,
   ];
   return (

@@ -4,6 +4,7 @@ import { useMemo } from 'preact/hooks';
 import type { HistoryEntry } from '../../../shared/model/history.ts';
 import { countStates } from '../../../shared/model/instance-state.ts';
 import type { AssessedInstance } from '../catalog/instances.tsx';
+import { Unread } from '../components/unread.tsx';
 import { type Anchor, anchorOf, RELATED_MS } from '../diagnosis/preceding.ts';
 import { type Diagnosis, useDiagnosis } from '../diagnosis/use-diagnosis.ts';
 import { usePrecedingChanges } from '../diagnosis/use-preceding.ts';
@@ -68,8 +69,13 @@ function RelatedChanges({
   const nodes = new Set(instances.map(({ node }) => node));
   const isRelated = ({ Key = '', Kind, Node = '', Service }: HistoryEntry) =>
     Service === service || Key.includes(service) || Kind === 'leader' || (Kind === 'node' && nodes.has(Node));
-  const related = usePrecedingChanges({ anchor, sinceMs, count: SHOWN_CHANGES, isRelated }) ?? [];
-  if (related.length === 0) return null;
+  const { error, rows: related = [] } = usePrecedingChanges({
+    anchor,
+    sinceMs,
+    count: SHOWN_CHANGES,
+    isRelated,
+  });
+  if (related.length === 0) return <Unread of={{ 'changes before the failure': error }} />;
   return (
     <section class="changes latest">
       <h2>Changes before the failure</h2>

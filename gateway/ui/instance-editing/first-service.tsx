@@ -5,7 +5,7 @@ import { useIsAllowed, writingAny } from '../acl/permissions.tsx';
 import { EmptyState } from '../components/parts.tsx';
 import { shellQuote } from '../format.ts';
 import type { ServiceRow } from '../model.ts';
-import { useScope } from '../scope.ts';
+import { useAbsence, useScope } from '../scope.ts';
 
 /** The servers' own `consul` service does not count. */
 export function FirstServiceIfEmpty({ services }: { services: readonly ServiceRow[] | undefined }) {
@@ -16,6 +16,7 @@ export function FirstService() {
   const { href, origin } = useScope();
   const hasAcls = useHasAcls();
   const isAllowed = useIsAllowed(writingAny('service'));
+  const isManageable = useAbsence('internalDefinitions') === undefined;
   if (isAllowed === undefined) return null;
   if (!isAllowed)
     return (
@@ -31,8 +32,14 @@ export function FirstService() {
       command={`curl -X PUT ${header}--data ${body} ${origin}/v1/agent/service/register`}
     >
       No service is registered, or the token cannot read it.{' '}
-      <a href={href('instances', 'new')}>Add an instance</a>,{' '}
-      <a href={href('instances', 'import')}>import a spreadsheet</a> or use the HTTP API:
+      {isManageable ? (
+        <>
+          <a href={href('instances', 'new')}>Add an instance</a>,{' '}
+          <a href={href('instances', 'import')}>import a spreadsheet</a> or use the HTTP API:
+        </>
+      ) : (
+        'Use the HTTP API:'
+      )}
     </EmptyState>
   );
 }

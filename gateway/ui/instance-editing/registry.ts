@@ -7,12 +7,12 @@ import {
   mergeInstances,
   type RegisteredInstance,
   type Send,
-  UNSUPPORTED,
 } from '../../../shared/apply/registry.ts';
 import type { Query } from '../../../shared/client/transport.ts';
 import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
-import { ApiError, type ApiResponse, parseJson } from '../api.ts';
+import { AbsenceError, ApiError, type ApiResponse, parseJson } from '../api.ts';
+import { unlessAbsent } from '../components/unread.tsx';
 import type { Live } from '../live/live.ts';
 import { useLive, useScope } from '../scope.ts';
 
@@ -34,8 +34,8 @@ export function useSend(): Send {
   );
 }
 
-/** The instances that the servers know. The value is null if the agent lacks the endpoint. */
-export function useCatalogInstances(query: Query = {}): Live<InstanceDefinition[] | null> {
+/** The instances that the servers know. */
+export function useCatalogInstances(query: Query = {}): Live<InstanceDefinition[]> {
   const { dc } = useScope();
   return useLive({ path: CATALOG_DEFINITIONS_PATH, query: { dc, ...query } }, readDefinitions);
 }
@@ -44,12 +44,11 @@ export function useCatalogInstances(query: Query = {}): Live<InstanceDefinition[
 export function useInstances(query: Query = {}): Live<RegisteredInstance[]> {
   const catalog = useCatalogInstances(query);
   const local = useLive({ path: AGENT_DEFINITIONS_PATH, query, everyMs: AGENT_POLL_MS }, readDefinitions);
+  // During an upgrade, the servers' list stands in for that of older agents.
+  const isLocalSettled = local.value !== undefined || local.error instanceof AbsenceError;
   const value = useMemo(
-    () =>
-      catalog.value && local.value !== undefined
-        ? mergeInstances(catalog.value, local.value ?? [])
-        : undefined,
-    [catalog.value, local.value],
+    () => (catalog.value && isLocalSettled ? mergeInstances(catalog.value, local.value ?? []) : undefined),
+    [catalog.value, local.value, isLocalSettled],
   );
   // Polls early when the catalog shows that an agent's services have changed.
   const onAgents = useMemo(
@@ -62,7 +61,7 @@ export function useInstances(query: Query = {}): Live<RegisteredInstance[]> {
   useEffect(() => {
     if (local.value !== undefined) local.refresh();
   }, [local, onAgents]);
-  const error = catalog.value === null ? new ApiError(404, UNSUPPORTED) : (catalog.error ?? local.error);
+  const error = catalog.error ?? unlessAbsent(local.error);
   const refresh = (): void => {
     catalog.refresh();
     local.refresh();
@@ -75,6 +74,6 @@ export function instancePath({ Definition, Source, Node }: InstanceDefinition): 
   return Source === 'floating' ? [idOf(Definition)] : [idOf(Definition), Node];
 }
 
-function readDefinitions(response: ApiResponse): InstanceDefinition[] | null {
-  return response.isFound ? Object.values(parseJson(response) as Record<string, InstanceDefinition>) : null;
+function readDefinitions(response: ApiResponse): InstanceDefinition[] {
+  return Object.values(parseJson(response) as Record<string, InstanceDefinition>);
 }

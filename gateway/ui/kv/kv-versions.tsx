@@ -4,9 +4,10 @@ import { useMemo, useState } from 'preact/hooks';
 import { parseUint64Json } from '../../../shared/formats/uint64-json.ts';
 import type { KvVersion, KvVersions } from '../../../shared/model/kv-versions.ts';
 import { IfAllowed, writing, writingTree } from '../acl/permissions.tsx';
-import { type ApiResponse, parseJson } from '../api.ts';
+import { parseJson } from '../api.ts';
 import { Dialog } from '../components/dialogs.tsx';
 import { Difference } from '../components/difference.tsx';
+import { missing, Unread } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { pluralize } from '../format.ts';
 import type { Live } from '../live/live.ts';
@@ -18,15 +19,9 @@ import { base64FromBytes, bytesFromBase64 } from './kv-value.ts';
 
 const MAX_DELETED_KEYS = 100;
 
-/** The value is undefined while loading, and if the cluster does not support versioning. */
-export function useVersions(name: string): Live<KvVersions | undefined> {
-  const { dc } = useScope();
-  const request = { path: `/v1/kv-versions/${keyPath(name)}`, query: { dc } };
-  return useLive(request, readVersions);
-}
-
-function readVersions({ isFound, text }: ApiResponse): KvVersions | undefined {
-  return isFound ? (parseUint64Json(text) as KvVersions) : undefined;
+export function useVersions(name: string): Live<KvVersions> {
+  const request = { path: `/v1/kv-versions/${keyPath(name)}`, query: { dc: useScope().dc } };
+  return useLive(request, ({ text }) => parseUint64Json(text) as KvVersions);
 }
 
 interface VersionsProps {
@@ -183,9 +178,9 @@ function Comparison({ current, version }: { current: Stored; version: KvVersion 
 export function DeletedKeys({ folder }: { folder: string }) {
   const { dc, href } = useScope();
   const request = { path: `/v1/kv-deleted/${keyPath(folder)}`, query: { dc } };
-  const keys =
-    useLive(request, (answer) => (answer.isFound ? stringList(parseJson(answer)) : [])).value ?? [];
-  if (keys.length === 0) return null;
+  const live = useLive(request, (response) => stringList(parseJson(response)));
+  const keys = live.value ?? [];
+  if (keys.length === 0) return <Unread of={{ 'deleted keys': missing(live) }} />;
   return (
     <section class="versions" aria-labelledby="deleted-title">
       <h2 id="deleted-title">Deleted keys that can be restored</h2>

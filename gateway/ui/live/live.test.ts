@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { COUNTING_OFF } from '../../../shared/consumers/describe.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
-import { ApiError, type ApiRequest, type ApiResponse } from '../api.ts';
+import { AbsenceError, ApiError, type ApiRequest, type ApiResponse } from '../api.ts';
 import { type Watch, watchLive } from './live.ts';
 
 interface PendingRequest {
@@ -76,19 +76,19 @@ describe('a watch', () => {
     expect(live.value).toBe('two');
   });
 
-  test.each([
-    [500, "rpc: can't find method Internal.UnknownHealth"],
-    [400, COUNTING_OFF],
-  ])('waits ten minutes after %i %s', async (status, text) => {
-    watch();
-    await last().fail(new ApiError(status, text));
-    await env.clock.advanceAsync(590_000);
-    expect(requests).toHaveLength(1);
-    await env.clock.advanceAsync(20_000);
-    await last().respond('one', 7);
-    await env.clock.advanceAsync(1000);
-    expect(requests).toHaveLength(3);
-  });
+  test.each([new AbsenceError('this needs a later release', 500), new ApiError(400, COUNTING_OFF)])(
+    'waits ten minutes after $status $message',
+    async (error) => {
+      watch();
+      await last().fail(error);
+      await env.clock.advanceAsync(590_000);
+      expect(requests).toHaveLength(1);
+      await env.clock.advanceAsync(20_000);
+      await last().respond('one', 7);
+      await env.clock.advanceAsync(1000);
+      expect(requests).toHaveLength(3);
+    },
+  );
 
   test('polls if blocking is not allowed', async () => {
     mayWait = false;

@@ -2,10 +2,17 @@
 
 import type { Backoff } from '../../../shared/async/backoff.ts';
 import { runBlockingLoop } from '../../../shared/async/blocking-loop.ts';
-import { isEndpointUnsupported } from '../../../shared/callers/busiest.ts';
 import { COUNTING_OFF } from '../../../shared/consumers/describe.ts';
 import { type Env, pause } from '../../../shared/env.ts';
-import { ApiError, type ApiRequest, type ApiResponse, type CallApi, explain, NO_LEADER } from '../api.ts';
+import {
+  AbsenceError,
+  ApiError,
+  type ApiRequest,
+  type ApiResponse,
+  type CallApi,
+  explain,
+  NO_LEADER,
+} from '../api.ts';
 
 export interface Live<T> {
   /** The latest result, retained while requests fail. Undefined before the first response, and after a denial. */
@@ -127,12 +134,14 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
       },
       onFailure(error, delayMs) {
         state.error = error instanceof ApiError ? error : new ApiError(0, String(error));
-        const isUnsupported = state.error.status >= 500 && isEndpointUnsupported(error);
+        const isAbsent = error instanceof AbsenceError;
+        const isUnsupported = isAbsent && error.status >= 500;
         if (isUnsupported || state.error.message.includes(COUNTING_OFF)) extraPauseMs = UNSUPPORTED_PAUSE_MS;
         state.retryAtMs = env.clock.monotonicMs() + delayMs + (extraPauseMs ?? 0);
         // Data that only a leader has would name one that is gone.
         const isVoid = request.withoutLeader === 'fail' && state.error.message === NO_LEADER;
-        if (isVoid || explain(state.error).isAboutToken) state.value = state.currentAtMs = undefined;
+        if (isVoid || isAbsent || explain(state.error).isAboutToken)
+          state.value = state.currentAtMs = undefined;
         dueMs = Number.POSITIVE_INFINITY;
         onChange();
       },
@@ -163,5 +172,5 @@ export function watchLive<T>(options: LiveOptions<T>): Watch<T> {
 /** Other errors mean that the token or the cluster has no such data, so the page is complete without it. */
 export function isTemporary(error: ApiError): boolean {
   const { status } = error;
-  return status === 0 || status === 429 || (status >= 500 && !isEndpointUnsupported(error));
+  return status === 0 || status === 429 || (status >= 500 && !(error instanceof AbsenceError));
 }

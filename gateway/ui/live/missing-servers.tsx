@@ -13,9 +13,10 @@ export function MissingServers() {
   );
   const pool = useLive({ path: '/v1/internal/proconsul/pool', ...POLLING }, (response) => ({
     servers: records(parseJson(response)).filter(({ role }) => role === 'server'),
-    isComplete: response.isFound && !response.isPartial,
+    isComplete: !response.isPartial,
   }));
-  return <>{pool.value && describeMissing(peers.value ?? [], pool.value.servers, pool.value.isComplete)} </>;
+  const known = pool.value ?? (pool.error && { servers: [], isComplete: false });
+  return <>{known && describeMissing(peers.value ?? [], known.servers, known.isComplete)} </>;
 }
 
 /**

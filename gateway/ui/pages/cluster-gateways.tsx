@@ -1,27 +1,20 @@
 /** The cluster page's list of the gateways' conditions, with the remedies of `doctor`. */
 
 import type { VNode } from 'preact';
-import { isEndpointUnsupported } from '../../../shared/callers/busiest.ts';
-import { messageOf } from '../../../shared/errors.ts';
 import { conditionOf, conditionText, GATEWAY_FINDINGS } from '../../../shared/members/conditions.ts';
 import type { GatewayCondition } from '../../../shared/model/member-report.ts';
 import { explain } from '../api.ts';
 import { useConditions } from '../cluster/conditions.ts';
 import { StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
+import { Unread } from '../components/unread.tsx';
 
 const SHOWN = 10;
 
 export function GatewayConditions({ ifDenied }: { ifDenied: VNode }) {
   const { value, error } = useConditions();
   if (error !== undefined && explain(error).isAboutToken) return ifDenied;
-  if (value === null || error !== undefined) {
-    const reason =
-      error === undefined || isEndpointUnsupported(error)
-        ? 'it needs Proconsul 0.7.0 or later'
-        : messageOf(error);
-    return <p class="quiet">The state of the gateways could not be determined: {reason}.</p>;
-  }
+  if (error !== undefined) return <Unread of={{ 'the state of the gateways': error }} />;
   if (value === undefined) return <p class="quiet loading">Loading…</p>;
   if (value.length === 0) return <p class="quiet">No gateway reports a problem.</p>;
   return (

@@ -1,17 +1,11 @@
 /** The cluster page's lists of the busiest callers and the largest key prefixes. */
 
 import type { VNode } from 'preact';
-import {
-  isEndpointUnsupported,
-  LOAD_DELAY,
-  LOAD_NEEDS_UPGRADE,
-  type LoadTable,
-  loadTables,
-} from '../../../shared/callers/busiest.ts';
-import { messageOf } from '../../../shared/errors.ts';
+import { LOAD_DELAY, type LoadTable, loadTables } from '../../../shared/callers/busiest.ts';
 import type { ClusterLoad } from '../../../shared/model/load.ts';
 import { explain, parseJson } from '../api.ts';
 import { Scroll } from '../components/scroll.tsx';
+import { Unread } from '../components/unread.tsx';
 import { useLive, useScope } from '../scope.ts';
 
 /** Agents report every 30 s, and each request makes the leader read all keys. */
@@ -27,14 +21,10 @@ export function ClusterLoadLists({ ifDenied }: { ifDenied: VNode }) {
       isConfiguration: true,
       withoutLeader: 'fail',
     },
-    (response) => (response.isFound ? (parseJson(response) as ClusterLoad) : null),
+    (response) => parseJson(response) as ClusterLoad,
   );
   if (error !== undefined && explain(error).isAboutToken) return ifDenied;
-  if (value === null || error !== undefined) {
-    const reason =
-      error === undefined || isEndpointUnsupported(error) ? LOAD_NEEDS_UPGRADE : messageOf(error);
-    return <p class="quiet">The load could not be determined: {reason}.</p>;
-  }
+  if (error !== undefined) return <Unread of={{ 'the load': error }} />;
   if (value === undefined) return <p class="quiet loading">Loading…</p>;
   return (
     <section class="consumers load">

@@ -48,10 +48,10 @@ test.each([
 test('without operator:read, shows a hint instead of an error and still lists members', async () => {
   const page = await showPage(<Cluster />);
   await page.fail('/v1/operator/autopilot/health', new ApiError(403, 'Permission denied'));
-  expect(page.text()).toContain('Viewing server health requires a token with operator:read');
+  expect(page.text()).toContain('Server health could not be read. That requires a token with operator:read');
   expect(page.text()).not.toContain('Permission denied');
   await page.respond('/v1/agent/members', []);
-  expect(page.text()).toContain('Viewing members requires a token with node:read');
+  expect(page.text()).toContain('Members could not be read. That requires a token with node:read');
   const member = (Name: string, Status: number, role: string) => ({
     Name,
     Addr: '10.0.0.1',

@@ -15,6 +15,7 @@ import { Copy } from '../components/copy.tsx';
 import { FilteredList } from '../components/filtered-list.tsx';
 import { Ago, Loaded, PageHead, StatusIcon } from '../components/parts.tsx';
 import { type Column, Table } from '../components/table.tsx';
+import { capitalized, missing, Unread, unlessAbsent } from '../components/unread.tsx';
 import { hostPort, numbers, span } from '../format.ts';
 import { onDemand } from '../on-demand.tsx';
 import { useLive, useScope } from '../scope.ts';
@@ -76,7 +77,7 @@ function PermissionHint({ subject, resource }: { subject: string; resource: stri
   const { openTokenDialog } = useScope();
   return (
     <p class="quiet">
-      Viewing {subject} requires a token with <code>{resource}:read</code>.{' '}
+      {capitalized(subject)} could not be read. That requires a token with <code>{resource}:read</code>.{' '}
       <button class="plain" type="button" onClick={openTokenDialog}>
         Sign in
       </button>
@@ -212,6 +213,7 @@ function Members({ leader }: { leader: string }) {
                   items={found}
                   keyOf={({ name, address, port }) => `${name} ${address} ${port}`}
                 />
+                <Unread of={{ 'the Proconsul versions': unlessAbsent(missing(pool)) }} />
                 <Certificates />
               </>
             )}
@@ -231,7 +233,8 @@ function Certificates() {
     readCertificateExpiry(parseJson(response)),
   );
   const leftMs = (metrics.value ?? Number.POSITIVE_INFINITY) * 1000;
-  if (leftMs === Number.POSITIVE_INFINITY || metrics.error !== undefined) return null;
+  if (metrics.error !== undefined) return <Unread of={{ 'certificate expiry': metrics.error }} />;
+  if (leftMs === Number.POSITIVE_INFINITY) return null;
   const isSoon = leftMs < CERTIFICATE_DAYS * 86_400_000;
   return (
     <p class={isSoon ? 'badge critical' : 'quiet'}>

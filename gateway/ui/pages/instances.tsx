@@ -2,13 +2,13 @@
 
 import { useDenial, writingAny } from '../acl/permissions.tsx';
 import { useLocalDatacenter } from '../catalog/local-datacenter.ts';
-import { EmptyState, Loaded, PageHead } from '../components/parts.tsx';
+import { EmptyState, Loaded, PageHead, Unavailable } from '../components/parts.tsx';
 import { InstanceForm } from '../instance-editing/form.tsx';
 import { ImportPage } from '../instance-editing/import.tsx';
 import { InstancePage } from '../instance-editing/instance.tsx';
 import { InstanceList } from '../instance-editing/list.tsx';
 import { ScrapeConfigPage } from '../instance-editing/scrape-config.tsx';
-import { type PageProps, useScope } from '../scope.ts';
+import { type PageProps, useAbsence, useScope } from '../scope.ts';
 
 export function InstancesSection({ parts }: PageProps) {
   const { dc, href } = useScope();
@@ -39,8 +39,19 @@ export function InstancesSection({ parts }: PageProps) {
 }
 
 function Subpage({ parts: [page, id, node] }: PageProps) {
-  const { query } = useScope();
+  const { href, query } = useScope();
   const denial = useDenial(writingAny('service'));
+  const absence = useAbsence('internalDefinitions');
+  if (absence !== undefined && page !== 'prometheus')
+    return (
+      <>
+        <PageHead title="Instances" />
+        <Unavailable error={absence}>
+          <a href={href('services')}>Services</a> shows the instances, and the{' '}
+          <a href={href('instances', 'prometheus')}>scrape configuration</a> works with any cluster.
+        </Unavailable>
+      </>
+    );
   if (denial !== undefined && (page === 'import' || page === 'new'))
     return (
       <>

@@ -11,6 +11,7 @@ import { Copy } from '../components/copy.tsx';
 import { Difference } from '../components/difference.tsx';
 import { Ago, EmptyState, type Fact, Facts, Loaded, PageHead } from '../components/parts.tsx';
 import { useUndoOffer } from '../components/undo-offer.ts';
+import { missing, Unread } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { byteSize, shellQuote } from '../format.ts';
 import { readChanges } from '../history/history.ts';
@@ -30,7 +31,7 @@ import { keyPath, kvParts, lastPart, parentFolder } from '../kv/kv-key.ts';
 import { bytesFromBase64, exactFlags, jsonProblem } from '../kv/kv-value.ts';
 import { EnableVersioning, useVersions, Versions } from '../kv/kv-versions.tsx';
 import { readKvEntry } from '../model.ts';
-import { useLive, useScope } from '../scope.ts';
+import { useAbsence, useLive, useScope } from '../scope.ts';
 
 /** Larger values are not loaded into the editor. */
 const MAX_BYTES = 2 * 1024 * 1024;
@@ -46,7 +47,11 @@ export function Key({ name, onUnsaved }: KeyProps) {
   const [failure, setFailure] = useState<unknown>();
   const path = `/v1/kv/${keyPath(name)}`;
   const live = useLive({ path, query: { dc } }, readStored);
-  const { value: versions, refresh: refreshVersions } = useVersions(name);
+  const previous = useVersions(name);
+  const { value: versions, refresh: refreshVersions } = previous;
+  const restoration = useAbsence('undoList')
+    ? 'It can be restored only from a backup.'
+    : 'It can be restored only if undo is on, or from a backup.';
   useRefreshOnChange(live.value?.entry.modifyIndex, refreshVersions);
   const url = shellQuote(`${origin}${path}`);
   const id = `${dc} ${name}`;
@@ -65,7 +70,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
   const confirmRemoval = (stored: Stored) =>
     confirm({
       title: 'Delete this key?',
-      text: `“${name}” and its value will be deleted. ${versions?.Enabled ? 'The value is kept as a version, within the budget of its prefix.' : 'It can be restored only if undo is on, or from a backup.'}`,
+      text: `“${name}” and its value will be deleted. ${versions?.Enabled ? 'The value is kept as a version, within the budget of its prefix.' : restoration}`,
       verb: 'Delete key',
       act: () => void withUndo({ kind: 'key', key: name }, () => remove(stored)).catch(setFailure),
     });
@@ -111,6 +116,7 @@ export function Key({ name, onUnsaved }: KeyProps) {
       {live.value !== undefined && live.value !== MISSING_KEY && versions?.Enabled === false && (
         <EnableVersioning name={name} onEnabled={refreshVersions} />
       )}
+      {live.value !== undefined && <Unread of={{ 'previous versions': missing(previous) }} />}
       {live.value !== undefined && versions?.Enabled && (
         <Versions name={name} current={live.value} versions={versions.Versions} />
       )}

@@ -24,7 +24,7 @@ import { DeletedKeys } from '../kv/kv-versions.tsx';
 import { KvExport } from '../kv-transfer/export.tsx';
 import { KvImport } from '../kv-transfer/import.tsx';
 import { stringList } from '../model.ts';
-import { type PageProps, useLive, useScope } from '../scope.ts';
+import { type PageProps, useAbsence, useLive, useScope } from '../scope.ts';
 import { Key } from './key.tsx';
 import { NewKey } from './new-key.tsx';
 
@@ -80,6 +80,7 @@ function FolderHead({ folder, url }: { folder: string; url: string }) {
   const { dc, call, confirm } = useScope();
   const withUndo = useUndoOffer();
   const [failure, setFailure] = useState<unknown>();
+  const unlessKept = useAbsence('kvRollback') ? '' : ' if undo or versioning is on, or';
   const removeAll = () => {
     setFailure(undefined);
     const path = `/v1/kv/${keyPath(folder)}`;
@@ -91,7 +92,7 @@ function FolderHead({ folder, url }: { folder: string; url: string }) {
   const confirmRemoval = () =>
     confirm({
       title: 'Delete this folder?',
-      text: `Every key that begins with “${folder}” will be deleted. They can be restored only if undo or versioning is on, or from a backup.`,
+      text: `Every key that begins with “${folder}” will be deleted. They can be restored only${unlessKept} from a backup.`,
       verb: 'Delete folder',
       act: removeAll,
     });

@@ -8,8 +8,9 @@ import { useLeader, usePeers } from '../cluster/leader.ts';
 import { useRoundTrips } from '../cluster/round-trips.ts';
 import { Copy } from '../components/copy.tsx';
 import { EmptyState, type Fact, Facts, Loaded, PageHead } from '../components/parts.tsx';
+import { Unread } from '../components/unread.tsx';
 import { isLeaderNode, type NodeEntry, readNode, withSidecars } from '../model.ts';
-import { type PageProps, useLive, useScope } from '../scope.ts';
+import { type PageProps, useAbsence, useLive, useScope } from '../scope.ts';
 
 export function NodePage({ parts: [name = ''] }: PageProps) {
   const { dc, href } = useScope();
@@ -51,6 +52,7 @@ function NodeBody({ node }: { node: NodeEntry }) {
   });
   const changes = useCheckChanges([...ownChecks, ...instances.flatMap(({ checks }) => checks)]);
   const sessions = useSessionCount(node.name);
+  const syncAbsence = useAbsence('internalPool');
   const addresses = node.taggedAddresses.filter(([, address]) => address !== node.address);
   return (
     <>
@@ -62,7 +64,7 @@ function NodeBody({ node }: { node: NodeEntry }) {
       <Facts facts={[...roundTrips, ...sessions, ...node.meta, ...addresses, ['Node ID', node.id]]} />
       <h2>Services</h2>
       {node.instances.length === 0 ? (
-        <p class="quiet">No services are registered on this node.</p>
+        <p class="quiet">No services are registered on this node, or the token cannot read them.</p>
       ) : (
         <Instances
           instances={instances}
@@ -77,6 +79,7 @@ function NodeBody({ node }: { node: NodeEntry }) {
           )}
         />
       )}
+      {node.instances.length > 0 && <Unread of={{ 'sync status': syncAbsence }} />}
     </>
   );
 }
@@ -84,10 +87,11 @@ function NodeBody({ node }: { node: NodeEntry }) {
 function useSessionCount(node: string): Fact[] {
   const { dc, href } = useScope();
   const path = `/v1/session/node/${encodeURIComponent(node)}`;
-  const count = useLive(
+  const { error, value: count } = useLive(
     { path, query: { dc } },
     (response) => readSessions(parseJson(response)).length,
-  ).value;
+  );
+  if (count === undefined && error !== undefined) return [['Sessions', 'could not be read']];
   if (!count) return [];
   const link = `${href('sessions')}?filter=${encodeURIComponent(`node:${node}`)}`;
   return [

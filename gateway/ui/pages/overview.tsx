@@ -1,12 +1,14 @@
 /** The home page. It shows, in this order, how bad it is, what is down, why, and what changed. */
 
 import { useEffect, useMemo, useRef } from 'preact/hooks';
+import type { ApiError } from '../api.ts';
 import { parseJson } from '../api.ts';
 import { useServices } from '../catalog/services.ts';
 import { useConditions } from '../cluster/conditions.ts';
 import { SERVER_POLL_MS, usePeers } from '../cluster/leader.ts';
 import { Loaded, PageHead, Since, StatusBadge, StatusIcon } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
+import { missing, Unread } from '../components/unread.tsx';
 import {
   type Cause,
   causesOf,
@@ -45,7 +47,9 @@ export function Overview() {
       <Loaded live={services}>
         {(rows) => (
           <>
-            <Loaded live={critical}>{(found) => <Problems {...found} services={rows} />}</Loaded>
+            <Loaded live={critical}>
+              {(found) => <Problems {...found} services={rows} outagesError={services.outagesError} />}
+            </Loaded>
             <FirstServiceIfEmpty services={rows} />
           </>
         )}
@@ -69,7 +73,8 @@ function useChecks(status: string): Live<Checks> {
 
 function Servers() {
   const { dc, href } = useScope();
-  const { value: peers } = usePeers();
+  const raft = usePeers();
+  const peers = raft.value;
   const request = {
     path: '/v1/operator/autopilot/health',
     query: { dc },
@@ -83,6 +88,7 @@ function Servers() {
     peers && pluralize(peers.length, 'server'),
     leader && `leader ${leader.node}`,
     tolerated.value !== undefined && `failure tolerance ${tolerated.value}`,
+    (missing(raft) ?? missing(tolerated)) && 'server health could not be read',
   ];
   return (
     <p class="actions quiet servers">
@@ -111,8 +117,9 @@ function RejectedTokens() {
 function Problems({
   checks,
   isPartial,
+  outagesError,
   services: rows,
-}: Checks & { readonly services: readonly ServiceRow[] }) {
+}: Checks & { readonly services: readonly ServiceRow[]; readonly outagesError: ApiError | undefined }) {
   const { failures, maintenance } = useMemo(() => classify(checks, rows), [checks, rows]);
   // Only a page's first two watches block, so this one follows the services.
   const warnings = useChecks('warning');
@@ -144,7 +151,14 @@ function Problems({
       <section class="causes">
         <h2>Causes</h2>
         <Loaded live={warnings}>
-          {() => <Causes diagnosis={diagnosis} changes={changes} isPartial={isPartial} />}
+          {() => (
+            <Causes
+              diagnosis={diagnosis}
+              changes={changes}
+              isPartial={isPartial}
+              outagesError={outagesError}
+            />
+          )}
         </Loaded>
       </section>
       <div>
@@ -257,12 +271,12 @@ const SHOWN_MAINTENANCE = 12;
 
 function LatestChanges({ anchor }: { anchor: Anchor }) {
   const { href } = useScope();
-  const loaded = usePrecedingChanges({ anchor, count: SHOWN_CHANGES });
+  const { error, rows: loaded } = usePrecedingChanges({ anchor, count: SHOWN_CHANGES });
   // A worse cause reloads the list. The previous one stays meanwhile, so that the page does not jump.
   const shown = useRef({ changes: loaded ?? [], untilMs: anchor.untilMs });
   if (loaded !== undefined) shown.current = { changes: loaded, untilMs: anchor.untilMs };
   const { changes, untilMs } = shown.current;
-  if (changes.length === 0) return null;
+  if (changes.length === 0) return <Unread of={{ 'recent changes': error }} />;
   const until = untilMs === undefined ? '' : `?until=${new Date(untilMs).toISOString()}`;
   return (
     <section class="latest">

@@ -2,7 +2,7 @@
 
 import type { InstanceDefinition } from '../../../shared/model/instance-definition.ts';
 import { countStates } from '../../../shared/model/instance-state.ts';
-import { parseJson } from '../api.ts';
+import { type ApiError, parseJson } from '../api.ts';
 import { healthOf, isOwnCheck, useProduct } from '../catalog/health.ts';
 import { Instances, useCheckChanges } from '../catalog/instances.tsx';
 import { LastDay, type LastDayProps } from '../catalog/last-day.tsx';
@@ -10,6 +10,7 @@ import { Mistakes } from '../catalog/mistakes.tsx';
 import { InUseNote, RemovalNote, useOutages } from '../catalog/outages.tsx';
 import { Copy } from '../components/copy.tsx';
 import { EmptyState, HealthBar, Loaded, OtherStates, PageHead } from '../components/parts.tsx';
+import { missing, Unread } from '../components/unread.tsx';
 import { SelectionNote, useSelection } from '../diagnosis/selection.tsx';
 import { byName, pluralize, shellQuote } from '../format.ts';
 import { LastChanges } from '../history/changes.tsx';
@@ -17,7 +18,7 @@ import { ServiceCauses, useServiceDiagnosis } from '../incidents/service-causes.
 import { useCatalogInstances } from '../instance-editing/registry.ts';
 import { type Instance, readDns, readInstances, withSidecars, worstState } from '../model.ts';
 import { onDemand } from '../on-demand.tsx';
-import { type PageProps, useLive, useScope } from '../scope.ts';
+import { type PageProps, useAbsence, useLive, useScope } from '../scope.ts';
 
 const Consumers = onDemand('ServiceConsumers', false);
 
@@ -28,13 +29,15 @@ export function Service({ parts: [name = ''] }: PageProps) {
   const mesh = useLive({ path: path.replace('service', 'connect'), query: { dc } }, (response) =>
     readInstances(parseJson(response)).filter(({ proxyFor }) => proxyFor !== ''),
   );
-  const definitions = useCatalogInstances({ 'service-name': name }).value ?? [];
+  const registered = useCatalogInstances({ 'service-name': name });
+  const definitions = registered.value ?? [];
+  const syncAbsence = useAbsence('internalPool');
   const floating = new Set(
     definitions.flatMap(({ Source, Node, Definition }) =>
       Source === 'floating' ? `${Node}/${Definition.ID}` : [],
     ),
   );
-  const outages = useOutages(
+  const { error: outagesError, value: outages } = useOutages(
     `${instances.value?.length} ${instances.value?.some(({ checks }) => checks.every(({ status }) => status !== 'critical'))}`,
   );
   const outage = outages?.find(({ Service }) => Service === name);
@@ -77,10 +80,18 @@ export function Service({ parts: [name = ''] }: PageProps) {
               found={found}
               floating={floating}
               mistaken={definitions.filter((each) => each.Mistakes)}
+              unread={{
+                sidecars: missing(mesh),
+                'registration warnings': missing(registered),
+                'sync status': syncAbsence,
+              }}
             />
           );
         }}
       </Loaded>
+      {instances.value?.length === 0 && (
+        <Unread of={{ 'removed instances': outagesError, sidecars: missing(mesh) }} />
+      )}
       {instances.value?.length === 0 && <LastChanges of={{ service: name }} />}
       {instances.value?.length === 0 && !mesh.value?.length && <Consumers service={name} />}
     </>
@@ -93,9 +104,10 @@ interface ServiceBodyProps {
   /** `NODE/ID` of each floating instance. */
   readonly floating: ReadonlySet<string>;
   readonly mistaken: readonly InstanceDefinition[];
+  readonly unread: Readonly<Record<string, ApiError | undefined>>;
 }
 
-function ServiceBody({ name, found, floating, mistaken }: ServiceBodyProps) {
+function ServiceBody({ name, found, floating, mistaken, unread }: ServiceBodyProps) {
   const { href } = useScope();
   const product = useProduct();
   const instances = found.map((instance) => ({ ...instance, ...healthOf(instance.checks, product) }));
@@ -140,6 +152,7 @@ function ServiceBody({ name, found, floating, mistaken }: ServiceBodyProps) {
           )
         }
       />
+      <Unread of={unread} />
       <LastChanges of={{ service: name }} />
       {!hasProblems && <Consumers service={name} />}
     </>
@@ -151,13 +164,14 @@ function Commands({ name, path }: { name: string; path: string }) {
   const { dc, href, origin } = useScope();
   const dns = useLive({ path: '/v1/agent/self' }, (response) => readDns(parseJson(response)));
   const { port, domain } = dns.value ?? readDns(undefined);
+  const isManageable = useAbsence('internalDefinitions') === undefined;
   const host = new URL(origin).hostname;
   const domainName = shellQuote(`${name}.service.${dc}.${domain}`);
   return (
     <div class="actions">
       <Copy text={`dig @${host} -p ${port} ${domainName} SRV`}>dig</Copy>
       <Copy text={`curl ${shellQuote(`${origin}${path}?passing&dc=${dc}`)}`}>curl</Copy>
-      {name !== 'consul' && (
+      {name !== 'consul' && isManageable && (
         <a class="button" href={`${href('instances')}?service=${encodeURIComponent(name)}`}>
           Manage instances
         </a>

@@ -7,6 +7,7 @@ import { useServices } from '../catalog/services.ts';
 import { FilteredList } from '../components/filtered-list.tsx';
 import { Ago, HealthBar, Loaded, OtherStates, PageHead, StatusIcon, Tags } from '../components/parts.tsx';
 import { type Column, Table } from '../components/table.tsx';
+import { Unread } from '../components/unread.tsx';
 import { isDown, outageName, worstServiceFirst } from '../diagnosis/causes.ts';
 import { useHealthChanges } from '../history/health-changes.ts';
 import { FirstServiceIfEmpty } from '../instance-editing/first-service.tsx';
@@ -86,6 +87,7 @@ export function Services() {
           )
         }
       </Loaded>
+      {services.value && <Unread of={{ 'removed services': services.outagesError }} />}
       <FirstServiceIfEmpty services={services.value} />
     </>
   );

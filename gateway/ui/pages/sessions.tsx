@@ -2,13 +2,14 @@
 
 import { useState } from 'preact/hooks';
 import { useIsAllowed, writing } from '../acl/permissions.tsx';
-import { parseJson } from '../api.ts';
+import { type ApiError, parseJson } from '../api.ts';
 import { readLocks, readSessions, type SessionRow } from '../catalog/sessions.ts';
 import { Copy } from '../components/copy.tsx';
 import { FilteredList } from '../components/filtered-list.tsx';
 import { Ago, EmptyState, Facts, Loaded, PageHead } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
 import { type Column, Table } from '../components/table.tsx';
+import { missing, Unread, unreadText } from '../components/unread.tsx';
 import { WriteFailure } from '../components/write-failure.tsx';
 import { pluralize, seconds } from '../format.ts';
 import { readChanges } from '../history/history.ts';
@@ -17,9 +18,13 @@ import { useLive, useScope } from '../scope.ts';
 
 /** The maximum number of keys named in the confirmation dialog. */
 const SHOWN_KEYS = 4;
+const NO_LOCKS = { held: new Map<string, string[]>(), isPartial: false };
 
 interface Row extends SessionRow {
+  /** Empty unless `locks` is `complete` or `partial`. */
   readonly keys: readonly string[];
+  /** `partial` if ACLs may have hidden keys, and an error if the locks are unknown or outdated. */
+  readonly locks: 'complete' | 'partial' | ApiError;
   /** Creation time in Unix milliseconds, or undefined if it predates the retained history. */
   readonly beganMs: number | undefined;
 }
@@ -30,9 +35,11 @@ export function Sessions() {
   const sessions = useLive({ path: '/v1/session/list', query }, (response) =>
     readSessions(parseJson(response)),
   );
-  const locks = useLive({ path: '/v1/internal/ui/locks', query }, (response) =>
-    readLocks(parseJson(response)),
-  );
+  const locks = useLive({ path: '/v1/internal/ui/locks', query }, (response) => ({
+    held: readLocks(parseJson(response)),
+    isPartial: response.isPartial,
+  }));
+  const known = locks.error === undefined ? locks : { ...locks, value: NO_LOCKS, error: undefined };
   const changes = useLive({ path: '/v1/history', query: { dc, kind: 'session', limit: 1000 } }, readChanges);
   const begun = new Map(
     changes.value?.map(({ Action, Session = '', Time }) => [`${Action} ${Session}`, Date.parse(Time)]),
@@ -51,14 +58,15 @@ export function Sessions() {
             </EmptyState>
           ) : (
             // Wait for the locks, or the confirmation dialog would omit affected keys.
-            <Loaded live={locks}>
-              {(held) => (
+            <Loaded live={known}>
+              {({ held, isPartial }) => (
                 <FilteredList
                   items={found
                     .map(
                       (session): Row => ({
                         ...session,
                         keys: held.get(session.id) ?? [],
+                        locks: locks.error ?? (isPartial ? 'partial' : 'complete'),
                         beganMs: begun.get(`created ${session.id}`),
                       }),
                     )
@@ -74,6 +82,7 @@ export function Sessions() {
                         items={shown}
                         keyOf={({ id }) => id}
                       />
+                      <Unread of={{ locks: locks.error, ages: missing(changes) }} />
                       {shown.length === 1 && shown.map((row) => <Details key={row.id} session={row} />)}
                     </>
                   )}
@@ -130,10 +139,10 @@ function SessionLink({ id, name }: Row) {
   return <a href={`${href('sessions')}?filter=id:${id}`}>{name || id}</a>;
 }
 
-function Details({ session: { checks, id, keys, lockDelayMs } }: { session: Row }) {
+function Details({ session: { checks, id, keys, lockDelayMs, locks } }: { session: Row }) {
   return (
     <>
-      <h2>{keys.length === 0 ? 'No keys' : pluralize(keys.length, 'key')}</h2>
+      {typeof locks === 'string' && <h2>{keys.length === 0 ? 'No keys' : pluralize(keys.length, 'key')}</h2>}
       <Rows items={keys}>
         {(key) => (
           <li class="row" key={key}>
@@ -159,7 +168,8 @@ function KeyLink({ name }: { name: string }) {
   return <a href={href('kv', ...kvParts({ kind: 'key', key: name }))}>{name}</a>;
 }
 
-function Keys({ keys }: Row) {
+function Keys({ keys, locks }: Row) {
+  if (typeof locks !== 'string') return <span class="quiet">unknown</span>;
   const [first] = keys;
   if (first === undefined) return <span class="quiet">–</span>;
   return (
@@ -195,7 +205,10 @@ function Release({ session, setFailure }: { session: Row; setFailure: (error: un
         confirm({
           title: `Destroy ${name || 'this session'}?`,
           text: consequences(session),
-          verb: session.deletes && session.keys.length > 0 ? 'Release and delete' : 'Release',
+          verb:
+            session.deletes && (session.keys.length > 0 || session.locks !== 'complete')
+              ? 'Release and delete'
+              : 'Release',
           act: release,
         })
       }
@@ -206,11 +219,14 @@ function Release({ session, setFailure }: { session: Row; setFailure: (error: un
 }
 
 /** Describes the effect of destroying the session. */
-function consequences({ deletes, keys, lockDelayMs }: Row): string {
-  if (keys.length === 0) return 'It holds no key that your token can read.';
+function consequences({ deletes, keys, lockDelayMs, locks }: Row): string {
+  const effect = deletes ? 'deletes them, with the stored values' : 'releases them';
+  if (typeof locks !== 'string') return `${unreadText('its locks', locks)} It may hold keys. This ${effect}.`;
+  const hidden = locks === 'partial' ? ` If it holds keys that your token cannot read, this ${effect}.` : '';
+  if (keys.length === 0) return `It holds no key that your token can read.${hidden}`;
   const more = keys.length > SHOWN_KEYS ? ` and ${keys.length - SHOWN_KEYS} more` : '';
   const them = keys.length === 1 ? 'it' : 'them';
   const consequence = deletes ? `This deletes ${them}, with the stored values.` : `This releases ${them}.`;
   const delay = lockDelayMs > 0 ? ` No session can lock ${them} again for ${seconds(lockDelayMs)}.` : '';
-  return `It holds ${keys.slice(0, SHOWN_KEYS).join(', ')}${more}. ${consequence}${delay}`;
+  return `It holds ${keys.slice(0, SHOWN_KEYS).join(', ')}${more}. ${consequence}${delay}${hidden}`;
 }

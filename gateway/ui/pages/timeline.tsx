@@ -2,6 +2,7 @@
 
 import { isMoveEntry } from '../../../shared/health/history-description.ts';
 import type { HistoryEntry, HistoryKind } from '../../../shared/model/history.ts';
+import { AbsenceError } from '../api.ts';
 import { FilteredList } from '../components/filtered-list.tsx';
 import { EmptyState, Loaded, PageHead } from '../components/parts.tsx';
 import { numbers, withLocalTimes } from '../format.ts';
@@ -39,16 +40,18 @@ function History() {
   return (
     <>
       <PageHead title="Timeline" />
-      <search class="controls">
-        <Kinds kind={kind} />
-        {named.map(([name, value]) => (
-          <button key={name} type="button" onClick={() => narrow({ [name]: '' })}>
-            {name} {name === 'since' || name === 'until' ? withLocalTimes(value, clock.nowMs()) : value}{' '}
-            <span aria-hidden="true">✕</span>
-            <span class="unseen">, remove filter</span>
-          </button>
-        ))}
-      </search>
+      {!(changes.error instanceof AbsenceError) && (
+        <search class="controls">
+          <Kinds kind={kind} />
+          {named.map(([name, value]) => (
+            <button key={name} type="button" onClick={() => narrow({ [name]: '' })}>
+              {name} {name === 'since' || name === 'until' ? withLocalTimes(value, clock.nowMs()) : value}{' '}
+              <span aria-hidden="true">✕</span>
+              <span class="unseen">, remove filter</span>
+            </button>
+          ))}
+        </search>
+      )}
       <Loaded live={changes}>
         {(entries) =>
           entries.length === 0 ? (

@@ -5,8 +5,9 @@ import { defaultPort } from '../../../shared/catalog/service-ports.ts';
 import { queryText } from '../../../shared/client/transport.ts';
 import { idOf } from '../../../shared/instances/canonical-definition.ts';
 import { useHasAcls } from '../acl/acl.ts';
-import { ApiError, parseJson } from '../api.ts';
+import { parseJson } from '../api.ts';
 import { bestMatches } from '../components/filter.ts';
+import { missing, Unread, unlessAbsent } from '../components/unread.tsx';
 import { hostPort } from '../format.ts';
 import { useCatalogInstances } from '../instance-editing/registry.ts';
 import { keyPath, keyProblem, kvParts } from '../kv/kv-key.ts';
@@ -116,14 +117,23 @@ function Found({ typed, pages, leave }: FoundProps) {
   const isWaiting = [services, nodes, instances, keys].some(
     ({ value, error }) => value === undefined && error === undefined,
   );
+  const isTooLarge = keys.error?.status === 413;
+  const unread = {
+    services: missing(services),
+    nodes: missing(nodes),
+    'instance addresses': missing(instances),
+    keys: isTooLarge ? undefined : missing(keys),
+  };
+  const nothing = Object.values(unread).some(unlessAbsent)
+    ? 'No results in what could be read.'
+    : 'No results.';
   return (
     <>
       <Targets found={found} leave={leave} />
+      <Unread of={unread} />
       <p class="quiet" role="status">
-        {found.length === 0 && (isWaiting ? 'Searching…' : 'No results.')}
-        {keys.error instanceof ApiError &&
-          keys.error.status === 413 &&
-          ' There are too many keys to search. Start with a folder, such as config/.'}
+        {found.length === 0 && (isWaiting ? 'Searching…' : nothing)}
+        {isTooLarge && ' There are too many keys to search. Start with a folder, such as config/.'}
       </p>
     </>
   );

@@ -5,9 +5,16 @@ import { type ComponentChildren, render } from 'preact';
 import { useState } from 'preact/hooks';
 import { act } from 'preact/test-utils';
 import { OUTAGES_PATH } from '../../../shared/health/outages.ts';
+import { REQUIREMENTS } from '../../../shared/model/api/requirements.ts';
+import {
+  absenceIn,
+  type Backend,
+  requirementOf,
+  UNKNOWN_BACKEND,
+} from '../../../shared/model/api/support.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { addressPath } from '../address.ts';
-import type { ApiRequest, ApiResponse } from '../api.ts';
+import { AbsenceError, ApiError, type ApiRequest, type ApiResponse } from '../api.ts';
 import type { Live } from '../live/live.ts';
 import { type Confirmation, type Scope, ScopeContext } from '../scope.ts';
 
@@ -46,7 +53,11 @@ export interface ShownPage {
 }
 
 /** Renders a page in datacenter `dc1` with the given query string. */
-export async function showPage(page: ComponentChildren, search = ''): Promise<ShownPage> {
+export async function showPage(
+  page: ComponentChildren,
+  search = '',
+  backend: Backend = UNKNOWN_BACKEND,
+): Promise<ShownPage> {
   const host = new Window().document.body as unknown as HTMLElement;
   const watches = new Set<Watch>();
   const journal: string[] = [];
@@ -81,9 +92,11 @@ export async function showPage(page: ComponentChildren, search = ''): Promise<Sh
 
   const shown: ShownPage = {
     respond: (path, json, more) =>
-      change(path, ({ live, read }) => {
-        live.value = read({ ...responseOf(json), ...more });
-        live.error = undefined;
+      change(path, ({ live, read, request }) => {
+        const needed = json === undefined ? requirementOf(REQUIREMENTS, request) : undefined;
+        const absence = needed && absenceIn(backend, needed, 404, '');
+        live.value = needed ? undefined : read({ ...responseOf(json), ...more });
+        live.error = absence ? new AbsenceError(absence) : needed && new ApiError(404, '');
       }),
     watched: (path) => [...watches].flatMap(({ request }) => (request.path === path ? [request.query] : [])),
     fail: (path, error) =>
@@ -110,6 +123,7 @@ export async function showPage(page: ComponentChildren, search = ''): Promise<Sh
 
   const scope: Omit<Scope, 'query' | 'narrow'> = {
     dc: 'dc1',
+    backend,
     origin: 'http://h:1',
     call: async (request) => {
       calls.push(request);

@@ -2,7 +2,7 @@
 
 import { useCallback, useEffect, useState } from 'preact/hooks';
 import type { Send } from '../../../shared/apply/registry.ts';
-import { messageOf } from '../../../shared/errors.ts';
+import { absenceOf } from '../../../shared/model/api/support.ts';
 import {
   labelOf,
   planOf,
@@ -13,23 +13,27 @@ import {
   undoSummary,
 } from '../../../shared/undo/plan.ts';
 import { restoreAll } from '../../../shared/undo/restore.ts';
+import { ApiError } from '../api.ts';
 import { useLocalDatacenter } from '../catalog/local-datacenter.ts';
-import { EmptyState, Loaded, PageHead } from '../components/parts.tsx';
+import { EmptyState, Loaded, PageHead, Unavailable } from '../components/parts.tsx';
 import { Rows } from '../components/rows.tsx';
 import { withLocalTimes } from '../format.ts';
 import { Messages } from '../instance-editing/plan.tsx';
 import { useSend } from '../instance-editing/registry.ts';
 import { useWriter } from '../instance-editing/writer.tsx';
-import { useScope } from '../scope.ts';
+import { useAbsence, useScope } from '../scope.ts';
 import { Values } from './values.tsx';
 
 export function UndoPage() {
   const { dc, query } = useScope();
+  const absence = useAbsence('undoList');
   return (
     <>
       <PageHead title="Review or undo" />
       <Loaded live={useLocalDatacenter()}>
-        {(local) => <Plan key={`${query}`} isLocal={local === dc} />}
+        {(local) =>
+          absence ? <Unavailable error={absence} /> : <Plan key={`${query}`} isLocal={local === dc} />
+        }
       </Loaded>
     </>
   );
@@ -43,12 +47,12 @@ function Plan({ isLocal }: { isLocal: boolean }) {
     [sendLocally, isLocal, dc],
   );
   const writer = useWriter();
-  const [plan, setPlan] = useState<UndoPlan | string>();
+  const [plan, setPlan] = useState<UndoPlan | Error>();
   useEffect(() => {
     let isCurrent = !writer.isRunning;
-    const show = (result: UndoPlan | string) => isCurrent && setPlan(result);
+    const show = (result: UndoPlan | Error) => isCurrent && setPlan(result);
     setPlan(undefined);
-    if (isCurrent) void readPlan(send, query, isLocal).catch(messageOf).then(show);
+    if (isCurrent) void readPlan(send, query, isLocal).then(show, show);
     return () => {
       isCurrent = false;
     };
@@ -60,8 +64,11 @@ function Plan({ isLocal }: { isLocal: boolean }) {
   return (
     <>
       {writer.status}
-      {typeof plan === 'string' && <Messages title="No previous values" lines={[plan]} />}
-      {typeof plan === 'object' && <Preview plan={plan} undo={() => void undo(plan)} />}
+      {plan instanceof Error ? (
+        <Messages title={failureTitle(plan)} lines={[plan.message]} />
+      ) : (
+        plan && <Preview plan={plan} undo={() => void undo(plan)} />
+      )}
       {plan === undefined && !writer.isRunning && (
         <p class="quiet loading" role="status">
           Loading…
@@ -69,6 +76,11 @@ function Plan({ isLocal }: { isLocal: boolean }) {
       )}
     </>
   );
+}
+
+function failureTitle(error: Error): string {
+  if (absenceOf(error) !== undefined) return 'Not available';
+  return error instanceof ApiError ? 'The previous values could not be read' : 'No previous values';
 }
 
 /** `id` and `prefix` narrow the servers' selection to exact names, and `action` to one kind of change. */

@@ -4,9 +4,10 @@ import { open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join, parse } from 'node:path';
 import type { Readable } from 'node:stream';
 import { RequestError } from '../../../shared/client/transport.ts';
-import { withErrorPrefix } from '../../../shared/errors.ts';
+import { messageOf, withErrorPrefix } from '../../../shared/errors.ts';
 import { systemText } from '../../../shared/formats/go-errors.ts';
 import { WARNING_HEADER } from '../../../shared/http/warning-header.ts';
+import { absenceOf, namingAbsence } from '../../../shared/model/api/support.ts';
 import { type ApiClient, readChunks } from '../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
 import { table } from '../../cli-runtime/table.ts';
@@ -210,10 +211,9 @@ async function write(content: AsyncIterable<Uint8Array>, path: string): Promise<
 
 /** An older agent does not know the path, and an older server does not know the RPC. */
 function explainUnsupported(error: unknown): never {
-  if (
-    error instanceof RequestError &&
-    (error.status === 404 || error.message.includes('malformed RPC message'))
-  )
+  if (absenceOf(error) !== undefined)
+    throw new Error(`${messageOf(namingAbsence('-exact', error))} Nothing was restored`);
+  if (error instanceof RequestError && error.message.includes('malformed RPC message'))
     throw new Error(
       '-exact needs Proconsul 0.8.0 or later on this agent and all servers. Nothing was restored',
     );

@@ -29,7 +29,7 @@ import {
   TemplateVariables,
 } from '../acl.ts';
 import { bool, listOf, mapOf } from '../schema.ts';
-import { ACLS_DISABLED, get, post, put, READ, remove } from './operation.ts';
+import { ACLS_DISABLED, extension, get, post, put, READ, remove, since } from './operation.ts';
 
 const otherwise = { ...ACLS_DISABLED, 403: 'The token is invalid or lacks the permission.' };
 const ACL_ERRORS_WITH_404 = { otherwise: { ...otherwise, 404: 'Not found.' } };
@@ -98,29 +98,38 @@ export const ACL_OPERATIONS = {
     ACL_ERRORS_WITH_404,
   ),
 
-  aclTemplatedPolicies: get(
-    '/v1/acl/templated-policies',
-    'no-store',
-    'All policy templates, by name.',
-    mapOf(PolicyTemplate),
-    [],
-    ACL_ERRORS,
+  aclTemplatedPolicies: since(
+    3,
+    get(
+      '/v1/acl/templated-policies',
+      'no-store',
+      'All policy templates, by name.',
+      mapOf(PolicyTemplate),
+      [],
+      ACL_ERRORS,
+    ),
   ),
-  aclTemplatedPolicy: get(
-    '/v1/acl/templated-policy/name/{name}',
-    'no-store',
-    'One policy template.',
-    PolicyTemplate,
-    [],
-    ACL_ERRORS,
+  aclTemplatedPolicy: since(
+    3,
+    get(
+      '/v1/acl/templated-policy/name/{name}',
+      'no-store',
+      'One policy template.',
+      PolicyTemplate,
+      [],
+      ACL_ERRORS,
+    ),
   ),
-  aclTemplatedPolicyPreview: post(
-    '/v1/acl/templated-policy/preview/{name}',
-    'idempotent',
-    'Renders a policy template.',
-    AclPolicy,
-    [],
-    { body: TemplateVariables, otherwise },
+  aclTemplatedPolicyPreview: since(
+    3,
+    post(
+      '/v1/acl/templated-policy/preview/{name}',
+      'idempotent',
+      'Renders a policy template.',
+      AclPolicy,
+      [],
+      { body: TemplateVariables, otherwise },
+    ),
   ),
 
   aclPolicies: get(
@@ -275,21 +284,30 @@ export const ACL_OPERATIONS = {
     otherwise,
   }),
   aclLogout: post('/v1/acl/logout', 'key', 'Revokes a token created by a login.', DONE, DC, ACL_ERRORS),
-  aclOidcAuthUrl: post('/v1/acl/oidc/auth-url', 'idempotent', 'Begins an OIDC login.', OidcAuthUrl, DC, {
-    body: OidcAuthUrlRequest,
-    otherwise,
-  }),
-  aclOidcCallback: post('/v1/acl/oidc/callback', 'key', 'Completes an OIDC login.', AclToken, DC, {
-    body: OidcCallbackRequest,
-    otherwise,
-  }),
-  aclOidcMethods: get(
-    '/v1/internal/ui/oidc-auth-methods',
-    'no-store',
-    'The names of the `oidc` auth methods. Needs no token.',
-    listOf(OidcMethod),
-    READ,
-    { otherwise: ACLS_DISABLED },
+  aclOidcAuthUrl: since(
+    4,
+    post('/v1/acl/oidc/auth-url', 'idempotent', 'Begins an OIDC login.', OidcAuthUrl, DC, {
+      body: OidcAuthUrlRequest,
+      otherwise,
+    }),
+  ),
+  aclOidcCallback: since(
+    4,
+    post('/v1/acl/oidc/callback', 'key', 'Completes an OIDC login.', AclToken, DC, {
+      body: OidcCallbackRequest,
+      otherwise,
+    }),
+  ),
+  aclOidcMethods: since(
+    4,
+    get(
+      '/v1/internal/ui/oidc-auth-methods',
+      'no-store',
+      'The names of the `oidc` auth methods. Needs no token.',
+      listOf(OidcMethod),
+      READ,
+      { otherwise: ACLS_DISABLED },
+    ),
   ),
   aclAuthorize: post(
     '/v1/internal/acl/authorize',
@@ -299,12 +317,15 @@ export const ACL_OPERATIONS = {
     DC,
     { body: listOf(AuthorizationRequest), otherwise },
   ),
-  aclExplain: post(
-    '/v1/internal/acl/explain',
-    'idempotent',
-    "Explains which rules grant or deny a token's permissions.",
-    listOf(AuthorizationExplanation),
-    [...DC, 'accessor'],
-    { body: listOf(AuthorizationRequest), otherwise },
+  aclExplain: extension(
+    2,
+    post(
+      '/v1/internal/acl/explain',
+      'idempotent',
+      "Explains which rules grant or deny a token's permissions.",
+      listOf(AuthorizationExplanation),
+      [...DC, 'accessor'],
+      { body: listOf(AuthorizationRequest), otherwise },
+    ),
   ),
 };

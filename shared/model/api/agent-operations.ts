@@ -14,7 +14,7 @@ import { CheckRegistration, CheckUpdate, ServiceDefinition } from '../definition
 import { InstanceDefinition } from '../instance-definition.ts';
 import { anything, listOf, mapOf, orNull } from '../schema.ts';
 import { ServicePatch } from '../service-patch.ts';
-import { ACLS_DISABLED, get, MISSING, PLAIN_TEXT, patch, put } from './operation.ts';
+import { ACLS_DISABLED, extension, get, MISSING, PLAIN_TEXT, patch, put } from './operation.ts';
 
 const HEALTH = { otherwise: { 429: 'Warning.', 503: 'Critical, or in maintenance.', ...MISSING } };
 
@@ -72,10 +72,13 @@ export const AGENT_OPERATIONS = {
     'no-key',
     'Reloads the configuration files. The response header `X-Proconsul-Restart-Required` lists the changed keys that need a restart.',
   ),
-  agentReclaim: put(
-    ['/v1/agent/reclaim', 'every-agent'],
-    'no-key',
-    "Registers the floating services that the agent keeps from a lost cluster, with the caller's permissions.",
+  agentReclaim: extension(
+    6,
+    put(
+      ['/v1/agent/reclaim', 'every-agent'],
+      'no-key',
+      "Registers the floating services that the agent keeps from a lost cluster, with the caller's permissions.",
+    ),
   ),
   agentJoin: put(
     ['/v1/agent/join/{address}', 'any-agent'],
@@ -114,12 +117,15 @@ export const AGENT_OPERATIONS = {
     mapOf(AgentService),
     ['filter'],
   ),
-  agentDefinitions: get(
-    ['/v1/agent/definitions', 'merge-lists'],
-    'no-store',
-    "Definitions of the agent's own services, keyed by `node/ID`.",
-    mapOf(InstanceDefinition),
-    ['service-id'],
+  agentDefinitions: extension(
+    3,
+    get(
+      ['/v1/agent/definitions', 'merge-lists'],
+      'no-store',
+      "Definitions of the agent's own services, keyed by `node/ID`.",
+      mapOf(InstanceDefinition),
+      ['service-id'],
+    ),
   ),
   agentService: get(
     ['/v1/agent/service/{serviceId}', 'service-owner'],
@@ -129,13 +135,20 @@ export const AGENT_OPERATIONS = {
     ['hash', 'wait'],
     { otherwise: MISSING },
   ),
-  agentServiceHold: get(
-    ['/v1/agent/service/hold/{serviceId}', 'service-owner'],
-    'no-store',
-    'Stays open, and rechecks the service when the caller disconnects.',
-    { bytes: 'text/event-stream' },
-    [],
-    { otherwise: { ...MISSING, 503: 'There are too many held requests.' }, isEndless: true, isNested: true },
+  agentServiceHold: extension(
+    5,
+    get(
+      ['/v1/agent/service/hold/{serviceId}', 'service-owner'],
+      'no-store',
+      'Stays open, and rechecks the service when the caller disconnects.',
+      { bytes: 'text/event-stream' },
+      [],
+      {
+        otherwise: { ...MISSING, 503: 'There are too many held requests.' },
+        isEndless: true,
+        isNested: true,
+      },
+    ),
   ),
   agentServiceRegister: put(
     ['/v1/agent/service/register', 'register-service'],
@@ -145,16 +158,20 @@ export const AGENT_OPERATIONS = {
     ['replace-existing-checks', 'cas'],
     { body: ServiceDefinition, otherwise: MODIFIED },
   ),
-  agentServicePatch: patch(
-    ['/v1/agent/service/{serviceId}', 'patch-service'],
-    'floating-key',
-    "Changes a service's tags, Meta, address, port or weights, and keeps everything else.",
-    undefined,
-    ['add-tag', 'remove-tag', 'move-checks'],
-    {
-      body: ServicePatch,
-      otherwise: { ...MISSING, 409: 'A configuration file, Docker or Nomad manages the service.' },
-    },
+  agentServicePatch: extension(
+    7,
+    patch(
+      ['/v1/agent/service/{serviceId}', 'patch-service'],
+      'floating-key',
+      "Changes a service's tags, Meta, address, port or weights, and keeps everything else.",
+      undefined,
+      ['add-tag', 'remove-tag', 'move-checks'],
+      {
+        body: ServicePatch,
+        otherwise: { ...MISSING, 409: 'A configuration file, Docker or Nomad manages the service.' },
+      },
+    ),
+    { 'move-checks': 8 },
   ),
   agentServiceDeregister: put(
     ['/v1/agent/service/deregister/{serviceId}', 'remove-service'],
@@ -172,13 +189,16 @@ export const AGENT_OPERATIONS = {
     ['enable', 'reason'],
     { otherwise: MISSING },
   ),
-  agentServiceRecheck: put(
-    ['/v1/agent/service/recheck/{serviceId}', 'recheck'],
-    'idempotent',
-    "Probes an instance's port and runs its checks now, so that a crashed instance leaves discovery at once.",
-    undefined,
-    ['hold'],
-    { otherwise: MISSING, isNested: true },
+  agentServiceRecheck: extension(
+    5,
+    put(
+      ['/v1/agent/service/recheck/{serviceId}', 'recheck'],
+      'idempotent',
+      "Probes an instance's port and runs its checks now, so that a crashed instance leaves discovery at once.",
+      undefined,
+      ['hold'],
+      { otherwise: MISSING, isNested: true },
+    ),
   ),
   agentChecks: get(
     ['/v1/agent/checks', 'merge-lists'],

@@ -5,51 +5,66 @@
 
 import { KvVersioning, KvVersions } from '../kv-versions.ts';
 import { bool, int, listOf, text } from '../schema.ts';
-import { get, put, READ, remove } from './operation.ts';
+import { extension, get, put, READ, remove } from './operation.ts';
 
 export const KV_VERSION_OPERATIONS = {
-  kvVersioningList: get(
-    '/v1/kv-versioning',
-    'storable',
-    'The versioned prefixes.',
-    listOf(KvVersioning),
-    READ,
+  kvVersioningList: extension(
+    3,
+    get('/v1/kv-versioning', 'storable', 'The versioned prefixes.', listOf(KvVersioning), READ),
   ),
-  kvVersioningEnable: put(
-    '/v1/kv-versioning/{prefix}',
-    'key',
-    'Keeps the previous values of the keys under a prefix, or changes its budget.',
-    bool(),
-    ['dc', 'max-bytes'],
+  kvVersioningEnable: extension(
+    3,
+    put(
+      '/v1/kv-versioning/{prefix}',
+      'key',
+      'Keeps the previous values of the keys under a prefix, or changes its budget.',
+      bool(),
+      ['dc', 'max-bytes'],
+    ),
   ),
-  kvVersioningDisable: remove(
-    '/v1/kv-versioning/{prefix}',
-    'key',
-    'Stops versioning a prefix and removes its versions. Returns `false` if it was not versioned.',
-    bool(),
-    ['dc'],
+  kvVersioningDisable: extension(
+    3,
+    remove(
+      '/v1/kv-versioning/{prefix}',
+      'key',
+      'Stops versioning a prefix and removes its versions. Returns `false` if it was not versioned.',
+      bool(),
+      ['dc'],
+    ),
   ),
-  kvVersionsGet: get('/v1/kv-versions/{key}', 'no-store', 'The previous values of a key.', KvVersions, READ),
-  kvVersionsPurge: remove(
-    '/v1/kv-versions/{key}',
-    'key',
-    'Removes the previous values of a key, or of a prefix with `recurse`, and returns their number.',
-    int(),
-    ['dc', 'recurse'],
+  kvVersionsGet: extension(
+    3,
+    get('/v1/kv-versions/{key}', 'no-store', 'The previous values of a key.', KvVersions, READ),
   ),
-  kvDeletedKeys: get(
-    '/v1/kv-deleted/{prefix}',
-    'storable',
-    'The deleted keys that can be restored.',
-    listOf(text()),
-    READ,
+  kvVersionsPurge: extension(
+    3,
+    remove(
+      '/v1/kv-versions/{key}',
+      'key',
+      'Removes the previous values of a key, or of a prefix with `recurse`, and returns their number.',
+      int(),
+      ['dc', 'recurse'],
+    ),
   ),
-  kvRollback: put(
-    '/v1/kv-rollback/{key}',
-    'key',
-    'Restores a previous value and its flags. Returns `false` if the `cas` condition fails.',
-    bool(),
-    ['dc', 'version', 'cas'],
-    { otherwise: { 404: 'The key has no such version.' } },
+  kvDeletedKeys: extension(
+    3,
+    get(
+      '/v1/kv-deleted/{prefix}',
+      'storable',
+      'The deleted keys that can be restored.',
+      listOf(text()),
+      READ,
+    ),
+  ),
+  kvRollback: extension(
+    3,
+    put(
+      '/v1/kv-rollback/{key}',
+      'key',
+      'Restores a previous value and its flags. Returns `false` if the `cas` condition fails.',
+      bool(),
+      ['dc', 'version', 'cas'],
+      { otherwise: { 404: 'The key has no such version.' } },
+    ),
   ),
 };

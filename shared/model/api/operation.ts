@@ -1,5 +1,6 @@
 /** The description of an HTTP API operation, and helpers to declare one. */
 
+import type { ProtocolLevel } from '../../wire/protocol-level.ts';
 import type { Schema } from '../schema.ts';
 import type { QueryParameter } from './parameters.ts';
 
@@ -77,6 +78,18 @@ export interface Operation {
   readonly looksUp?: 'service' | 'query';
   /** Discovery finds all services through it, and drops those that it omits. */
   readonly listsServices?: true;
+  /** Undefined if Consul and every release of Proconsul have the operation. */
+  readonly origin?: Origin;
+}
+
+/** Which clusters have an operation. */
+export interface Origin {
+  /** The level of the first release that has it. */
+  readonly level: ProtocolLevel;
+  /** No version or edition of Consul has it. */
+  readonly isExtension: boolean;
+  /** The parameters that later releases added. Earlier ones ignore them. */
+  readonly parameters?: Readonly<Partial<Record<QueryParameter, ProtocolLevel>>>;
 }
 
 /** Operations by name. The first word of a name is its group. */
@@ -135,6 +148,20 @@ const write =
   (method: HttpMethod) =>
   <Path extends string>(target: Target<Path>, idempotency: Idempotency, ...details: Details): Operation =>
     operation(target, { method, storage: 'no-store', idempotency }, details);
+
+/** Marks an operation that only Proconsul has, from the given level on. */
+export function extension(
+  level: ProtocolLevel,
+  declared: Operation,
+  parameters?: Origin['parameters'],
+): Operation & { readonly origin: Origin } {
+  return { ...declared, origin: { level, isExtension: true, ...(parameters && { parameters }) } };
+}
+
+/** Marks one of Consul's operations that Proconsul has from the given level on. */
+export function since(level: ProtocolLevel, declared: Operation): Operation {
+  return { ...declared, origin: { level, isExtension: false } };
+}
 
 export const put = write('PUT');
 export const post = write('POST');

@@ -16,7 +16,7 @@ import { UnknownHealth } from '../unknown-health.ts';
 import { ACL_OPERATIONS } from './acl-operations.ts';
 import { AGENT_OPERATIONS } from './agent-operations.ts';
 import { MESH_OPERATIONS } from './mesh-operations.ts';
-import { CONSISTENCY, FOLLOWABLE, get, MISSING, put, READ } from './operation.ts';
+import { CONSISTENCY, extension, FOLLOWABLE, get, MISSING, put, READ } from './operation.ts';
 import { OPERATOR_OPERATIONS } from './operator-operations.ts';
 import { SERVER_OPERATIONS } from './server-operations.ts';
 
@@ -55,229 +55,282 @@ export const INTERNAL_OPERATIONS = {
     listOf(ServiceSummary),
     READ,
   ),
-  internalUiOutages: get(
-    '/v1/internal/ui/outages',
-    'storable',
-    'The services that are down.',
-    listOf(Outage),
-    READ,
+  internalUiOutages: extension(
+    6,
+    get('/v1/internal/ui/outages', 'storable', 'The services that are down.', listOf(Outage), READ),
   ),
-  internalUiRetirements: get(
-    '/v1/internal/ui/retirements',
-    'no-store',
-    'The services that were retired in the last 70 minutes.',
-    listOf(Retirement),
-    ['dc'],
-  ),
-  internalUiUnknownHealth: get(
-    '/v1/internal/ui/unknown-health',
-    'storable',
-    'The instances whose status is not current.',
-    listOf(UnknownHealth),
-    READ,
-  ),
-  internalUiLocks: get(
-    '/v1/internal/ui/locks',
-    'storable',
-    'The locked keys and their sessions.',
-    listOf(Lock),
-    READ,
-  ),
-  internalPool: get(
-    '/v1/internal/proconsul/pool',
-    'storable',
-    "The cluster's agents, for upstream discovery by gateways.",
-    listOf(
-      struct('', {
-        node: text(),
-        id: text(),
-        role: text(),
-        status: text(),
-        isSuspect: bool('The agent is not responding but has not been declared failed.'),
-        isSyncRefused: optional(bool("The servers refuse the agent's catalog updates.")),
-        isSyncStalled: optional(bool("The agent's catalog updates reach no server.")),
-        hasLostLogLines: optional(bool('The agent has lost log lines in the last five minutes.')),
-        rejectedToken: optional(
-          text('`agent`, `default` or `dns`, if that token of the agent does not work.'),
-        ),
-        isDraining: optional(bool('The agent takes no floating services.')),
-        cluster: optional(text("The ID of the agent's cluster.")),
-        orphans: optional(
-          text('A Bloom filter of the names of the floating services that it keeps from a lost cluster.'),
-        ),
-        version: text(),
-        httpAddress: text(),
-        httpsAddress: text(),
-        isLeader: bool(),
-        isSelf: bool('The agent that sent this response.'),
-      }),
+  internalUiRetirements: extension(
+    8,
+    get(
+      '/v1/internal/ui/retirements',
+      'no-store',
+      'The services that were retired in the last 70 minutes.',
+      listOf(Retirement),
+      ['dc'],
     ),
   ),
-  internalFloatingService: get(
-    '/v1/internal/proconsul/floating/service/{serviceId}',
-    'storable',
-    'Returns the placement of a floating service.',
-    PLACEMENT,
-    READ,
-    { otherwise: MISSING },
+  internalUiUnknownHealth: extension(
+    7,
+    get(
+      '/v1/internal/ui/unknown-health',
+      'storable',
+      'The instances whose status is not current.',
+      listOf(UnknownHealth),
+      READ,
+    ),
   ),
-  internalFloatingCheck: get(
-    '/v1/internal/proconsul/floating/check/{check}',
-    'storable',
-    'Returns the placement of the floating service that has a check.',
-    PLACEMENT,
-    READ,
-    { otherwise: MISSING },
+  internalUiLocks: extension(
+    2,
+    get('/v1/internal/ui/locks', 'storable', 'The locked keys and their sessions.', listOf(Lock), READ),
   ),
-  internalHostBound: get(
-    '/v1/internal/proconsul/host-bound',
-    'storable',
-    'Lists floating services that have no address or a localhost check.',
-    listOf(HostBoundService),
-    READ,
+  internalPool: extension(
+    2,
+    get(
+      '/v1/internal/proconsul/pool',
+      'storable',
+      "The cluster's agents, for upstream discovery by gateways.",
+      listOf(
+        struct('', {
+          node: text(),
+          id: text(),
+          role: text(),
+          status: text(),
+          isSuspect: bool('The agent is not responding but has not been declared failed.'),
+          isSyncRefused: optional(bool("The servers refuse the agent's catalog updates.")),
+          isSyncStalled: optional(bool("The agent's catalog updates reach no server.")),
+          hasLostLogLines: optional(bool('The agent has lost log lines in the last five minutes.')),
+          rejectedToken: optional(
+            text('`agent`, `default` or `dns`, if that token of the agent does not work.'),
+          ),
+          isDraining: optional(bool('The agent takes no floating services.')),
+          cluster: optional(text("The ID of the agent's cluster.")),
+          orphans: optional(
+            text('A Bloom filter of the names of the floating services that it keeps from a lost cluster.'),
+          ),
+          version: text(),
+          httpAddress: text(),
+          httpsAddress: text(),
+          isLeader: bool(),
+          isSelf: bool('The agent that sent this response.'),
+        }),
+      ),
+    ),
   ),
-  internalBrokenLinks: get(
-    '/v1/internal/proconsul/broken-links',
-    'storable',
-    "Lists agents whose check results disagree with the others', or that a gateway cannot reach.",
-    listOf(LinkFinding),
-    READ,
+  internalFloatingService: extension(
+    3,
+    get(
+      '/v1/internal/proconsul/floating/service/{serviceId}',
+      'storable',
+      'Returns the placement of a floating service.',
+      PLACEMENT,
+      READ,
+      { otherwise: MISSING },
+    ),
   ),
-  internalClocks: get(
-    CLOCKS_PATH,
-    'no-store',
-    'Lists the clocks of the agents and gateways that have reported recently.',
-    ClockList,
-    ['dc'],
+  internalFloatingCheck: extension(
+    3,
+    get(
+      '/v1/internal/proconsul/floating/check/{check}',
+      'storable',
+      'Returns the placement of the floating service that has a check.',
+      PLACEMENT,
+      READ,
+      { otherwise: MISSING },
+    ),
   ),
-  internalMemberReport: put(
-    MEMBER_REPORT_PATH,
-    'no-key',
-    "Reports a gateway's presence, clock, conditions and counts to the leader.",
-    undefined,
-    [],
-    { body: MemberReport },
+  internalHostBound: extension(
+    3,
+    get(
+      '/v1/internal/proconsul/host-bound',
+      'storable',
+      'Lists floating services that have no address or a localhost check.',
+      listOf(HostBoundService),
+      READ,
+    ),
   ),
-  internalConditions: get(
-    CONDITIONS_PATH,
-    'no-store',
-    'Lists the current conditions of each gateway.',
-    listOf(GatewayCondition),
-    ['dc'],
+  internalBrokenLinks: extension(
+    4,
+    get(
+      '/v1/internal/proconsul/broken-links',
+      'storable',
+      "Lists agents whose check results disagree with the others', or that a gateway cannot reach.",
+      listOf(LinkFinding),
+      READ,
+    ),
   ),
-  internalGatewayWarnings: get(
-    GATEWAY_WARNINGS_PATH,
-    'no-store',
-    'Lists the conditions of each gateway, without the kinds that older releases do not know.',
-    listOf(GatewayWarning),
-    ['dc'],
+  internalClocks: extension(
+    6,
+    get(
+      CLOCKS_PATH,
+      'no-store',
+      'Lists the clocks of the agents and gateways that have reported recently.',
+      ClockList,
+      ['dc'],
+    ),
   ),
-  internalGatewayWarningReport: put(
-    GATEWAY_WARNINGS_PATH,
-    'no-key',
-    'Reports a warning of a gateway to the leader.',
-    undefined,
-    [],
-    { body: GatewayWarning },
+  internalMemberReport: extension(
+    7,
+    put(
+      MEMBER_REPORT_PATH,
+      'no-key',
+      "Reports a gateway's presence, clock, conditions and counts to the leader.",
+      undefined,
+      [],
+      { body: MemberReport },
+    ),
   ),
-  internalGatewayStatus: put(
-    GATEWAY_STATUS_PATH,
-    'no-key',
-    'Tells the leader that a gateway is running, or was shut down.',
-    undefined,
-    [],
-    { body: GatewayStatus },
+  internalConditions: extension(
+    7,
+    get(
+      CONDITIONS_PATH,
+      'no-store',
+      'Lists the current conditions of each gateway.',
+      listOf(GatewayCondition),
+      ['dc'],
+    ),
   ),
-  internalConsumerReport: put(
-    CONSUMER_REPORT_PATH,
-    'no-key',
-    "Adds a gateway's lookups to the leader's list of consumers.",
-    undefined,
-    [],
-    { body: ConsumerReport },
+  internalGatewayWarnings: extension(
+    6,
+    get(
+      GATEWAY_WARNINGS_PATH,
+      'no-store',
+      'Lists the conditions of each gateway, without the kinds that older releases do not know.',
+      listOf(GatewayWarning),
+      ['dc'],
+    ),
   ),
-  internalMigration: get(
-    MIGRATION_PATH,
-    'no-store',
-    'The state of a migration from Consul.',
-    Migration,
-    READ,
+  internalGatewayWarningReport: extension(
+    6,
+    put(GATEWAY_WARNINGS_PATH, 'no-key', 'Reports a warning of a gateway to the leader.', undefined, [], {
+      body: GatewayWarning,
+    }),
   ),
-  internalMigrationLedger: get(
-    `${MIGRATION_PATH}/ledger`,
-    'no-store',
-    'Lists the objects that `import` has copied.',
-    listOf(LedgerEntry),
-    READ,
+  internalGatewayStatus: extension(
+    6,
+    put(
+      GATEWAY_STATUS_PATH,
+      'no-key',
+      'Tells the leader that a gateway is running, or was shut down.',
+      undefined,
+      [],
+      { body: GatewayStatus },
+    ),
   ),
-  internalMigrationUpdate: put(
-    MIGRATION_PATH,
-    'key',
-    'Changes the state of a migration, for `import` and `move`.',
-    MigrationOutcome,
-    ['dc'],
-    { body: MigrationUpdate },
+  internalConsumerReport: extension(
+    5,
+    put(
+      CONSUMER_REPORT_PATH,
+      'no-key',
+      "Adds a gateway's lookups to the leader's list of consumers.",
+      undefined,
+      [],
+      { body: ConsumerReport },
+    ),
   ),
-  internalDefinitions: get(
-    '/v1/internal/proconsul/definitions',
-    'no-store',
-    'All instances, with the complete definitions of floating services.',
-    listOf(InstanceDefinition),
-    [...READ, 'service-id', 'service-name', 'mistaken'],
+  internalMigration: extension(
+    4,
+    get(MIGRATION_PATH, 'no-store', 'The state of a migration from Consul.', Migration, READ),
   ),
-  internalServiceHolders: get(
-    '/v1/internal/proconsul/holders/service/{serviceId}',
-    'storable',
-    'The nodes that have a service with this ID.',
-    Holders,
-    READ,
+  internalMigrationLedger: extension(
+    4,
+    get(
+      `${MIGRATION_PATH}/ledger`,
+      'no-store',
+      'Lists the objects that `import` has copied.',
+      listOf(LedgerEntry),
+      READ,
+    ),
   ),
-  internalCheckHolders: get(
-    '/v1/internal/proconsul/holders/check/{check}',
-    'storable',
-    'The nodes that have a check with this ID.',
-    Holders,
-    READ,
+  internalMigrationUpdate: extension(
+    4,
+    put(
+      MIGRATION_PATH,
+      'key',
+      'Changes the state of a migration, for `import` and `move`.',
+      MigrationOutcome,
+      ['dc'],
+      { body: MigrationUpdate },
+    ),
   ),
-  internalBatch: get(
-    BATCH_PATH,
-    'no-store',
-    'Reads several key prefixes or services in one request.',
-    listOf(BatchResult),
-    [
-      'batch-path',
-      'batch-index',
-      'wait',
-      ...CONSISTENCY,
-      'filter',
-      'node-meta',
-      'passing',
-      'peer',
-      'recurse',
-      'tag',
-    ],
+  internalDefinitions: extension(
+    3,
+    get(
+      '/v1/internal/proconsul/definitions',
+      'no-store',
+      'All instances, with the complete definitions of floating services.',
+      listOf(InstanceDefinition),
+      [...READ, 'service-id', 'service-name', 'mistaken'],
+    ),
+    { mistaken: 6 },
   ),
-  internalMux: get(
-    UPGRADE_PATH,
-    'no-store',
-    "Upgrades a gateway's connection to the multiplexed protocol.",
-    undefined,
-    [],
-    {
-      otherwise: {
-        101: 'The connection switches to the multiplexed protocol.',
-        426: `The request lacks \`Upgrade: ${UPGRADE_PROTOCOL}\`.`,
+  internalServiceHolders: extension(
+    2,
+    get(
+      '/v1/internal/proconsul/holders/service/{serviceId}',
+      'storable',
+      'The nodes that have a service with this ID.',
+      Holders,
+      READ,
+    ),
+  ),
+  internalCheckHolders: extension(
+    2,
+    get(
+      '/v1/internal/proconsul/holders/check/{check}',
+      'storable',
+      'The nodes that have a check with this ID.',
+      Holders,
+      READ,
+    ),
+  ),
+  internalBatch: extension(
+    4,
+    get(
+      BATCH_PATH,
+      'no-store',
+      'Reads several key prefixes or services in one request.',
+      listOf(BatchResult),
+      [
+        'batch-path',
+        'batch-index',
+        'wait',
+        ...CONSISTENCY,
+        'filter',
+        'node-meta',
+        'passing',
+        'peer',
+        'recurse',
+        'tag',
+      ],
+    ),
+  ),
+  internalMux: extension(
+    2,
+    get(
+      UPGRADE_PATH,
+      'no-store',
+      "Upgrades a gateway's connection to the multiplexed protocol.",
+      undefined,
+      [],
+      {
+        otherwise: {
+          101: 'The connection switches to the multiplexed protocol.',
+          426: `The request lacks \`Upgrade: ${UPGRADE_PROTOCOL}\`.`,
+        },
       },
-    },
+    ),
   ),
-  internalWriteSession: put(
-    '/v1/internal/proconsul/write-session',
-    'no-key',
-    "Opens a write session, which scopes a gateway's idempotency keys.",
-    struct('', { ID: text() }),
-    ['dc'],
+  internalWriteSession: extension(
+    2,
+    put(
+      '/v1/internal/proconsul/write-session',
+      'no-key',
+      "Opens a write session, which scopes a gateway's idempotency keys.",
+      struct('', { ID: text() }),
+      ['dc'],
+    ),
   ),
-  openApi: get('/openapi.json', 'storable', 'The OpenAPI document.', mapOf(anything())),
+  openApi: extension(2, get('/openapi.json', 'storable', 'The OpenAPI document.', mapOf(anything()))),
 };
 
 /** The operations that agents serve and gateways proxy. */

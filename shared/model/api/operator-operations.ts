@@ -4,7 +4,7 @@ import { KeyringEntry, KeyringRequest, RaftConfiguration } from '../agent.ts';
 import { AutopilotConfiguration, AutopilotHealth, AutopilotSettings } from '../autopilot.ts';
 import { ClusterLoad, LOAD_PATH } from '../load.ts';
 import { anything, bool, int, listOf, mapOf, struct, text, uint64 } from '../schema.ts';
-import { get, PLAIN_TEXT, post, put, READ, remove } from './operation.ts';
+import { extension, get, PLAIN_TEXT, post, put, READ, remove } from './operation.ts';
 
 const ARCHIVE = { bytes: 'application/x-gzip' };
 
@@ -97,9 +97,10 @@ export const Usage = struct(
 );
 
 export const OPERATOR_OPERATIONS = {
-  operatorLoad: get(LOAD_PATH, 'no-store', 'The busiest callers and the largest key prefixes.', ClusterLoad, [
-    'dc',
-  ]),
+  operatorLoad: extension(
+    6,
+    get(LOAD_PATH, 'no-store', 'The busiest callers and the largest key prefixes.', ClusterLoad, ['dc']),
+  ),
   operatorUsage: get(
     '/v1/operator/usage',
     'storable',
@@ -222,13 +223,16 @@ export const OPERATOR_OPERATIONS = {
     },
   ),
   // A path of its own, because agents before 0.8.0 would ignore a parameter.
-  snapshotRestoreExact: put(
-    '/v1/snapshot/exact',
-    'no-key',
-    'Restores a snapshot, and keeps none of the present floating services.',
-    undefined,
-    ['dc'],
-    { body: ARCHIVE },
+  snapshotRestoreExact: extension(
+    8,
+    put(
+      '/v1/snapshot/exact',
+      'no-key',
+      'Restores a snapshot, and keeps none of the present floating services.',
+      undefined,
+      ['dc'],
+      { body: ARCHIVE },
+    ),
   ),
   ...DEBUG_OPERATIONS,
 };

@@ -29,6 +29,7 @@ import {
   BYTES,
   CONSISTENCY,
   DISCOVERY,
+  extension,
   FOLLOWABLE,
   get,
   INSTANCES,
@@ -289,49 +290,62 @@ export const SERVER_OPERATIONS = {
     ['name', 'index', 'wait'],
   ),
 
-  history: get('/v1/history', 'storable', 'Recent changes, newest first.', listOf(HistoryEntry), [
-    ...READ,
-    'history-service',
-    'history-node',
-    'history-key',
-    'history-kind',
-    'history-since',
-    'history-until',
-    'history-limit',
-  ]),
-  undoList: get(
-    '/v1/undo',
-    'no-store',
-    'The objects that the selected writes deleted or overwrote, with their previous values.',
-    listOf(UndoItem),
-    [
+  history: extension(
+    2,
+    get('/v1/history', 'storable', 'Recent changes, newest first.', listOf(HistoryEntry), [
       ...READ,
       'history-service',
       'history-node',
       'history-key',
-      'undo-kind',
+      'history-kind',
       'history-since',
       'history-until',
-      'min-index',
-      'max-index',
-      'undo-author',
-    ],
+      'history-limit',
+    ]),
   ),
-  undoStatus: get('/v1/undo/status', 'no-store', 'Which previous values are kept.', UndoStatus, [
-    ...READ,
-    'history-since',
-  ]),
+  undoList: extension(
+    6,
+    get(
+      '/v1/undo',
+      'no-store',
+      'The objects that the selected writes deleted or overwrote, with their previous values.',
+      listOf(UndoItem),
+      [
+        ...READ,
+        'history-service',
+        'history-node',
+        'history-key',
+        'undo-kind',
+        'history-since',
+        'history-until',
+        'min-index',
+        'max-index',
+        'undo-author',
+      ],
+    ),
+  ),
+  undoStatus: extension(
+    6,
+    get('/v1/undo/status', 'no-store', 'Which previous values are kept.', UndoStatus, [
+      ...READ,
+      'history-since',
+    ]),
+  ),
 
-  consumersAll: get('/v1/consumers', 'no-store', 'Which services look up which.', ConsumerList, [
-    'dc',
-    'missing',
-  ]),
-  consumersOfService: get(
-    '/v1/consumers/{service}',
-    'no-store',
-    'Who looks a service up, and what it looks up itself.',
-    ConsumerList,
-    ['dc'],
+  consumersAll: extension(
+    5,
+    get('/v1/consumers', 'no-store', 'Which services look up which.', ConsumerList, ['dc', 'missing']),
+    { missing: 7 },
+  ),
+  consumersOfService: extension(
+    5,
+    get(
+      '/v1/consumers/{service}',
+      'no-store',
+      'Who looks a service up, and what it looks up itself.',
+      ConsumerList,
+      ['dc'],
+    ),
   ),
 
   coordinateDatacenters: get(

@@ -1,9 +1,9 @@
 /** The findings about faults that clients suffer while the servers are healthy. */
 
-import { isEndpointUnsupported } from '../../../../shared/callers/busiest.ts';
 import { someOf } from '../../../../shared/consumers/describe.ts';
 import { waitOf } from '../../../../shared/floating/ttl-waits.ts';
 import { reasonText, UNKNOWN_HEALTH_PATH } from '../../../../shared/health/unknown-health.ts';
+import { isEndpointUnsupported } from '../../../../shared/model/api/support.ts';
 import type { HealthCheck } from '../../../../shared/model/catalog.ts';
 import type { UnknownHealth } from '../../../../shared/model/unknown-health.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
@@ -46,11 +46,17 @@ export const HEALTH_NOT_CURRENT: FindingKind = {
   },
 };
 
-export async function readUnknownHealth(client: ApiClient, nowMs: number): Promise<UnknownHealth[]> {
+/** @param onAbsent gets the error of a cluster that cannot list them all */
+export async function readUnknownHealth(
+  client: ApiClient,
+  nowMs: number,
+  onAbsent: (error: unknown) => void,
+): Promise<UnknownHealth[]> {
   try {
     return (await client.get<UnknownHealth[]>(UNKNOWN_HEALTH_PATH)).filter(({ FromMs }) => FromMs <= nowMs);
   } catch (error) {
     if (!isEndpointUnsupported(error)) throw error;
+    onAbsent(error);
   }
   // Before 0.7.0, only the waits for a gateway can be found.
   const checks = await client.get<HealthCheck[]>('/v1/health/state/passing', { filter: 'Type == "ttl"' });

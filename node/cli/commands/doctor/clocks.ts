@@ -1,8 +1,8 @@
 /** Collects the clocks of agents and gateways, and names those that differ from the majority. */
 
-import { isEndpointUnsupported } from '../../../../shared/callers/busiest.ts';
 import type { Clock } from '../../../../shared/env.ts';
 import { formatDurationMs } from '../../../../shared/formats/durations.ts';
+import { absenceOf } from '../../../../shared/model/api/support.ts';
 import { CLOCKS_PATH, type ClockList } from '../../../../shared/model/clocks.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import { printable } from '../../../cli-runtime/table.ts';
@@ -61,20 +61,22 @@ export const CLOCKS_DIFFER: FindingKind = {
  * servers' certificates.
  *
  * @param clients the URL of each live client agent, by name
- * @returns `areReported` is false for an older cluster, whose leader collects no clocks
+ * @returns `absence` says why the leader collects no clocks
  */
 export async function readClocks(
   client: ApiClient,
   clients: ReadonlyMap<string, string>,
   clock: Clock,
-): Promise<{ clocks: ClockFacts[]; areReported: boolean }> {
+): Promise<{ clocks: ClockFacts[]; absence: string | undefined }> {
+  let absence: string | undefined;
   const sentMs = clock.nowMs();
   const list = await client.get<ClockList>(CLOCKS_PATH).catch((error: unknown) => {
-    if (isEndpointUnsupported(error)) return undefined;
-    throw error;
+    absence = absenceOf(error);
+    if (absence === undefined) throw error;
+    return [];
   });
   const halfTripMs = (clock.nowMs() - sentMs) / 2;
-  const reported = (list ?? []).map(({ ErrorMs, Kind, Name, TimeMs }) => ({
+  const reported = list.map(({ ErrorMs, Kind, Name, TimeMs }) => ({
     name: Kind === 'gateway' ? `gateway ${Name}` : Name,
     isGateway: Kind === 'gateway',
     aheadMs: TimeMs - sentMs - halfTripMs,
@@ -86,7 +88,7 @@ export async function readClocks(
   const probed = await Promise.all(
     silent.map(([name, url]) => probe(client, name, url, clock).catch(() => [])),
   );
-  return { clocks: [...reported, ...probed.flat()], areReported: list !== undefined };
+  return { clocks: [...reported, ...probed.flat()], absence };
 }
 
 /** Reads the `Date` of a response that needs neither a server nor the operator's token. */

@@ -2,6 +2,7 @@
 
 import { CONSUMERS_PATH, callersText, failureText } from '../../../../shared/consumers/describe.ts';
 import { removalText, removedInUse, undoCommand } from '../../../../shared/consumers/removed-services.ts';
+import { absenceOf } from '../../../../shared/model/api/support.ts';
 import type { ConsumerList, ServiceHealth } from '../../../../shared/model/consumers.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import { printable } from '../../../cli-runtime/table.ts';
@@ -37,7 +38,7 @@ export async function readFailingLookups(
   down: readonly string[],
 ): Promise<FailingLookups> {
   const list = await client.get<ConsumerList>(CONSUMERS_PATH).catch((error: unknown) => {
-    throw new Error(failureText(error));
+    throw absenceOf(error) === undefined ? new Error(failureText(error)) : error;
   });
   const active = Map.groupBy(
     list.Dependencies.filter(({ IsActive }) => IsActive),

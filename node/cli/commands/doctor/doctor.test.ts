@@ -395,7 +395,7 @@ describe('doctor', () => {
       'GET /v1/internal/ui/outages': { body: [] },
       'GET /v1/internal/ui/unknown-health': { body: [] },
       'GET /v1/consumers': { body: consumerList() },
-      'GET /v1/operator/load': { status: 404, body: '' },
+      'GET /v1/operator/load': { body: { Tokens: [], Addresses: [], Prefixes: [], Gaps: [] } },
       'GET /v1/status/leader': { body: '"10.0.0.1:8300"' },
       'GET /v1/operator/autopilot/state': { body: HEALTHY.autopilot },
       'GET /v1/operator/autopilot/configuration': { body: { CleanupDeadServers: true, MinQuorum: 3 } },
@@ -539,7 +539,6 @@ describe('doctor', () => {
       0,
       'No findings for n1, but the health of the servers is unknown.',
     ],
-    ['internal/proconsul/broken-links', 500, "rpc: can't find method", 0, 'All is well with n1.'],
   ])('judges a check of %s that ends with %i %s', async (path, status, body, ...expected) => {
     const { code, out } = await runCli(
       ['doctor'],
@@ -547,6 +546,19 @@ describe('doctor', () => {
     );
     expect([code, out.split('\n')[0]]).toEqual(expected);
     expect(out).toMatch(new RegExp(`^Not checked: .*${body}`, 'm'));
+  });
+
+  test.each([
+    ['internal/proconsul/broken-links', 500, "rpc: can't find method", 'links between agents', '0.4.0'],
+    ['internal/ui/outages', 404, '', 'the health of services', '0.6.0'],
+    ['internal/proconsul/clocks', 404, '', 'the clocks of gateways and remote agents', '0.6.0'],
+    ['internal/ui/unknown-health', 404, '', 'syncers and lost checks', '0.7.0'],
+  ])('names the check that a cluster without %s rules out', async (path, status, body, what, release) => {
+    const old = await start(server('n1'), [], { [`GET /v1/${path}`]: { status, body } });
+    expect(await runCli(['doctor'], old)).toMatchObject({
+      code: 0,
+      out: `No findings for n1, but this cluster does not support every check.\nNot checked: ${what} (this needs Proconsul ${release} or later on the agent and on every server)\n`,
+    });
   });
 
   test('warns about current lookups that find no healthy instance', async () => {
@@ -604,9 +616,9 @@ describe('doctor', () => {
     expect((await runCli(['doctor', '-load'], quiet)).out).toMatch(/^10.0.0.9 +900.0 /m);
     const { code, out } = await runCli(['doctor'], await withDelayed(500));
     expect([code, out]).toEqual([0, expect.stringMatching(/caller-overload: 10.0.0.9 .*Busiest addresses/s)]);
-    const old = await start(server('n1'));
-    expect((await runCli(['doctor', '-load'], old)).out).toMatch(
-      /Not checked: the busiest callers .*0\.6\.0/,
+    const old = await start(server('n1'), [], { 'GET /v1/operator/load': { status: 404, body: '' } });
+    expect((await runCli(['doctor'], old)).out).toMatch(
+      /does not support every check\.\nNot checked: the busiest callers .*0\.6\.0/,
     );
   });
 

@@ -4,6 +4,8 @@ import { RequestError } from '../../../../shared/client/transport.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { renderJson } from '../../../../shared/formats/json.ts';
 import type { Member } from '../../../../shared/model/agent.ts';
+import { absenceOf, POOL_PATH, reasonOf } from '../../../../shared/model/api/support.ts';
+import { type ClusterLoad, LOAD_PATH } from '../../../../shared/model/load.ts';
 import { type ApiClient, createApiClient } from '../../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
 import { isPoolRestricted } from '../../../lib/restricted-pool.ts';
@@ -24,7 +26,7 @@ import type { FindingKind } from './finding.ts';
 import { FINDINGS, WARNINGS } from './findings.ts';
 import { readGatewayConditions, readQueriedGateway } from './gateways.ts';
 import { readLargeServices } from './large-services.ts';
-import { CALLER_OVERLOAD, loadReport, readLoad } from './load.ts';
+import { CALLER_OVERLOAD, loadReport } from './load.ts';
 import { readOutages } from './outages.ts';
 import { readMistakes, registrationNotes } from './registrations.ts';
 import { unexamined, verdictOf } from './verdict.ts';
@@ -99,7 +101,7 @@ export async function diagnose(
   const gateway = await readQueriedGateway(client, io.clock);
   const { facts, unseen } =
     gateway?.serverError === undefined
-      ? await collectFacts(client, io, wantsLoad)
+      ? await collectFacts(client, io)
       : withoutConnection(gateway.serverError);
   const expiryErrors = [facts.serverError ?? '', ...unseen].filter(isExpiryError);
   const findings = findingsOf(FINDINGS, { ...facts, expiryErrors, gatewayClock: gateway?.clock });
@@ -164,16 +166,16 @@ function report(
 async function collectFacts(
   client: ApiClient,
   io: CliIo,
-  wantsLoad: boolean,
 ): Promise<{ facts: ClusterFacts; unseen: string[] }> {
   const unseen: string[] = [];
   const failedChecks: string[] = [];
-  const orSkipped: OrSkipped = (what, work) =>
-    work.catch((error: unknown) => {
-      unseen.push(`${what} (${messageOf(error)})`);
-      if (isClusterFailure(error)) failedChecks.push(what);
-      return undefined;
-    });
+  let lacksChecks = false;
+  const skip = (what: string, error: unknown): undefined => {
+    unseen.push(`${what} (${reasonOf(error)})`);
+    lacksChecks ||= absenceOf(error) !== undefined;
+    if (isClusterFailure(error)) failedChecks.push(what);
+  };
+  const orSkipped: OrSkipped = (what, work) => work.catch((error: unknown) => skip(what, error));
   const leader = await client.get<string>('/v1/status/leader').catch((error: unknown) => {
     if (error instanceof RequestError && (error.status >= 500 || isExpiryError(error.message))) return error;
     throw error;
@@ -185,7 +187,7 @@ async function collectFacts(
   }
   const [members, pool] = await Promise.all([
     client.get<Member[] | null>('/v1/agent/members'),
-    orSkipped('other servers', client.get<PoolAgent[]>('/v1/internal/proconsul/pool')),
+    orSkipped('other servers', client.get<PoolAgent[]>(POOL_PATH)),
   ]);
   const firstRelease = describeFirstRelease(pool ?? []);
   // 0.1.0 lacks the endpoints behind the other findings.
@@ -227,7 +229,7 @@ async function collectFacts(
         ]);
   const quorum = await quorumFacts(client, leader, orSkipped);
   const load =
-    leader === '' ? undefined : await orSkipped('the busiest callers', readLoad(client, wantsLoad));
+    leader === '' ? undefined : await orSkipped('the busiest callers', client.get<ClusterLoad>(LOAD_PATH));
   if (large?.isFiltered) unseen.push('DNS answer sizes of the services that the token cannot read');
   const [gatewayConditions, mistakes, failedDatacenters, replication] =
     leader === ''
@@ -250,10 +252,14 @@ async function collectFacts(
     leader === ''
       ? undefined
       : await orSkipped('the clocks', readClocks(client, clientUrls(alive, members ?? []), io.clock));
+  if (readings?.absence !== undefined) skip('the clocks of gateways and remote agents', readings);
   const unknownHealth =
     leader === ''
       ? undefined
-      : await orSkipped('heartbeats and syncers', readUnknownHealth(client, io.clock.nowMs()));
+      : await orSkipped(
+          'heartbeats and syncers',
+          readUnknownHealth(client, io.clock.nowMs(), (error) => skip('syncers and lost checks', error)),
+        );
   const syncRefused = alive.filter(({ isSyncRefused }) => isSyncRefused).map(({ node }) => node);
   const timed = new Set(readings?.clocks.map(({ name }) => name)).add(target.self.Config.NodeName);
   const agents = [target, ...servers.filter((server) => server !== undefined)];
@@ -269,7 +275,7 @@ async function collectFacts(
       clocks: readings?.clocks,
       unreachedServers: others.flatMap(({ node }, i) => (servers[i] === undefined ? node : [])),
       unreachedClients: alive.flatMap(({ node, role }) =>
-        readings?.areReported && role !== 'server' && !timed.has(node) ? node : [],
+        readings && readings.absence === undefined && role !== 'server' && !timed.has(node) ? node : [],
       ),
       losingLogLines: alive.filter(({ hasLostLogLines }) => hasLostLogLines).map(({ node }) => node),
       gatewayConditions,
@@ -286,6 +292,7 @@ async function collectFacts(
       syncRefused,
       unknownHealth,
       failedChecks,
+      lacksChecks,
       rejectedTokens: alive.flatMap(({ node, rejectedToken: kind }) => (kind ? { node, kind } : [])),
       orphanHolders: alive.filter(({ orphans }) => orphans !== undefined).map(({ node }) => node),
     },

@@ -107,6 +107,8 @@ export interface ClusterFacts {
   readonly unknownHealth?: readonly UnknownHealth[] | undefined;
   /** The checks that the cluster failed to serve. */
   readonly failedChecks?: readonly string[] | undefined;
+  /** Some checks need operations that the cluster lacks. */
+  readonly lacksChecks?: boolean;
   /** Names of the agents that keep floating services of a lost cluster. */
   readonly orphanHolders?: readonly string[] | undefined;
   /** Services that do not fit in a default DNS answer. */

@@ -1,7 +1,7 @@
 /** Tells a check that the cluster failed from one that the token or an older release rules out. */
 
-import { isEndpointUnsupported } from '../../../../shared/callers/busiest.ts';
 import { RequestError } from '../../../../shared/client/transport.ts';
+import { isEndpointUnsupported } from '../../../../shared/model/api/support.ts';
 import type { ClusterFacts } from './facts.ts';
 import type { FindingKind } from './finding.ts';
 

@@ -1,9 +1,9 @@
 /** Examines the queried gateway directly, and names the gateways that the leader cannot vouch for. */
 
-import { isEndpointUnsupported } from '../../../../shared/callers/busiest.ts';
 import { someOf } from '../../../../shared/consumers/describe.ts';
 import type { Clock } from '../../../../shared/env.ts';
 import { conditionOf, conditionText } from '../../../../shared/members/conditions.ts';
+import { isEndpointUnsupported } from '../../../../shared/model/api/support.ts';
 import { CERTIFICATE_ERROR_HEADER, TIME_HEADER } from '../../../../shared/model/gateway-status.ts';
 import { GATEWAY_WARNINGS_PATH } from '../../../../shared/model/gateway-warnings.ts';
 import { CONDITIONS_PATH, type GatewayCondition } from '../../../../shared/model/member-report.ts';
@@ -51,13 +51,11 @@ export async function readQueriedGateway(
   };
 }
 
-/** @returns undefined for a cluster before 0.6.0, which collects none */
-export async function readGatewayConditions(client: ApiClient): Promise<GatewayCondition[] | undefined> {
-  const read = (path: string) =>
-    client
-      .get<GatewayCondition[]>(path)
-      .catch((error: unknown) => (isEndpointUnsupported(error) ? undefined : Promise.reject(error)));
-  return (await read(CONDITIONS_PATH)) ?? read(GATEWAY_WARNINGS_PATH);
+export function readGatewayConditions(client: ApiClient): Promise<GatewayCondition[]> {
+  return client.get<GatewayCondition[]>(CONDITIONS_PATH).catch((error: unknown) => {
+    if (!isEndpointUnsupported(error)) throw error;
+    return client.get<GatewayCondition[]>(GATEWAY_WARNINGS_PATH);
+  });
 }
 
 /** @returns texts for the list of skipped checks */

@@ -1,13 +1,7 @@
 /** Reads and prints the busiest callers and the largest key prefixes. */
 
-import {
-  isEndpointUnsupported,
-  LOAD_DELAY,
-  LOAD_NEEDS_UPGRADE,
-  loadTables,
-} from '../../../../shared/callers/busiest.ts';
-import { type ClusterLoad, LOAD_PATH, SUSTAINED } from '../../../../shared/model/load.ts';
-import type { ApiClient } from '../../../cli-runtime/api-client.ts';
+import { LOAD_DELAY, loadTables } from '../../../../shared/callers/busiest.ts';
+import { type ClusterLoad, SUSTAINED } from '../../../../shared/model/load.ts';
 import { printable, table } from '../../../cli-runtime/table.ts';
 import type { ClusterFacts } from './facts.ts';
 import type { FindingKind } from './finding.ts';
@@ -26,15 +20,6 @@ export const CALLER_OVERLOAD: FindingKind = {
         printable(`${Address || 'a caller'} sends more requests than the cluster can serve`),
       ),
 };
-
-/** @returns undefined for an older cluster, unless the list is required */
-export function readLoad(client: ApiClient, isRequired: boolean): Promise<ClusterLoad | undefined> {
-  return client.get<ClusterLoad>(LOAD_PATH).catch((error: unknown) => {
-    if (!isEndpointUnsupported(error)) throw error;
-    if (isRequired) throw new Error(LOAD_NEEDS_UPGRADE);
-    return undefined;
-  });
-}
 
 export function loadReport(load: ClusterLoad): string {
   const tables = loadTables(load).map(({ title, head, rows }) => `\n${title}:\n${table(head, ...rows)}`);

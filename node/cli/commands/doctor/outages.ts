@@ -1,6 +1,5 @@
 /** Lists the services that are down, as the `ServiceDown` alert and the web UI define it. */
 
-import { isEndpointUnsupported } from '../../../../shared/callers/busiest.ts';
 import { ageText } from '../../../../shared/consumers/describe.ts';
 import { isCurrent, OUTAGES_PATH } from '../../../../shared/health/outages.ts';
 import type { Outage } from '../../../../shared/model/ui.ts';
@@ -25,12 +24,8 @@ export interface Outages {
   readonly isFiltered: boolean;
 }
 
-/** @returns undefined if the agent or a server is older than 0.6.0 */
-export async function readOutages(client: ApiClient, nowMs: number): Promise<Outages | undefined> {
-  const response = await client.send({ method: 'GET', path: OUTAGES_PATH }).catch((error: unknown) => {
-    if (!isEndpointUnsupported(error)) throw error;
-  });
-  if (response === undefined) return undefined;
+export async function readOutages(client: ApiClient, nowMs: number): Promise<Outages> {
+  const response = await client.send({ method: 'GET', path: OUTAGES_PATH });
   const text = new TextDecoder().decode(response.bytes);
   const current = (JSON.parse(text) as Outage[]).filter((outage) => isCurrent(outage, nowMs));
   return {

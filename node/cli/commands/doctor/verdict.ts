@@ -12,8 +12,10 @@ export function verdictOf(facts: ClusterFacts): string {
   if (autopilot === undefined) return `No findings for ${names}, but the health of the servers is unknown.`;
   if (AGENT_NEVER_REACHED.find(facts).length > 0)
     return `No findings for ${names}, but a gateway does not reach every agent.`;
-  return unreachedServers.length > 0 || unexamined(facts).length > 0
-    ? `No findings for ${names}, but some agents or gateways were not checked.`
+  if (unreachedServers.length > 0 || unexamined(facts).length > 0)
+    return `No findings for ${names}, but some agents or gateways were not checked.`;
+  return facts.lacksChecks
+    ? `No findings for ${names}, but this cluster does not support every check.`
     : `All is well with ${names}.`;
 }
 
