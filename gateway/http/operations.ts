@@ -20,7 +20,7 @@ export const GATEWAY_OPERATIONS = {
   ),
   gatewayMetrics: get('/metrics', 'no-store', 'Gateway metrics in the Prometheus text format.', PLAIN_TEXT),
   dnsQueryGet: get('/dns-query', 'no-store', 'DNS over HTTPS (RFC 8484).', DNS_MESSAGE, ['dns']),
-  dnsQueryPost: post('/dns-query', 'idempotent', 'DNS over HTTPS (RFC 8484).', DNS_MESSAGE, [], {
+  dnsQueryPost: post('/dns-query', 'read-only', 'DNS over HTTPS (RFC 8484).', DNS_MESSAGE, [], {
     body: DNS_MESSAGE,
   }),
   watch: get(

@@ -25,12 +25,22 @@ export interface PoolRequest {
   readonly requestId?: string | undefined;
   /** Makes a read conditional. See `DIGEST_HEADER`. */
   readonly digest?: string | undefined;
+  /** Set by the virtual agent for a write, which can take several requests. */
+  readonly effects?: WriteEffects | undefined;
   /** Overrides the configured retry deadline; 0 allows one attempt. */
   readonly retryForMs?: number | undefined;
   /** Overrides the first-byte timeout of each attempt. */
   readonly limitMs?: number | undefined;
   /** A small read whose client cannot wait for failure detection. It may be hedged to several servers. */
   readonly isUrgent?: boolean | undefined;
+}
+
+/** What the requests of one client write have done so far. Mutable, and shared only among those requests. */
+export interface WriteEffects {
+  /** Requests that are pending, or that ended with an unknown outcome. */
+  inDoubt: number;
+  /** One of them may have been applied, although it got a response. */
+  isPartial: boolean;
 }
 
 /**
@@ -98,7 +108,7 @@ export function internalRead(target: string, headers: HeaderList, cancel = new C
 }
 
 /** Fills in the optional fields. Layers read and copy requests several times faster if all have the same shape. */
-export function poolRequest(given: PoolRequest): Required<PoolRequest> {
+export function poolRequest(given: PoolRequest): Required<Omit<PoolRequest, 'effects'>> {
   const { method, target, headers, body, kind, cancel, requestId, digest, retryForMs, limitMs, isUrgent } =
     given;
   return { method, target, headers, body, kind, cancel, requestId, digest, retryForMs, limitMs, isUrgent };
@@ -174,7 +184,7 @@ function classify(
   operation: Operation | undefined,
 ): RequestKind {
   const isRead = READ_METHODS.has(method);
-  const idempotency = isRead ? 'idempotent' : (operation?.idempotency ?? 'no-key');
+  const idempotency = isRead ? 'read-only' : (operation?.idempotency ?? 'no-key');
   const replay = REPLAYS[idempotency];
   const hasTokenParameter = queryValue(query, 'token') !== undefined;
   // Any agent rejects or redirects such a path without writing.
@@ -279,6 +289,7 @@ const READ_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
 
 /** The virtual agent adds a `floating-key` itself, once it knows that the agents honour it. */
 const REPLAYS: Readonly<Record<Idempotency, Replay>> = {
+  'read-only': 'always',
   idempotent: 'always',
   key: 'once',
   'idempotent-with-key': 'once',

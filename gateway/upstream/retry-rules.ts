@@ -3,6 +3,7 @@
  * `docs/gateway/routing.md`.
  */
 
+import { isInterrupted, isNotApplied, unwrapped } from '../../shared/http/write-outcome.ts';
 import { errorText, type UpstreamResponse } from '../http/message.ts';
 import type { Replay } from './request.ts';
 import type { UpstreamErrorKind } from './transport.ts';
@@ -18,38 +19,6 @@ export type Failure =
  * - `later`: there is no leader; refresh the pool, back off and retry.
  */
 export type Verdict = 'answer' | 'elsewhere' | 'later';
-
-/**
- * Errors, without prefixes, that agents return before applying anything. Consul returns the third when gossip
- * has removed a server that Raft still considers the leader.
- */
-const NOT_APPLIED: ReadonlySet<string> = new Set([
-  'No cluster leader',
-  'No known Consul servers',
-  'Raft leader not found in server lookup mapping',
-  'node is not the leader',
-  'leadership transfer in progress',
-]);
-
-/** The error prefix used when an agent cannot connect to the server that it forwards to. */
-const UNREACHED = /^rpc error getting client: failed to (?:get conn|start stream): /;
-
-/** Transient errors during a leader change. A write that gets one may have been applied. */
-const LEADER_CHANGES: ReadonlySet<string> = new Set([
-  'Not ready to serve consistent reads',
-  'leadership lost while committing log',
-  'agent is shutting down',
-  'Agent is shutting down',
-  'raft is already shutdown',
-  'server is not running',
-]);
-
-/** The connection to the server that a request was forwarded to broke. Consul reports each layer's own error. */
-const BROKEN_FORWARDING =
-  /^(?:(?:unexpected )?EOF|stream closed|session shutdown|connection reset|i\/o timeout|(?:(?:read|write) tcp \S+ (?:read: |write: )?)?(?:connection reset by peer|broken pipe|use of closed network connection))$/;
-
-/** Prefixes added by RPC forwarding and, since Consul 1.11, by a failed Raft apply. */
-const PREFIXES = /^(?:(?:rpc error making call|raft apply failed|apply failed): )+/;
 
 /** Whether the status can indicate a transient agent error. */
 export function isFailure({ status }: UpstreamResponse): boolean {
@@ -89,15 +58,15 @@ export function mayHaveApplied(failure: Failure): boolean {
   return failure.kind !== 'not-sent' && failure.kind !== 'over-limit' && failure.kind !== 'connection-limit';
 }
 
-function isInterrupted(text: string): boolean {
-  return LEADER_CHANGES.has(text) || BROKEN_FORWARDING.test(text);
-}
-
-function isNotApplied(text: string): boolean {
-  return NOT_APPLIED.has(text) || UNREACHED.test(text);
+/**
+ * Whether the response to a retry also holds for earlier attempts, whose responses were lost. Any other error may be
+ * new: a write can even remove its own permission.
+ */
+export function settlesEarlierAttempts({ status }: UpstreamResponse): boolean {
+  return status < 400 || status === 404 || status === 409;
 }
 
 /** Returns the error message without its wrapping prefixes. */
 export async function unwrappedError(response: UpstreamResponse): Promise<string> {
-  return (await errorText(response)).trim().replace(PREFIXES, '');
+  return unwrapped(await errorText(response));
 }

@@ -5,15 +5,17 @@ import { sleep } from '../../shared/env.ts';
 import { ConsulError, withDivision } from '../../shared/errors.ts';
 import { UNKNOWN_WRITE_SESSION } from '../../shared/http/request-id.ts';
 import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
+import { NOTHING_CHANGED } from '../../shared/http/write-outcome.ts';
 import type { UpstreamResponse } from '../http/message.ts';
 import { type Attempt, isBlockingQuery, type Upstream } from './attempt.ts';
 import { isUsable, type NodePool, type PoolNode } from './node-pool.ts';
-import { type Dispatch, type PoolRequest, withWait } from './request.ts';
+import { type Dispatch, type PoolRequest, type RequestKind, withWait } from './request.ts';
 import { Resumptions } from './resumptions.ts';
 import {
   type Failure,
   isFailure,
   mayHaveApplied,
+  settlesEarlierAttempts,
   unwrappedError,
   type Verdict,
   verdictOf,
@@ -93,7 +95,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
     const tried = new Set<PoolNode>();
     let deadlineMs = startedMs + retryForMs;
     let last: Outcome | undefined;
-    let isTainted = false;
+    let doubted: PoolNode | undefined;
     let refusal: UpstreamError | undefined;
     let attempts = 0;
     let failedNode: PoolNode | undefined;
@@ -121,7 +123,8 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
       if (sent !== undefined) {
         try {
           const response = await sent.pending;
-          if (!mayBeFailure(request, response)) return response;
+          const isFinal = doubted === undefined || settlesEarlierAttempts(response);
+          if (isFinal && !mayBeFailure(request, response)) return response;
           last = await outcomeOf(response);
         } catch (error) {
           if (!(error instanceof UpstreamError)) throw error;
@@ -131,8 +134,8 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
         tried.add(sent.node);
         failedNode = sent.node;
         attempts++;
-        if (last.response !== undefined && last.failure === undefined) return last.response;
-        isTainted ||= last.failure !== undefined && mayHaveApplied(last.failure);
+        if (last.failure === undefined) break;
+        if (kind.idempotency !== 'read-only' && mayHaveApplied(last.failure)) doubted ??= sent.node;
         const verdict = verdictAfter(attempts, request, last);
         const isGivenUp = kind.isRead && cancel.isCancelled;
         if (isGivenUp || verdict === 'answer' || attempts >= maxAttempts) break;
@@ -152,7 +155,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
       if (kind.isRead && cancel.isCancelled) break;
       if (!isImmediate) tried.clear();
     }
-    return conclude(request, last, tried, isTainted, refusal);
+    return conclude(request, last, tried, doubted, refusal);
   };
 
   // Nearly every first attempt succeeds, and needs none of the loop's state.
@@ -168,7 +171,7 @@ export function retrying(attempt: Dispatch<Attempt>, upstream: Upstream): Dispat
 }
 
 /** Lists the fields, because a spread that adds one is several times slower. */
-function attemptOn(node: PoolNode, request: PoolRequest): Required<Attempt> {
+function attemptOn(node: PoolNode, request: PoolRequest): Required<Omit<Attempt, 'effects'>> {
   const { method, target, headers, body, kind, cancel, requestId, digest, retryForMs, limitMs, isUrgent } =
     request;
   return {
@@ -204,41 +207,40 @@ function hasUntried(pool: NodePool, tried: ReadonlySet<PoolNode>, nowMs: number)
 /**
  * Returns the last response if there is one, and otherwise throws an error with the cause and a remedy.
  *
- * @param isTainted whether a failed attempt may have been applied
+ * @param doubted the agent of the first failed attempt that may have been applied
  * @param refusal the last refusal at an agent's connection limit, which explains more than another agent's being down
  */
 function conclude(
-  { kind: { replay } }: PoolRequest,
+  { kind }: PoolRequest,
   last: Outcome | undefined,
   tried: ReadonlySet<PoolNode>,
-  isTainted: boolean,
+  doubted: PoolNode | undefined,
   refusal: UpstreamError | undefined,
 ): UpstreamResponse {
-  const isUnknown = isTainted && replay !== 'always';
-  const where = [...tried].map(({ url }) => url).join(', ');
   if (last?.response !== undefined) {
     // A "not applied" error covers only the last attempt, not earlier ones.
-    const isConclusive = last.failure === undefined || mayHaveApplied(last.failure);
-    if (isUnknown && replay === 'once' && !isConclusive) throw outcomeUnknown(where);
+    const isConclusive = last.failure ? mayHaveApplied(last.failure) : settlesEarlierAttempts(last.response);
+    if (doubted !== undefined && !isConclusive) throw outcomeUnknown(doubted, kind);
     return last.response;
   }
   const cause = last?.error;
   if (cause?.kind === 'timeout') {
-    const advice = isUnknown ? UNKNOWN_ADVICE : 'Retry, and check the agent if the problem persists.';
+    const where = doubted?.url ?? [...tried].map(({ url }) => url).join(', ');
+    const advice = doubted ? unknownAdvice(kind) : 'Retry, and check the agent if the problem persists.';
     throw new ConsulError('timeout', 504, `Timed out waiting for a response from ${where}. ${advice}`, {
       cause,
     });
   }
-  if (isUnknown) throw outcomeUnknown(where, cause);
+  if (doubted !== undefined) throw outcomeUnknown(doubted, kind, cause);
   if (refusal !== undefined)
-    throw new ConsulError('rate-limited', 503, `${refusal.message} Nothing was changed.`, { cause: refusal });
+    throw new ConsulError('rate-limited', 503, `${refusal.message} ${NOTHING_CHANGED}`, { cause: refusal });
   if (cause?.kind === 'over-limit')
     throw new ConsulError('rate-limited', 503, OVER_LIMIT, { cause, applied: 'no' });
   const reason = cause === undefined ? '' : ` (last error: ${cause.message})`;
   throw new ConsulError(
     'no-servers',
     503,
-    `No Consul agent could be reached through this gateway${reason}. Nothing was changed. Check that the agents run and that GATEWAY_NODES (-nodes) names at least one of them.`,
+    `No Consul agent could be reached through this gateway${reason}. ${NOTHING_CHANGED} Check that the agents run and that GATEWAY_NODES (-nodes) names at least one of them.`,
     { cause, applied: 'no' },
   );
 }
@@ -248,8 +250,14 @@ const OVER_LIMIT =
 export const UNKNOWN_ADVICE =
   'The change may or may not have been made: read it back before sending it again.';
 
-function outcomeUnknown(where: string, cause?: UpstreamError): ConsulError {
-  const text = `The connection to ${where} closed before a response arrived. ${UNKNOWN_ADVICE}`;
+export function unknownAdvice({ replay }: RequestKind): string {
+  return replay === 'always'
+    ? 'The change may or may not have been made. It is safe to send it again.'
+    : UNKNOWN_ADVICE;
+}
+
+function outcomeUnknown({ url }: PoolNode, kind: RequestKind, cause?: UpstreamError): ConsulError {
+  const text = `The connection to ${url} closed before a response arrived. ${unknownAdvice(kind)}`;
   return new ConsulError('outcome-unknown', 502, text, { cause });
 }
 

@@ -4,6 +4,7 @@ import { inParallel } from '../../shared/async/in-parallel.ts';
 import { batches, MAX_TXN_OPERATIONS } from '../../shared/catalog/transaction-batches.ts';
 import { valueBytes } from '../../shared/client/kv.ts';
 import { RequestError } from '../../shared/client/transport.ts';
+import { isOutcomeUnknown } from '../../shared/http/write-outcome.ts';
 import { isPlainObject, type Uint64 } from '../../shared/model/schema.ts';
 import { type ApiClient, PARALLEL_REQUESTS } from '../cli-runtime/api-client.ts';
 import { CHANGED, reasonOf, transact } from '../cli-runtime/transactions.ts';
@@ -13,6 +14,8 @@ import { type Fields, type Item, type Kind, list } from './sources/contents.ts';
 export interface Refusal {
   readonly change: Change;
   readonly reason: string;
+  /** The write was cut short, and may have been applied. */
+  readonly isInDoubt?: boolean;
 }
 
 /**
@@ -27,7 +30,10 @@ export async function write(client: ApiClient, changes: readonly Change[]): Prom
       await work;
     } catch (error) {
       if (!isRefusal(error)) throw error;
-      refusals.push(...own.map((change) => ({ change, reason: reasonOf(error.reason) })));
+      const isInDoubt = isOutcomeUnknown(error.status, error.reason);
+      refusals.push(
+        ...own.map((change) => ({ change, reason: reasonOf(error.reason), ...(isInDoubt && { isInDoubt }) })),
+      );
     }
   };
   // Finish each kind before the next, which may reference it.
@@ -41,8 +47,10 @@ export async function write(client: ApiClient, changes: readonly Change[]): Prom
   return refusals;
 }
 
-export const refusalText = ({ change, reason }: Refusal) =>
-  `Not written: ${change.kind}: ${change.name}: ${reason}`;
+export const refusalText = ({ change, reason, isInDoubt }: Refusal) =>
+  `${failureLabel(isInDoubt)}: ${change.kind}: ${change.name}: ${reason}`;
+
+export const failureLabel = (isInDoubt = false) => (isInDoubt ? 'Possibly not written' : 'Not written');
 
 export const isRefusal = (error: unknown): error is RequestError =>
   error instanceof RequestError && error.status > 0;

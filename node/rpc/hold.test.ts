@@ -70,6 +70,7 @@ describe('Hold', () => {
     datacenterUnreachable(),
     noPathToDatacenter(),
     new ConsulError('rate-limited', 429, 'slow down'),
+    new ConsulError('permission-denied', 403, 'ACL not found'),
   ])('a retry that ends in "$message" does not hide an interrupted write', (failure) => {
     const [fresh, interrupted] = [new Hold(simulatedEnv(1), 7000), new Hold(simulatedEnv(1), 7000)];
     expect(() => fresh.checkRetry(failure, 'keyed-write')).toThrow(failure);

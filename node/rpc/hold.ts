@@ -12,7 +12,12 @@ export const DEFAULT_HOLD_MS = 7000;
 /** One pause between attempts is at most this fraction of the hold time. */
 const PAUSE_FRACTION = 16;
 /** Failures that end a request without reaching the state machine, so they say nothing about earlier attempts. */
-const UNDELIVERED: readonly ErrorCode[] = ['no-servers', 'no-path-to-datacenter', 'rate-limited'];
+const UNDELIVERED: readonly ErrorCode[] = [
+  'no-servers',
+  'no-path-to-datacenter',
+  'rate-limited',
+  'permission-denied',
+];
 
 /**
  * Invariant: `#failingSinceMs` is when the current run of failures began; for a blocking query, the first failure

@@ -77,6 +77,7 @@ export function internalRequest(
     method,
     body: { kind: 'bytes', bytes, isChunked: false },
     kind: kindOf(method, target),
+    effects: caller.effects,
   };
 }
 

@@ -20,19 +20,6 @@ test('a write is repeated if its service moved before the commit', async () => {
   expect((await outcome).status).toBe(200);
 });
 
-test('a retry does not claim that nothing was changed after an attempt with an unknown outcome', async () => {
-  const env = simulatedEnv(1);
-  const request = {
-    ...internalRequest(internalRead('/', []), 'PUT', '/v1/agent/service/register', {}),
-    requestId: 'a.1.1',
-  };
-  const lost = textResponse(500, 'leadership lost while committing log');
-  const responses = [lost, textResponse(503, 'Nothing was changed.')];
-  const outcome = retryOperation({ ...env, retryDeadlineMs: 1000 }, request, async () => responses.shift());
-  await env.clock.advanceAsync(1000);
-  expect([await outcome, responses]).toEqual([lost, []]);
-});
-
 test("a blocking query's wait does not use up its retries", async () => {
   const env = simulatedEnv(1);
   const request = internalRead('/v1/agent/service/web?hash=1&wait=70s', []);

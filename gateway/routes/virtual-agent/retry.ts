@@ -20,7 +20,7 @@ const BACKOFF: Backoff = { initialMs: 100, maxMs: 800, jitter: [0.5, 1.5] };
  *
  * @param attempt receives whether an earlier attempt may have been applied, whether this is the first, and the deadline
  * @param isRepeatable a second application of the write changes nothing
- * @returns the outcome of such an attempt instead of a later server error, whose "nothing was changed" would be false
+ * @returns the last attempt's outcome, which `withTruthfulOutcome` corrects if an earlier one may have been applied
  */
 export async function retryOperation(
   { clock, random, retryDeadlineMs }: OperationRetryOptions,
@@ -31,31 +31,31 @@ export async function retryOperation(
   let deadlineMs = clock.monotonicMs() + retryDeadlineMs;
   const latestMs = deadlineMs + longestWaitMs(request.kind.blocking?.waitMs ?? 0);
   const hasKey = request.requestId !== undefined;
-  let uncertain: Promise<UpstreamResponse> | undefined;
+  let mayBeReplay = false;
   for (let retries = 0; ; retries++) {
     const startMs = clock.monotonicMs();
-    const outcome = attempt(uncertain !== undefined, retries === 0, deadlineMs);
+    const outcome = attempt(mayBeReplay, retries === 0, deadlineMs);
     try {
       const response = await outcome;
       if (request.kind.isRead || !isFailure(response)) return response;
       const text = await unwrappedError(response);
       // The service moved between the lookup and the commit. A key would only replay that refusal.
       const hasMoved = !hasKey && text.startsWith(NOT_PLACED);
-      if (!hasMoved && !(await isLeadershipLost(response))) return uncertain ?? response;
+      if (!hasMoved && !(await isLeadershipLost(response))) return response;
       if (!hasMoved && mayHaveApplied({ kind: 'answer', text })) {
         if (!hasKey && !isRepeatable) return response;
-        uncertain = outcome;
+        mayBeReplay = true;
       }
     } catch (error) {
       if (!(error instanceof ConsulError)) throw error;
       if (error.applied !== 'no' && request.kind.replay !== 'always') {
         if (!hasKey && !isRepeatable) throw error;
-        uncertain = outcome;
+        mayBeReplay = true;
       }
     }
     // The time that a blocking query has waited does not count.
     deadlineMs = Math.min(latestMs, deadlineMs + clock.monotonicMs() - startMs);
-    if (clock.monotonicMs() >= deadlineMs || request.cancel.isCancelled) return uncertain ?? outcome;
+    if (clock.monotonicMs() >= deadlineMs || request.cancel.isCancelled) return outcome;
     await sleep(clock, backoffMs(BACKOFF, retries, random.next()));
   }
 }

@@ -19,6 +19,7 @@ import { OwnerCache } from './owner-cache.ts';
 import type { FindOwner, OwnerResult } from './owner-lookup.ts';
 import type { RelayOptions } from './relay.ts';
 import type { UnlessSilent } from './silent-agents.ts';
+import { recorded } from './write-effects.ts';
 
 export interface VirtualAgentOptions extends RelayOptions {
   readonly transport: Pick<Transport, 'maxConcurrency'>;
@@ -65,9 +66,13 @@ export interface IdCall extends Call {
 const FORBIDDEN = textResponse(403, 'Permission denied');
 
 export function createRouter(options: VirtualAgentOptions): Router {
-  const { clock, sendTo, transport, withKey } = options;
+  const { clock, transport, withKey } = options;
+  const sendTo: SendToAgent = (node, request, limitMs) =>
+    recorded(request, options.sendTo(node, request, limitMs));
   return {
     ...options,
+    sendTo,
+    dispatch: (request) => recorded(request, options.dispatch(request)),
     find: limitedToAssigned(options.find),
     sendKeyed: (node, request, limitMs) =>
       request.kind.replay === 'if-not-applied' && request.requestId === undefined

@@ -16,6 +16,7 @@ import { patch } from './patch.ts';
 import { register } from './registration.ts';
 import { remove } from './removal.ts';
 import { type Call, createRouter, type Router, type VirtualAgentOptions } from './router.ts';
+import { withTruthfulOutcome } from './write-effects.ts';
 
 /** Directs a request to the named agent, overriding routing. */
 export const NODE_HEADER = 'x-proconsul-node';
@@ -39,7 +40,7 @@ type Strategy = (call: Call, id: string) => Promise<UpstreamResponse>;
 
 export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
   const strategies = strategiesOf(createRouter(options));
-  return (request) => {
+  return withTruthfulOutcome((request) => {
     const [routing, id] = routingOf(request.method, splitTarget(request.target).path ?? '');
     if (request.body.kind === 'stream' && routing !== 'any-agent') return Promise.resolve(TOO_LARGE);
     let warnings: Set<string> | undefined;
@@ -57,7 +58,7 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
         ? { ...response, headers: [...response.headers, ...warningHeaders(warnings)] }
         : response;
     });
-  };
+  });
 }
 
 /** The gateway's own recheck, which follows the deregistration in an orderly shutdown. */

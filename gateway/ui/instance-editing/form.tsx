@@ -20,9 +20,11 @@ import {
   rowProblems,
 } from '../../../shared/apply/row.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { isOutcomeUnknown } from '../../../shared/http/write-outcome.ts';
 import { ownerOf, withOwner } from '../../../shared/instances/canonical-definition.ts';
 import { definitionProblem } from '../../../shared/instances/validation.ts';
 import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { ApiError } from '../api.ts';
 import { useScope } from '../scope.ts';
 import { cloneOf, mergeRows, retargetedChecks, weightOf, weightProblem, withWeight } from './edits.ts';
 import { MetaFields, metaOf, type Pairs, TextField } from './fields.tsx';
@@ -44,6 +46,7 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
   const [typedPairs, setPairs] = useState<Pairs>();
   const [typedWeight, setWeight] = useState<string>();
   const [problems, setProblems] = useState<readonly CellProblem[]>([]);
+  const [isInDoubt, setInDoubt] = useState(false);
   const [conflict, setConflict] = useState<ServiceDefinition>();
   const [isSaving, setSaving] = useState(false);
   const before = rowOf(base);
@@ -92,9 +95,13 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
     const message = weightProblem(weight);
     if (message !== undefined) found.push({ column: 'weight', message });
     setProblems(found);
+    setInDoubt(false);
     if (found.length > 0) return;
     setSaving(true);
-    await save().catch((error) => setProblems([{ column: '', message: messageOf(error) }]));
+    await save().catch((error) => {
+      setInDoubt(error instanceof ApiError && isOutcomeUnknown(error.status, error.message));
+      setProblems([{ column: '', message: messageOf(error) }]);
+    });
     setSaving(false);
   };
   const rebase = (theirs: ServiceDefinition, mine: Row): void => {
@@ -146,7 +153,7 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
         {field('check.interval', 'Check interval', DEFAULT_INTERVAL)}
       </div>
       <Messages
-        title="Not saved"
+        title={isInDoubt ? 'Possibly not saved' : 'Not saved'}
         lines={general.map(({ column, message }) => (column ? `${column}: ${message}` : message))}
       />
       {conflict && (

@@ -70,8 +70,12 @@ async function begin(move: Move, journal: Journal): Promise<Progress> {
     if (to.name === 'Proconsul') await journal.saveOrigin(handover.origin);
     await journal.save(progress);
   } catch (error) {
-    await reporting(move, removeStandIn(uninterruptible(move), name));
-    throw new Error(`Nothing was changed: ${messageOf(error)}`);
+    let outcome = `The node ${standInFor(name)} may remain in the catalogs`;
+    const removal = removeStandIn(uninterruptible(move), name).then(() => {
+      outcome = 'Nothing was changed';
+    });
+    await reporting(move, removal);
+    throw new Error(`${outcome}: ${messageOf(error)}`);
   }
   try {
     const patient = uninterruptible(move);

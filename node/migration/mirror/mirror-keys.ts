@@ -2,6 +2,7 @@
 
 import { batches } from '../../../shared/catalog/transaction-batches.ts';
 import { readEntries, valueBytes } from '../../../shared/client/kv.ts';
+import { isOutcomeUnknown } from '../../../shared/http/write-outcome.ts';
 import type { KvEntry } from '../../../shared/model/kv.ts';
 import { homeOf } from '../../../shared/model/migration.ts';
 import type { ApiClient } from '../../cli-runtime/api-client.ts';
@@ -12,7 +13,7 @@ import { type KeyPlan, type KeyWrite, planKeys } from '../plans/key-plan.ts';
 import { GUARD_NODE, MIRROR_META } from '../plans/placeholder-node.ts';
 import type { Fields } from '../sources/contents.ts';
 import { checkPermissions } from '../sources/sources.ts';
-import { isRefusal } from '../writes.ts';
+import { failureLabel, isRefusal } from '../writes.ts';
 import type { PassResult } from './loop.ts';
 
 export interface Clusters {
@@ -44,7 +45,7 @@ export async function mirrorKeys(clusters: Clusters, overwrite: boolean): Promis
   }
   const writes = [...plan.toNew, ...plan.toOld];
   await ledger.set([...plan.records, ...writes.flatMap(({ records }) => records?.before ?? [])]);
-  const failures = await writeAll(clusters, plan, fence, guards[0]);
+  const { failures, inDoubt } = await writeAll(clusters, plan, fence, guards[0]);
   await ledger.set(writes.flatMap((write) => (failures.has(write) ? [] : (write.records?.after ?? []))));
   // Only a pass that found the copies equal and the locks guarded may change the home.
   if (homes.some(isMoving) && !writes.some(isInTransit))
@@ -53,7 +54,9 @@ export async function mirrorKeys(clusters: Clusters, overwrite: boolean): Promis
   return {
     problems: [
       ...plan.problems.map(({ key, text }) => `Conflict: keys: ${key}: ${text}`),
-      ...rejected.map(([{ key }, reason]) => `Not written: keys: ${key}: ${reason}`),
+      ...rejected.map(
+        ([write, reason]) => `${failureLabel(inDoubt.has(write))}: keys: ${write.key}: ${reason}`,
+      ),
     ],
     isPending: failures.size > 0 || homes.some(isMoving),
   };
@@ -65,19 +68,21 @@ async function allKeys(client: ApiClient): Promise<KvEntry[]> {
   return value;
 }
 
-/** @returns the reasons of the writes that failed */
+/** @returns the reasons of the writes that failed, and those of them that may have been applied */
 async function writeAll(
   { client, old }: Clusters,
   { toNew, toOld }: KeyPlan,
   fence: { readonly IfImporter: string; readonly IfHomesIndex: number },
   knownGuard: string | undefined,
-): Promise<ReadonlyMap<KeyWrite, string>> {
+): Promise<{ readonly failures: ReadonlyMap<KeyWrite, string>; readonly inDoubt: ReadonlySet<KeyWrite> }> {
   const failures = new Map<KeyWrite, string>();
+  const inDoubt = new Set<KeyWrite>();
   const inBatches = async (writes: readonly KeyWrite[], send: (batch: KeyWrite[]) => Promise<void>) => {
     for (const batch of batches(writes, sizeOf, KEYS_PER_WRITE))
       await send(batch).catch((error: unknown) => {
         if (!isRefusal(error)) throw error;
         for (const write of batch) failures.set(write, error.reason);
+        if (isOutcomeUnknown(error.status, error.reason)) for (const write of batch) inDoubt.add(write);
       });
   };
   const markStale = (batch: readonly KeyWrite[]) => {
@@ -99,7 +104,7 @@ async function writeAll(
     if (!(await updateMigration(client, fence))) return markStale(batch);
     for (const [write, reason] of await writeToOld(old, batch, session)) failures.set(write, reason);
   });
-  return failures;
+  return { failures, inDoubt };
 }
 
 const sizeOf = ({ key, wanted }: KeyWrite) => 2 * key.length + (wanted?.Value?.length ?? 0);

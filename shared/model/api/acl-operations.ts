@@ -124,7 +124,7 @@ export const ACL_OPERATIONS = {
     3,
     post(
       '/v1/acl/templated-policy/preview/{name}',
-      'idempotent',
+      'read-only',
       'Renders a policy template.',
       AclPolicy,
       [],
@@ -311,7 +311,7 @@ export const ACL_OPERATIONS = {
   ),
   aclAuthorize: post(
     '/v1/internal/acl/authorize',
-    'idempotent',
+    'read-only',
     "Checks the permissions of the request's token.",
     listOf(AuthorizationResponse),
     DC,
@@ -321,7 +321,7 @@ export const ACL_OPERATIONS = {
     2,
     post(
       '/v1/internal/acl/explain',
-      'idempotent',
+      'read-only',
       "Explains which rules grant or deny a token's permissions.",
       listOf(AuthorizationExplanation),
       [...DC, 'accessor'],

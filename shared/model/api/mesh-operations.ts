@@ -41,7 +41,7 @@ export const MESH_OPERATIONS = {
   ),
   meshAuthorize: post(
     ['/v1/agent/connect/authorize', 'any-agent'],
-    'idempotent',
+    'read-only',
     'Checks whether a connection is authorized.',
     AuthorizeResponse,
     [],
@@ -146,7 +146,7 @@ export const MESH_OPERATIONS = {
   ),
   meshCompileChain: post(
     '/v1/discovery-chain/{service}',
-    'idempotent',
+    'read-only',
     'Compiles a discovery chain with overrides.',
     ANY,
     [],

@@ -17,14 +17,21 @@ export type Storage = 'storable' | 'no-store';
 
 /**
  * The condition for safely retrying a request whose outcome is unknown:
- * - `idempotent`: repeating it has no effect, even after other writes, because it only reads, names an ID that is
+ * - `read-only`: it changes nothing, whatever its method, so its outcome is never in doubt.
+ * - `idempotent`: repeating it has no effect, even after other writes, because it names an ID that is
  *   never reused, or has a single, periodic sender.
  * - `key`: an idempotency key. The write must map to one log command.
  * - `idempotent-with-key`: idempotent, but only a key preserves the response, as when a repeated deletion gets 404.
  * - `floating-key`: an idempotency key, if the agent turns the request into a change to a floating service.
  * - `no-key`: nothing.
  */
-export type Idempotency = 'idempotent' | 'key' | 'idempotent-with-key' | 'floating-key' | 'no-key';
+export type Idempotency =
+  | 'read-only'
+  | 'idempotent'
+  | 'key'
+  | 'idempotent-with-key'
+  | 'floating-key'
+  | 'no-key';
 
 /** Where a gateway sends a `/v1/agent/*` request that names no agent. See docs/gateway/virtual-agent.md. */
 export type Routing =
@@ -142,7 +149,7 @@ export const get = <Path extends string>(
   target: Target<Path>,
   storage: Storage,
   ...details: Details
-): Operation => operation(target, { method: 'GET', storage, idempotency: 'idempotent' }, details);
+): Operation => operation(target, { method: 'GET', storage, idempotency: 'read-only' }, details);
 
 const write =
   (method: HttpMethod) =>
