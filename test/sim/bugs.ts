@@ -44,7 +44,7 @@ const DROP_LEADER_INBOUND: Edit = {
 const SHORT_WRITE_TIMEOUT: Edit = {
   file: 'test/sim/world/gateways.ts',
   find: 'parseSettings({ GATEWAY_NODES: nodes, ...variables })',
-  replace: "parseSettings({ GATEWAY_NODES: nodes, GATEWAY_WRITE_TIMEOUT: '100ms' })",
+  replace: "parseSettings({ GATEWAY_NODES: nodes, ...variables, GATEWAY_WRITE_TIMEOUT: '100ms' })",
 };
 
 /** Slow responses keep a gateway's reads in flight while other clients complete writes. */
@@ -186,6 +186,64 @@ export const BUGS: readonly Bug[] = [
         find: 'async function restoreNewest(',
         replace:
           'function options_applyAgain(machine: StateMachine, entry: StoredLog["entries"][number]): void { machine.apply(entry.data, entry.index, entry.term); }\nasync function restoreNewest(',
+      },
+    ],
+  },
+  {
+    name: 'transfer-never-ends',
+    simulator: 'raft',
+    what: 'a leadership transfer that fails is never aborted, so the leader refuses writes forever',
+    caughtBy: /liveness/,
+    within: 200,
+    edits: [
+      {
+        file: 'node/raft/core/transfer.ts',
+        find: 'state.nowMs + state.options.timing.electionMs + extraMs',
+        replace: 'Number.POSITIVE_INFINITY',
+      },
+    ],
+  },
+  {
+    name: 'snapshot-keeps-conflicting-log',
+    simulator: 'raft',
+    what: 'a follower keeps a log that conflicts with an installed snapshot, and is sent the snapshot again',
+    caughtBy: /again and again/,
+    within: 500,
+    edits: [
+      {
+        file: 'node/raft/core/follower.ts',
+        find: '  state.log.reset(meta.index, meta.term);',
+        replace: `  if (state.log.lastIndex >= meta.index) return accept(state, installing.from, meta.index, NO_STAMP);
+  state.log.reset(meta.index, meta.term);`,
+      },
+    ],
+  },
+  {
+    name: 'commit-announced-before-apply',
+    simulator: 'world',
+    what: 'a follower shows an entry that the leader has not applied yet',
+    caughtBy: /read order|linearizability/,
+    within: 30,
+    edits: [
+      {
+        file: 'node/raft/core/leader.ts',
+        find: 'state.commitIndex = asIndex(reached);',
+        replace: 'state.commitIndex = leadership.announcedIndex = asIndex(reached);',
+      },
+    ],
+  },
+  {
+    name: 'slow-leader-resigns',
+    simulator: 'world',
+    what: 'a leader with a slow disk resigns although its followers are as slow',
+    caughtBy: /slow disks/,
+    from: 10,
+    within: 1,
+    edits: [
+      {
+        file: 'node/raft/core/storage-health.ts',
+        find: "if (condition === 'stuck' || state.isDiverged) return",
+        replace: "if (condition !== 'ok' || state.isDiverged) return",
       },
     ],
   },

@@ -20,6 +20,14 @@ export interface ObservedServer {
   readonly node: RaftNode | undefined;
 }
 
+/** An entry that any server has committed. */
+interface Committed {
+  readonly term: number;
+  readonly content: string;
+  /** The term of the first server that was seen to commit it, which can be later than the entry's own. */
+  readonly committedInTerm: number;
+}
+
 interface Seen {
   readonly incarnation: number;
   readonly baseIndex: number;
@@ -28,6 +36,9 @@ interface Seen {
   readonly commitIndex: number;
   readonly isLeader: boolean;
 }
+
+/** An installation can fail and be repeated. */
+const MAX_INSTALLATIONS = 3;
 
 /** Tracks all log entries, commits and client acknowledgements of a run. */
 export class Invariants {
@@ -38,11 +49,15 @@ export class Invariants {
    * matching follows by induction.
    */
   readonly #entries = new Map<string, string>();
-  /** The term and content of each index that any server has committed. */
-  readonly #committed = new Map<number, { readonly term: number; readonly content: string }>();
+  readonly #committed = new Map<number, Committed>();
   readonly #applied = new Map<number, string>();
   readonly #acknowledged = new Map<number, string>();
   readonly #seen = new Map<ObservedServer, Seen>();
+  /** Each server's latest snapshot installation, and how many in a row had its index. */
+  readonly #installs = new Map<
+    ObservedServer,
+    { readonly installing: object; readonly of: string; readonly times: number }
+  >();
   #highestCommitted = 0;
   #highestAcknowledged = 0;
 
@@ -100,6 +115,7 @@ export class Invariants {
       const core = server.node === undefined ? undefined : coreOf(server.node);
       if (core === undefined) continue;
       this.#checkServer(server, core);
+      this.#checkInstallation(server, core);
       if ((server.node?.leaseLeftMs() ?? 0) > 0) {
         holders++;
         if (core.state.commitIndex < this.#highestAcknowledged)
@@ -149,6 +165,17 @@ export class Invariants {
     });
   }
 
+  /** A snapshot that leaves the server where it was is sent forever, unless a newer one happens to help. */
+  #checkInstallation(server: ObservedServer, { state: { installing } }: RaftCore): void {
+    const before = this.#installs.get(server);
+    if (installing === undefined || installing === before?.installing) return;
+    const of = `snapshot ${installing.meta.index} in run ${server.incarnation}`;
+    const times = before?.of === of ? before.times + 1 : 1;
+    this.#installs.set(server, { installing, of, times });
+    if (times > MAX_INSTALLATIONS)
+      throw new Violation(`liveness: ${server.peer.id} installs ${of} again and again`);
+  }
+
   /** Log matching. Walks backwards until it reaches an entry that was already checked. */
   #checkEntries(server: ObservedServer, core: RaftCore): void {
     const { log } = core.state;
@@ -171,14 +198,14 @@ export class Invariants {
   }
 
   #checkCommits(server: ObservedServer, core: RaftCore, from: number): void {
-    const { log, commitIndex } = core.state;
+    const { log, commitIndex, term: committedInTerm } = core.state;
     for (let index = Math.max(from, log.baseIndex) + 1; index <= commitIndex; index++) {
       const entry = log.entryAt(index);
       if (entry === undefined)
         throw new Violation(`${server.peer.id} committed ${index}, which it does not hold`);
       const content = contentOf(entry);
       const known = this.#committed.get(index);
-      if (known === undefined) this.#committed.set(index, { term: entry.term, content });
+      if (known === undefined) this.#committed.set(index, { term: entry.term, content, committedInTerm });
       else if (known.term !== entry.term || known.content !== content)
         throw new Violation(
           `state-machine safety: ${server.peer.id} committed "${content}" of term ${entry.term} at ${index}, ` +
@@ -198,7 +225,7 @@ export class Invariants {
     for (let index = log.baseIndex + 1; index <= this.#highestCommitted; index++) {
       const committed = this.#committed.get(index);
       // A stale leader need not have entries that were committed in later terms.
-      if (committed === undefined || committed.term >= term) continue;
+      if (committed === undefined || committed.committedInTerm >= term) continue;
       if (log.termAt(index) !== committed.term)
         throw new Violation(
           `leader completeness: ${server.peer.id} leads in term ${term} without entry ${index} of term ${committed.term}`,

@@ -1,14 +1,18 @@
 /** Real servers and client agents on simulated machines. Each restart begins with fresh memory. */
 
+import { AgentTokens } from '../../../node/acl/agent-tokens.ts';
+import { type Core, clientCallers } from '../../../node/agent/core.ts';
 import { AgentCache } from '../../../node/cache/agent-cache.ts';
+import { CacheValidity } from '../../../node/cache/cache-validity.ts';
+import type { Config } from '../../../node/config/config.ts';
 import { DEFAULT_CONFIG } from '../../../node/config/testing/default-config.ts';
 import type { GossipPool } from '../../../node/gossip/types.ts';
 import type { AgentApi, PoolAgent } from '../../../node/http/agent-api.ts';
 import { BlockingQueryTracker } from '../../../node/http/blocking-query-tracker.ts';
 import { createDispatcher, type Dispatcher } from '../../../node/http/dispatch.ts';
 import { ROUTER } from '../../../node/http/routes/table.ts';
-import { DEFAULT_HTTP_CONFIG, NO_ACCESS_CONTROL } from '../../../node/http/testing/test-server.ts';
 import { Metrics } from '../../../node/lib/metrics.ts';
+import type { Steps } from '../../../node/lib/steps.ts';
 import { raftTiming } from '../../../node/raft/driver/options.ts';
 import { RaftDriver } from '../../../node/raft/driver/raft-driver.ts';
 import { SimulatedDisk } from '../../../node/raft/testing/simulated-disk.ts';
@@ -28,6 +32,7 @@ import type { Host } from './host.ts';
 import { HTTP_PORT, type HttpNetwork } from './http.ts';
 import type { PoolOracle } from './pool-view.ts';
 import type { SocketNetwork } from './sockets.ts';
+import { wholeMs, withWorkerCache } from './worker-cache.ts';
 
 /** The context shared by all agents of a simulation. */
 export interface SimulationContext {
@@ -47,6 +52,8 @@ export interface RaftSizes {
   readonly snapshotIntervalMs: number;
   readonly trailingLogs: number;
   readonly maxEntriesPerAppend: number;
+  /** Whether servers have the response cache of an HTTP worker thread. */
+  readonly hasThreads?: boolean;
 }
 
 export interface ServerObserver {
@@ -65,6 +72,20 @@ const RECONCILE_MS = 6000;
 const CHECKPOINT_MS = 1000;
 export const SESSION_TTL_MS = 1000;
 export const USUAL_DISK_MS = 0.3;
+/** Just above Raft's time slice for applying entries. */
+const SLICE_MS = 6;
+
+export const CLIENT_TOKEN = '51500000-0000-4000-8000-000000000001';
+export const GATEWAY_TOKEN = '51500000-0000-4000-8000-000000000002';
+const CONFIG: Config = {
+  ...DEFAULT_CONFIG,
+  acl: {
+    ...DEFAULT_CONFIG.acl,
+    enabled: true,
+    defaultPolicy: 'deny',
+    tokens: { ...DEFAULT_CONFIG.acl.tokens, initialManagement: CLIENT_TOKEN, initialGateway: GATEWAY_TOKEN },
+  },
+};
 
 /** A server across restarts. Invariant: `machine` and `server` belong to the current process. */
 export class ServerAgent {
@@ -79,6 +100,10 @@ export class ServerAgent {
   #server: Server | undefined;
   #machine: StateMachine | undefined;
   isReady = false;
+  /** The CPU time that each command takes. */
+  commandMs = 0;
+  /** The responses that came from a worker thread's cache. */
+  cacheHits = 0;
 
   constructor(host: Host, context: SimulationContext, observer: ServerObserver, expect: number) {
     this.host = host;
@@ -126,8 +151,10 @@ export class ServerAgent {
     this.isReady = false;
     const tags = { ...serverTags(this.peer.id, RPC_PORT, this.#expect), ...httpTag(host) };
     const lan = oracle.join(host, member(host, tags));
+    const cacheValidity = sizes.hasThreads ? new CacheValidity(wholeMs(env.clock)) : undefined;
     const server = createServer({
-      ...DEFAULT_CONFIG,
+      ...CONFIG,
+      cacheValidity,
       nodeName: host.name,
       nodeId: this.peer.id,
       bindAddress: host.ip,
@@ -173,7 +200,10 @@ export class ServerAgent {
           if (event.kind === 'replica' && event.condition === 'diverged')
             this.#observer.failed(this, new Error('state: the comparison of replicas raised an alarm'));
         });
-        http.listen(host, dispatcherOf(host, server, lan, env, this.#context));
+        const core = { backend: server, callers: server.callers };
+        const main = dispatcherOf(host, core, lan, env, this.#context);
+        const onHit = () => void this.cacheHits++;
+        http.listen(host, cacheValidity ? withWorkerCache(main, cacheValidity, env.clock, onHit) : main);
       },
       (error: unknown) => {
         if (host.incarnation === incarnation)
@@ -193,18 +223,24 @@ export class ServerAgent {
   #observed(inner: StateMachine, incarnation: number): StateMachine {
     this.#machine = inner;
     const isCurrent = () => this.host.incarnation === incarnation;
+    const apply: StateMachine['apply'] = (data, index, term) => {
+      const result = inner.apply(data, index, term);
+      if (isCurrent()) this.#observer.applied(this, index, data);
+      return result;
+    };
     return {
-      apply: (data, index, term) => {
-        const result = inner.apply(data, index, term);
-        if (isCurrent()) this.#observer.applied(this, index, data);
-        return result;
-      },
+      apply: (...entry) => (this.commandMs > 0 ? this.#slowly(() => apply(...entry)) : apply(...entry)),
       snapshot: () => inner.snapshot(),
       restore: async (chunks) => {
         await inner.restore(chunks);
         if (isCurrent()) this.#observer.restored(this);
       },
     };
+  }
+
+  *#slowly(apply: () => unknown): Steps<unknown> {
+    for (let leftMs = this.commandMs; leftMs > 0; leftMs -= SLICE_MS) yield void this.host.spend(SLICE_MS);
+    return apply();
   }
 }
 
@@ -224,15 +260,11 @@ export class ClientAgent {
     const env = host.boot();
     const tags = { ...clientTags(randomUuid(random)), ...httpTag(host) };
     const lan = oracle.join(host, member(host, tags));
-    const backend = createClientBackend({
-      datacenter: 'dc1',
-      lan,
-      env,
-      log: logOf(host, 'agent.client', this.#context),
-      network: sockets.of(host),
-    });
+    const log = logOf(host, 'agent.client', this.#context);
+    const backend = createClientBackend({ datacenter: 'dc1', lan, env, log, network: sockets.of(host) });
+    const callers = clientCallers(CONFIG, backend, new AgentTokens(CONFIG.acl.tokens), env, log);
     backend.start();
-    http.listen(host, dispatcherOf(host, backend, lan, env, this.#context));
+    http.listen(host, dispatcherOf(host, { backend, callers }, lan, env, this.#context));
   }
 
   end(): void {
@@ -273,7 +305,7 @@ export function logOf(host: Host, name: string, { clock, log }: SimulationContex
 
 function dispatcherOf(
   host: Host,
-  backend: Backend,
+  { backend, callers }: Pick<Core, 'backend' | 'callers'>,
   lan: GossipPool,
   env: Env,
   context: SimulationContext,
@@ -289,9 +321,10 @@ function dispatcherOf(
     agent: agent as AgentApi,
     env,
     log: logOf(host, 'agent.http', context),
-    ...NO_ACCESS_CONTROL,
+    callers,
+    tokens: new AgentTokens(CONFIG.acl.tokens),
   };
-  const config = { ...DEFAULT_HTTP_CONFIG, nodeName: host.name };
+  const config = { ...CONFIG, nodeName: host.name, isTracing: false };
   return createDispatcher(ROUTER, dependencies, config, {
     waits: new BlockingQueryTracker(),
     cache: new AgentCache<JsonReply>(env),

@@ -4,6 +4,8 @@ import { headerOf } from '../../../gateway/http/message.ts';
 import { type Random, sleep } from '../../../shared/env.ts';
 import type { SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import type { KvInput, KvOperation, KvOutput } from '../../checkers/kv-model.ts';
+import { CLIENT_TOKEN } from './agents.ts';
+import { type Denials, type Evidence, isDenial } from './denials.ts';
 import { type Access, type HttpRequestText, type HttpResponseText, NotSent } from './gateways.ts';
 
 /** The client's request timeout. */
@@ -19,20 +21,28 @@ export type RequestOutcome =
 export interface Recorder {
   readonly clock: SimulatedClock;
   readonly trace: (line: string) => void;
+  readonly denials: Denials;
+  /** Descriptions of the key operations and reads that had no result. */
+  readonly failures: string[];
   record(operation: KvOperation): void;
   /** Whether clients should stop sending requests. */
   isOver(): boolean;
 }
 
-/** Sends a request with a timeout. */
+/** Sends a request with the clients' token and a timeout, and records a claim that it was not applied. */
 export async function sendRequest(
-  { clock }: Pick<Recorder, 'clock'>,
+  { clock, denials }: Recorder,
   access: Access,
-  request: HttpRequestText,
+  { evidence, ...request }: HttpRequestText & { readonly evidence?: Evidence | undefined },
   timeoutMs = TIMEOUT_MS,
 ): Promise<RequestOutcome> {
-  const outcome = access.call(request).then(
-    (response) => ({ kind: 'answer', answer: response }) as const,
+  const headers = ['X-Consul-Token', CLIENT_TOKEN, ...(request.headers ?? [])];
+  const outcome = access.call({ ...request, headers }).then(
+    (answer) => {
+      if (evidence !== undefined && isDenial(answer))
+        denials.denied(evidence, `${request.method} ${request.target} got "${answer.text}"`);
+      return { kind: 'answer', answer } as const;
+    },
     (error: unknown) => ({ kind: error instanceof NotSent ? 'not-sent' : 'unknown' }) as const,
   );
   const timedOut = sleep(clock, timeoutMs).then(() => ({ kind: 'unknown' }) as const);
@@ -58,9 +68,10 @@ export async function runKvClient(options: KvClientOptions): Promise<void> {
   for (let i = 0; i < options.operations && !recorder.isOver(); i++) {
     await sleep(recorder.clock, options.thinkMs * 2 * random.next());
     const key = keyAt(recorder.clock.monotonicMs(), random);
-    const input = chooseInput(random, `${number}.${i}`, indexes.get(key));
+    const input = chooseInput(random, `<${number}.${i}>`, indexes.get(key));
     const output = await operate(options, key, input);
     if (output?.kind === 'value') indexes.set(key, output.modifyIndex);
+    if (output === undefined) recorder.failures.push(`client ${number}: ${input.kind} ${key} has no result`);
   }
 }
 
@@ -93,7 +104,9 @@ export async function operate(
   const { access, number, random, recorder } = options;
   const { clock } = recorder;
   const start = clock.monotonicMs();
-  const outcome = await sendRequest(recorder, access, requestFor(key, input, random));
+  // A deletion has no value to identify it by. Only the linearizability check can refute its denial.
+  const evidence = input.value === undefined ? undefined : { type: 'kv', text: input.value };
+  const outcome = await sendRequest(recorder, access, { ...requestFor(key, input, random), evidence });
   const output = outputOf(input, outcome);
   recorder.trace(
     `client ${number} ${input.kind} ${key} ${input.value ?? ''}${input.index === undefined ? '' : ` at ${input.index}`}` +
@@ -138,13 +151,6 @@ function requestFor(key: string, input: KvInput, random: Random): HttpRequestTex
   }
 }
 
-/**
- * Errors with which agents and gateways guarantee that a write was not applied. The history relies on that
- * guarantee.
- */
-const NOTHING_DONE =
-  /^(?:rpc error making call: )*(?:No cluster leader|No known Consul servers)$|Nothing was changed/;
-
 function outputOf(input: KvInput, outcome: RequestOutcome): KvOutput | 'nothing-done' | undefined {
   if (outcome.kind !== 'answer') return outcome.kind === 'unknown' ? undefined : 'nothing-done';
   const { status, text, headers } = outcome.answer;
@@ -158,7 +164,7 @@ function outputOf(input: KvInput, outcome: RequestOutcome): KvOutput | 'nothing-
     return status === 200 ? entryOf(text) : undefined;
   }
   if (status === 200) return { kind: 'done', applied: text === 'true' };
-  return NOTHING_DONE.test(text) ? 'nothing-done' : undefined;
+  return isDenial(outcome.answer) ? 'nothing-done' : undefined;
 }
 
 export function entryOf(text: string): (KvOutput & { kind: 'value' }) | undefined {

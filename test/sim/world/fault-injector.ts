@@ -145,6 +145,24 @@ export class FaultInjector {
           disks.maxDelayMs = USUAL_DISK_MS;
         });
       }),
+    'slow-disks': ({ forMs, maxMs, minMs }) => {
+      for (const { disk } of this.#cluster.servers) {
+        disk.delaySyncs([minMs, maxMs]);
+        this.#later(forMs, () => disk.delaySyncs(undefined));
+      }
+    },
+    'slow-apply': ({ commandMs, forMs, target }) =>
+      this.#onServer(target, (server) => {
+        server.commandMs = commandMs;
+        this.#later(forMs, () => {
+          server.commandMs = 0;
+        });
+      }),
+    'lose-responses': ({ forMs }) => {
+      const { http } = this.#cluster.around;
+      http.lossesOfResponses++;
+      this.#later(forMs, () => http.lossesOfResponses--);
+    },
     'full-disk': ({ leftBytes, target }) =>
       this.#onServer(target, (server) => {
         this.#failingDisks.add(server);

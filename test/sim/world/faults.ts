@@ -52,6 +52,17 @@ export type Fault = { readonly atMs: number } & (
       readonly maxDelayMs: number;
       readonly forMs: number;
     }
+  /** Every sync on every server takes between these times. */
+  | { readonly kind: 'slow-disks'; readonly minMs: number; readonly maxMs: number; readonly forMs: number }
+  /** Each command takes this much CPU time to apply, in slices, as a large one does. */
+  | {
+      readonly kind: 'slow-apply';
+      readonly target: Target;
+      readonly commandMs: number;
+      readonly forMs: number;
+    }
+  /** Agents execute writes, but their responses are lost. */
+  | { readonly kind: 'lose-responses'; readonly forMs: number }
   | { readonly kind: 'full-disk'; readonly target: Target; readonly leftBytes: number }
   | { readonly kind: 'failing-sync'; readonly target: Target; readonly afterSyncs: number }
   /**
@@ -79,6 +90,7 @@ export interface Machines {
 
 /** Machines are numbered: servers first, then client agents, then gateways. */
 export function planFaults(seed: number, chaosMs: number, machines: Machines): readonly Fault[] {
+  if (seed % 10 === 0) return [{ atMs: 0, kind: 'slow-disks', minMs: 1000, maxMs: 2000, forMs: chaosMs }];
   const random = new SeededRandom(seed * 7919 + 3);
   const all = machines.servers + machines.agents + machines.gateways;
   const count = 4 + randomInt(random, MAX_FAULTS - 4);
@@ -94,7 +106,15 @@ export function planFaults(seed: number, chaosMs: number, machines: Machines): r
     const kind = favourite !== undefined && random.next() < 0.5 ? favourite : pick(random, KINDS);
     faults.push({ atMs: random.next() * chaosMs, ...kind(random, machines, all) } as Fault);
   }
+  for (const kind of CLUSTER_WIDE_KINDS)
+    if (random.next() < 0.4)
+      faults.push({ atMs: random.next() * chaosMs, ...kind(random, machines, all) } as Fault);
   return faults.sort((a, b) => a.atMs - b.atMs);
+}
+
+/** Whether the faults may only delay writes: no read may fail or wait, no write may fail, and the leader must stay. */
+export function delaysOnlyWrites(faults: readonly Fault[]): boolean {
+  return faults.length > 0 && faults.every(({ kind }) => kind === 'slow-disks');
 }
 
 type FaultBody = Fault extends infer F ? (F extends Fault ? Omit<F, 'atMs'> : never) : never;
@@ -202,6 +222,23 @@ const KINDS: readonly [MakeFault, ...MakeFault[]] = [
   (random, { servers }) => ({ kind: 'snapshot', target: someTarget(random, servers) }),
   (random, { servers }) => ({ kind: 'remove-server', target: someTarget(random, servers) }),
   () => ({ kind: 'add-server' }),
+];
+
+/** Each slows down all clients, so a run has at most one of a kind. */
+const CLUSTER_WIDE_KINDS: readonly MakeFault[] = [
+  (random) => ({
+    kind: 'slow-disks',
+    minMs: pick(random, [200, 1000]),
+    maxMs: 2000,
+    forMs: 500 + random.next() * 3000,
+  }),
+  (random) => ({
+    kind: 'slow-apply',
+    target: 'leader',
+    commandMs: pick(random, [12, 60]),
+    forMs: 500 + random.next() * 3000,
+  }),
+  (random) => ({ kind: 'lose-responses', forMs: 200 + random.next() * 2000 }),
 ];
 
 /** One line for a trace. */

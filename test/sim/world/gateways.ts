@@ -21,6 +21,8 @@ import { endProcess, logOf, type SimulationContext } from './agents.ts';
 import type { Host } from './host.ts';
 import { HTTP_PORT } from './http.ts';
 
+type Variables = Readonly<Record<string, string>>;
+
 export interface HttpRequestText {
   readonly method: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
   readonly target: string;
@@ -55,12 +57,15 @@ export class Gateway implements RawAccess {
   readonly host: Host;
   readonly #context: SimulationContext;
   readonly #agents: readonly Host[];
+  readonly #variables: Variables;
   #app: Hono | undefined;
   #drain: (() => void) | undefined;
   /** The reject functions of pending requests. */
   readonly #waiting = new Set<(error: Error) => void>();
 
-  constructor(host: Host, context: SimulationContext, agents: readonly Host[]) {
+  /** @param variables the settings of each `boot` that has none of its own */
+  constructor(host: Host, context: SimulationContext, agents: readonly Host[], variables: Variables = {}) {
+    this.#variables = variables;
     this.host = host;
     this.#context = context;
     this.#agents = agents;
@@ -70,7 +75,7 @@ export class Gateway implements RawAccess {
     return this.host.name;
   }
 
-  boot(variables: Readonly<Record<string, string>> = {}): void {
+  boot(variables = this.#variables): void {
     const env = this.host.boot();
     const nodes = this.#agents.map(({ ip }) => `http://${ip}:${HTTP_PORT}`).join(',');
     const services = createServices({

@@ -17,6 +17,8 @@ export class Host {
   /** A machine without power does not even refuse or reset connections. */
   hasPower = true;
   #resumeAtMs = 0;
+  /** The end of the CPU time that the current callback has used. */
+  #busyUntilMs = 0;
   #waiting: (() => void)[] = [];
   /** The speed of this machine's monotonic clock relative to simulated time. */
   #rate = 1;
@@ -67,6 +69,13 @@ export class Host {
     this.#world.setTimer(forMs, () => this.#resume());
   }
 
+  /** Uses CPU time: this machine's clock advances at once, and its next callback runs later. */
+  spend(ms: number): void {
+    const worldMs = this.#world.monotonicMs();
+    this.#busyUntilMs = Math.max(this.#busyUntilMs, worldMs) + ms;
+    this.pause(this.#busyUntilMs - worldMs);
+  }
+
   /** Runs an action in the process, deferring it during a pause. It is dropped if that process has exited. */
   run(incarnation: number, action: () => void): void {
     if (incarnation !== this.#incarnation) return;
@@ -76,7 +85,7 @@ export class Host {
 
   /** @param error the relative drift, such as 0.04 for a clock that runs 4 % fast */
   skew(error: number): void {
-    const worldMs = this.#world.monotonicMs();
+    const worldMs = Math.max(this.#world.monotonicMs(), this.#busyUntilMs);
     this.#rateSince = { worldMs, ownMs: this.#monotonicMs() };
     this.#rate = 1 + error;
   }
@@ -88,7 +97,7 @@ export class Host {
 
   #monotonicMs(): number {
     const { worldMs, ownMs } = this.#rateSince;
-    return ownMs + (this.#world.monotonicMs() - worldMs) * this.#rate;
+    return ownMs + (Math.max(this.#world.monotonicMs(), this.#busyUntilMs) - worldMs) * this.#rate;
   }
 
   #clockOf(incarnation: number): Clock {

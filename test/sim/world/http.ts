@@ -24,6 +24,8 @@ export class HttpNetwork {
   readonly #hosts = new Map<string, Host>();
   readonly #agents = new Map<Host, { readonly incarnation: number; readonly dispatcher: Dispatcher }>();
   readonly #open = new Set<HttpCall>();
+  /** While it is above 0, a connection breaks instead of delivering the response to a write. */
+  lossesOfResponses = 0;
 
   constructor(clock: SimulatedClock, links: Links) {
     this.#clock = clock;
@@ -177,8 +179,10 @@ class HttpCall {
   }
 
   #onResponse(result: BufferedResponse): void {
-    const { host, incarnation } = this.#parts;
-    host.run(incarnation, () => this.#settle(() => this.#resolve(result)));
+    const { host, incarnation, ip, request } = this.#parts;
+    if (this.#network.lossesOfResponses > 0 && request.method !== 'GET')
+      this.#fail(new UpstreamError('broken', `${ip} closed the connection`));
+    else host.run(incarnation, () => this.#settle(() => this.#resolve(result)));
   }
 
   #fail(error: UpstreamError): void {

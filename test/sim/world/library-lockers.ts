@@ -5,7 +5,7 @@ import { createClient } from '../../../shared/client/client.ts';
 import { abortable } from '../../../shared/client/resource.ts';
 import { sleep } from '../../../shared/env.ts';
 import { SeededRandom } from '../../../shared/testing/simulated-env.ts';
-import { SESSION_TTL_MS } from './agents.ts';
+import { CLIENT_TOKEN, SESSION_TTL_MS } from './agents.ts';
 import { inMicroseconds } from './clients.ts';
 import type { HttpRequestText } from './gateways.ts';
 import { Host } from './host.ts';
@@ -36,6 +36,7 @@ export async function runLibraryLocker({
     const request = {
       method: init.method,
       target: url.pathname + url.search,
+      headers: ['X-Consul-Token', CLIENT_TOKEN],
       body: init.body,
     } as HttpRequestText;
     const { status, headers, text } = await access.call(request);

@@ -36,7 +36,7 @@ async function oneRound(options: LockerOptions): Promise<void> {
   const session = await createSession(options);
   if (session === undefined) return;
   if (!(await acquire(options, session))) {
-    await sendRequest(recorder, access, { method: 'PUT', target: `/v1/session/destroy/${session}` });
+    await destroySession(options, session);
     return;
   }
   const from = clock.monotonicMs();
@@ -55,11 +55,14 @@ async function oneRound(options: LockerOptions): Promise<void> {
   options.held({ session, key: options.key, from: inMicroseconds(from), to: inMicroseconds(to) });
   // A third of the clients disappear, so that their sessions must expire.
   if (options.random.next() < 0.33) return;
-  const target =
-    options.random.next() < 0.5
-      ? `/v1/session/destroy/${session}`
-      : `/v1/kv/${options.key}?release=${session}`;
-  await sendRequest(recorder, access, { method: 'PUT', target, body: 'free' });
+  if (options.random.next() < 0.5) return destroySession(options, session);
+  const [target, body] = [`/v1/kv/${options.key}?release=${session}`, `released by ${session}`];
+  await sendRequest(recorder, access, { method: 'PUT', target, body, evidence: { type: 'kv', text: body } });
+}
+
+async function destroySession({ access, recorder }: LockerOptions, session: string): Promise<void> {
+  const evidence = { type: 'session-destroy', text: session };
+  await sendRequest(recorder, access, { method: 'PUT', target: `/v1/session/destroy/${session}`, evidence });
 }
 
 /**
@@ -75,13 +78,15 @@ async function holdUntil({ random, recorder }: LockerOptions, renewedAtMs: numbe
 async function createSession({ access, number, recorder }: LockerOptions): Promise<string | undefined> {
   // Sessions created through a gateway have no node. An agent would default to its own node, which can fail.
   const place = access instanceof Gateway ? {} : { Node: LOCK_NODE, NodeChecks: [] };
-  const body = JSON.stringify({
-    ...place,
-    Name: `locker ${number}`,
-    TTL: `${SESSION_TTL_MS}ms`,
-    LockDelay: '0s',
+  const name = `<locker ${number} at ${recorder.clock.monotonicMs()}>`;
+  const body = JSON.stringify({ ...place, Name: name, TTL: `${SESSION_TTL_MS}ms`, LockDelay: '0s' });
+  const evidence = { type: 'session-create', text: name };
+  const outcome = await sendRequest(recorder, access, {
+    method: 'PUT',
+    target: '/v1/session/create',
+    body,
+    evidence,
   });
-  const outcome = await sendRequest(recorder, access, { method: 'PUT', target: '/v1/session/create', body });
   if (outcome.kind === 'answer' && outcome.answer.status === 200)
     return (JSON.parse(outcome.answer.text) as { ID: string }).ID;
   recorder.trace(`locker ${number} gets no session: ${describe(outcome)}`);
@@ -91,8 +96,9 @@ async function createSession({ access, number, recorder }: LockerOptions): Promi
 async function acquire(options: LockerOptions, session: string): Promise<boolean> {
   const { access, key, number, recorder } = options;
   for (let attempt = 0; attempt < 3; attempt++) {
-    const request = { method: 'PUT', target: `/v1/kv/${key}?acquire=${session}`, body: `${number}` } as const;
-    const outcome = await sendRequest(recorder, access, request);
+    const [target, body] = [`/v1/kv/${key}?acquire=${session}`, `attempt ${attempt} of ${session}`];
+    const evidence = { type: 'kv', text: body };
+    const outcome = await sendRequest(recorder, access, { method: 'PUT', target, body, evidence });
     recorder.trace(`locker ${number} acquires by ${session.slice(0, 8)}: ${describe(outcome)}`);
     if (outcome.kind !== 'answer' || outcome.answer.status !== 200) return false;
     if (outcome.answer.text === 'true') return true;

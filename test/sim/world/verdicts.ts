@@ -5,6 +5,7 @@ import type { StateMachine } from '../../../node/raft/types.ts';
 import { type KvOperation, kvModel } from '../../checkers/kv-model.ts';
 import { checkLinearizable } from '../../checkers/linearizable.ts';
 import { checkLocks, type Hold } from '../../checkers/locks.ts';
+import { checkReadOrder, type IndexedRead } from '../../checkers/read-order.ts';
 import { checkWatch, type WatchView } from '../../checkers/watch.ts';
 import { Violation } from '../raft-invariants.ts';
 import type { ServerAgent } from './agents.ts';
@@ -34,6 +35,12 @@ export function verifyWatchers(watchers: readonly Watcher[], final: WatchView): 
   const events = Object.fromEntries(watchers.map((watcher) => [watcher.name, watcher.events]));
   const [first] = checkWatch(events, final);
   if (first !== undefined) throw new Violation(`watch: ${first.watcher}: ${first.kind}: ${first.text}`);
+}
+
+/** @throws Violation */
+export function verifyReadOrder(reads: readonly IndexedRead[]): void {
+  const [first] = checkReadOrder(reads);
+  if (first !== undefined) throw new Violation(`read order: ${first}`);
 }
 
 /** @throws Violation */

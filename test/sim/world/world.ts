@@ -5,19 +5,22 @@ import { type Random, randomInt, sleep } from '../../../shared/env.ts';
 import { SeededRandom, SimulatedClock } from '../../../shared/testing/simulated-env.ts';
 import type { KvOperation } from '../../checkers/kv-model.ts';
 import type { Hold } from '../../checkers/locks.ts';
+import type { IndexedRead } from '../../checkers/read-order.ts';
 import type { WatchView } from '../../checkers/watch.ts';
 import { BAD_MINUTE_MS } from '../../doctor-rule/rule.ts';
 import { Invariants, Violation } from '../raft-invariants.ts';
 import {
   ClientAgent,
+  GATEWAY_TOKEN,
   type RaftSizes,
   ServerAgent,
   type ServerObserver,
   type SimulationContext,
 } from './agents.ts';
 import { describe, operate, type Recorder, runKvClient, sendRequest } from './clients.ts';
+import { Denials } from './denials.ts';
 import { FaultInjector, type Process } from './fault-injector.ts';
-import { type Fault, planFaults } from './faults.ts';
+import { delaysOnlyWrites, type Fault, planFaults } from './faults.ts';
 import {
   type Access,
   directAccess,
@@ -32,8 +35,15 @@ import { Links } from './links.ts';
 import { LOCK_NODE, runLocker } from './lockers.ts';
 import { PoolOracle } from './pool-view.ts';
 import { describeServers, haveCaughtUp } from './progress.ts';
+import { runReader } from './readers.ts';
 import { SocketNetwork } from './sockets.ts';
-import { StateComparison, verifyLocks, verifyOperations, verifyWatchers } from './verdicts.ts';
+import {
+  StateComparison,
+  verifyLocks,
+  verifyOperations,
+  verifyReadOrder,
+  verifyWatchers,
+} from './verdicts.ts';
 import { startWatcher, viewOf, type Watcher } from './watchers.ts';
 
 export interface WorldOptions {
@@ -57,6 +67,9 @@ export interface WorldResult {
   readonly undecidedKeys: number;
   readonly watchEvents: number;
   readonly lockHolds: number;
+  readonly orderedReads: number;
+  readonly denials: number;
+  readonly workerCacheHits: number;
   readonly terms: number;
   readonly statesCompared: number;
   readonly steps: number;
@@ -80,6 +93,7 @@ const CONVERGENCE_MS = 10_000;
 const PROMPTLY_MS = 400;
 const PROMPT_ROUNDS = 4;
 const KEY_LIFE_MS = 1500;
+const KEYS = 'key/';
 const WATCHED = 'watched/';
 const MAX_SERVERS = 7;
 
@@ -134,10 +148,14 @@ class World implements ServerObserver {
   readonly #lastApplied = new WeakMap<ServerAgent, { incarnation: number; index: number }>();
   readonly #operations: KvOperation[] = [];
   readonly #holds: Hold[] = [];
+  readonly #reads: IndexedRead[] = [];
+  readonly #faults: readonly Fault[];
   readonly #watchers: Watcher[] = [];
   readonly #recorder: Recorder = {
     clock: this.#clock,
     trace: (line) => this.#trace(line),
+    denials: new Denials(),
+    failures: [],
     record: (operation) => void this.#operations.push(operation),
     isOver: () => this.#isChaosOver,
   };
@@ -150,6 +168,7 @@ class World implements ServerObserver {
 
   constructor(options: WorldOptions) {
     this.#options = options;
+    this.#faults = options.faults ?? faultsOf(options);
     this.#seeds = new SeededRandom(options.seed * 7919 + 1);
     this.#random = new SeededRandom(this.#seeds.nextUint32());
     this.#links = new Links(new SeededRandom(this.#seeds.nextUint32()));
@@ -168,7 +187,10 @@ class World implements ServerObserver {
       this.#addMachine(this.#agents, new ClientAgent(this.#host('agent'), this.#context));
     const seeds = [...this.#servers, ...this.#agents].map(({ host }) => host);
     for (let i = 0; i < gateways; i++)
-      this.#addMachine(this.#gateways, new Gateway(this.#host('gateway'), this.#context, seeds));
+      this.#addMachine(
+        this.#gateways,
+        new Gateway(this.#host('gateway'), this.#context, seeds, this.#chooseSettings()),
+      );
     this.#faultInjector = new FaultInjector({
       around: this.#context,
       links: this.#links,
@@ -188,7 +210,8 @@ class World implements ServerObserver {
     for (const machine of this.#machines) machine.boot();
     await this.#until('responsive leader', this.#setUp(), BEGIN_MS);
     this.#trace('the faults begin');
-    this.#faultInjector.schedule(this.#options.faults ?? faultsOf(this.#options));
+    const termsBefore = this.#invariants.termCount;
+    this.#faultInjector.schedule(this.#faults);
     const clients = this.#startClients();
     await this.#advance(chaosMs);
     this.#trace('the faults end');
@@ -198,6 +221,12 @@ class World implements ServerObserver {
     await this.#states.check(this.#servers);
     this.#undecided = verifyOperations(this.#operations);
     verifyLocks(this.#holds);
+    verifyReadOrder(this.#reads);
+    this.#recorder.denials.verify();
+    if (!delaysOnlyWrites(this.#faults)) return;
+    if (this.#invariants.termCount > termsBefore) throw new Violation('slow disks: the leader changed');
+    const [failure] = this.#recorder.failures;
+    if (failure !== undefined) throw new Violation(`slow disks: ${failure}`);
   }
 
   result(): WorldResult {
@@ -207,6 +236,9 @@ class World implements ServerObserver {
       undecidedKeys: this.#undecided,
       watchEvents: this.#watchers.reduce((sum, { events }) => sum + events.length, 0),
       lockHolds: this.#holds.length,
+      orderedReads: this.#reads.length,
+      denials: this.#recorder.denials.count,
+      workerCacheHits: this.#servers.reduce((sum, { cacheHits }) => sum + cacheHits, 0),
       terms: this.#invariants.termCount,
       statesCompared: this.#states.compared,
       steps: this.#steps,
@@ -222,6 +254,7 @@ class World implements ServerObserver {
     const lastApplied = this.#lastApplied.get(server);
     const before = lastApplied?.incarnation === server.incarnation ? lastApplied.index : 0;
     this.#lastApplied.set(server, { incarnation: server.incarnation, index });
+    this.#recorder.denials.applied(index, data);
     try {
       const command = Buffer.from(data).toString('latin1');
       this.#invariants.applied(server, { index: index as never, command } as never, before);
@@ -242,12 +275,20 @@ class World implements ServerObserver {
   #chooseSizes(): RaftSizes {
     const pick = (...values: readonly number[]) => values[randomInt(this.#random, values.length)] ?? 1;
     return {
-      segmentBytes: pick(2000, 20_000, 1_000_000),
+      // Small segments would triple the syncs of nearly every write.
+      segmentBytes: delaysOnlyWrites(this.#faults) ? 1_000_000 : pick(2000, 20_000, 1_000_000),
       snapshotThreshold: pick(20, 100, 10_000),
       snapshotIntervalMs: pick(200, 1000),
       trailingLogs: pick(0, 10, 1000),
       maxEntriesPerAppend: pick(1, 4, 64),
+      hasThreads: this.#random.next() < 0.5,
     };
+  }
+
+  /** With the default deadline, a gateway would outlast every fault and never report a failed write. */
+  #chooseSettings(): Record<string, string> {
+    const givesUp = this.#random.next() < 0.5 && !delaysOnlyWrites(this.#faults);
+    return { GATEWAY_TOKEN, ...(givesUp && { GATEWAY_RETRY_DEADLINE: '500ms' }) };
   }
 
   #addServer(expect: number): ServerAgent {
@@ -272,12 +313,14 @@ class World implements ServerObserver {
   async #setUp(): Promise<void> {
     const body = JSON.stringify({ Node: LOCK_NODE, Address: '10.9.9.9' });
     await this.#succeed(this.#access(0), { method: 'PUT', target: '/v1/catalog/register', body });
+    for (const access of this.#entryPoints())
+      await this.#succeed(access, { method: 'GET', target: `/v1/kv/${KEYS}?keys&consistent` }, [404]);
   }
 
   /** Retries a request until it has one of the given statuses. */
   async #succeed(access: Access, request: HttpRequestText, statuses = [200]): Promise<HttpResponseText> {
     for (;;) {
-      const outcome = await sendRequest({ clock: this.#clock }, access, request);
+      const outcome = await sendRequest(this.#recorder, access, request);
       if (outcome.kind === 'answer' && statuses.includes(outcome.answer.status)) return outcome.answer;
       this.#trace(`${request.method} ${request.target} via ${access.name}: ${describe(outcome)}`);
       await sleep(this.#clock, 100);
@@ -304,6 +347,11 @@ class World implements ServerObserver {
 
   #livingServers(): readonly ServerAgent[] {
     return this.#servers.filter((server) => !this.#faultInjector.isDecommissioned(server));
+  }
+
+  #entryPoints(): Access[] {
+    const agents = [...this.#agents, ...this.#livingServers()];
+    return [...this.#gateways, ...agents.map(({ host }) => this.#directly(() => host))];
   }
 
   #startClients(): Promise<unknown>[] {
@@ -335,6 +383,8 @@ class World implements ServerObserver {
           : runLocker(locker),
       );
     }
+    const target = `/v1/kv/${KEYS}?keys`;
+    work.push(runReader({ ...client(), accesses: this.#entryPoints(), target, reads: this.#reads }));
     for (let i = 0; i < 3; i++)
       this.#watchers.push(startWatcher(`watcher ${i + 1}`, this.#access(i), WATCHED, recorder));
     return work;
@@ -344,10 +394,7 @@ class World implements ServerObserver {
   async #recover(clients: readonly Promise<unknown>[]): Promise<void> {
     await Promise.all(clients);
     this.#trace('all clients are done');
-    const entryPoints = [
-      ...this.#gateways,
-      ...[...this.#agents, ...this.#livingServers()].map(({ host }) => this.#directly(() => host)),
-    ];
+    const entryPoints = this.#entryPoints();
     for (const [i, access] of entryPoints.entries())
       await this.#succeed(access, { method: 'PUT', target: `/v1/kv/${WATCHED}last/${i}`, body: access.name });
     await this.#readEverything(entryPoints);
@@ -443,7 +490,7 @@ class World implements ServerObserver {
 }
 
 function keyAt(nowMs: number, random: Random): string {
-  return `key/${Math.floor(nowMs / KEY_LIFE_MS)}/${randomInt(random, 2)}`;
+  return `${KEYS}${Math.floor(nowMs / KEY_LIFE_MS)}/${randomInt(random, 2)}`;
 }
 
 function stackOf(error: unknown): string {
