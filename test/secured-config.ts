@@ -2,6 +2,8 @@
 
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { AGENT_PROGRAM } from '../launch/programs.ts';
 
@@ -15,6 +17,20 @@ export const TOKENS = {
 
 /** Forces HTTP threads on, because most test machines have too few cores to enable them by default. */
 export const HTTP_THREADS = { performance: { http_threads: 1 } };
+
+/**
+ * Secures the agents that this process and its children start from now on, and gives each a worker thread.
+ *
+ * @param tokens additions to `acl.tokens`
+ * @returns the files, which the members need while they run
+ */
+export function secureAgents(tokens: Readonly<Record<string, string>> = {}): Disposable {
+  const folder = mkdtempSync(join(tmpdir(), 'secured-'));
+  const file = join(folder, 'secured.json');
+  writeFileSync(file, JSON.stringify({ ...securedConfig(folder, tokens), ...HTTP_THREADS }));
+  process.env.PROCONSUL_AGENT_CONFIG = file;
+  return { [Symbol.dispose]: () => rmSync(folder, { recursive: true, force: true }) };
+}
 
 /**
  * Writes certificates to `folder` and returns settings for servers and clients alike. Requires a build.

@@ -4,6 +4,7 @@ import { type LocalCluster, startCluster } from '../../launch/local-cluster.ts';
 import type { AgentMember, GatewayMember, Host, Member } from '../../launch/member.ts';
 import { fetchJson } from '../../launch/programs.ts';
 import { type Network, serverAddress } from './network.ts';
+import type { SlowDisks } from './slow-disks.ts';
 
 export interface ClusterOptions {
   readonly servers: number;
@@ -12,7 +13,12 @@ export interface ClusterOptions {
   readonly network: Network | undefined;
   /** Directory for one log file per process. Undefined disables log files. */
   readonly logs: string | undefined;
+  /** Undefined if the disks are never slowed down. */
+  readonly disks: SlowDisks | undefined;
 }
+
+/** A gateway with the default timeouts outlasts most faults, and would rarely report a failed write. */
+const IMPATIENT = { GATEWAY_RETRY_DEADLINE: '300ms', GATEWAY_WRITE_TIMEOUT: '700ms' };
 
 const OUTPUT_SHOWN = 3000;
 
@@ -24,7 +30,8 @@ export function hostsOf(network: Network): (agent: number) => Host {
 /** Invariant: every server is running, in `#killed`, or reported in `crashes`. */
 export class Cluster {
   readonly servers: readonly AgentMember[];
-  readonly gateway: GatewayMember | undefined;
+  /** None, or the workload's gateway and an impatient one. */
+  readonly gateways: readonly GatewayMember[];
   /** Unexpected exits, each with the tail of the process's output. */
   readonly crashes: string[] = [];
   readonly #fixture: LocalCluster;
@@ -33,7 +40,7 @@ export class Cluster {
   private constructor(fixture: LocalCluster) {
     this.#fixture = fixture;
     this.servers = fixture.servers;
-    this.gateway = fixture.gateways[0];
+    this.gateways = fixture.gateways;
     for (const member of [...fixture.servers, ...fixture.gateways]) this.#watch(member);
   }
 
@@ -41,11 +48,17 @@ export class Cluster {
    * Resolves when the cluster is ready.
    * @throws Error after printing the logs and stopping all processes
    */
-  static async start({ network, ...options }: ClusterOptions): Promise<Cluster> {
-    // Any server may be down when another one restarts.
-    return new Cluster(
-      await startCluster({ ...options, network: network && hostsOf(network), joinsAll: true }),
-    );
+  static async start({ disks, network, ...options }: ClusterOptions): Promise<Cluster> {
+    const fixture = await startCluster({
+      ...options,
+      ...(disks && { env: disks.env }),
+      network: network && hostsOf(network),
+      // Any server may be down when another one restarts.
+      joinsAll: true,
+      settings: { session_ttl_min: '1s' },
+    });
+    if (options.hasGateway) (await fixture.gateway('impatient', IMPATIENT)).start();
+    return new Cluster(fixture);
   }
 
   /** Waits until all servers have joined and follow one leader, and the gateway has discovered them. */
@@ -55,7 +68,7 @@ export class Cluster {
 
   /** Base URLs for clients. */
   urls(): string[] {
-    return this.gateway === undefined ? this.servers.map(({ url }) => url) : [this.gateway.url];
+    return (this.gateways.length === 0 ? this.servers : this.gateways.slice(0, 1)).map(({ url }) => url);
   }
 
   /** Returns the leader reported by most responding servers, or undefined if none reports one. */

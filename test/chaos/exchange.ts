@@ -14,6 +14,8 @@ export type Outcome =
 export interface Exchange {
   readonly method: 'GET' | 'PUT' | 'DELETE';
   readonly path: string;
+  /** Alternating names and values. */
+  readonly headers?: readonly string[];
   readonly body?: string;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
@@ -42,7 +44,7 @@ export class Connections implements Disposable {
     try {
       const response = await request(`${base}${path}`, {
         method,
-        headers: operatorHeaders(),
+        headers: [...Object.entries(operatorHeaders()).flat(), ...(exchange.headers ?? [])],
         dispatcher: this.#agent,
         signal: signal === undefined ? limit : AbortSignal.any([limit, signal]),
         ...(body === undefined ? {} : { body }),

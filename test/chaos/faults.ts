@@ -6,8 +6,9 @@ import { runFor } from '../timing.ts';
 import type { Cluster } from './cluster.ts';
 import type { Network } from './network.ts';
 import type { Recorder } from './recorder.ts';
+import type { SlowDisks } from './slow-disks.ts';
 
-export const FAULT_KINDS = ['kill', 'pause', 'cut'] as const;
+export const FAULT_KINDS = ['kill', 'pause', 'cut', 'slow'] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
 /**
@@ -21,6 +22,8 @@ export type Victims = 'leader' | 'follower' | 'majority' | 'all';
 
 export type Fault =
   | { readonly kind: 'kill' | 'pause'; readonly victims: Victims }
+  /** Each durable write takes 1 to 2 s. */
+  | { readonly kind: 'slow'; readonly victims: 'all' }
   | { readonly kind: 'cut'; readonly cut: Partition; readonly victims: Victims };
 
 /** A part of the user's `--minutes`, or the time that the workload needs for a number of acknowledged writes. */
@@ -29,6 +32,8 @@ export type Span = { readonly ms: number } | { readonly writes: number };
 export interface FaultStep {
   /** Faults that are injected together. */
   readonly faults: readonly Fault[];
+  /** Whether an election during the faults is a violation. */
+  readonly keepsLeader?: boolean;
   readonly hold: Span;
   /** The recovery after the faults are healed. One that is counted in writes starts when the cluster is ready. */
   readonly rest: Span;
@@ -47,6 +52,7 @@ export function* randomFaults(random: Random, kinds: readonly FaultKind[]): Gene
 function randomFault(random: Random, kinds: readonly FaultKind[]): Fault {
   const kind = kinds[randomInt(random, kinds.length)] ?? 'kill';
   const chance = random.next();
+  if (kind === 'slow') return { kind, victims: 'all' };
   if (kind === 'cut') {
     const cut = PARTITIONS[randomInt(random, PARTITIONS.length)] ?? 'isolate';
     return { kind, cut, victims: chance < 0.6 ? 'leader' : 'follower' };
@@ -59,6 +65,7 @@ export interface Injector {
   readonly cluster: Cluster;
   /** Undefined if partitions are unavailable. */
   readonly network: Network | undefined;
+  readonly disks: SlowDisks | undefined;
   readonly recorder: Recorder;
   readonly random: Random;
 }
@@ -73,11 +80,14 @@ export async function injectFaults(
   untilMs: number,
 ): Promise<void> {
   const { cluster, recorder } = injector;
-  for (const { faults, hold, rest } of steps) {
+  for (const { faults, hold, keepsLeader, rest } of steps) {
     if (recorder.now() >= untilMs) return;
+    const term = keepsLeader ? await cluster.term() : undefined;
     const undone: (() => void)[] = [];
     for (const fault of faults) undone.push(await apply(injector, fault));
     await pass(injector, hold, untilMs);
+    if (term !== undefined && term !== (await cluster.term()))
+      cluster.crashes.push(`election during ${recorder.faults.at(-1)?.text}`);
     for (const undo of undone) undo();
     if (faults.length > 0) recorder.fault('healed');
     if ('writes' in rest) await cluster.untilReady();
@@ -115,6 +125,10 @@ async function apply(injector: Injector, fault: Fault): Promise<() => void> {
       return () => {
         for (const server of victims) cluster.resume(server);
       };
+    case 'slow':
+      recorder.fault(`slow disks ${description}`);
+      injector.disks?.delay(1000, 2000);
+      return () => injector.disks?.delay(0);
     case 'cut':
       recorder.fault(`cut ${fault.cut} ${description}`);
       return applyPartition(injector, fault.cut, order, victims);

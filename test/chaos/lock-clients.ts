@@ -13,7 +13,8 @@ import type { ChaosInput } from './run-history.ts';
 
 const LOCKS = 2;
 const GENERATION_MS = 30_000;
-const TTL_SECONDS = 10;
+/** A session with the shorter TTL can expire during a fault, and its client abandons it instead of destroying it. */
+const TTL_SECONDS = { short: 2, long: 10 };
 const RENEWAL_MS = 700;
 const PAUSE_MS = 50;
 
@@ -21,11 +22,12 @@ interface Session {
   readonly id: string;
   /** Only its TTL or an explicit destroy can invalidate the session. */
   readonly endsByTtlOnly: boolean;
+  readonly ttlSeconds: number;
   /** The latest time at which the session is known to have been valid. */
   provenAt: number;
 }
 
-/** Runs until the workload stops, then destroys the session. */
+/** Runs until the workload stops, then ends the session. */
 export async function runLockClient(workload: Workload, client: number): Promise<void> {
   const { random, recorder, stop } = workload;
   let session: Session | undefined;
@@ -110,7 +112,7 @@ function claim(
   from: number,
   releaseStart: number,
 ): void {
-  const byTtl = session.endsByTtlOnly ? session.provenAt + TTL_SECONDS * 1000 : 0;
+  const byTtl = session.endsByTtlOnly ? session.provenAt + session.ttlSeconds * 1000 : 0;
   const to = Math.min(releaseStart, Math.max(session.provenAt, byTtl));
   recorder.holds.push({ session: session.id, key, from, to });
 }
@@ -122,9 +124,10 @@ async function createSession({
   recorder,
 }: Workload): Promise<Session | undefined> {
   const endsByTtlOnly = random.next() < 0.5;
+  const ttlSeconds = random.next() < 0.5 ? TTL_SECONDS.short : TTL_SECONDS.long;
   const definition = {
     Name: 'chaos',
-    TTL: `${TTL_SECONDS}s`,
+    TTL: `${ttlSeconds}s`,
     LockDelay: random.next() < 0.5 ? '0s' : '1s',
     ...(endsByTtlOnly ? { NodeChecks: [] } : {}),
   };
@@ -136,7 +139,7 @@ async function createSession({
     timeoutMs,
   });
   if (outcome.kind === 'answered' && outcome.status === 200) {
-    return { id: (JSON.parse(outcome.text) as { ID: string }).ID, endsByTtlOnly, provenAt };
+    return { id: (JSON.parse(outcome.text) as { ID: string }).ID, endsByTtlOnly, ttlSeconds, provenAt };
   }
   recorder.note({
     reason: outcome.kind === 'answered' ? `${outcome.status} ${outcome.text}` : outcome.reason,
@@ -159,6 +162,7 @@ async function renew({ target, timeoutMs, recorder }: Workload, session: Session
 }
 
 async function endSession({ target, timeoutMs, recorder }: Workload, session: Session): Promise<void> {
+  if (session.ttlSeconds === TTL_SECONDS.short) return void recorder.abandonedSessions.push(session.id);
   const path = `/v1/session/destroy/${session.id}`;
   const outcome = await target.send({ method: 'PUT', path, timeoutMs });
   if (outcome.kind !== 'answered') recorder.note(outcome);

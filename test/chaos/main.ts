@@ -15,6 +15,7 @@ import { messageOf } from '../../shared/errors.ts';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { doctorRule, observeRequests } from '../doctor-rule/processes.ts';
 import { findPrometheus } from '../e2e/tools.ts';
+import { secureAgents, TOKENS } from '../secured-config.ts';
 import { runBrokenLinks } from './broken-links.ts';
 import { runCutLinks } from './cut-links.ts';
 import { FAULT_KINDS, type FaultKind, type FaultStep, randomFaults } from './faults.ts';
@@ -26,12 +27,13 @@ import { progressLine, summary, verdictLines } from './report.ts';
 import { runChaos } from './run.ts';
 import { readHistory, writeHistory } from './run-history.ts';
 import { SCRIPTS } from './scripts.ts';
+import { canSlowDisks, SlowDisks } from './slow-disks.ts';
 import { verifyHistory } from './verify-history.ts';
 
 const HELP = `Injects faults into real servers under load and verifies the recorded history.
 Without --script or --no-heavy, extra clients continuously list tens of thousands of keys.
 
-  npm run chaos -- [--servers 3|5] [--minutes M] [--seed S] [--faults kill,pause,cut] [--through gateway|servers]
+  npm run chaos -- [--servers 3|5] [--minutes M] [--seed S] [--faults kill,pause,cut,slow] [--through gateway|servers]
   npm run chaos -- --outage kill|pause [--minutes M] [--processes N]
   npm run chaos -- --broken-links
   npm run chaos -- --cut-links
@@ -40,7 +42,10 @@ Without --script or --no-heavy, extra clients continuously list tens of thousand
   --servers   number of servers (default: 3)
   --minutes   duration (default: 2; with --outage, the minimum time without a quorum, default 0)
   --seed      seed for faults and workload (default: from the clock)
-  --faults    fault kinds (default: all available); cut requires network namespaces (iproute2, root)
+  --faults    fault kinds (default: all available); cut requires network namespaces (iproute2, root),
+              and slow, which delays every server's disk writes, Linux and a C compiler
+  --no-secured
+              runs without ACLs, TLS, gossip encryption and worker threads
   --through   send requests through a gateway (default) or directly to random servers
   --script    ${Object.keys(SCRIPTS).join(', ')}: fixed faults instead of random ones
   --processes with --outage, the number of gateway processes (default: 2)
@@ -62,6 +67,7 @@ const { values } = parseArgs({
   allowNegative: true,
   options: {
     heavy: { type: 'boolean', default: true },
+    secured: { type: 'boolean', default: true },
     servers: { type: 'string', default: '3' },
     minutes: { type: 'string' },
     outage: { type: 'string' },
@@ -120,6 +126,8 @@ async function start(): Promise<number> {
   if (faults.includes('cut') && values.inside === undefined)
     return runInside(servers, '--seed', String(seed));
 
+  using _config = values.secured && !process.env.PROCONSUL_AGENT_CONFIG ? secureCluster() : undefined;
+  using disks = faults.includes('slow') ? new SlowDisks() : undefined;
   const stop = new AbortController();
   // The signal can arrive twice: from the terminal and from the outer process.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => stop.abort());
@@ -132,6 +140,7 @@ async function start(): Promise<number> {
     hasHeavyReaders: values.heavy && script === undefined,
     steps: script ?? randomFaults(new SeededRandom(seed), faults),
     network: values.inside === undefined ? undefined : new Network(values.inside, servers),
+    disks,
     logs: values.logs,
     onProgress: (recorder) => console.log(progressLine(recorder)),
     signal: stop.signal,
@@ -150,6 +159,12 @@ async function start(): Promise<number> {
     console.log(`the history is in ${file}; npm run chaos -- --check ${file} verifies it again`);
   }
   return passed ? 0 : 1;
+}
+
+function secureCluster(): Disposable {
+  process.env.PROCONSUL_GATEWAY_TOKEN = TOKENS.gateway;
+  process.env.PROCONSUL_OPERATOR_TOKEN = TOKENS.management;
+  return secureAgents();
 }
 
 async function startOutage(given: string): Promise<number> {
@@ -206,9 +221,10 @@ async function runInside(agents: number, ...more: string[]): Promise<number> {
 
 function chosenFaults(): readonly FaultKind[] {
   if (values.faults === undefined) {
-    if (values.inside !== undefined || canMakeNamespaces()) return FAULT_KINDS;
-    console.log('skipping partitions: this process cannot create network namespaces');
-    return FAULT_KINDS.filter((kind) => kind !== 'cut');
+    const [canCut, canSlow] = [values.inside !== undefined || canMakeNamespaces(), canSlowDisks()];
+    if (!canCut) console.log('skipping partitions: this process cannot create network namespaces');
+    if (!canSlow) console.log('skipping slow disks: they need Linux and a C compiler');
+    return FAULT_KINDS.filter((kind) => (kind !== 'cut' || canCut) && (kind !== 'slow' || canSlow));
   }
   return values.faults.split(',').map((kind) => oneOf('faults', kind, FAULT_KINDS));
 }

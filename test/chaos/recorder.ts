@@ -2,12 +2,16 @@
 
 import type { KvOutput } from '../checkers/kv-model.ts';
 import type { Hold } from '../checkers/locks.ts';
+import type { IndexedRead } from '../checkers/read-order.ts';
 import type { Outcome } from './exchange.ts';
 import type { ChaosInput, ChaosOperation } from './run-history.ts';
 
 export class Recorder {
   readonly operations: ChaosOperation[] = [];
   readonly holds: Hold[] = [];
+  readonly reads: IndexedRead[] = [];
+  /** The sessions that their clients left to expire. */
+  readonly abandonedSessions: string[] = [];
   readonly faults: { readonly at: number; readonly text: string }[] = [];
   readonly #startedAt = performance.now();
   failed = 0;

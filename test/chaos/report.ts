@@ -21,6 +21,7 @@ export function summary(history: RunHistory): string {
   return [
     `seed ${history.seed}, ${history.servers} servers, through the ${history.through}`,
     `operations: ${ok} ok (${acknowledged} acknowledged writes), ${history.failed} failed without effect, ${unknown} of unknown outcome`,
+    `sessions left to expire: ${history.expiredSessions ?? 0}`,
     `faults: ${counts.join(', ') || 'none'}`,
     `longest time without an acknowledged write: ${seconds(gap.ms)} s, until ${seconds(gap.until)} s`,
   ].join('\n');

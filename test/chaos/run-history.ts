@@ -3,6 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { KvInput, KvOperation, KvOutput } from '../checkers/kv-model.ts';
 import type { Hold } from '../checkers/locks.ts';
+import type { IndexedRead } from '../checkers/read-order.ts';
 import type { WatchEvent, WatchView } from '../checkers/watch.ts';
 
 /**
@@ -33,6 +34,12 @@ export interface AgentService {
   readonly found: readonly number[];
 }
 
+/** A claim that a write was not applied. */
+export interface Denial {
+  readonly text: string;
+  readonly wasApplied: boolean;
+}
+
 export interface RunHistory {
   readonly seed: number;
   readonly servers: number;
@@ -43,6 +50,10 @@ export interface RunHistory {
    */
   readonly operations: readonly ChaosOperation[];
   readonly holds: readonly Hold[];
+  /** These three are missing from histories that earlier releases saved. */
+  readonly reads?: readonly IndexedRead[];
+  readonly denials?: readonly Denial[];
+  readonly expiredSessions?: number;
   readonly watches: readonly Watch[];
   readonly agentServices: readonly AgentService[];
   readonly faults: readonly { readonly at: number; readonly text: string }[];

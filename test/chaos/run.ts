@@ -7,12 +7,14 @@ import { AbortPolling, eventually } from '../../shared/testing/eventually.ts';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
 import { atRate, runFor } from '../timing.ts';
 import { Cluster } from './cluster.ts';
+import { DenialClient } from './denials.ts';
 import { Connections } from './exchange.ts';
 import { type FaultStep, injectFaults } from './faults.ts';
 import { readHeavily } from './heavy-readers.ts';
 import { runKvClient, sendKv, type Workload } from './kv-clients.ts';
 import { runLockClient } from './lock-clients.ts';
 import type { Network } from './network.ts';
+import { runReader } from './readers.ts';
 import { Recorder } from './recorder.ts';
 import type { RunHistory } from './run-history.ts';
 import {
@@ -22,6 +24,7 @@ import {
   parseCatalog,
   runCatalogClient,
 } from './service-clients.ts';
+import type { SlowDisks } from './slow-disks.ts';
 import { targetOf } from './target.ts';
 import { startWatchGroups, type WatchGroup } from './watchers.ts';
 
@@ -33,6 +36,7 @@ export interface RunOptions {
   readonly durationMs: number | undefined;
   readonly steps: Iterable<FaultStep>;
   readonly network: Network | undefined;
+  readonly disks: SlowDisks | undefined;
   /** Whether clients continuously list thousands of keys. */
   readonly hasHeavyReaders: boolean;
   /** The directory for server and gateway logs. */
@@ -61,10 +65,11 @@ const SETTLE_MS = 30_000;
 
 /** @throws Error if the servers fail to start or to recover; all processes are stopped first */
 export async function runChaos(options: RunOptions): Promise<RunResult> {
-  const { servers, through, network, logs } = options;
-  const cluster = await Cluster.start({ servers, network, logs, hasGateway: through === 'gateway' });
+  const { disks, servers, through, network, logs } = options;
+  const cluster = await Cluster.start({ disks, servers, network, logs, hasGateway: through === 'gateway' });
   using connections = new Connections();
   try {
+    await cluster.untilReady();
     return await record(options, cluster, connections);
   } finally {
     await cluster.stop();
@@ -91,12 +96,20 @@ async function record(options: RunOptions, cluster: Cluster, connections: Connec
   const agentClients = Array.from({ length: AGENT_SERVICES }, (_, i) => new AgentServiceClient(workload, i));
   const watches = startWatchGroups(workload, WATCHERS);
   using _progress = atRate(PROGRESS_MS, () => onProgress?.(recorder));
-  const clients = startClients(workload, agentClients);
+  const impatient = cluster.gateways[1];
+  const denials = new DenialClient(workload, (exchange) =>
+    impatient === undefined ? target.send(exchange) : connections.send(impatient.url, exchange),
+  );
+  const clients = Promise.all([
+    startClients(workload, agentClients),
+    runReader(workload, cluster, connections),
+    denials.run(),
+  ]);
   // Stop at a crash, so that later events do not obscure it.
   const isOver = () =>
     stopping.signal.aborted || options.signal?.aborted === true || cluster.crashes.length > 0;
   const faults = injectFaults(
-    { cluster, network: options.network, recorder, random: new SeededRandom(seed + 1) },
+    { cluster, disks: options.disks, network: options.network, recorder, random: new SeededRandom(seed + 1) },
     stoppable(options.steps, isOver),
     durationMs ?? Number.POSITIVE_INFINITY,
   );
@@ -110,9 +123,10 @@ async function record(options: RunOptions, cluster: Cluster, connections: Connec
         seed,
         servers,
         through,
-        ...(await readBack(cluster, workload, watches, agentClients)),
+        ...(await readBack(cluster, workload, watches, agentClients, denials)),
         operations: recorder.operations,
         holds: recorder.holds,
+        reads: recorder.reads,
         faults: recorder.faults,
         failed: recorder.failed,
       },
@@ -153,7 +167,8 @@ async function readBack(
   workload: Workload,
   watches: readonly WatchGroup[],
   agentClients: readonly AgentServiceClient[],
-): Promise<Pick<RunHistory, 'watches' | 'agentServices'>> {
+  denials: DenialClient,
+): Promise<Pick<RunHistory, 'watches' | 'agentServices' | 'denials' | 'expiredSessions'>> {
   try {
     await cluster.untilReady();
   } catch (error) {
@@ -163,9 +178,31 @@ async function readBack(
   }
   const keys = new Set(workload.recorder.operations.map(({ key }) => key));
   for (const key of keys) await readOnce(workload, key);
-  if (cluster.gateway !== undefined) await Promise.all(agentClients.map((client) => client.settle()));
+  if (cluster.gateways.length > 0) await Promise.all(agentClients.map((client) => client.settle()));
   const finished = await Promise.all(watches.map((group) => group.finish(SETTLE_MS)));
-  return { watches: finished, agentServices: await untilConverged(agentClients) };
+  return {
+    watches: finished,
+    agentServices: await untilConverged(agentClients),
+    denials: await denials.results(),
+    expiredSessions: await untilExpired(workload),
+  };
+}
+
+/** @returns the number of abandoned sessions, once none of them exists */
+async function untilExpired({
+  recorder: { abandonedSessions },
+  target,
+  timeoutMs,
+}: Workload): Promise<number> {
+  await eventually(async () => {
+    const listed = await target.send({ method: 'GET', path: '/v1/session/list', timeoutMs });
+    return (
+      listed.kind === 'answered' &&
+      listed.status === 200 &&
+      !abandonedSessions.some((id) => listed.text.includes(id))
+    );
+  }, 'the abandoned sessions to expire');
+  return abandonedSessions.length;
 }
 
 async function readOnce(workload: Workload, key: string): Promise<void> {

@@ -3,6 +3,7 @@
 import { type KvModelOptions, kvModel } from '../checkers/kv-model.ts';
 import { checkLinearizable } from '../checkers/linearizable.ts';
 import { checkLocks } from '../checkers/locks.ts';
+import { checkReadOrder } from '../checkers/read-order.ts';
 import { checkWatch } from '../checkers/watch.ts';
 import type { ChaosOperation, RunHistory } from './run-history.ts';
 import { hasAllowedState } from './service-clients.ts';
@@ -32,6 +33,8 @@ export function verifyHistory(history: RunHistory): CheckResult[] {
       hasLockDelays: true,
     }),
     verifyLockHolds(history),
+    verifyReadOrder(history),
+    verifyDenials(history),
     ...history.watches.map(verifyWatch),
     verifyAgentServices(history),
   ];
@@ -68,6 +71,19 @@ function verifyLockHolds({ holds }: RunHistory): CheckResult {
         ? `${holds.length} holds, ${Math.round(time / 1000)} s held for certain`
         : shown(violations.map(({ text }) => text)),
   };
+}
+
+function verifyReadOrder({ reads = [] }: RunHistory): CheckResult {
+  const violations = checkReadOrder(reads);
+  const passed = violations.length === 0;
+  const text = passed ? `${reads.length} reads, none older than an earlier one` : shown(violations);
+  return { name: 'reads across servers and modes', passed, text };
+}
+
+function verifyDenials({ denials = [] }: RunHistory): CheckResult {
+  const wrong = denials.filter(({ wasApplied }) => wasApplied).map(({ text }) => `${text}, but was applied`);
+  const passed = wrong.length === 0;
+  return { name: 'denied writes', passed, text: passed ? `${denials.length}, none applied` : shown(wrong) };
 }
 
 function verifyWatch({ target, watchers, final }: RunHistory['watches'][number]): CheckResult {

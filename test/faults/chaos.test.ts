@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type RunHistory, readHistory, writeHistory } from '../chaos/run-history.ts';
 import { temporaryFolder } from '../e2e/agent-process.ts';
 import { useSecuredCluster } from '../e2e/security.ts';
-import { canUseNamespaces } from '../e2e/tools.ts';
+import { canUseNamespaces, hasTool } from '../e2e/tools.ts';
 
 useSecuredCluster({ httpThreads: true });
 
@@ -51,6 +51,7 @@ async function run(script: string): Promise<{ readonly file: string; readonly hi
   const writes = history.operations.filter(({ output }) => output?.kind === 'done' && output.applied);
   // Each script waits for 20 writes after each fault. A nearly empty history would pass trivially.
   expect(writes.length).toBeGreaterThan(60);
+  expect(new Set(history.reads.map(({ mode }) => mode)).size).toBe(4);
   return { file, history };
 }
 
@@ -86,10 +87,23 @@ test('survives kill -9, SIGSTOP and a crash of all servers, and detects an injec
     'kill -9 all',
     'healed',
   ]);
+  expect(history.denials.length).toBeGreaterThan(0);
   writeHistory(file, withStaleRead(history));
   const ended = await chaos('--check', file);
   expect(ended.code).toBe(1);
   expect(ended.output).toMatch(/^VIOLATION keys: writes and consistent reads: key .*: of \d+ operations/m);
+});
+
+test.skipIf(!hasTool('cc'))('keeps its leader with slow disks, and replaces a killed one', async () => {
+  const { history } = await run('disks');
+  expect(faultsOf(history)).toEqual([
+    'slow disks all',
+    'healed',
+    'slow disks all',
+    'kill -9 leader',
+    'healed',
+  ]);
+  expect(history.expiredSessions).toBeGreaterThan(0);
 });
 
 test.skipIf(!canUseNamespaces())('survives network partitions', async () => {
