@@ -61,7 +61,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'raft',
     what: 'a vote is granted without being persisted and is lost on restart',
     caughtBy: RAFT_SAFETY,
-    from: 17,
+    from: 21,
     within: 100,
     edits: [
       {
@@ -76,7 +76,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'raft',
     what: 'a leader counts replicas of an entry of an earlier term as a commit',
     caughtBy: RAFT_SAFETY,
-    from: 466,
+    from: 468,
     within: 1000,
     edits: [
       {
@@ -92,7 +92,7 @@ export const BUGS: readonly Bug[] = [
     what: 'a follower confirms entries that are not on its disk yet',
     caughtBy: RAFT_SAFETY,
     // With earlier seeds, the bug only makes the leader wait forever for the follower's lost entries.
-    from: 13,
+    from: 61,
     within: 50,
     edits: [
       {
@@ -153,7 +153,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'raft',
     what: 'a new leader serves reads before it has committed an entry of its own term',
     caughtBy: /linearizable read/,
-    from: 26,
+    from: 43,
     within: 200,
     edits: [
       {
@@ -207,7 +207,7 @@ export const BUGS: readonly Bug[] = [
     name: 'snapshot-keeps-conflicting-log',
     simulator: 'raft',
     what: 'a follower keeps a log that conflicts with an installed snapshot, and is sent the snapshot again',
-    caughtBy: /again and again/,
+    caughtBy: /liveness/,
     within: 500,
     edits: [
       {
@@ -223,6 +223,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'world',
     what: 'a follower shows an entry that the leader has not applied yet',
     caughtBy: /read order|linearizability/,
+    from: 23,
     within: 30,
     edits: [
       {
@@ -344,7 +345,7 @@ export const BUGS: readonly Bug[] = [
     name: 'unknown-told-as-undone',
     simulator: 'world',
     what: 'an unknown outcome is reported as not applied',
-    caughtBy: /linearizability/,
+    caughtBy: /linearizability|false denial/,
     from: 6,
     within: 50,
     edits: [

@@ -31,6 +31,7 @@ const DEFAULT_CHAOS_MS = 4000;
 /** How long after the last fault a cluster may take to elect, commit and bring every server up to date. */
 const RECOVERY_MS = 15_000;
 const CLOCK_ERROR = 0.045;
+const STRANDED_COMMANDS = 100;
 
 /**
  * Runs one history and checks it at every step.
@@ -63,6 +64,8 @@ class World {
   #isQuiet = false;
   #commands = 0;
   #acknowledged = 0;
+  /** The highest number of an acknowledged command. */
+  #lastAcknowledged = 0;
   #crashes = 0;
   #reads = 0;
   #changes = 0;
@@ -209,6 +212,7 @@ class World {
     server.node?.propose(Buffer.from(command)).then(
       ({ index, result }) => {
         this.#acknowledged++;
+        this.#lastAcknowledged = Math.max(this.#lastAcknowledged, Number.parseInt(command, 10));
         this.#guard(() => {
           if (result !== `done ${command}`) throw new Violation(`${command} returned ${String(result)}`);
           this.#invariants.acknowledged(index, command);
@@ -346,8 +350,7 @@ class World {
     else server.disk.fillUpAfter(randomInt(this.#random, 500));
   }
 
-  #snapshot(): void {
-    const server = this.#some(this.#live());
+  #snapshot(server = this.#some(this.#live())): void {
     if (server === undefined) return;
     this.#trace(`snapshot on ${server.peer.id}`);
     server.node?.takeSnapshot().then(
@@ -371,9 +374,40 @@ class World {
     for (const server of servers) if (server.node === undefined) this.#launch(server);
     const before = this.#acknowledged;
     await this.#await('no write is acknowledged', () => this.#acknowledged > before + 5);
+    await this.#loseTransfer();
+    await this.#strandLeader();
     this.#isQuiet = true;
     await this.#await('not all have caught up', () => this.#isRecovered());
     for (const server of this.#members()) this.#invariants.checkDurability(server, server.recorder.journal);
+  }
+
+  /** During the faults, a crash would soon end a leader that waits forever for its successor. */
+  async #loseTransfer(): Promise<void> {
+    const { network } = this.#cluster;
+    network.faults = { ...NO_FAULTS, loss: 1 };
+    this.#transfer();
+    await this.#advance(20);
+    network.faults = NO_FAULTS;
+    const before = this.#commands;
+    await this.#await('no write is acknowledged after a transfer', () => this.#lastAcknowledged > before);
+  }
+
+  /** Leaves the leader with uncommitted entries beyond its successor's next snapshot, which random faults rarely do. */
+  async #strandLeader(): Promise<void> {
+    const { network, servers } = this.#cluster;
+    const stranded = this.#cluster.leader();
+    const voters = stranded?.node?.status().peers.filter(({ isVoter }) => isVoter) ?? [];
+    if (stranded === undefined || voters.length < 3) return;
+    for (const { peer } of servers) {
+      network.cut(stranded.peer.address, peer.address);
+      network.cut(peer.address, stranded.peer.address);
+    }
+    for (let i = 0; i < STRANDED_COMMANDS; i++) this.#propose(stranded);
+    const before = this.#commands;
+    await this.#await('no write is acknowledged without the leader', () => this.#lastAcknowledged > before);
+    this.#snapshot(this.#cluster.leader());
+    await this.#advance(200);
+    network.heal();
   }
 
   async #await(otherwise: string, condition: () => boolean): Promise<void> {
