@@ -194,7 +194,7 @@ export const BUGS: readonly Bug[] = [
     simulator: 'raft',
     what: 'a leadership transfer that fails is never aborted, so the leader refuses writes forever',
     caughtBy: /liveness/,
-    within: 200,
+    within: 20,
     edits: [
       {
         file: 'node/raft/core/transfer.ts',
@@ -207,8 +207,8 @@ export const BUGS: readonly Bug[] = [
     name: 'snapshot-keeps-conflicting-log',
     simulator: 'raft',
     what: 'a follower keeps a log that conflicts with an installed snapshot, and is sent the snapshot again',
-    caughtBy: /liveness/,
-    within: 500,
+    caughtBy: /again and again/,
+    within: 20,
     edits: [
       {
         file: 'node/raft/core/follower.ts',

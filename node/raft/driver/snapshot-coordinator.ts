@@ -43,7 +43,7 @@ const TRAILING_BYTES = 32 * 1024 * 1024;
  */
 const MAX_HELD_BACK = 2;
 
-/** Minimum backoff after a failed snapshot, usually caused by a full disk. */
+/** Minimum backoff after a snapshot could not be taken, usually because of a full disk, or installed. */
 const RETRY_AFTER_FAILURE_MS = 10_000;
 
 /** Invariant: at most one local snapshot is in progress, and at most one transfer per peer. */
@@ -53,6 +53,7 @@ export class SnapshotCoordinator {
   readonly #senders = new Map<NodeId, SnapshotSender>();
   /** A fully received snapshot, held until the core decides whether to install it. */
   #received: StoredSnapshot | undefined;
+  #failedInstall: { readonly index: LogIndex; readonly retryAtMs: number } | undefined;
   #taking: Promise<SnapshotMeta> | undefined;
   #timer: Timer | undefined;
   #nextTransfer = 1;
@@ -211,8 +212,10 @@ export class SnapshotCoordinator {
   }
 
   chunkArrived(from: NodeId, chunk: SnapshotChunk): void {
-    if (!this.#context.isEnded() && chunk.term >= this.#context.core.state.term)
-      this.#receiver.chunk(from, chunk);
+    const { core, isEnded, options } = this.#context;
+    const failed = this.#failedInstall;
+    if (chunk.meta.index === failed?.index && options.env.clock.monotonicMs() < failed.retryAtMs) return;
+    if (!isEnded() && chunk.term >= core.state.term) this.#receiver.chunk(from, chunk);
   }
 
   replyArrived(from: NodeId, reply: SnapshotChunkReply): void {
@@ -231,6 +234,10 @@ export class SnapshotCoordinator {
       this.#coveredBytes = applier.appliedBytes;
     } catch (error) {
       options.log.error('failed to restore snapshot', { error: messageOf(error) });
+      // The file may be damaged, so the next transfer starts over.
+      this.#receiver.abort();
+      const retryAtMs = options.env.clock.monotonicMs() + RETRY_AFTER_FAILURE_MS;
+      this.#failedInstall = { index: meta.index, retryAtMs };
       step({ kind: 'snapshot-failed' });
       return;
     }

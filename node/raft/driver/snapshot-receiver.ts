@@ -22,7 +22,8 @@ interface Incoming {
   taken: number;
   written: number;
   queued: number;
-  isDone: boolean;
+  /** Set when the snapshot is complete. */
+  stored?: StoredSnapshot;
 }
 
 /** Larger than the sender's window, so only a misbehaving sender reaches it. */
@@ -59,7 +60,6 @@ export class SnapshotReceiver {
       taken: 0,
       written: 0,
       queued: 0,
-      isDone: false,
     };
     incoming.sink.catch(() => {
       // Reported where the first chunk is written.
@@ -69,18 +69,21 @@ export class SnapshotReceiver {
     else this.#take(incoming, chunk);
   }
 
-  /** Resumes the partial snapshot under a new transfer. */
+  /** Resumes the snapshot under a new transfer. A complete one is delivered again, since the sender still misses its effect. */
   #resume(incoming: Incoming, from: NodeId, chunk: SnapshotChunk): void {
+    const { stored } = incoming;
+    const isNew = incoming.from !== from || incoming.transfer !== chunk.transfer;
     incoming.from = from;
     incoming.transfer = chunk.transfer;
-    this.#options.reply(from, chunk.transfer, incoming.isDone ? chunk.size + 1 : incoming.written);
+    this.#options.reply(from, chunk.transfer, stored === undefined ? incoming.written : chunk.size + 1);
+    if (stored !== undefined && isNew) this.#options.onReceived(from, chunk, stored);
   }
 
   /** Discards the partial snapshot. */
   abort(): void {
     const incoming = this.#incoming;
     this.#incoming = undefined;
-    if (incoming === undefined || incoming.isDone) return;
+    if (incoming === undefined || incoming.stored !== undefined) return;
     this.#work = this.#work
       .then(() => incoming.sink)
       .then((sink) => sink.abort())
@@ -95,7 +98,7 @@ export class SnapshotReceiver {
   }
 
   #take(incoming: Incoming, chunk: SnapshotChunk): void {
-    if (incoming.isDone) {
+    if (incoming.stored !== undefined) {
       this.#options.reply(incoming.from, incoming.transfer, chunk.size + 1);
       return;
     }
@@ -118,7 +121,7 @@ export class SnapshotReceiver {
   }
 
   async #write(incoming: Incoming, chunk: SnapshotChunk): Promise<void> {
-    if (this.#incoming !== incoming || incoming.isDone) return;
+    if (this.#incoming !== incoming || incoming.stored !== undefined) return;
     const sink = await incoming.sink;
     await sink.write(chunk.bytes);
     incoming.queued--;
@@ -130,7 +133,7 @@ export class SnapshotReceiver {
     if (sink.size !== chunk.size || sink.checksum !== chunk.checksum)
       throw new Error('snapshot from the leader does not match its checksum');
     const snapshot = await sink.finish();
-    incoming.isDone = true;
+    incoming.stored = snapshot;
     this.#options.reply(incoming.from, incoming.transfer, chunk.size + 1);
     this.#options.onReceived(incoming.from, chunk, snapshot);
   }
