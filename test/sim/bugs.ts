@@ -234,6 +234,21 @@ export const BUGS: readonly Bug[] = [
     ],
   },
   {
+    name: 'idempotent-write-denied',
+    simulator: 'world',
+    what: 'a gateway reports that nothing was changed after losing the response to an idempotent write',
+    caughtBy: /false denial/,
+    from: 11,
+    within: 60,
+    edits: [
+      {
+        file: 'gateway/upstream/retry.ts',
+        find: "kind.idempotency !== 'read-only' && mayHaveApplied(",
+        replace: "kind.replay !== 'always' && mayHaveApplied(",
+      },
+    ],
+  },
+  {
     name: 'slow-leader-resigns',
     simulator: 'world',
     what: 'a leader with a slow disk resigns although its followers are as slow',
