@@ -152,13 +152,13 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
       await expect.poll(rounds, { interval: 500 }).toBeGreaterThan(before + 1);
     }
 
-    async function expectNoFailedRequest(tolerated = /^slow /) {
+    async function expectNoFailedRequest() {
       await untilObserved();
       const lines = (await operate('cat observer.log')).split('\n').slice(observedLines, -1);
       observedLines += lines.length;
       if (lines.length > 0)
         process.stdout.write(`${expect.getState().currentTestName}\n${lines.join('\n')}\n`);
-      expect.soft(lines.filter((line) => !tolerated.test(line))).toEqual([]);
+      expect.soft(lines.filter((line) => !line.startsWith('slow '))).toEqual([]);
     }
 
     /** Starts the servers, the gateways and the applications. */
@@ -218,11 +218,6 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
         await deploy(releaseBuild(LAST_RELEASES.at(-1)));
         if (clients === 'with') await addClient();
         machines.installCurrentBuild();
-        // The notes for 0.7.0 put the gateways first.
-        for (const host of GATEWAYS) {
-          await operate(`ssh root@${host} systemctl restart proconsul-gateway`);
-          await untilReady(host);
-        }
         await operate(documentedCommands('operate/upgrading.md', 'Rolling upgrade')[1]);
         // Unlike systemd, the script does not wait for the last server to start.
         await eventuallyHolds(() => operate('proconsul upgrade check'));
@@ -231,10 +226,11 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
           await untilJoined(CLIENT);
           await untilObserved();
         }
-        // 0.7.0 stops without a handover, so a heartbeat waits for the restart, and the client library may send the next first.
-        await expectNoFailedRequest(
-          LAST_RELEASES.at(-1) === '0.7.0' ? /^slow |Z timed out after 5000 ms$/ : undefined,
-        );
+        for (const host of GATEWAYS) {
+          await operate(`ssh root@${host} systemctl restart proconsul-gateway`);
+          await untilReady(host);
+        }
+        await expectNoFailedRequest();
       });
     });
 
