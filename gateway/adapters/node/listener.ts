@@ -20,6 +20,7 @@ import { admitting, isResponding, openAccount } from '../../../shared/node/reque
 import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
 import { endCancelledStream, Http2Exchange } from './http2-exchange.ts';
+import { destroyAfterEnd, enforceTimeouts } from './http2-timeouts.ts';
 import { createRequestListener, type RequestListener, STALL_MS } from './node-exchange.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
@@ -32,7 +33,8 @@ export interface ListenerOptions {
   /** Larger request headers get 431 over HTTP/1.1 and ENHANCE_YOUR_CALM over HTTP/2. */
   readonly maxHeaderBytes: number;
   /**
-   * Time allowed to receive a request, and at most a minute for its headers. HTTP/1.1 then responds with 408.
+   * Time allowed to receive a request, and at most a minute for its headers. HTTP/1.1 then responds with 408,
+   * and HTTP/2 resets the stream.
    */
   readonly requestTimeoutMs: number;
   /** Whether a new HTTP/2 connection gets a low stream limit, so that its client opens others to other processes. */
@@ -56,6 +58,11 @@ export interface Listener {
 
 /** Exceeds clients' idle timeouts (Go: 90 s), so that closing a connection cannot race with a new request. */
 const KEEP_ALIVE_MS = 120_000;
+/**
+ * Delay, interval and number of probes, which keep a firewall from forgetting the connection of a blocking query. Before
+ * Node.js 26.4, ten probes are sent a second apart.
+ */
+const TCP_KEEPALIVE = [15_000, 15_000, 9] as const;
 const HANDSHAKE_MS = 10_000;
 /** Time allowed to receive the request headers. */
 const HEADERS_TIMEOUT_MS = 60_000;
@@ -88,6 +95,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const acceptHttp2 = (socket: Socket) => {
     // An HTTP/2 session expects both directions to close together.
     socket.allowHalfOpen = false;
+    destroyAfterEnd(socket, options.clock);
     (options.spreadsStreams?.() ? spreadingServer : http2Server).emit('connection', socket);
   };
   const fastPath = createFastPath({
@@ -106,6 +114,8 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     else fastPath.accept(socket);
   });
   const parked = isTls ? paceHandshakes(server, options) : [];
+  // Comes first, while the TCP socket still has the handle that TLS takes over.
+  server.prependListener('connection', (socket: Socket) => socket.setKeepAlive(true, ...TCP_KEEPALIVE));
   server.on('connection', countAcceptedConnection);
   await listen(server, options.host, options.port);
   return {
@@ -169,26 +179,22 @@ function paceHandshakes(
 
 /** This server never listens; connections are passed to it. */
 function openHttp2Server(
-  { fetch, maxHeaderBytes }: ListenerOptions,
+  { clock, fetch, maxHeaderBytes, requestTimeoutMs }: ListenerOptions,
   sessions: Set<ServerHttp2Session>,
   maxStreams?: number,
 ) {
   const server = http2.createServer(http2Limits(maxHeaderBytes, maxStreams));
+  const timeouts = { clock, firstRequestMs: HEADERS_TIMEOUT_MS, idleMs: KEEP_ALIVE_MS, requestTimeoutMs };
   server.on('session', (session) => {
-    let openStreams = 0;
-    const onStreamClose = () => openStreams--;
+    enforceTimeouts(session, timeouts);
     const admitStream = streamAdmission(session);
     sessions.add(session);
     session.once('close', () => sessions.delete(session));
     session.on('stream', (stream, fields, _flags, rawHeaders) => {
-      openStreams++;
-      stream.on('close', onStreamClose);
       endCancelledStream();
       if (admitStream(stream, fields[':path'] ?? '', rawHeaders))
         void new Http2Exchange(stream, fields, rawHeaders).serve(fetch);
     });
-    // A blocking query is silent for minutes; only a session without any stream is idle.
-    session.setTimeout(KEEP_ALIVE_MS, () => openStreams === 0 && session.close());
   });
   return server;
 }
