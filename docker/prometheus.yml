@@ -7,7 +7,7 @@ rule_files: [/etc/prometheus/alerts.yml, /etc/prometheus/service-alerts.yml]
 
 scrape_configs:
   - job_name: consul-node-exporter
-    # Without it, Prometheus 3 fails the scrape of an exporter that sends no valid Content-Type.
+    # Without it, Prometheus 3 fails the scrape of an exporter that sends no valid Content-Type. Delete it for Prometheus 2.
     fallback_scrape_protocol: PrometheusText0.0.4
     consul_sd_configs: &registry
       - server: gateway:8500

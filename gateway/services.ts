@@ -21,6 +21,7 @@ import type { HeldElsewhere } from './routes/held-addresses.ts';
 import { createHolds, type Holds } from './routes/hold.ts';
 import { type OwnFaults, watchOwnFaults } from './routes/own-faults.ts';
 import { createHealthMetrics } from './routes/prometheus/health-metrics.ts';
+import { missingTokenCheck } from './routes/prometheus/missing-token.ts';
 import { CONCURRENCY, type PrometheusRoute, type ReadFromView } from './routes/prometheus/selection.ts';
 import { createServiceDiscovery } from './routes/prometheus/service-discovery.ts';
 import { type SendToAgent, sendingTo } from './routes/virtual-agent/agents.ts';
@@ -116,6 +117,12 @@ export function createServices(runtime: Runtime): Services {
     layers.retained.stop();
     coalescer.completeBlockingQueries();
   };
+  const prometheusLog = runtime.logger.named('prometheus');
+  const checkAnonymous = missingTokenCheck({
+    clock,
+    logger: prometheusLog,
+    aclsEnabled: () => layers.tokens.aclsEnabled(),
+  });
   return {
     ...runtime,
     ...upstream,
@@ -133,7 +140,7 @@ export function createServices(runtime: Runtime): Services {
     watch: (request) =>
       (isLongRunning ? changes : changesOf(invocationReads(live, upstream), upstream, layers)).open(request),
     prometheusTargets: prometheusRouteOf(live, upstream, layers, (read, concurrency) =>
-      createServiceDiscovery(read, runtime.logger.named('prometheus'), concurrency),
+      createServiceDiscovery(read, prometheusLog, concurrency, checkAnonymous),
     ),
     prometheusHealth: prometheusRouteOf(live, upstream, layers, (read, concurrency) =>
       createHealthMetrics({ read, concurrency, live, poller: upstream.poller, clock }),

@@ -43,15 +43,14 @@ export const GATEWAY_OPERATIONS = {
     ],
     { otherwise: { 503: 'The watch capacity is exhausted.' }, isEndless: true },
   ),
-  prometheusTargets: get('/v1/prometheus/sd', 'storable', 'Targets for `http_sd_configs`.', TARGETS, [
-    'sd-service',
-    'meta-labels',
-    'passing',
-    'tag',
-    'node-meta',
-    'filter',
-    'dc',
-  ]),
+  prometheusTargets: get(
+    '/v1/prometheus/sd',
+    'storable',
+    'Targets for `http_sd_configs`.',
+    TARGETS,
+    ['sd-service', 'meta-labels', 'passing', 'tag', 'node-meta', 'filter', 'dc'],
+    { otherwise: { 403: 'The result is empty, the request has no token, and no node is visible.' } },
+  ),
   prometheusHealth: get(
     '/v1/prometheus/health',
     'storable',

@@ -9,7 +9,9 @@ import { renderJson } from '../../../shared/formats/json.ts';
 import { type Logger, silentLogger } from '../../../shared/log.ts';
 import type { HealthEntry } from '../../../shared/model/catalog.ts';
 import { readByName } from '../../cache/read-by-name.ts';
+import { tokenOf } from '../../http/caller.ts';
 import { parseJson } from '../../http/message.ts';
+import type { CheckAnonymous } from './missing-token.ts';
 import {
   CONCURRENCY,
   catalogRoute,
@@ -28,6 +30,7 @@ export function createServiceDiscovery(
   readFromView: ReadFromView,
   logger: Logger = silentLogger,
   concurrency = CONCURRENCY,
+  checkAnonymous?: CheckAnonymous,
 ): PrometheusRoute {
   const logged = new LruCache<string, true>(MAX_LOGGED_NAMES);
   /** Rendered targets, cached for as long as a view retains the body. */
@@ -55,11 +58,14 @@ export function createServiceDiscovery(
     return found;
   };
 
-  return catalogRoute(readFromView, async (parameters, read, select) => {
+  return catalogRoute(readFromView, async (parameters, read, select, credentials) => {
     const selection = parseSelection(parameters);
     const services = await select(selection, read);
     const texts = await inParallel(services, concurrency, (service) => targetsText(service, selection, read));
-    const body = new TextEncoder().encode(`[${texts.filter((text) => text !== '').join(',')}]`);
+    const targets = texts.filter((text) => text !== '');
+    if (!parameters.get('token') && tokenOf('', credentials) === '')
+      await checkAnonymous?.(selection, targets.length > 0, read);
+    const body = new TextEncoder().encode(`[${targets.join(',')}]`);
     return { status: 200, headers: ['Content-Type', 'application/json'], body };
   });
 }

@@ -90,7 +90,12 @@ export function ScrapeConfigPage() {
 }
 
 /** Uses `consul_sd_configs`, which works with agents as well as gateways. */
-function scrapeConfig(api: URL, dc: string, hasAcls: boolean, setting: (name: Setting) => string): string {
+export function scrapeConfig(
+  api: URL,
+  dc: string,
+  hasAcls: boolean,
+  setting: (name: Setting) => string,
+): string {
   const quote = (text: string): string => JSON.stringify(text);
   const isProbe = setting('mode') === 'blackbox';
   const rule = (source: string, ...lines: string[]): string[] => [
