@@ -106,7 +106,12 @@ function bodyOf(body: RequestBody): BodyInit | null {
   if (body.kind === 'none') return null;
   // TypeScript's lib keeps ArrayBuffer and SharedArrayBuffer apart; no body here is ever shared memory.
   if (body.kind === 'bytes') return body.bytes as BodyInit;
-  return streamOf(body.chunks);
+  const stream = streamOf(body.chunks);
+  // Consul enforces its size limits only on a declared length, which Workers take from this kind of stream.
+  const { FixedLengthStream } = globalThis as { FixedLengthStream?: new (length: number) => TransformStream };
+  return FixedLengthStream && body.length !== undefined
+    ? stream.pipeThrough(new FixedLengthStream(body.length))
+    : stream;
 }
 
 function streamOf(chunks: AsyncIterable<Uint8Array>): ReadableStream<Uint8Array> {

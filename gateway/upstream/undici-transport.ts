@@ -3,7 +3,7 @@
 import { Readable } from 'node:stream';
 import { buildConnector, type Dispatcher, type Pool } from 'undici';
 import { concatChunks } from '../../shared/http/body.ts';
-import { EMPTY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
+import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { AgentPools, type AgentPoolsOptions } from './agent-pools.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 
@@ -57,7 +57,7 @@ function dispatch(pool: Pool, request: UpstreamRequest, handler: ResponseHandler
       {
         method: request.method,
         path: request.target,
-        headers: allHeaders(request) as string[],
+        headers: headersOf(request) as string[],
         body: bodyOf(request.body),
         headersTimeout: request.timeoutMs,
       },
@@ -66,6 +66,15 @@ function dispatch(pool: Pool, request: UpstreamRequest, handler: ResponseHandler
   } catch (error) {
     handler.refuse(error);
   }
+}
+
+/** Consul enforces its size limits only on a declared length. */
+function headersOf(request: UpstreamRequest): HeaderList {
+  const { body } = request;
+  const headers = allHeaders(request);
+  return body.kind === 'stream' && body.length !== undefined
+    ? [...headers, 'Content-Length', `${body.length}`]
+    : headers;
 }
 
 function bodyOf(body: RequestBody): Uint8Array | Readable | null {
