@@ -18,6 +18,8 @@ export interface AgentPoolsOptions {
 
 /** The kernel closes a single dead connection after 9 s of silence. Before Node.js 26.4, it sends ten probes. */
 const TCP_KEEPALIVE = [4000, 1000, 5] as const;
+/** Concurrent TLS handshakes per pool. */
+const MAX_HANDSHAKES = 8;
 /** These count as responses, because an agent that is shutting down or at its connection limit still serves requests. */
 const REFUSALS: readonly unknown[] = ['ECONNREFUSED', 'ECONNRESET', 'UND_ERR_SOCKET'];
 
@@ -37,6 +39,11 @@ export class AgentPools {
 
   /** @param closed called once, when the connections are dead, unused or destroyed */
   constructor(baseUrl: string, options: AgentPoolsOptions, closed: () => void) {
+    const connect: buildConnector.connector = (target, callback) =>
+      options.connect(target, (...result) => {
+        result[1]?.setKeepAlive(true, ...TCP_KEEPALIVE);
+        callback(...result);
+      });
     const settings: Client.Options = {
       pipelining: 1,
       headersTimeout: 0,
@@ -44,14 +51,16 @@ export class AgentPools {
       keepAliveTimeout: 30_000,
       maxHeaderSize: options.maxHeaderBytes,
       allowH2: false,
-      connect: (target, callback) =>
-        options.connect(target, (...result) => {
-          result[1]?.setKeepAlive(true, ...TCP_KEEPALIVE);
-          callback(...result);
-        }),
+      connect,
     };
-    this.short = new Pool(baseUrl, { ...settings, connections: options.maxConnections });
-    this.waits = new Pool(baseUrl, { ...settings, connections: options.maxBlockingQueries });
+    const poolOf = (connections: number) =>
+      new Pool(baseUrl, {
+        ...settings,
+        connections,
+        connect: baseUrl.startsWith('https:') ? limitHandshakes(connect) : connect,
+      });
+    this.short = poolOf(options.maxConnections);
+    this.waits = poolOf(options.maxBlockingQueries);
     this.#openClient = () => new Client(baseUrl, settings);
     this.#pings = this.#openClient();
     this.#closed = closed;
@@ -97,6 +106,27 @@ export class AgentPools {
     limit.cancel();
     await client.destroy();
   }
+}
+
+/**
+ * Hundreds of simultaneous handshakes share the agent's CPU until all of them time out, and so do their retries. The
+ * pool's size bounds the queue. A failure also fails the queue, so that a dead agent costs one timeout.
+ */
+export function limitHandshakes(connect: buildConnector.connector): buildConnector.connector {
+  const waiting: Parameters<buildConnector.connector>[] = [];
+  let running = 0;
+  const start: buildConnector.connector = (target, callback) => {
+    running++;
+    connect(target, (...result) => {
+      running--;
+      const [error] = result;
+      if (error !== null) for (const [, fail] of waiting.splice(0)) fail(error, null);
+      const next = waiting.shift();
+      if (next !== undefined) start(...next);
+      callback(...result);
+    });
+  };
+  return (...attempt) => (running < MAX_HANDSHAKES ? start(...attempt) : void waiting.push(attempt));
 }
 
 function responds(client: Client): Promise<boolean> {
