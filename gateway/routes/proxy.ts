@@ -15,6 +15,7 @@ import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, kindOf, type PoolRequest, poolRequest, withWait } from '../upstream/request.ts';
 import type { SendToAgent } from './virtual-agent/agents.ts';
 import { assignedNodeOf } from './virtual-agent/assigned-node.ts';
+import { namedAgentUnreachable, withSessionWarning } from './virtual-agent/before-consul.ts';
 import { FLOATING, NODE_HEADER } from './virtual-agent/virtual-agent.ts';
 
 export interface AgentCallDependencies extends Upstream {
@@ -32,14 +33,14 @@ type ClientRequest = Pick<Exchange, 'method' | 'target' | 'headers' | 'clientAdd
 const LONG_QUEUE_MS = 1000;
 
 export function proxy(services: Dependencies): Route {
-  const { cached, isLongRunning, lookups, poller, settings } = services;
+  const { isLongRunning, lookups, poller, settings } = services;
   const toPoolRequest = poolRequests(settings.trustedProxies);
   return (c) => {
     const exchange = exchangeOf(c);
     const request = withRemainingWait(toPoolRequest(exchange), exchange);
     const pending = request.kind.isAgentCall
       ? callAgent(services, request, headerOf(exchange.headers, NODE_HEADER))
-      : cached(request);
+      : callServers(services, request);
     const { subject, blocking } = request.kind;
     const client = lookups && subject && clientOf(exchange, 'http', settings.trustedProxies, request.kind);
     if (lookups !== undefined && subject !== undefined && client !== undefined) {
@@ -112,12 +113,20 @@ function poolRequests(trustedProxies: AddressBlocks): (exchange: ClientRequest) 
   };
 }
 
+function callServers({ cached, poller }: Dependencies, request: PoolRequest): Promise<UpstreamResponse> {
+  const pending = cached(request);
+  if (request.kind.prefer.kind !== 'client') return pending;
+  return pending.then((response) => (poller.isConsul() ? withSessionWarning(request, response) : response));
+}
+
 function callAgent(
-  { virtualAgent, pool, sendTo }: AgentCallDependencies,
+  { virtualAgent, pool, poller, sendTo }: AgentCallDependencies,
   request: PoolRequest,
   name: string | undefined,
 ): Promise<UpstreamResponse> {
   if (name === undefined || assignedNodeOf(request) !== undefined) return virtualAgent(request);
+  const unreachable = poller.isConsul() ? namedAgentUnreachable(pool, name) : undefined;
+  if (unreachable !== undefined) return Promise.resolve(unreachable);
   const node = pool.byName(name);
   if (node !== undefined) return sendTo(node, request);
   const text = pool.excluded?.has(name.toLowerCase())

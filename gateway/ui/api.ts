@@ -4,6 +4,7 @@ import { exchange, type Query, RequestError } from '../../shared/client/transpor
 import { UNCOUNTED } from '../../shared/consumers/header.ts';
 import type { Clock } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { knownLeaderOf } from '../../shared/http/known-leader.ts';
 
 /** A response with status 200 or 404. Both describe the state of the requested resource. */
 export interface ApiResponse {
@@ -11,7 +12,7 @@ export interface ApiResponse {
   readonly text: string;
   /** X-Consul-Index; undefined where the endpoint doesn't block. */
   readonly index: number | undefined;
-  /** False only if X-Consul-KnownLeader is `false`. */
+  /** False only if the response reports that no leader is known. */
   readonly isLeaderKnown: boolean;
   /** Whether ACLs may have filtered the result. */
   readonly isPartial: boolean;
@@ -88,7 +89,7 @@ export function createApi(token: () => string, clock: Clock, prefix = ''): CallA
     const secret = token() || undefined;
     const read = async (response: Response): Promise<ApiResponse> => {
       const { headers, status } = response;
-      const isLeaderKnown = headers.get('X-Consul-KnownLeader') !== 'false';
+      const isLeaderKnown = knownLeaderOf((name) => headers.get(name)) !== false;
       return {
         isFound: status !== 404,
         text: await textOf(response, maxBytes),

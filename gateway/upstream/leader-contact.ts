@@ -5,11 +5,19 @@
 
 import { Cancellation } from '../../shared/async/cancellation.ts';
 import { type Clock, repeat, type Timer } from '../../shared/env.ts';
+import { knownLeaderOf } from '../../shared/http/known-leader.ts';
 import type { Logger } from '../../shared/log.ts';
 import { discard, headerOf, jsonOf, type UpstreamResponse } from '../http/message.ts';
 import { queryValue, splitTarget } from '../http/target.ts';
 import type { Attempt, Upstream } from './attempt.ts';
-import { abandonRequests, isCutOff, isMovable, type NodePool, type PoolNode } from './node-pool.ts';
+import {
+  abandonRequests,
+  CUT_OFF_MS,
+  isCutOff,
+  isMovable,
+  type NodePool,
+  type PoolNode,
+} from './node-pool.ts';
 import { settlesWithin } from './outage.ts';
 import type { Get } from './pool-listing.ts';
 import type { PoolPoller } from './pool-poller.ts';
@@ -28,8 +36,6 @@ export interface LeaderProbeOptions {
 /** A server reports its own view, and a client agent that of its server. It needs no permission. */
 export const LEADER_PROBE_TARGET = '/v1/status/leader?stale';
 const PROBE_MS = 1000;
-/** An agent is used again after this long without new evidence, which Workers do not collect in the background. */
-const CUT_OFF_MS = 3 * PROBE_MS;
 const MAX_PROBED_CLIENTS = 16;
 /** How long a second read may delay the first response, in addition to two round trips. The leader may have hung. */
 const REREAD_MS = 200;
@@ -141,8 +147,7 @@ function namesLeader(response: UpstreamResponse): boolean | undefined {
 
 /** @returns undefined if the response does not tell. Errors report `false` in any case. */
 function knowsLeader({ status, headers }: UpstreamResponse): boolean | undefined {
-  const text = status === 200 || status === 404 ? headerOf(headers, 'x-consul-knownleader') : undefined;
-  return text === undefined ? undefined : text === 'true';
+  return status === 200 || status === 404 ? knownLeaderOf((name) => headerOf(headers, name)) : undefined;
 }
 
 function ignoreUnreachable(error: unknown): undefined {

@@ -19,6 +19,8 @@ export interface PoolNode {
   readonly url: string;
   name: string;
   role: 'server' | 'client';
+  /** See `ListedAgent`. */
+  address: string;
   isLeader: boolean;
   /** Gossip status. False for seeds that are missing from the listing. */
   isAlive: boolean;
@@ -73,6 +75,8 @@ export type Preference =
 
 /** Per-agent limit on in-flight requests, excluding blocking queries. */
 export const MAX_REQUESTS_PER_AGENT = 4096;
+/** A cut-off agent is used again after this long without new evidence, which Workers do not collect in the background. */
+export const CUT_OFF_MS = 3000;
 /** Maximum fraction of agents that may be ejected for latency. */
 const MAX_SLOW_SHARE = 1 / 3;
 const UNREACHABLE_TRIPS = 3;
@@ -121,7 +125,8 @@ export class NodePool {
 
   byName(name: string): PoolNode | undefined {
     const lower = name.toLowerCase();
-    return this.nodes().find((node) => node.name.toLowerCase() === lower);
+    const named = this.nodes().filter((node) => node.name.toLowerCase() === lower);
+    return named.find(({ isAlive }) => isAlive) ?? named[0];
   }
 
   leader(nowMs: number): PoolNode | undefined {
@@ -260,7 +265,9 @@ export class NodePool {
     if (isNew) node.circuit = step(node.circuit, 'joined', nowMs, 0);
     node.name = agent.name;
     node.role = agent.role;
-    node.isDraining = agent.isDraining === true;
+    node.address = agent.address ?? '';
+    // Services that it took would not reach the catalog.
+    node.isDraining = agent.isDraining === true || agent.isCutOff === true;
     node.isProconsul = agent.isProconsul === true;
     node.level = agent.level ?? 0;
     node.isLeader = agent.isLeader && agent.isAlive;
@@ -332,6 +339,7 @@ function newNode(url: string): PoolNode {
     url,
     name: '',
     role: 'server',
+    address: '',
     isLeader: false,
     isAlive: true,
     deaths: 0,

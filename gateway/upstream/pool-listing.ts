@@ -1,13 +1,8 @@
-/** Fetches pool membership from Proconsul's pool endpoint, or from standard endpoints on Consul. */
+/** Fetches pool membership from Proconsul's pool endpoint, or from standard endpoints where that is hidden or missing. */
 
 import { inParallel } from '../../shared/async/in-parallel.ts';
 import { CLUSTER_HEADER, type ClusterReport, parseReport } from '../../shared/cluster-identity.ts';
-import {
-  type Backend,
-  backendOfPool,
-  backendWithoutPool,
-  POOL_PATH,
-} from '../../shared/model/api/support.ts';
+import { type Backend, backendOfPool, POOL_PATH } from '../../shared/model/api/support.ts';
 import { levelOfRelease, type ProtocolLevel } from '../../shared/wire/protocol-level.ts';
 import { type HeaderList, headerOf, isRecord, jsonOf, type UpstreamResponse } from '../http/message.ts';
 import { UpstreamError } from './transport.ts';
@@ -26,6 +21,10 @@ export interface ListedAgent {
   readonly isProconsul?: boolean;
   /** What its release supports. Undefined for Consul. */
   readonly level?: ProtocolLevel;
+  /** The address that a Consul agent advertises; '' if it is not known. */
+  readonly address?: string;
+  /** A Consul client that responds, but cannot name the leader. */
+  readonly isCutOff?: boolean;
   /** The ID of its cluster. */
   readonly cluster?: string;
   /** A filter of the names of the floating services that it keeps from a lost cluster. */
@@ -46,6 +45,8 @@ export interface PoolListing {
   readonly isProconsul?: boolean;
   /** Undefined if the responses do not show what the agents run. */
   readonly backend?: Backend | undefined;
+  /** The size of a Consul cluster, including agents that are not configured; 0 if it is not known. */
+  readonly members?: number;
   /** The sender's cluster. Consul reports none. */
   readonly cluster?: ClusterReport | undefined;
   /** The name and node ID of the agent that sent the listing. */
@@ -68,6 +69,7 @@ const MAX_AGENTS = 10_000;
 
 /**
  * @param width the most requests to have open at once
+ * @param listConsul used if the agent has no pool endpoint
  * @returns undefined if the response is not a listing
  * @throws UpstreamError if the agent is unreachable
  */
@@ -76,9 +78,10 @@ export async function listPool(
   seeds: readonly string[],
   get: Get,
   width: number,
+  listConsul = (sending: Get) => listConfigured(seeds, sending, width),
 ): Promise<PoolListing | undefined> {
   const response = await get(url, POOL_PATH);
-  if (response.status === 404) return listPlainConsul(seeds, get, width);
+  if (response.status === 404) return listConsul(get);
   // Never downgrade from HTTPS to HTTP.
   const isSecure = seeds.some((seed) => seed.startsWith('https:'));
   const json = response.status === 200 ? jsonOf(response) : undefined;
@@ -90,7 +93,7 @@ export async function listPool(
   const cluster = parseReport(headerOf(response.headers, CLUSTER_HEADER));
   // An agent always lists itself, so an empty listing was filtered by ACLs.
   if (listing?.agents.length === 0)
-    return { ...(await listPlainConsul(seeds, get, width)), isHidden: true, backend, cluster };
+    return { ...(await listConfigured(seeds, get, width)), isHidden: true, backend, cluster };
   return listing && { ...listing, backend, cluster, commonHeaders: commonHeadersOf(response) };
 }
 
@@ -133,15 +136,13 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
 }
 
 /** Uses the configured agents as the pool, and identifies the leader by the host of its Raft address. */
-async function listPlainConsul(seeds: readonly string[], get: Get, width: number): Promise<PoolListing> {
+async function listConfigured(seeds: readonly string[], get: Get, width: number): Promise<PoolListing> {
   let commonHeaders: HeaderList | undefined;
-  let backend: Backend | undefined;
   // Each agent takes two requests.
   const described = await inParallel(seeds, Math.ceil(width / 2), async (url) => {
     try {
       const [self, leader] = await Promise.all([get(url, '/v1/agent/self'), get(url, '/v1/status/leader')]);
       commonHeaders ??= commonHeadersOf(leader);
-      backend ??= backendWithoutPool(jsonOf(leader));
       const config = fieldOf(jsonOf(self), 'Config');
       // Without permission for agent/self the name stays unknown; requests still work.
       const name = fieldOf(config, 'NodeName') ?? '';
@@ -164,17 +165,16 @@ async function listPlainConsul(seeds: readonly string[], get: Get, width: number
     })),
     hasLeader: described.some(({ leaderHost }) => leaderHost !== ''),
     isPlain: true,
-    backend,
     commonHeaders,
   };
 }
 
-function commonHeadersOf({ headers }: UpstreamResponse): HeaderList {
+export function commonHeadersOf({ headers }: UpstreamResponse): HeaderList {
   return headers.filter((_, i) =>
     /^(access-control-|x-consul-default-acl-policy$)/i.test(headers[i - (i % 2)] ?? ''),
   );
 }
 
-function fieldOf(value: unknown, name: string): unknown {
+export function fieldOf(value: unknown, name: string): unknown {
   return isRecord(value) ? value[name] : undefined;
 }

@@ -14,7 +14,16 @@ import type { ClusterChoice } from './cluster-choice.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
 import { type RestrictListing, restrictToConfigured } from './configured-agents.ts';
 import { fanOutWidth } from './connection-limits.ts';
-import { abandonRequests, isUsable, markDead, type NodePool, type PoolNode } from './node-pool.ts';
+import { createConsulLister } from './consul-listing.ts';
+import {
+  abandonRequests,
+  CUT_OFF_MS,
+  isCutOff,
+  isUsable,
+  markDead,
+  type NodePool,
+  type PoolNode,
+} from './node-pool.ts';
 import { awaitsServers, createOutageDetector, type OutageDetector, type OutageState } from './outage.ts';
 import { type Get, listPool, type PoolListing } from './pool-listing.ts';
 import { Presence } from './presence.ts';
@@ -48,6 +57,8 @@ export interface PoolPoller extends OutageState {
   backend(): Backend;
   /** Whether the pool is only the configured agents: they run Consul, or hide the listing from the gateway's token. */
   isPlainConsul(): boolean;
+  /** Like `isPlainConsul`, unless the agents are known to run Proconsul. It also holds for a Consul without servers. */
+  isConsul(): boolean;
   /** Whether the agents are known to run Proconsul. Before the first listing, neither this nor `isPlainConsul` holds. */
   isProconsul(): boolean;
   /** Adds this gateway's name to a heartbeat's headers, so that its check does not expire while the gateway is down. */
@@ -72,6 +83,8 @@ export interface PoolPollerOptions {
   readonly store?: PoolStore | undefined;
   /** Identifies this process to the leader. Default: a random name. */
   readonly name?: string | undefined;
+  /** Another process of this gateway logs what concerns all of them. */
+  readonly isSecondaryProcess?: boolean | undefined;
   /** The gateway's own token; '' for none. */
   readonly token: string;
   /** False where a request may not wait for another request's work (Workers). */
@@ -109,6 +122,7 @@ type PendingPolls = Map<PoolNode, Promise<PoolListing | undefined>>;
 
 interface Polling extends PoolPollerOptions {
   readonly restrict: RestrictListing;
+  readonly listConsul: (get: Get) => Promise<PoolListing>;
   readonly isStopped: () => boolean;
   readonly onTokenRejected: () => void;
   readonly onRefused: (url: string) => void;
@@ -142,12 +156,14 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       fanOutWidth(given.transport),
       given.clock,
     ),
+    listConsul: createConsulLister({ ...given, width: fanOutWidth(given.transport) }),
     outage: createOutageDetector({ ...given, saved, get: getter(given) }),
   };
   const { pool, transport, clock, random, logger, outage, presence, cluster, awaited } = options;
   /** Whether the pool holds a listing from the pool endpoint, possibly from before a restart. */
   let hasListed = false;
   let wasDenied = false;
+  let hasLoggedConsul = false;
   let running: Promise<void> | undefined;
   let timer: Timer | undefined;
   let isStarted = false;
@@ -236,6 +252,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     // Probe recovering agents before they receive client requests.
     if (options.isLongRunning)
       for (const node of pool.dueForTrial(clock.monotonicMs())) void probe(node, options);
+    noteConsul(listing);
     noteLeader(pool.lastKnownLeader());
     noteUnreachable(new Set(pool.unreachable()));
     if (hasLeader) await survey(true);
@@ -246,6 +263,23 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     if (!options.isLongRunning) return (await hasMoved) === true;
     void hasMoved?.then((isDue) => isDue && nudge());
     return false;
+  };
+  const isPlainConsul = () => !hasListed && latest?.isPlain === true;
+  const isConsul = () => isPlainConsul() && backend.product !== 'proconsul';
+  const noteConsul = ({ agents, members }: PoolListing): void => {
+    const nowMs = clock.monotonicMs();
+    for (const node of agents.flatMap((agent) => (agent.isCutOff && pool.byName(agent.name)) || [])) {
+      const isNew = !isCutOff(node, nowMs);
+      node.cutOffUntilMs = nowMs + CUT_OFF_MS;
+      if (isNew) abandonRequests(node, 'cut off');
+    }
+    if (!hasLeader) return;
+    if (isConsul() && !hasLoggedConsul && !given.isSecondaryProcess) {
+      const used = new Set(agents.map(({ name, url }) => name || url)).size;
+      const total = members !== undefined && members >= used ? ` of ${members}` : '';
+      logger.info(`using ${used}${total} Consul agents: those in GATEWAY_NODES (-nodes)`);
+    }
+    hasLoggedConsul = isConsul();
   };
   const noteUnreachable = (now: ReadonlySet<PoolNode>): void => {
     for (const { name, url } of now.difference(unreachable))
@@ -337,7 +371,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     isDegraded: () => outage.isDegraded() || !hasLeader || isElecting(),
     waitFor: outage.waitFor,
     backend: () => backend,
-    isPlainConsul: () => !hasListed && latest?.isPlain === true,
+    isConsul,
+    isPlainConsul,
     isProconsul: () => latest?.isProconsul === true,
     named: (headers) => presence?.named(headers) ?? headers,
     start: () => {
@@ -411,7 +446,7 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
       if (isRefusedConnection(response)) options.onRefused(url);
       return response;
     };
-    const listing = await listPool(node.url, seeds, get, fanOutWidth(options.transport));
+    const listing = await listPool(node.url, seeds, get, fanOutWidth(options.transport), options.listConsul);
     pool.note(node, 'answered', clock.monotonicMs());
     node.pollError = '';
     if (typeof listing?.cluster === 'object' && cluster?.known === undefined)

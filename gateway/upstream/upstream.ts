@@ -22,6 +22,8 @@ export interface UpstreamOptions extends Pick<Upstream, 'settings' | 'transport'
   readonly logger: Logger;
   /** Identifies this process to the leader, also after a restart. */
   readonly name?: string | undefined;
+  /** Another process of this gateway logs what concerns all of them. */
+  readonly isSecondaryProcess?: boolean;
   /** Survives a restart of this gateway. Other gateways cannot write to it. */
   readonly durableState?: PoolStore | undefined;
 }
@@ -33,6 +35,7 @@ export function createUpstream({
   env,
   logger,
   name: givenName,
+  isSecondaryProcess,
   durableState: store,
 }: UpstreamOptions): Upstream {
   const { nodes: seeds, discovery, pollMs, token, maxBlockingQueries } = settings;
@@ -60,6 +63,7 @@ export function createUpstream({
     pollMs,
     token,
     name,
+    isSecondaryProcess,
     store,
     logger: log,
   });

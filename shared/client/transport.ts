@@ -3,6 +3,7 @@
 import type { Clock } from '../env.ts';
 import { JsonBatches, LONG_JSON_BYTES } from '../formats/json-batches.ts';
 import { parseUint64Json } from '../formats/uint64-json.ts';
+import { knownLeaderOf } from '../http/known-leader.ts';
 import { isTimeout, isUnsent, RegistryUnavailableError, shareIdentity } from './errors.ts';
 import { abortable, withTimeout } from './resource.ts';
 
@@ -221,7 +222,7 @@ export function decodeJsonResponse<T>(response: RawResponse): Answer<T> {
     // The body is not validated here: the agent's tests enforce the response types.
     value: (bytes.length === 0 ? undefined : parseBody(bytes)) as T,
     index: indexOf(response),
-    hasLeader: headers.get('x-consul-knownleader') !== 'false',
+    hasLeader: knownLeaderOf((name) => headers.get(name)) !== false,
     lastContactMs: Number(headers.get('x-consul-lastcontact') ?? 0),
   };
 }

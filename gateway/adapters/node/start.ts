@@ -80,6 +80,7 @@ export async function startGateway({
   const services: Services = createServices({
     settings,
     name: nameOf(settings),
+    isSecondaryProcess: !slot().startsWith('1/'),
     transport,
     sharedBuckets: siblings?.buckets,
     totalMetrics: siblings?.total,

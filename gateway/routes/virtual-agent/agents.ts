@@ -42,6 +42,11 @@ export function allAgents(pool: NodePool): readonly PoolNode[] {
   return byName(pool.nodes());
 }
 
+/** The configured Consul agents whose last poll failed, except those that respond at another URL. */
+export function unreachableAgents(pool: NodePool): readonly PoolNode[] {
+  return byName([...pool.dead(), ...pool.nodes().filter(({ isAlive, name }) => !isAlive && name === '')]);
+}
+
 function byName(nodes: readonly PoolNode[]): readonly PoolNode[] {
   return nodes.toSorted((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
 }
@@ -88,32 +93,54 @@ export async function agentHas(...args: Parameters<typeof agentEntry>): Promise<
 }
 
 /** The service or check as the agent reports it. Null if it reports none; undefined if it is unreachable or fails. */
-export async function agentEntry(
+export async function agentEntry(...args: Parameters<typeof askAgent>): Promise<Entry | null | undefined> {
+  const answer = await askAgent(...args);
+  if (typeof answer !== 'string') return answer;
+  return isConclusive(answer) ? null : undefined;
+}
+
+/**
+ * - `denied`: the agent has the ID and hides it from the caller, or rejects the token.
+ * - `limit`: a limit on connections or subrequests kept the gateway from asking.
+ */
+export type Answer = Entry | 'absent' | 'denied' | 'limit' | 'failed';
+type Entry = Readonly<Record<string, unknown>>;
+
+export function isConclusive(answer: Answer): boolean {
+  return answer !== 'limit' && answer !== 'failed';
+}
+
+export async function askAgent(
   sendTo: SendToAgent,
   node: PoolNode,
   kind: OwnedKind,
   id: string,
   caller: PoolRequest,
-): Promise<Readonly<Record<string, unknown>> | null | undefined> {
+): Promise<Answer> {
   const dispatch = (path: string) => sendTo(node, internalRequest(caller, 'GET', path), LOCAL_TIMEOUT_MS);
   try {
     if (kind === 'service') {
       const response = await dispatch(`/v1/agent/service/${encodeURIComponent(id)}`);
-      if (response.status !== 200) return response.status >= 429 ? undefined : null;
+      if (response.status !== 200) return answerOf(response);
       const service = jsonOf(response);
-      return isRecord(service) ? service : undefined;
+      return isRecord(service) ? service : 'failed';
     }
     const filtered = await dispatch(`/v1/agent/checks${checkFilter(id)}`);
     // An agent without filter support returns 500, so fall back to the full list.
     const listed = filtered.status === 500 ? await dispatch('/v1/agent/checks') : filtered;
-    if (listed.status >= 429) return undefined;
-    const checks = listed.status === 200 ? jsonOf(listed) : undefined;
+    if (listed.status !== 200) return answerOf(listed);
+    const checks = jsonOf(listed);
     const check = isRecord(checks) && Object.hasOwn(checks, id) ? checks[id] : null;
-    return isRecord(check) ? check : null;
+    return isRecord(check) ? check : 'absent';
   } catch (error) {
-    if (error instanceof ConsulError) return undefined;
+    if (error instanceof ConsulError) return error.code === 'rate-limited' ? 'limit' : 'failed';
     throw error;
   }
+}
+
+function answerOf({ status }: UpstreamResponse): Answer {
+  if (status >= 429) return status === 429 ? 'limit' : 'failed';
+  return status === 403 ? 'denied' : 'absent';
 }
 
 /** The filter language cannot escape quotes, so an ID that fits neither quoting style gets no filter. */

@@ -12,7 +12,7 @@ import {
   withoutHeaders,
 } from '../../http/message.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
-import type { NodePool } from '../../upstream/node-pool.ts';
+import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import { recentRefusal } from '../../upstream/refused-connection.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
 import { allAgents, liveAgents, nameOf, type SendToAgent } from './agents.ts';
@@ -41,12 +41,14 @@ const NO_AGENT_REACHABLE =
 /** Headers that no longer apply to a merged body. */
 const REFRAMED: ReadonlySet<string> = new Set(['content-length', 'content-encoding', 'x-consul-reason']);
 
+/** @param unreachable agents that are not alive, but whose services have not moved to another */
 export function createFanOut(
   pool: NodePool,
   sendTo: SendToAgent,
   tokens: Pick<TokenValidator, 'has'>,
   nowMs: () => number,
   width: number,
+  unreachable: () => readonly PoolNode[],
 ): FanOut {
   /** Masks the names of nodes that the caller may not read. */
   const named = async (request: PoolRequest, missing: readonly string[]): Promise<string> => {
@@ -66,15 +68,19 @@ export function createFanOut(
   ) => {
     const asked = new Set(nodes.map(nameOf));
     const ejected = pool.nodes().filter((node) => node.isAlive && node.name !== '' && !asked.has(node.name));
+    const down = unreachable().filter((node) => !nodes.includes(node));
     const { responses, behind, superseded } = await gather(sendTo, width, nodes, request);
     const given = responses.filter((response) => response !== undefined);
     const [first] = given;
     if (first === undefined) return textResponse(503, recentRefusal(pool, nowMs()) ?? NO_AGENT_REACHABLE);
     const chosen = choose(given, superseded.filter(({ status }) => status !== 404).map(textOf)) ?? first;
     const headers = [...chosen.headers];
-    const missing = [...nodes.filter((_, i) => responses[i] === undefined), ...behind, ...ejected].map(
-      nameOf,
-    );
+    const missing = [
+      ...nodes.filter((_, i) => responses[i] === undefined),
+      ...behind,
+      ...ejected,
+      ...down,
+    ].map(nameOf);
     if (missing.length > 0) headers.push('X-Proconsul-Missing-Agents', await named(request, missing));
     if (given.some(isFiltered) && !isFiltered(chosen)) headers.push(FILTERED, 'true');
     return { ...chosen, headers };

@@ -6,6 +6,7 @@ import { withWait } from '../../upstream/request.ts';
 import { agentHas } from './agents.ts';
 import { guardSharedId } from './ambiguity.ts';
 import { assignedNodeOf } from './assigned-node.ts';
+import { warnOfUnasked } from './before-consul.ts';
 import type { CachedOwner } from './owner-cache.ts';
 import type { OwnerResult } from './owner-lookup.ts';
 import { deliverHeartbeat } from './relay.ts';
@@ -64,12 +65,13 @@ export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamRe
       isExhaustive,
       deadlineMs,
     });
-    return (
+    const outcome =
       lookupFailure(call, found) ??
       (await guardSharedId(router, call, found)) ??
       (await relayToAssigned(router, call, found, first)) ??
-      sendToFound(router, remaining(), found, first)
-    );
+      (await sendToFound(router, remaining(), found, first));
+    if (!request.kind.isRead && !call.isRelayable) await warnOfUnasked(router, call, found);
+    return outcome;
   };
   return retryOperation(
     router,

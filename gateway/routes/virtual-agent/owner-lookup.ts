@@ -12,7 +12,18 @@ import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.t
 import { settlesWithin } from '../../upstream/outage.ts';
 import { recentRefusal } from '../../upstream/refused-connection.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
-import { agentHas, internalRequest, liveAgents, nameOf, type OwnedKind, type SendToAgent } from './agents.ts';
+import {
+  type Answer,
+  allAgents,
+  askAgent,
+  internalRequest,
+  isConclusive,
+  liveAgents,
+  nameOf,
+  type OwnedKind,
+  type SendToAgent,
+  unreachableAgents,
+} from './agents.ts';
 import { isFiltered } from './fan-out.ts';
 
 export interface OwnerQuery {
@@ -70,6 +81,12 @@ export interface OwnerResult {
   readonly isIncomplete?: boolean;
   /** Names the connection limit, if an agent has refused the gateway during an incomplete lookup. */
   readonly limitError?: string | undefined;
+  /** Set only in front of Consul: the configured agents that did not tell whether they have the ID. */
+  readonly unasked?: readonly PoolNode[];
+  /** Some of those are healthy, and a limit on connections or subrequests kept the gateway from asking them. */
+  readonly hasHitLimit?: boolean;
+  /** A Consul agent that refused to tell the caller. */
+  readonly denying?: PoolNode | undefined;
 }
 
 export type FindOwner = (query: OwnerQuery) => Promise<OwnerResult>;
@@ -100,6 +117,8 @@ export function createOwnerLookup(
   const width = fanOutWidth(transport);
   const viaServers = findOwnerViaServers(pool, dispatch, nowMs);
   const findOnce = async (query: OwnerQuery): Promise<OwnerResult & { readonly isStalled?: boolean }> => {
+    if (poller.isConsul())
+      return findOwnerInConsul(pool, nowMs(), (nodes) => askAgents(nodes, sendTo, width, query), query.id);
     if (poller.isPlainConsul()) return findOwnerViaAgents(liveAgents(pool, nowMs()), sendTo, width, query);
     const lookup = poller.isOutage() ? undefined : viaServers(query);
     const isSettled = lookup !== undefined && (await settlesWithin(lookup, MAX_LOOKUP_MS, poller));
@@ -232,22 +251,60 @@ export function instanceOf({
   return { ID: String(ID), Service: String(Service), Address: String(Address), Port: Number(Port) };
 }
 
-/** Queries every agent. Consul has no owner endpoint, and its catalog may lag behind the agents. */
+/** Consul has no owner endpoint, and its catalog may lag behind the agents. Waits for no agent that is known to be down. */
+async function findOwnerInConsul(
+  pool: NodePool,
+  nowMs: number,
+  ask: (nodes: readonly PoolNode[]) => Promise<Answers>,
+  id: string,
+): Promise<OwnerResult> {
+  // An agent that was ejected as slow still responds.
+  const alive = allAgents(pool).filter(({ isAlive }) => isAlive);
+  const usable = liveAgents(pool, nowMs);
+  const answers = await ask(alive.length > 0 ? alive : allAgents(pool));
+  const having = (...wanted: Answer[]) =>
+    [...answers].flatMap(([node, answer]) => (wanted.includes(answer) ? node : []));
+  const failed = having('failed', 'limit');
+  return {
+    ...ownersAmong(answers, id),
+    // Heartbeats keep their 404 once an agent is known to be down, because clients register again on it.
+    isIncomplete: failed.some((node) => usable.includes(node)),
+    unasked: [...failed, ...unreachableAgents(pool).filter((node) => !answers.has(node))],
+    hasHitLimit: having('limit').length > 0,
+    denying: having('denied')[0],
+  };
+}
+
 async function findOwnerViaAgents(
   nodes: readonly PoolNode[],
   sendTo: SendToAgent,
   width: number,
-  { kind, id, caller, known, isExhaustive }: OwnerQuery,
+  query: OwnerQuery,
 ): Promise<OwnerResult> {
-  const has = (node: PoolNode) => agentHas(sendTo, node, kind, id, caller);
-  const knownHas = known !== undefined && (await has(known));
-  if (knownHas && !isExhaustive) return { ...NO_OWNER, agents: [known], holders: [{ node: known }] };
-  const responses = await inParallel(nodes, width, async (node) => (node === known ? knownHas : has(node)));
-  const owners = nodes.filter((_, i) => responses[i]);
+  return ownersAmong(await askAgents(nodes, sendTo, width, query), query.id);
+}
+
+type Answers = ReadonlyMap<PoolNode, Answer>;
+
+/** Queries every agent, unless the known owner suffices. */
+async function askAgents(
+  nodes: readonly PoolNode[],
+  sendTo: SendToAgent,
+  width: number,
+  { kind, id, caller, known, isExhaustive }: OwnerQuery,
+): Promise<Answers> {
+  const ask = async (node: PoolNode) => [node, await askAgent(sendTo, node, kind, id, caller)] as const;
+  const first = known && (await ask(known));
+  if (typeof first?.[1] === 'object' && !isExhaustive) return new Map([first]);
+  return new Map(await inParallel(nodes, width, async (node) => (node === first?.[0] ? first : ask(node))));
+}
+
+function ownersAmong(answers: Answers, id: string): OwnerResult {
+  const owners = [...answers].flatMap(([node, answer]) => (typeof answer === 'object' ? node : []));
   return {
     ...NO_OWNER,
     agents: byRendezvous(id, owners, nameOf),
     holders: owners.map((node) => ({ node })),
-    isIncomplete: responses.includes(undefined),
+    isIncomplete: ![...answers.values()].every(isConclusive),
   };
 }

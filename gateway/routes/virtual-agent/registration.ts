@@ -1,9 +1,11 @@
 /** Registers a service or node check with the agent that has its ID, or with a newly chosen one. */
 
+import { floatingMistakes } from '../../../shared/instances/mistakes.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import type { UpstreamResponse } from '../../http/message.ts';
 import { guardSharedId } from './ambiguity.ts';
+import { warnOfUnasked } from './before-consul.ts';
 import { relayed } from './relay.ts';
 import { retryOperation } from './retry.ts';
 import {
@@ -22,8 +24,10 @@ const withClaim = derivedHeaders((headers) => [...headers, CLAIM_HEADER, '1']);
 /**
  * Fails over if the request is not delivered. Entries with the same ID on dead agents are removed, because IDs are
  * unique within the virtual agent.
+ *
+ * @param Address a service's, or ''
  */
-export function register(router: Router, call: IdCall): Promise<UpstreamResponse> {
+export function register(router: Router, call: IdCall, Address?: string): Promise<UpstreamResponse> {
   const { dispatch, find, owners } = router;
   const { kind, id, request } = call;
   return retryOperation(router, request, async (mayBeReplay, isFirst) => {
@@ -56,6 +60,10 @@ export function register(router: Router, call: IdCall): Promise<UpstreamResponse
       call.warn(
         `This is a second instance: agent ${JSON.stringify(found.outsider)}, outside the gateway's pool, has the same ID.`,
       );
+    // Proconsul's agents add this warning themselves. An update in place means its agent's address.
+    if (found.unasked && agents.length === 0 && Address !== undefined)
+      for (const { Text } of floatingMistakes({ Name: id, Address }, node.address)) call.warn(Text);
+    await warnOfUnasked(router, call, found);
     // A replayed registration stays with the agent of the first attempt.
     const isFloating = kind === 'service' && (agents.length === 0 || node === found.assigned);
     if (!mayBeReplay && !isRelayed) owners.set(kind, id, node, isFloating, found.holders.length > 1);

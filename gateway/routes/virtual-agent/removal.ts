@@ -4,6 +4,8 @@ import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { EMPTY, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { guardSharedId } from './ambiguity.ts';
+import { ONLY_LISTED, removalUndecided, warnOfUnasked } from './before-consul.ts';
+import type { OwnerResult } from './owner-lookup.ts';
 import { retryOperation } from './retry.ts';
 import {
   chooseSubstitute,
@@ -33,7 +35,7 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
       deadlineMs,
     });
     const { assignedAgentState } = found;
-    const failure = lookupFailure(call, found);
+    const failure = (await unprovenAbsence(router, call, found)) ?? lookupFailure(call, found);
     if (failure !== undefined) return failure;
     // Agents enforce this too, but not for entries of dead nodes.
     if (isNomadId(serviceOfCheck(call) || id) && found.knowsPlacements && assignedAgentState === undefined)
@@ -41,7 +43,8 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
     const refusal = await guardSharedId(router, call, found);
     if (refusal !== undefined) return refusal;
     if (kind === 'check' && assignedAgentState === 'away') throw reassignmentPending(call);
-    const other = found.agents.length === 0 ? chooseSubstitute(router, call, found) : undefined;
+    const other =
+      found.agents.length === 0 ? (found.denying ?? chooseSubstitute(router, call, found)) : undefined;
     const nodes = other === undefined ? found.agents : [other];
     const send = senderFor(router, kind, found);
     const responses = await inParallel(nodes, width, (node) => send(node, request));
@@ -55,12 +58,29 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
       throw reassignmentPending(call);
     const removed = await removeAbandoned(router, call, found.abandoned);
     owners.delete(kind, id);
+    if (found.unasked && other !== undefined && other !== found.denying) call.warn(ONLY_LISTED);
+    await warnOfUnasked(router, call, found);
     const isOnlyInCatalog = other !== undefined && assignedAgentState === undefined && removed.length > 0;
     return (
       removalResponse([...(isOnlyInCatalog ? [] : responses), ...removed.map(asAgentResponse)]) ??
       dispatch(request)
     );
   });
+}
+
+/** In front of Consul, the response if no agent has reported the ID, but one may have it. */
+async function unprovenAbsence(
+  router: Router,
+  call: IdCall,
+  found: OwnerResult,
+): Promise<UpstreamResponse | undefined> {
+  const { agents, hasHitLimit, unasked } = found;
+  if (unasked === undefined || agents.length > 0) return undefined;
+  if (unasked.length > 0 && !hasHitLimit) return removalUndecided(router, call, unasked);
+  // Without servers, a client agent hides its checks from a token that it has not cached.
+  const mayBeHidden =
+    call.kind === 'check' && router.poller.isOutage() && router.tokens.aclsEnabled() !== false;
+  return lookupFailure(call, { ...found, isIncomplete: hasHitLimit || mayBeHidden });
 }
 
 /** A failure outweighs success, and success outweighs agents that lack the ID or have it for another team. */

@@ -25,7 +25,14 @@ export interface VirtualAgentOptions extends RelayOptions {
   readonly transport: Pick<Transport, 'maxConcurrency'>;
   readonly poller: Pick<
     PoolPoller,
-    'backend' | 'hasLeader' | 'isDegraded' | 'isPlainConsul' | 'isProconsul' | 'named'
+    | 'backend'
+    | 'hasLeader'
+    | 'isConsul'
+    | 'isDegraded'
+    | 'isOutage'
+    | 'isPlainConsul'
+    | 'isProconsul'
+    | 'named'
   >;
   readonly find: FindOwner;
   /** Handles requests that any agent can serve. */
@@ -33,7 +40,7 @@ export interface VirtualAgentOptions extends RelayOptions {
   /** Gives a write an idempotency key, if it has none and all agents honour them for registrations. */
   readonly withKey: Layer;
   readonly unlessSilent: UnlessSilent;
-  readonly tokens: Pick<TokenValidator, 'has'>;
+  readonly tokens: Pick<TokenValidator, 'aclsEnabled' | 'has'>;
   readonly refusesAmbiguity: boolean;
   readonly reportAmbiguity: ReportAmbiguity;
   readonly logger: Logger;

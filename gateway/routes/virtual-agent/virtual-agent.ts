@@ -8,6 +8,7 @@ import { CLIENT_ADDRESS_HEADER, derivedHeaders } from '../../http/headers.ts';
 import { headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
+import { unreachableAgents } from './agents.ts';
 import { claimCheckIds, guardNodeWrite } from './ambiguity.ts';
 import { createFanOut } from './fan-out.ts';
 import { bodyValue, goField } from './json-members.ts';
@@ -91,7 +92,14 @@ export function routingOf(method: string, path: string): readonly [routing: Rout
 
 function strategiesOf(router: Router): Readonly<Record<Routing, Strategy>> {
   const { clock, dispatch, poller, pool, sendTo, tokens, width, withKey } = router;
-  const fanOut = createFanOut(pool, sendTo, tokens, () => clock.monotonicMs(), width);
+  const fanOut = createFanOut(
+    pool,
+    sendTo,
+    tokens,
+    () => clock.monotonicMs(),
+    width,
+    () => (poller.isConsul() ? unreachableAgents(pool) : []),
+  );
   const nextHeartbeatId = heartbeatIds(router.random);
   return {
     'register-service': (call) => registerService(router, call),
@@ -144,7 +152,11 @@ function registerService(router: Router, call: Call): Promise<UpstreamResponse> 
     .map(({ check, serviceId }) => ({ id: fieldOf(check, 'CheckID'), serviceId }))
     .filter((claim) => claim.id !== '');
   const send = router.withKey((request) =>
-    register(router, { kind: 'service', id, request, warn, needs: needsLevel7 ? 7 : undefined }),
+    register(
+      router,
+      { kind: 'service', id, request, warn, needs: needsLevel7 ? 7 : undefined },
+      fieldOf(body, 'Address'),
+    ),
   );
   return claimCheckIds(router, call, claims, (request) =>
     send(floating({ ...request, headers: router.poller.named(request.headers) })),

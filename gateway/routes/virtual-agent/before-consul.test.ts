@@ -1,0 +1,133 @@
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { eventually } from '../../../shared/testing/eventually.ts';
+import type { GatewaySettings } from '../../settings.ts';
+import { FakePool } from '../../testing/fake-pool.ts';
+import { openTestApp, type TestApp } from '../../testing/harness.ts';
+
+let pool: FakePool;
+let gateway: TestApp;
+
+beforeEach(async () => {
+  pool = await FakePool.start(['s1'], ['c1', 'c2']);
+  pool.hasPoolRoute = false;
+});
+
+afterEach(async () => {
+  await gateway.stop();
+  await pool.stop();
+});
+
+async function open(changes: Partial<GatewaySettings> = {}): Promise<void> {
+  gateway = await openTestApp(pool, { nodes: pool.nodes.map(({ url }) => url), ...changes });
+}
+
+async function put(path: string, body: unknown = {}, headers = {}) {
+  const response = await gateway.app.request(`/v1/${path}`, {
+    method: 'PUT',
+    body: JSON.stringify(body),
+    headers,
+  });
+  return {
+    status: response.status,
+    text: await response.text(),
+    warning: response.headers.get('x-proconsul-warning'),
+  };
+}
+
+const give = (name: string, ID: string) => pool.node(name).services.set(ID, { ID, Service: 'web', Port: 0 });
+const untilDown = (count: number) =>
+  eventually(() => gateway.pool.nodes().filter(({ isAlive }) => !isAlive).length === count);
+const writes = () => pool.nodes.flatMap(({ requests }) => requests).filter((line) => line.startsWith('PUT'));
+
+test('the 503 is not retried, and no agent gets the deregistration', async () => {
+  await open();
+  await pool.kill('c2');
+  await untilDown(1);
+  expect(await put('agent/service/deregister/a')).toMatchObject({
+    status: 503,
+    text: expect.stringMatching(/c2 \(http/),
+  });
+  expect(writes()).toEqual([]);
+  expect(pool.node('c1').requests.filter((line) => line === 'GET /v1/agent/service/a')).toHaveLength(1);
+});
+
+test('a second URL of an agent that responds is not missing', async () => {
+  const alias = await pool.add('alias', 'client');
+  pool.override = (node, { url }, response) =>
+    node === alias && url === '/v1/agent/self' && !!response.end('{"Config":{"NodeName":"c1"}}');
+  await open();
+  await pool.kill('alias');
+  await untilDown(1);
+  expect((await put('agent/service/deregister/a')).status).toBe(200);
+  expect((await put('agent/service/deregister/a', {}, { 'X-Proconsul-Node': 'c1' })).status).toBe(200);
+});
+
+test('an agent that was ejected as slow is still asked', async () => {
+  await open({ pollMs: 60_000 });
+  give('c2', 'a');
+  Object.assign(gateway.pool.byName('c2'), {
+    circuit: { state: 'open', trips: 1, untilMs: Infinity, isSlow: true },
+  });
+  expect(await put('agent/service/deregister/a')).toMatchObject({ status: 200, warning: null });
+  expect(pool.node('c2').services.size).toBe(0);
+});
+
+test('an agent at its connection limit is not proposed for removal', async () => {
+  await open();
+  pool.override = ({ name }, { url = '' }, response) =>
+    name === 'c2' && url.startsWith('/v1/agent/service/') && !!response.writeHead(429).end();
+  const { status, text } = await put('agent/service/deregister/a');
+  expect([status, text.includes('-nodes')]).toEqual([503, false]);
+});
+
+test('a long list of agents fits into the warning', async () => {
+  const more = Array.from({ length: 20 }, (_, i) => `lost${i}`);
+  for (const name of more) await pool.add(name, 'client');
+  await open();
+  for (const name of more) await pool.kill(name);
+  await untilDown(more.length);
+  const { warning } = await put('agent/service/register', { Name: 'web', Address: 'a' });
+  expect(warning).toMatch(/^These agents were not asked.*: lost0 .* and 15 more$/);
+});
+
+describe('a service without an address', () => {
+  const advertise = (Addr: string) => {
+    pool.override = ({ name, role }, { url }, response) =>
+      url === '/v1/agent/self' &&
+      !!response.end(
+        JSON.stringify({ Config: { NodeName: name, Server: role === 'server' }, Member: { Addr } }),
+      );
+  };
+
+  test("gets Proconsul's warning if the gateway chooses its agent", async () => {
+    advertise('10.0.0.1');
+    await open();
+    give('c1', 'local');
+    const warningFor = async (body: object, headers = {}) =>
+      (await put('agent/service/register', body, headers)).warning;
+    expect(await warningFor({ Name: 'new' })).toBe(
+      'no address, so it resolves to whichever agent it is assigned to; set Address',
+    );
+    expect(await warningFor({ Name: 'lower-case', address: '10.0.0.5' })).toBeNull();
+    expect(await warningFor({ Name: 'web', ID: 'local' })).toBeNull();
+    expect(await warningFor({ Name: 'named' }, { 'X-Proconsul-Node': 'c1' })).toBeNull();
+    expect((await put('agent/check/register', { Name: 'c', TTL: '1m' })).warning).not.toContain('no address');
+  });
+
+  test('gets none if the agent is on loopback, as on Proconsul', async () => {
+    advertise('127.0.0.1');
+    await open();
+    expect((await put('agent/service/register', { Name: 'new' })).warning).toBeNull();
+  });
+});
+
+test('none of this applies to Proconsul agents that hide their pool', async () => {
+  Object.assign(pool, { hasPoolRoute: true, hidesPool: true });
+  pool.override = (_, { url }, response) => url === '/v1/session/create' && !!response.end('{}');
+  await open();
+  await pool.kill('c2');
+  await untilDown(1);
+  await eventually(() => gateway.poller.hasLeader());
+  for (const path of ['agent/service/register', 'agent/service/deregister/none', 'session/create'])
+    expect(await put(path, { Name: 'web' })).toMatchObject({ status: 200, warning: null });
+});
