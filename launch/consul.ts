@@ -14,7 +14,8 @@ export interface SecuritySettings {
 /** The policies of the tokens from `init`, which Consul's leader does not create by itself. */
 const RULES = {
   gateway: 'node_prefix "" { policy = "read" } agent_prefix "" { policy = "read" }',
-  discovery: 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }',
+  discovery:
+    'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } agent_prefix "" { policy = "read" }',
 };
 
 /** @returns 8 for Consul 1.8, and Infinity for a later major version */

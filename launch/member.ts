@@ -162,20 +162,20 @@ export class AgentMember extends Member {
 
 export class GatewayMember extends Member {
   readonly port: number;
-  readonly #env: Readonly<Record<string, string>>;
+  readonly env: Readonly<Record<string, string>>;
 
   constructor(name: string, launcher: Launcher, env: Readonly<Record<string, string>>) {
     super(name, launcher);
     this.port = Number(env.GATEWAY_LISTEN?.split(':').at(-1));
-    this.#env = env;
+    this.env = env;
   }
 
   get url(): string {
-    return `${this.#env.GATEWAY_TLS_CERT ? 'https' : 'http'}://${LOOPBACK}:${this.port}`;
+    return `${this.env.GATEWAY_TLS_CERT ? 'https' : 'http'}://${LOOPBACK}:${this.port}`;
   }
 
   protected command(build: Build, flags: readonly string[]) {
-    return { ...commandOf(build, 'gateway', flags), env: this.#env };
+    return { ...commandOf(build, 'gateway', flags), env: this.env };
   }
 
   /** Lets the gateway's first poll find the agents. */

@@ -33,7 +33,7 @@ jobs:
           echo "To repeat this run: PROCONSUL_SEED=$seed .ci/run all" | tee -a "$GITHUB_STEP_SUMMARY"
 
   linux:
-    name: ${{ matrix.suites }} ${{ matrix.shard }}
+    name: ${{ matrix.suites }} ${{ matrix.shard || matrix.consul }}
     needs: plan
     strategy:
       fail-fast: false
@@ -42,7 +42,8 @@ jobs:
           ${{ fromJSON(needs.plan.outputs.tier == 'default'
           && '[{"suites": "source test"}, {"suites": "faults"}, {"suites": "processes"}]'
           || '[{"suites": "source test go-client docs"}, {"suites": "faults"}, {"suites": "compute"}, {"suites": "sequences"},
-          {"suites": "processes", "shard": "1/3"}, {"suites": "processes", "shard": "2/3"}, {"suites": "processes", "shard": "3/3"}]') }}
+          {"suites": "processes", "shard": "1/3"}, {"suites": "processes", "shard": "2/3"}, {"suites": "processes", "shard": "3/3"},
+          {"suites": "consul", "consul": "1.16.4"}]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
@@ -61,6 +62,26 @@ jobs:
           path: .cache
           key: peers-${{ needs.plan.outputs.tier }}-${{ matrix.suites }}-${{ hashFiles('.ci/run', 'test/releases.ts', 'test/acceptance/programs/spring/**', 'test/go-client/**/go.sum') }}
           restore-keys: peers-${{ needs.plan.outputs.tier }}-${{ matrix.suites }}-
+      # The other jobs use Debian's Consul 1.8.
+      - name: Download Consul
+        if: matrix.consul
+        shell: bash
+        env:
+          VERSION: ${{ matrix.consul }}
+          # HashiCorp's release key, which signs the checksums.
+          FINGERPRINT: C874011F0AB405110D02105534365D9472D7468F
+        run: |
+          cd "$RUNNER_TEMP"
+          archive=consul_${VERSION}_linux_amd64.zip sums=consul_${VERSION}_SHA256SUMS
+          for file in "$archive" "$sums" "$sums.sig"; do
+            curl --fail --silent --show-error --retry 3 --remote-name "https://releases.hashicorp.com/consul/$VERSION/$file"
+          done
+          curl --fail --silent --show-error --retry 3 --location https://www.hashicorp.com/.well-known/pgp-key.txt | gpg --batch --import
+          gpg --batch --status-file signature --verify "$sums.sig" "$sums"
+          grep "^\[GNUPG:\] VALIDSIG .* $FINGERPRINT\$" signature
+          grep "  $archive\$" "$sums" | sha256sum --check --strict
+          unzip -q "$archive" consul -d peer
+          echo PROCONSUL_CONSUL=/opt/peer/consul >>"$GITHUB_ENV"
       # .ci/run needs Debian, and its tests create network namespaces and containers.
       # /tmp is a volume because those containers cannot stack overlayfs on overlayfs.
       # The Helm test creates its cgroup below the root, the only one that has both processes and controllers to pass on.
@@ -70,9 +91,10 @@ jobs:
           SUITES: ${{ needs.plan.outputs.tier }} ${{ matrix.suites }}
           SHARD: ${{ matrix.shard }}
         run: |
-          mkdir -p .cache
+          mkdir -p .cache "$RUNNER_TEMP/peer"
           docker run --rm --init --privileged --cgroupns host --env CI --env SUITES --env SHARD --env PROCONSUL_SEED --volume /tmp --tmpfs /run:exec \
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" \
+            --volume "$RUNNER_TEMP/peer:/opt/peer:ro" --env PROCONSUL_CONSUL \
             --volume "$PWD:/src" --workdir /src node:26-bookworm \
             sh -c 'git config --global safe.directory "*" && .ci/run $SUITES'
       # The container's root owns the files, and the cache action runs as the runner's user.

@@ -1,7 +1,7 @@
 /** Starts the gateway from the packed package, outside the checkout, on each runtime that it supports. */
 
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { build } from 'tsup';
 import { type LocalProcess, startProcess } from '../../launch/process.ts';
@@ -14,7 +14,9 @@ export interface Deployment {
   /** A project with the package installed. */
   readonly project: string;
   readonly port: number;
+  /** Several are separated by commas. */
   readonly agentUrl: string;
+  /** On workerd, the simulated edge uses the files in `GATEWAY_NODES_CA`, `_CERT` and `_KEY`. */
   readonly settings: Readonly<Record<string, string>>;
 }
 
@@ -26,25 +28,37 @@ export interface Runtime {
   start(deployment: Deployment): LocalProcess | Promise<LocalProcess>;
 }
 
-/** Only the simulated edge knows this name. */
-const TUNNEL_URL = 'https://agent.test';
+export const STANDALONE: Runtime = {
+  name: 'Node, standalone',
+  prefix: '',
+  dotSegments: ['.', '..', '%2e%2e'],
+  start: ({ project, port, agentUrl, settings }) =>
+    startProcess({
+      name: 'gateway',
+      args: [
+        join(project, 'node_modules/proconsul/dist/gateway/server.js'),
+        `-nodes=${agentUrl}`,
+        `-listen=127.0.0.1:${port}`,
+      ],
+      env: settings,
+    }),
+};
+
+export const FOUR_PROCESSES: Runtime = {
+  ...STANDALONE,
+  name: 'Node, standalone, four processes',
+  start: (deployment) =>
+    STANDALONE.start({ ...deployment, settings: { ...deployment.settings, GATEWAY_PROCESSES: '4' } }),
+};
+
+export const WORKER: Runtime = {
+  name: 'workerd, proconsul/worker',
+  prefix: '',
+  start: (deployment) => startWorkerd(deployment, "export { default } from 'proconsul/worker';"),
+};
 
 export const RUNTIMES: readonly Runtime[] = [
-  {
-    name: 'Node, standalone',
-    prefix: '',
-    dotSegments: ['.', '..', '%2e%2e'],
-    start: ({ project, port, agentUrl, settings }) =>
-      startProcess({
-        name: 'gateway',
-        args: [
-          join(project, 'node_modules/proconsul/dist/gateway/server.js'),
-          `-nodes=${agentUrl}`,
-          `-listen=127.0.0.1:${port}`,
-        ],
-        env: settings,
-      }),
-  },
+  STANDALONE,
   {
     name: 'Node, mounted',
     prefix: '/registry',
@@ -57,11 +71,7 @@ export const RUNTIMES: readonly Runtime[] = [
         "(await import('@hono/node-server')).serve({ ...listen, fetch: app.fetch })",
       ),
   },
-  {
-    name: 'workerd, proconsul/worker',
-    prefix: '',
-    start: (deployment) => startWorkerd(deployment, "export { default } from 'proconsul/worker';"),
-  },
+  WORKER,
   {
     name: 'workerd, mounted',
     prefix: '/registry',
@@ -119,7 +129,7 @@ export function hostApp(agentUrl: string, { settings }: Pick<Deployment, 'settin
   return `import { Hono } from 'hono';
 import { etag } from 'hono/etag';
 import { createGateway } from 'proconsul/gateway';
-const gateway = createGateway(${JSON.stringify({ nodes: [agentUrl], settings })});
+const gateway = createGateway(${JSON.stringify({ nodes: agentUrl.split(','), settings })});
 const app = new Hono();
 app.use('/registry/*', etag(), async (c, next) => {
   await next();
@@ -144,13 +154,17 @@ function startScript(
   return startProcess({ name: 'app', program, args: [...args, script], env });
 }
 
-/** Refuses IP addresses as Cloudflare does, and delays pool lookups so that clients can disconnect during them. */
+/**
+ * Refuses IP addresses as Cloudflare does, and delays pool lookups so that clients can disconnect during them. Only it knows
+ * the names `agent.test`, `agent1.test` and so on. Like a tunnel, it responds with 502 for an agent that is down.
+ */
 const EDGE = `export default {
-  async fetch(request, { agent }) {
+  async fetch(request, agents) {
     const { hostname, pathname } = new URL(request.url);
-    if (hostname !== 'agent.test') return new Response('error code: 1003', { status: 403 });
+    const agent = agents[/^(agent\\d*)\\.test$/.exec(hostname)?.[1]];
+    if (agent === undefined) return new Response('error code: 1003', { status: 403 });
     if (pathname.endsWith('/pool')) await scheduler.wait(20);
-    return agent.fetch(request);
+    return agent.fetch(request).catch(() => new Response('error code: 502', { status: 502 }));
   },
 };`;
 
@@ -160,8 +174,14 @@ async function startWorkerd(
 ): Promise<LocalProcess> {
   const folder = join(project, `worker-${port}`);
   await bundleWorker(folder, source);
-  const bindings = Object.entries({ GATEWAY_NODES: TUNNEL_URL, ...settings }).map(
-    ([name, text]) => `(name = "${name}", text = "${text}")`,
+  const agents = agentUrl.split(',').map((url, i) => ({ name: `agent${i || ''}`, url: new URL(url) }));
+  const GATEWAY_NODES = agents.map(({ name }) => `https://${name}.test`).join(',');
+  const bindings = Object.entries({ GATEWAY_NODES, ...settings })
+    .filter(([name]) => !name.startsWith('GATEWAY_NODES_'))
+    .map(([name, text]) => `(name = "${name}", text = "${text}")`);
+  const tunnels = agents.map(
+    ({ name, url }) =>
+      `(name = "${name}", external = (address = "${url.host}", ${protocolOf(url, settings)}))`,
   );
   const compatibility = 'compatibilityDate = "2026-06-01", compatibilityFlags = ["enable_request_signal"]';
   writeFileSync(
@@ -172,8 +192,9 @@ const config :Workerd.Config = (
     (name = "gateway", worker = (${compatibility}, globalOutbound = "edge",
       modules = [(name = "main", esModule = embed "main.js")], bindings = [${bindings.join(', ')}])),
     (name = "edge", worker = (${compatibility},
-      modules = [(name = "main", esModule = ${JSON.stringify(EDGE)})], bindings = [(name = "agent", service = "agent")])),
-    (name = "agent", external = (address = "${new URL(agentUrl).host}", http = ())),
+      modules = [(name = "main", esModule = ${JSON.stringify(EDGE)})],
+      bindings = [${agents.map(({ name }) => `(name = "${name}", service = "${name}")`).join(', ')}])),
+    ${tunnels.join(', ')},
   ],
   sockets = [(name = "http", address = "127.0.0.1:${port}", http = (), service = "gateway")],
 );`,
@@ -183,6 +204,13 @@ const config :Workerd.Config = (
     program: WORKERD,
     args: ['serve', join(folder, 'config.capnp')],
   });
+}
+
+function protocolOf({ protocol }: URL, settings: Deployment['settings']): string {
+  if (protocol === 'http:') return 'http = ()';
+  const pem = (file: string) => JSON.stringify(readFileSync(settings[`GATEWAY_NODES_${file}`] ?? '', 'utf8'));
+  const keypair = `(privateKey = ${pem('KEY')}, certificateChain = ${pem('CERT')})`;
+  return `https = (certificateHost = "localhost", tlsOptions = (trustedCertificates = [${pem('CA')}], keypair = ${keypair}))`;
 }
 
 /** Creates `folder` and bundles the module into its `main.js`. */

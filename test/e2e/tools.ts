@@ -52,12 +52,12 @@ function supportsDiscovery(program: string, config: string): boolean {
   }
 }
 
-/** Returns PROCONSUL_CONSUL or the Consul on PATH, provided that it has the given release. */
-export function findConsul(release = '1.8'): string | undefined {
+/** Returns PROCONSUL_CONSUL or the Consul on PATH. */
+export function findConsul(): string | undefined {
   const program = process.env.PROCONSUL_CONSUL ?? 'consul';
   const version = spawnSync(program, ['version'], { encoding: 'utf8' });
-  if (version.status === 0 && version.stdout.startsWith(`Consul v${release}`)) return program;
-  return missing(`a Consul ${release} (PROCONSUL_CONSUL)`);
+  if (version.status === 0 && version.stdout.startsWith('Consul v')) return program;
+  return missing('Consul (PROCONSUL_CONSUL)');
 }
 
 /** Returns the consul_exporter that `.ci/run` builds. */

@@ -16,7 +16,7 @@ import { http2, redirect, request, response, type Scenario, tlsHost } from './ch
 import { differences, sinceConsul116 } from './check-differences/listed.ts';
 import { startTargets, type Targets } from './check-differences/targets.ts';
 
-const consul = findConsul('1.');
+const consul = findConsul();
 
 interface Result {
   readonly Status: string;

@@ -23,7 +23,7 @@ import { startTestGateway } from '../../e2e/gateway-process.ts';
 import { findConsul } from '../../e2e/tools.ts';
 import { SEED } from '../../seed.ts';
 
-const consul = findConsul('1.');
+const consul = findConsul();
 const random = new SeededRandom(SEED);
 const between = (min: number, max: number) => min + randomInt(random, max - min + 1);
 

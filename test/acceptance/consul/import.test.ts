@@ -13,7 +13,7 @@ import { requestText } from '../../../shared/testing/request.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { findConsul } from '../../e2e/tools.ts';
 
-const consul = findConsul('1.');
+const consul = findConsul();
 const OLD_TOKEN = '11111111-1111-1111-1111-111111111111';
 const NEW_TOKEN = '33333333-1111-1111-1111-111111111111';
 const APP_TOKEN = '22222222-2222-2222-2222-222222222222';

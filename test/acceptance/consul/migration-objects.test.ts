@@ -16,7 +16,7 @@ import { releaseBuild } from '../../releases.ts';
 import { SEED } from '../../seed.ts';
 import { type Call, Editor, KINDS, objectsOf } from './migration-objects.ts';
 
-const consul = findConsul('1.');
+const consul = findConsul();
 const ROUNDS = 3;
 const OLD_TOKEN = '11111111-1111-1111-1111-111111111111';
 const NEW_TOKEN = '33333333-1111-1111-1111-111111111111';

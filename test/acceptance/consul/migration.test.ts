@@ -17,7 +17,7 @@ import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { documentedCommands } from '../../e2e/documented-commands.ts';
 import { canUseNamespaces, findConsul } from '../../e2e/tools.ts';
 
-const consul = findConsul('1.');
+const consul = findConsul();
 const [
   init,
   server,

@@ -202,7 +202,7 @@ const canInstall =
   hasTool('ssh-keygen') &&
   canUseNamespaces();
 
-const consul = canInstall ? findConsul('1.') : undefined;
+const consul = canInstall ? findConsul() : undefined;
 const debianName = (version: string) => `proconsul_${version}_${ARCH}.deb`;
 
 function memoized<T>(make: () => Promise<T>): () => Promise<T> {

@@ -20,7 +20,7 @@ import { TOKENS } from '../../secured-config.ts';
 useSecuredCluster();
 
 const ROOT = join(import.meta.dirname, '../../..');
-const consul = findConsul('1.');
+const consul = findConsul();
 const exporter = findConsulExporter();
 const prometheus = findPrometheus();
 const SHARED = new RegExp(

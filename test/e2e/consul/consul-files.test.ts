@@ -20,7 +20,7 @@ import { request } from '../../../shared/testing/request.ts';
 import { releaseBuild } from '../../releases.ts';
 import { findConsul } from '../tools.ts';
 
-const consul = findConsul('1.');
+const consul = findConsul();
 const Token = '22222222-2222-2222-2222-222222222222';
 const CLOSED = '127.0.0.1:1';
 const Interval = '1h';

@@ -15,7 +15,7 @@ import { ConsulRegistry, isSettled, type Outcome, Registry, type State } from '.
 import { type ApiRequest, type Step, stepGenerator } from './requests.ts';
 import { startTargets } from './targets.ts';
 
-const program = findConsul('1.');
+const program = findConsul();
 const STEPS = Number(process.env.PROCONSUL_STEPS ?? 150);
 const LIST: ApiRequest = { method: 'GET', path: 'agent/services' };
 

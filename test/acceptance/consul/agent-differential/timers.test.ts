@@ -12,7 +12,7 @@ import { compare, type Side } from '../../../sim/timers/comparison.ts';
 import { type HostState, sequences } from '../../../sim/timers/sequences.ts';
 import { startConsul } from './consul.ts';
 
-const program = findConsul('1.');
+const program = findConsul();
 const SEQUENCES = 60;
 
 test.runIf(program)(`instances fail and are removed when Consul's are (seed ${SEED})`, async () => {
