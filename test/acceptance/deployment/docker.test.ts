@@ -31,8 +31,9 @@ import { verifyShellClients } from '../../doctor-rule/shell.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
 import { DOCKER_PLUGINS, DockerDaemon } from '../../e2e/docker-daemon.ts';
 import { patternOf, withoutSpace } from '../../e2e/documented-commands.ts';
-import { canUseNamespaces, hasTool } from '../../e2e/tools.ts';
+import { canUseNamespaces, findConsul, hasTool } from '../../e2e/tools.ts';
 import { TIER } from '../../tier.ts';
+import { startReader } from '../consul/gateway/guide.ts';
 import * as steps from './compose-steps.ts';
 import * as guide from './guide.ts';
 
@@ -202,6 +203,14 @@ describe.runIf(canRun)('Docker', () => {
     expect(await counts()).toEqual({ containers: 10, networks: 1 });
     await run('sh', ['-c', steps.DOWN], { env });
     expect(await counts()).toEqual({ containers: 0, networks: 0 });
+  });
+
+  const consul = findConsul();
+  test.runIf(consul !== undefined)('the Compose example runs a gateway in front of Consul', async () => {
+    await docker('tag', 'proconsul:local', 'proconsul');
+    await using reader = await startReader(consul, network.hub, env);
+    for (const { commands, output, printed } of (await reader.follow('compose')).examples)
+      expect.soft(withoutSpace(printed), commands).toMatch(patternOf(output));
   });
 
   if (TIER === 'all')
