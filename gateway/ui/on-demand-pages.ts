@@ -2,10 +2,11 @@
 
 import { Dependents, ServiceConsumers } from './consumers/views.tsx';
 import { Access } from './pages/access.tsx';
-import { GatewayConditions } from './pages/cluster-gateways.tsx';
-import { ClusterLoadLists } from './pages/cluster-load.tsx';
+import { Cluster } from './pages/cluster.tsx';
 import { InstancesSection } from './pages/instances.tsx';
 import { KeyValue } from './pages/kv.tsx';
+import { NodePage } from './pages/node.tsx';
+import { Nodes } from './pages/nodes.tsx';
 import { Sessions } from './pages/sessions.tsx';
 import { Timeline } from './pages/timeline.tsx';
 
@@ -16,10 +17,11 @@ export const views = {
   Dependents,
   ServiceConsumers,
   Access,
-  ClusterLoadLists,
-  GatewayConditions,
+  Cluster,
   InstancesSection,
   KeyValue,
+  NodePage,
+  Nodes,
   Sessions,
   Timeline,
 };

@@ -2,9 +2,6 @@
 
 import type { ComponentType } from 'preact';
 import { onDemand } from './on-demand.tsx';
-import { Cluster } from './pages/cluster.tsx';
-import { NodePage } from './pages/node.tsx';
-import { Nodes } from './pages/nodes.tsx';
 import { Overview } from './pages/overview.tsx';
 import { Service } from './pages/service.tsx';
 import { Services } from './pages/services.tsx';
@@ -28,11 +25,11 @@ export const ROUTES: readonly Route[] = [
   { section: '', label: 'Overview', page: Overview },
   { section: 'services', label: 'Services', page: Services, item: Service },
   { section: 'instances', label: 'Instances', page: onDemand('InstancesSection') },
-  { section: 'nodes', label: 'Nodes', page: Nodes, item: NodePage },
+  { section: 'nodes', label: 'Nodes', page: onDemand('Nodes'), item: onDemand('NodePage') },
   { section: 'kv', label: 'Key/Value', page: onDemand('KeyValue'), hasPanes: true },
   { section: 'sessions', label: 'Sessions', page: onDemand('Sessions') },
   { section: 'timeline', label: 'Timeline', page: onDemand('Timeline') },
-  { section: 'cluster', label: 'Cluster', page: Cluster },
+  { section: 'cluster', label: 'Cluster', page: onDemand('Cluster') },
   { section: 'acls', label: 'Access', page: onDemand('Access'), needsAcls: true },
 ];
 

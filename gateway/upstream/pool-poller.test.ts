@@ -205,6 +205,27 @@ test('on Consul, uses the configured agents and finds the leader by address', as
   expect(pool.owners(0).map(({ url }) => url)).toEqual(['http://10.0.0.3']);
 });
 
+test('only a conclusive listing changes what the agents are known to run', async () => {
+  const status = (status: number) => ({ status, headers: [], body: new Uint8Array(0) });
+  const consul = (target: string) => (target === POOL_PATH ? status(404) : json('a:8300'));
+  let respond: (target: string) => UpstreamResponse | undefined;
+  const { clock, poller } = setUp((_, target) => respond(target));
+  for (const [next, expected] of [
+    [() => status(404), { product: 'unknown' }],
+    [(target: string) => (target === POOL_PATH ? json([]) : json('a:8300')), { product: 'proconsul' }],
+    [consul, { product: 'consul' }],
+    [() => status(403), { product: 'consul' }],
+    [() => json([entry('a', { isLeader: true, version: '0.5.1' })]), { product: 'proconsul', level: 5 }],
+    [() => status(404), { product: 'proconsul', level: 5 }],
+    [() => undefined, { product: 'proconsul', level: 5 }],
+  ]) {
+    respond = next;
+    await clock.advanceAsync(60_000);
+    await poller.refresh();
+    expect(poller.backend()).toEqual(expected);
+  }
+});
+
 test('listings are checked entry by entry', () => {
   expect(parsePool(undefined)).toBeUndefined();
   expect(parsePool({})).toBeUndefined();

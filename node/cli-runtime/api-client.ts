@@ -130,8 +130,9 @@ export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io:
     const backend = await probeBackend(probe).catch(() => undefined);
     const absence = absenceIn(backend ?? UNKNOWN_BACKEND, needed, status, reason);
     if (absence === undefined) return error;
-    // Other responses name what is missing, and on which agent.
-    const message = status === 404 ? `Unexpected response code: 404 (${absence})` : error.message;
+    // Proconsul's other responses name what is missing, and on which agent.
+    const isVague = status === 404 || (backend?.product === 'consul' && !reason.includes(absence));
+    const message = isVague ? `Unexpected response code: ${status} (${absence})` : error.message;
     return Object.assign(error, { absence, message });
   }
 

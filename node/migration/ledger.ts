@@ -39,12 +39,12 @@ export async function readMigration(client: ApiClient): Promise<Migration> {
   }
 }
 
-/** @throws Error if the agent or a server is too old for `import -mirror` */
-export async function requireMigrationSupport(client: ApiClient): Promise<void> {
+/** @throws Error that names `subject` if the cluster is Consul, or its agent or a server is too old */
+export async function requireMigrationSupport(client: ApiClient, subject = '-mirror'): Promise<void> {
   try {
     await client.get(MIGRATION_PATH);
   } catch (error) {
-    throw namingAbsence('-mirror', error);
+    throw namingAbsence(subject, error);
   }
 }
 

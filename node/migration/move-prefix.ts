@@ -8,7 +8,7 @@ import type { CliIo } from '../cli-runtime/io.ts';
 import { table } from '../cli-runtime/table.ts';
 import { cancelled, isMoving, requested } from './homes.ts';
 import { importerState } from './importer-state.ts';
-import { readMigration, updateMigration } from './ledger.ts';
+import { readMigration, requireMigrationSupport, updateMigration } from './ledger.ts';
 import { step, uninterruptible } from './move-step.ts';
 
 const POLL_MS = 250;
@@ -63,7 +63,7 @@ export async function movePrefix(
 /** @throws Error unless the importer is running and can copy */
 export async function liveMigration(client: ApiClient, io: CliIo): Promise<Migration> {
   const state = await importerState(client, io);
-  if (state === undefined) throw new Error(NO_MIRROR);
+  if (state === undefined) throw await noMirror(client);
   if (state.silentMs !== undefined)
     throw new Error(
       'The importer has stopped or cannot reach the new cluster: check its output, or start `proconsul import -apply -mirror` again',
@@ -74,7 +74,7 @@ export async function liveMigration(client: ApiClient, io: CliIo): Promise<Migra
 
 export async function statusText(client: ApiClient, io: CliIo): Promise<number> {
   const state = await importerState(client, io);
-  if (state === undefined) throw new Error(NO_MIRROR);
+  if (state === undefined) throw await noMirror(client);
   const { failure, migration, problems, silentMs } = state;
   const { Homes, LagMs, SeenMs, Source } = migration;
   const activity =
@@ -87,4 +87,10 @@ export async function statusText(client: ApiClient, io: CliIo): Promise<number> 
   io.out(table(['Prefix', 'Home'], ...Homes.map(({ Home, Prefix }) => [JSON.stringify(Prefix), Home])));
   for (const problem of problems) io.out(`${problem}\n`);
   return silentMs === undefined && migration.Problems.length === 0 ? 0 : 2;
+}
+
+/** @throws Error if the cluster cannot have a migration */
+async function noMirror(client: ApiClient): Promise<Error> {
+  await requireMigrationSupport(client, '`move`');
+  return new Error(NO_MIRROR);
 }

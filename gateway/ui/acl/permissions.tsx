@@ -56,6 +56,12 @@ export class Permissions {
     const queued = [...this.#queue];
     this.#queue.clear();
     if (this.#allowed.size > MAX_CACHED) this.#allowed.clear();
+    // Consul and early releases reject a whole batch that contains `write-any`.
+    const kinds = Map.groupBy(queued, ([key]) => key.includes('"Access":"write-any"'));
+    for (const checks of kinds.values()) await this.#send(checks);
+  }
+
+  async #send(queued: readonly (readonly [key: string, waiting: (() => void)[]])[]): Promise<void> {
     for (let at = 0; at < queued.length; at += MAX_BATCH) {
       const batch = queued.slice(at, at + MAX_BATCH);
       const wanted = batch.map(([key]): unknown => JSON.parse(key));

@@ -40,7 +40,7 @@ export function Causes(props: CausesProps) {
       <Unread
         of={{
           'removed services': props.outagesError,
-          'unresponsive nodes': missing(suspects),
+          'suspect nodes': missing(suspects),
           'outdated statuses': error,
         }}
       />

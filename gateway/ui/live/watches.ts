@@ -110,7 +110,8 @@ export function createWatches(send: CallApi, env: Env): Watches {
   });
 
   const watch: Scope['watch'] = <T>(...[request, read, onChange]: Parameters<typeof watch<T>>) => {
-    const key = request.path + queryText(request.query ?? {});
+    // A denial that one watch accepts as its result is none for another.
+    const key = `${request.acceptedStatus} ${request.path}${queryText(request.query ?? {})}`;
     const last = cache.get(key);
     const order = count++;
     const live: Watch<T> = watchLive<T>({

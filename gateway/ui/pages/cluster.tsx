@@ -17,11 +17,9 @@ import { Ago, Loaded, PageHead, StatusIcon } from '../components/parts.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import { capitalized, missing, Unread, unlessAbsent } from '../components/unread.tsx';
 import { hostPort, numbers, span } from '../format.ts';
-import { onDemand } from '../on-demand.tsx';
 import { useLive, useScope } from '../scope.ts';
-
-const Gateways = onDemand('GatewayConditions', false);
-const Load = onDemand('ClusterLoadLists', false);
+import { GatewayConditions } from './cluster-gateways.tsx';
+import { ClusterLoadLists } from './cluster-load.tsx';
 
 /** Replication progress is polled more often than other non-blocking endpoints. */
 const POLL_INTERVAL_MS = 2000;
@@ -65,9 +63,9 @@ export function Cluster() {
       <h2>Members</h2>
       <Members leader={leader?.name ?? ''} />
       <h2>Gateways</h2>
-      <Gateways ifDenied={<PermissionHint subject="the gateways" resource="operator" />} />
+      <GatewayConditions ifDenied={<PermissionHint subject="the gateways" resource="operator" />} />
       <h2>Load</h2>
-      <Load ifDenied={<PermissionHint subject="the busiest callers" resource="operator" />} />
+      <ClusterLoadLists ifDenied={<PermissionHint subject="the busiest callers" resource="operator" />} />
     </>
   );
 }

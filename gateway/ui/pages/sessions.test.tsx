@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ApiError } from '../api.ts';
+import { AbsenceError, ApiError } from '../api.ts';
 import { showPage } from '../testing/show-page.tsx';
 import { Sessions } from './sessions.tsx';
 
@@ -53,4 +53,29 @@ test('destroys a session only after its consequences are confirmed', async () =>
   await page.confirm();
   expect(page.calls[0]).toMatchObject({ method: 'PUT', path: '/v1/session/destroy/b2' });
   expect(page.text()).toContain('session:write');
+});
+
+test.each([
+  [new AbsenceError('not available with Consul'), 'Its locks: not available with Consul.'],
+  [new ApiError(403, 'Permission denied'), 'Its locks could not be read: permission denied.'],
+  [new ApiError(0, 'timed out'), 'Its locks could not be read: no response.'],
+])('never says that a session holds no key after %s', async (error, reason) => {
+  const page = await showPage(<Sessions />);
+  await page.respond('/v1/session/list', [session('b2', { Name: 'export', Behavior: 'delete' })]);
+  await page.respond('/v1/internal/ui/locks', []);
+  await page.fail('/v1/internal/ui/locks', error);
+  expect(page.text()).toContain('export unknown n1');
+  expect(page.text()).not.toContain('No keys');
+  await page.press('Release');
+  expect(page.journal).toEqual([
+    `Destroy export? ${reason} It may hold keys. This deletes them, with the stored values.`,
+  ]);
+});
+
+test('warns about the keys that ACLs hide', async () => {
+  const page = await showPage(<Sessions />);
+  await page.respond('/v1/session/list', [session('b2', { Behavior: 'delete' })]);
+  await page.respond('/v1/internal/ui/locks', [], { isPartial: true });
+  await page.press('Release');
+  expect(page.journal[0]).toContain('If it holds keys that your token cannot read, this deletes them');
 });

@@ -24,6 +24,7 @@ import {
 } from '../../../../shared/undo/plan.ts';
 import { parseKinds } from '../../../../shared/undo/selection.ts';
 import { isRestored } from '../../../../shared/undo/values.ts';
+import { readConsulSnapshot } from '../../../agent/offline/consul-snapshot.ts';
 import { readSnapshotObjects } from '../../../agent/offline/snapshot-file.ts';
 import { type ApiClient, PARALLEL_REQUESTS } from '../../../cli-runtime/api-client.ts';
 
@@ -44,8 +45,15 @@ export async function readSnapshotPlan(
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
     throw new Error(`${path} is a directory. Name one of the snapshot files in it.`);
   const objects = await readSnapshotObjects(path, { key, node, service, kinds: parseKinds(kind) }).catch(
-    (error: unknown) => {
-      throw new Error(`Error reading snapshot: ${messageOf(error)}`);
+    async (error: unknown) => {
+      const isOfConsul = await readConsulSnapshot(path, () => undefined).then(
+        () => true,
+        () => false,
+      );
+      const reason = isOfConsul
+        ? 'Consul made this file, and undo is not available with Consul'
+        : messageOf(error);
+      throw new Error(`Error reading snapshot: ${reason}`);
     },
   );
   const responses = new Map<string, Promise<unknown>>();
