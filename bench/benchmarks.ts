@@ -72,6 +72,13 @@ export const BENCHMARKS: readonly Benchmark[] = [
     summary: 'Fan-out of blocking queries and change streams',
     needs: 'Linux',
   },
+  {
+    name: 'failover',
+    file: 'raft/failover.ts',
+    minutes: 12,
+    summary: "Clients' pauses and errors when the leader fails",
+    needs: 'Linux; with Consul, nginx',
+  },
   { name: 'raft', file: 'raft/raft.ts', minutes: 2, summary: 'Writes and failover at the leader' },
   {
     name: 'registrations',
