@@ -14,8 +14,8 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import { startCluster } from '../../launch/local-cluster.ts';
-import { realEnv, sleep } from '../../shared/env.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
+import { runFor } from '../timing.ts';
 
 /** Above the 15 s after which agents and gateways send a TCP keep-alive probe. */
 const FORGET_AFTER_S = 20;
@@ -94,16 +94,16 @@ async function run(): Promise<Record<string, string>> {
   const control = await openControl();
   watches.set('control', control.received.catch(String));
 
-  await sleep(realEnv.clock, (FORGET_AFTER_S + 5) * 1000);
+  await runFor((FORGET_AFTER_S + 5) * 1000);
   control.send();
   await cluster.call(agent, 'kv/watched', 'new');
-  const nothing = sleep(realEnv.clock, ARRIVAL_MS).then(() => 'nothing');
+  const nothing = runFor(ARRIVAL_MS).then(() => 'nothing');
   const results: Record<string, string> = {};
   // The control comes last, and has had as much time as the slowest watch.
   for (const [name, watch] of watches)
     results[name] = await Promise.race([
       watch,
-      name === 'control' ? sleep(realEnv.clock, 1000).then(() => 'nothing') : nothing,
+      name === 'control' ? runFor(1000).then(() => 'nothing') : nothing,
     ]);
   return results;
 }
