@@ -679,7 +679,8 @@ severity. It exits with 0 if there are no findings and with 1 otherwise. Use \`-
 
 With ACLs enabled, the token needs \`agent:read\`, \`node:read\` and \`operator:read\`. The report says \`All is well\` only if it
 covers every agent and gateway. Otherwise it says \`No findings\` and lists the others as not checked, which does not change the exit
-status. Run the command at those as well.
+status. Run the command at those as well. Checks that Consul or an older release does not support are listed in the same way.
+Consul before 1.12 cannot be examined.
 
 Gateways report to the leader every 10 s and when they shut down, which needs \`session "gateway"\` write in \`GATEWAY_TOKEN\`.
 
