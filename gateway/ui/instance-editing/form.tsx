@@ -84,7 +84,10 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
       : definitionOfRow(row, cloneOf(weighted, id));
     const problem = definitionProblem(definition);
     if (problem !== undefined) throw new Error(problem);
-    await register(send, definition, current);
+    await register(send, definition, current).catch((error: unknown) => {
+      setInDoubt(error instanceof ApiError && isOutcomeUnknown(error.status, error.message));
+      throw error;
+    });
     announce(`Saved ${id}`);
     go(listUrl(row.name));
   };
@@ -98,10 +101,7 @@ export function InstanceForm({ template, editing }: InstanceFormProps) {
     setInDoubt(false);
     if (found.length > 0) return;
     setSaving(true);
-    await save().catch((error) => {
-      setInDoubt(error instanceof ApiError && isOutcomeUnknown(error.status, error.message));
-      setProblems([{ column: '', message: messageOf(error) }]);
-    });
+    await save().catch((error) => setProblems([{ column: '', message: messageOf(error) }]));
     setSaving(false);
   };
   const rebase = (theirs: ServiceDefinition, mine: Row): void => {
