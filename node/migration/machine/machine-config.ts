@@ -55,7 +55,7 @@ const PATH_KEYS = SETTING_LEAVES.map(({ key }) => key).filter((key) =>
   /^(?:tls\.\w+\.)?(?:ca_file|ca_path|cert_file|key_file)$|^ui_config\.dir$/.test(key),
 );
 /** Some releases of Consul report another default for these, which a client agent treats in the same way. */
-const OTHER_DEFAULTS = ['connect.enabled', 'limits.rpc_rate'];
+const OTHER_DEFAULTS = ['connect.enabled', 'limits.rpc_rate', 'server_rejoin_age_max'];
 
 /**
  * @param running the `DebugConfig` of the running Consul agent

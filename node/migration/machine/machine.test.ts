@@ -85,6 +85,7 @@ describe('the configuration', () => {
       ...identity,
       ...{ DNSRecursors: ['192.0.2.2'], DNSAltDomain: 'Corp', Logging: { LogLevel: 'err' } },
       ...{ NodeMeta: { key: 'hidden' }, AllowWriteHTTPFrom: ['10.0.0.0/8'], RPCRateLimit: Number.MAX_VALUE },
+      ServerRejoinAgeMax: '168h0m0s',
       ...{ ConnectEnabled: false, SessionTTLMin: '0s', HTTPMaxHeaderBytes: 0 },
     };
     expect(configForProconsul(paths(), running, line).losses).toEqual(new Map());
