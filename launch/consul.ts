@@ -62,12 +62,13 @@ export async function createConsulTokens(
 ): Promise<void> {
   const call = <T>(path: string, body?: object) =>
     requestJson<T>(`${urls[0]}/v1/acl/${path}`, { token, ...(body && { body }) });
-  for (const Name of ['gateway', 'discovery'] as const) {
-    const SecretID = secrets[Name];
+  for (const kind of ['gateway', 'discovery'] as const) {
+    // A migration copies the policy into a cluster that has those of `init`.
+    const [Name, SecretID] = [`consul-${kind}`, secrets[kind]];
     // Consul 1.8 refuses policies until its servers have left legacy ACL mode.
     const policies = await eventually(() => call<{ Name: string }[]>('policies'), 'ACLs to be ready');
     if (policies.some((policy) => policy.Name === Name)) continue;
-    await eventually(() => call('policy', { Name, Rules: RULES[Name] }), `the policy ${Name}`);
+    await eventually(() => call('policy', { Name, Rules: RULES[kind] }), `the policy ${Name}`);
     await call('token', { SecretID, Policies: [{ Name }] });
     for (const url of urls)
       await eventually(

@@ -242,7 +242,7 @@ describe.runIf(consul !== undefined)('a Consul server and a Proconsul server, bo
 
     test.each([[[]], [['-apply']]])('%j refuses a target without the migration API', async (flags) => {
       const args = ['import', '-mirror', ...flags, `-old-token=${NEW_TOKEN}`, present.url];
-      expect(await command(args, old.url, OLD_TOKEN)).toContain('Proconsul 0.4.0 or later');
+      expect(await command(args, old.url, OLD_TOKEN)).toContain('not available with Consul');
     });
 
     test('fails if a restored snapshot predates the migration', async () => {

@@ -1,10 +1,11 @@
-/** Runs Consul 1.8 and Proconsul in one gossip pool, and the Consul CLI against Proconsul's API. */
+/** Runs Consul and Proconsul in one gossip pool, and the Consul CLI against Proconsul's API. */
 
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { consulMinorVersion } from '../../../launch/consul.ts';
 import { AGENT_PROGRAM, type AgentPorts, fetchJson, freePorts, portFlags } from '../../../launch/programs.ts';
 import type { Member } from '../../../shared/model/agent.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
@@ -12,6 +13,7 @@ import { eventually } from '../../../shared/testing/eventually.ts';
 import { findConsul } from '../tools.ts';
 
 const consul = findConsul();
+const OFFLINE = 'disable_update_check = true';
 
 interface Started {
   readonly url: string;
@@ -30,7 +32,15 @@ function startAgent(
   const [file = '', ...before] = program;
   const child = spawn(
     file,
-    [...before, 'agent', `-node=${name}`, `-data-dir=${dataDir}`, ...portFlags(ports), ...extra],
+    [
+      ...before,
+      'agent',
+      `-node=${name}`,
+      `-data-dir=${dataDir}`,
+      `-hcl=${OFFLINE}`,
+      ...portFlags(ports),
+      ...extra,
+    ],
     { stdio: 'ignore' },
   );
   const exited = new Promise((resolve) => child.once('exit', resolve));
@@ -94,7 +104,8 @@ describe.runIf(consul !== undefined)('a Proconsul server and a Consul client', (
       });
     const members = run('members')
       .split('\n')
-      .map((line) => line.split(/ {2,}/));
+      // Since 1.11 the eighth of nine columns is the partition.
+      .map((line) => line.split(/ {2,}/).toSpliced(7, consulMinorVersion(consul) >= 11 ? 1 : 0));
     expect(members[0]).toEqual(['Node', 'Address', 'Status', 'Type', 'Build', 'Protocol', 'DC', 'Segment']);
     expect(members[1]).toEqual([
       'ours',
@@ -112,8 +123,9 @@ describe.runIf(consul !== undefined)('a Proconsul server and a Consul client', (
       'alive',
       'client',
     ]);
+    // Later releases add the commit index and the distance from the leader.
     expect(run('operator', 'raft', 'list-peers').split('\n')[1]).toMatch(
-      /^ours +[0-9a-f-]{36} +127\.0\.0\.1:\d+ +leader +true +3$/,
+      /^ours +[0-9a-f-]{36} +127\.0\.0\.1:\d+ +leader +true +3( +\d+ +-)?$/,
     );
     expect(run('kv', 'put', 'a/b', 'hello')).toBe('Success! Data written to: a/b\n');
     expect(run('kv', 'get', 'a/b')).toBe('hello\n');
