@@ -180,3 +180,20 @@ test('a transfer that times out after the target was told to campaign has an unk
   await cluster.until('the target leads', () => cluster.leader() === others[0]);
   expect(error).toMatchObject({ message: 'leadership transfer timeout', applied: 'unknown' });
 });
+
+test.each([
+  ['hangs', (disk) => disk.stick(), false],
+  ['is full', (disk) => disk.fillUpAfter(0), false],
+  ['is slow, and which then dies', (disk) => disk.delaySyncs([1000, 1000]), true],
+])('a transfer to a server whose disk %s blocks writes for one election timeout', async (_, harm, dies) => {
+  const { cluster, node, others } = await started(1);
+  harm(others[0].disk);
+  await write(cluster, 3000);
+  const transfer = node.transferLeadership(others[0].peer.id).catch((thrown) => thrown);
+  if (dies) cluster.crash(others[0]);
+  expect(await cluster.settled(transfer, 1000)).toMatchObject({
+    message: 'leadership transfer timeout',
+    applied: 'no',
+  });
+  await cluster.propose(node, 'after');
+});

@@ -175,7 +175,7 @@ export class ServerLifecycle {
 
   /**
    * Transfers leadership before stopping, to avoid a failover delay and interrupted writes. Takes at most one
-   * election timeout.
+   * election timeout, or 6 s more if the successor's disk is slow.
    */
   async #handOver(): Promise<void> {
     const raft = this.#running?.core.raft;

@@ -9,7 +9,13 @@ import { broadcastHeartbeat } from './replicate.ts';
 import { becomeFollower } from './roles.ts';
 import type { CoreState, Leadership } from './state.ts';
 import { handOverIfUnfit, isUnfitToLead } from './storage-health.ts';
-import { abortTransfer, bestSuccessor, sendTimeoutNow, transferIfCaughtUp } from './transfer.ts';
+import {
+  abortTransfer,
+  bestSuccessor,
+  isTransferOverdue,
+  sendTimeoutNow,
+  transferIfCaughtUp,
+} from './transfer.ts';
 
 export function onAppendReply(state: CoreState, from: NodeId, reply: AppendReply): void {
   const { leadership } = state;
@@ -165,7 +171,7 @@ export function tickLeader(state: CoreState, leadership: Leadership): void {
     state.lastLeaderContactMs = contact;
     return;
   }
-  if (leadership.transfer !== undefined && state.nowMs >= leadership.transfer.deadlineMs) {
+  if (isTransferOverdue(state, leadership)) {
     abortTransfer(state, leadership);
     // The followers then hold an election.
     if (isUnfitToLead(state, leadership)) becomeFollower(state, state.term, undefined);

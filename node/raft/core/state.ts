@@ -59,7 +59,14 @@ export interface Leadership {
   confirmingReads: ReadRound[];
   uncommittedBytes: number;
   lastAppend: CachedAppend | undefined;
-  transfer: { readonly to: NodeId; readonly deadlineMs: number; isTimeoutNowSent: boolean } | undefined;
+  transfer:
+    | {
+        readonly to: NodeId;
+        readonly startedAtMs: number;
+        readonly deadlineMs: number;
+        isTimeoutNowSent: boolean;
+      }
+    | undefined;
   /**
    * After aborted transfers, suspends the lease until each target acknowledges its round (see transfer.ts).
    */

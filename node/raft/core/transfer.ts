@@ -6,10 +6,12 @@ import { type CoreState, type Leadership, send } from './state.ts';
 
 /** A slow target must store two batches and its vote, at up to 2 s each. */
 const SLOW_TARGET_MS = 6000;
+/** A target that stores nothing for this long is hung or full rather than slow. */
+const STALLED_TARGET_MS = 2500;
 
 /**
  * Starts a transfer. Proposals are rejected until it completes or is aborted after one election timeout, or later if
- * the target is slow and this server can wait.
+ * the target is slow but advancing, and this server can wait.
  *
  * @returns an error message, or undefined if the transfer is in progress
  */
@@ -30,6 +32,7 @@ export function startTransfer(
   const extraMs = isFit && leadership.progress.get(target)?.pace(state.nowMs) === 'slow' ? SLOW_TARGET_MS : 0;
   leadership.transfer = {
     to: target,
+    startedAtMs: state.nowMs,
     deadlineMs: state.nowMs + state.options.timing.electionMs + extraMs,
     isTimeoutNowSent: false,
   };
@@ -48,6 +51,18 @@ export function transferIfCaughtUp(state: CoreState): void {
 
 export function sendTimeoutNow(state: CoreState, leadership: Leadership, to: NodeId): void {
   send(state, to, { kind: 'timeout-now', term: state.term, round: leadership.round });
+}
+
+/** Whether to abort the transfer. Writes wait for it, so a target that has stalled or disconnected gets no extra time. */
+export function isTransferOverdue({ nowMs, options }: CoreState, leadership: Leadership): boolean {
+  const { transfer } = leadership;
+  if (transfer === undefined || nowMs < transfer.startedAtMs + options.timing.electionMs) return false;
+  const progress = leadership.progress.get(transfer.to);
+  if (nowMs >= transfer.deadlineMs || progress?.state !== 'replicate') return true;
+  const { inflightCount, lastProgressAtMs } = progress;
+  const waitingSinceMs =
+    inflightCount > 0 ? lastProgressAtMs : Math.max(lastProgressAtMs, transfer.startedAtMs);
+  return nowMs - waitingSinceMs >= STALLED_TARGET_MS;
 }
 
 /**
