@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { TOO_MANY_CONNECTIONS } from '../http/connection-limit.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { createClient, type RegisterOptions } from './client.ts';
 import { abortable } from './resource.ts';
@@ -235,9 +236,12 @@ test.each([
   expect(await outcome).toBe(expected);
 });
 
-test('a deregistration waits for a full proxy', async () => {
+test.each([
+  ['a full proxy', CLOSED],
+  ['an agent at its connection limit', { status: 429, body: TOO_MANY_CONNECTIONS }],
+])('a deregistration waits for %s', async (_, refusal) => {
   const { env, errors, registration, server } = await registered();
-  server.continueWith(CLOSED, HEALTHY);
+  server.continueWith(refusal, HEALTHY);
   await Promise.all([registration.close(), elapse(env, 1000)]);
   expect(errors).toEqual([]);
 });

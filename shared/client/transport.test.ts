@@ -1,5 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { sleep } from '../env.ts';
+import { TOO_MANY_CONNECTIONS } from '../http/connection-limit.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { createClient, RegistryUnavailableError, RequestError } from './client.ts';
 import { elapse, fakeServer } from './testing/fake-server.ts';
@@ -26,6 +27,9 @@ describe('with several addresses', () => {
     ['GET', { status: 500, body: 'No cluster leader' }, 'ab b'],
     ['GET', { status: 500, body: 'invalid filter' }, 'a a'],
     ['GET', { status: 403 }, 'a a'],
+    ['GET', { status: 429, body: TOO_MANY_CONNECTIONS }, 'ab b'],
+    ['GET', { status: 429, body: 'rate limit exceeded' }, 'a a'],
+    ['PUT', { status: 429, body: TOO_MANY_CONNECTIONS }, 'a b'],
     ['PUT', REFUSED, 'ab b'],
     ['PUT', RESET, 'a b'],
     ['PUT', { hangs: true }, 'a b'],

@@ -3,6 +3,7 @@
 import type { Clock } from '../env.ts';
 import { JsonBatches, LONG_JSON_BYTES } from '../formats/json-batches.ts';
 import { parseUint64Json } from '../formats/uint64-json.ts';
+import { TOO_MANY_CONNECTIONS } from '../http/connection-limit.ts';
 import { knownLeaderOf } from '../http/known-leader.ts';
 import { isTimeout, isUnsent, RegistryUnavailableError, shareIdentity } from './errors.ts';
 import { abortable, withTimeout } from './resource.ts';
@@ -153,7 +154,17 @@ export function createTransport(settings: TransportOptions): Transport {
   };
 }
 
+/** Whether an agent has refused the connection at its per-address limit. Agents up to 0.8.0 reset it instead. */
+export function isConnectionLimit(error: unknown): boolean {
+  return (
+    error instanceof RequestError &&
+    error.status === 429 &&
+    error.reason.startsWith(TOO_MANY_CONNECTIONS.trimEnd())
+  );
+}
+
 function isUnavailable(error: unknown): boolean {
+  if (isConnectionLimit(error)) return true;
   return error instanceof RequestError
     ? error.status > 501 || (error.status === 500 && NO_LEADER.test(error.reason))
     : error instanceof RegistryUnavailableError;

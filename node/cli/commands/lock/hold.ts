@@ -6,7 +6,12 @@
 import type { Backoff } from '../../../../shared/async/backoff.ts';
 import { runBlockingLoop } from '../../../../shared/async/blocking-loop.ts';
 import { prefixPath, readEntries } from '../../../../shared/client/kv.ts';
-import { type Answer, type ReadOptions, RequestError } from '../../../../shared/client/transport.ts';
+import {
+  type Answer,
+  isConnectionLimit,
+  type ReadOptions,
+  RequestError,
+} from '../../../../shared/client/transport.ts';
 import { pause } from '../../../../shared/env.ts';
 import { withErrorPrefix } from '../../../../shared/errors.ts';
 import type { KvEntry } from '../../../../shared/model/kv.ts';
@@ -106,7 +111,9 @@ export async function acquireLock(
           return { index: index < sentIndex ? undefined : index };
         },
         onFailure(error, _delayMs, failures) {
-          const isTransient = error instanceof RequestError && (error.status === 0 || error.status === 500);
+          const isTransient =
+            isConnectionLimit(error) ||
+            (error instanceof RequestError && (error.status === 0 || error.status === 500));
           if (!isTransient || failures > options.monitorRetries) lost.abort();
         },
       },

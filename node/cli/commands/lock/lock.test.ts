@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LOCK_FLAGS, SEMAPHORE_FLAGS } from '../../../../shared/catalog/lock-flags.ts';
+import { TOO_MANY_CONNECTIONS } from '../../../../shared/http/connection-limit.ts';
 import { isPosix } from '../../../../shared/testing/platform.ts';
 import { simulatedEnv } from '../../../../shared/testing/simulated-env.ts';
 import { type FakeAgent, startFakeAgent } from '../../testing/fake-agent.ts';
@@ -140,9 +141,10 @@ test.runIf(isPosix)('terminates the child when the lock is lost', async () => {
 });
 
 test.runIf(isPosix).each([
-  [500, 2],
-  [403, 1],
-])('with -monitor-retry=1, status %i loses the lock after %i attempts', async (status, attempts) => {
+  [500, 2, 'failed'],
+  [403, 1, 'failed'],
+  [429, 2, TOO_MANY_CONNECTIONS],
+])('with -monitor-retry=1, status %i loses the lock after %i attempts', async (status, attempts, body) => {
   let failures = 0;
   await agent.close();
   agent = await startFakeAgent({
@@ -150,7 +152,7 @@ test.runIf(isPosix).each([
     'GET /v1/kv/*': (request) => {
       if (!request.query.has('consistent')) return kv.routes['GET /v1/kv/*'](request);
       failures++;
-      return { status, body: 'failed' };
+      return { status, body };
     },
   });
   const { out } = await runCli(['lock', '-verbose', '-monitor-retry=1', 'app', 'exec sleep 60'], agent);
