@@ -13,6 +13,11 @@ export interface GatewayOptions {
   readonly nodes: readonly string[];
   /** ACL token for the gateway's own requests, such as pool discovery. Never used on behalf of a client. */
   readonly token?: string | undefined;
+  /**
+   * Carries every request to an agent, such as `(url, init) => env.AGENTS.fetch(url, init)` for a Worker's VPC binding. It
+   * must honour `init`, which forbids following redirects. Default: the runtime's own connections.
+   */
+  readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
   /** Whether to serve the web UI at `/ui/`. Default: true. */
   readonly ui?: boolean | undefined;
   /** Threshold of the log, which goes to the console. Default: `info`. */

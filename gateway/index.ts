@@ -16,5 +16,5 @@ export type { Gateway, GatewayOptions };
  */
 export function createGateway(options: GatewayOptions): Gateway {
   const variables = variablesOf(options, ['all']);
-  return embedGateway(webRuntime(variables), variables);
+  return embedGateway(webRuntime(variables, options.fetch), variables);
 }

@@ -2,19 +2,13 @@
 
 import { DNS_SETTINGS } from '../shared/dns/config.ts';
 import { leavesOf, readTree, valueIn } from '../shared/model/read-tree.ts';
-import { type GatewaySettings, givenSettings, type Scope, type Variables } from './settings.ts';
+import { type GatewaySettings, givenSettings, SCOPE_LIMITS, type Variables } from './settings.ts';
 
 /** `worker` is `proconsul/worker`, and `workers library` is `createGateway` on the same platform. */
 export type Deployment = 'standalone' | 'library' | 'workers library' | 'worker';
 
 /** @returns why a setting has no effect, or false if it has one */
 type Obstacle = (settings: GatewaySettings, deployment: Deployment) => string | false;
-
-const SCOPES: Readonly<Record<Scope, string | false>> = {
-  all: false,
-  node: 'it applies only on Node.js',
-  server: 'it applies only to the standalone gateway',
-};
 
 const needsSharedWork: Obstacle = (_, deployment) =>
   deployment.startsWith('worker') && 'on Workers, requests share no connections or pending reads';
@@ -72,7 +66,8 @@ export function settingWarnings(
     reason ? [`${name} has no effect: ${reason}`] : [];
   return givenSettings(variables, args).flatMap(({ key, scope, source, value }) => {
     // The library refuses a setting outside its scope.
-    const reason = (deployment === 'worker' && SCOPES[scope]) || OBSTACLES[key]?.(settings, deployment);
+    const isOutOfScope = scope !== 'all' && (scope === 'worker') !== (deployment === 'worker');
+    const reason = isOutOfScope ? `it ${SCOPE_LIMITS[scope]}` : OBSTACLES[key]?.(settings, deployment);
     if (key !== 'dns') return warning(source, reason);
     const { tree } = readTree(DNS_SETTINGS, JSON.parse(value));
     return leavesOf(DNS_SETTINGS)

@@ -32,8 +32,14 @@ export class SettingsError extends Error {
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
-/** Where a setting applies: everywhere, on Node (standalone or as a library), or only in the standalone gateway. */
-export type Scope = 'all' | 'node' | 'server';
+/** Where a setting applies: everywhere, on Node (standalone or as a library), or only in the standalone gateway or the packaged Worker. */
+export type Scope = 'all' | 'node' | 'server' | 'worker';
+
+export const SCOPE_LIMITS: Readonly<Record<Exclude<Scope, 'all'>, string>> = {
+  node: 'applies only on Node.js',
+  server: 'applies only to the standalone gateway',
+  worker: 'applies only to proconsul/worker',
+};
 
 interface Definition<T> {
   /** Shown by `-help` and in the documentation. */
@@ -57,7 +63,7 @@ export interface Setting<T = unknown> extends Definition<T> {
 function setting<T>(variable: string, definition: Definition<T>): Setting<T> {
   const variables = definition.alias === undefined ? [variable] : [variable, definition.alias];
   const flags = variables
-    .filter((name) => name.startsWith('GATEWAY_'))
+    .filter((name) => name.startsWith('GATEWAY_') && definition.scope !== 'worker')
     .map((name) => name.slice('GATEWAY'.length).toLowerCase().replaceAll('_', '-'));
   return { ...definition, variables, flags };
 }
@@ -126,6 +132,11 @@ const SETTINGS = {
     type: flag,
     default: 'false',
     scope: 'node',
+  }),
+  vpcBinding: setting('GATEWAY_VPC_BINDING', {
+    help: 'On Workers, the name of the VPC Network binding that carries all requests to agents. The Worker responds with 500 if it is missing.',
+    type: text,
+    scope: 'worker',
   }),
   redisUrl: setting('REDIS_URL', {
     help: 'Redis URL for sharing rate limits and stale-if-error responses between gateways.',
@@ -428,10 +439,9 @@ export function describeSettings(): string {
 export function requireSupported(variable: string, scopes: readonly Scope[]): void {
   const found = ALL_SETTINGS.find(({ variables }) => variables.includes(variable));
   if (found === undefined) throw new SettingsError(`Unknown setting "${variable}".`);
-  if (scopes.includes(found.scope ?? 'all')) return;
-  throw new SettingsError(
-    `${variable} applies only ${found.scope === 'node' ? 'on Node.js' : 'to the standalone gateway'}.`,
-  );
+  const { scope = 'all' } = found;
+  if (scope !== 'all' && !scopes.includes(scope))
+    throw new SettingsError(`${variable} ${SCOPE_LIMITS[scope]}.`);
 }
 
 /**

@@ -69,11 +69,15 @@ export function variablesOf(options: GatewayOptions, scopes: readonly Scope[]): 
     throw new SettingsError(
       "createGateway needs at least one agent, as in { nodes: ['http://127.0.0.1:8500'] }.",
     );
-  const { nodes, token, ui, logLevel, settings = {}, ...rest } = options;
+  const { nodes, token, fetch, ui, logLevel, settings = {}, ...rest } = options;
   const [unknown] = Object.keys(rest);
   if (unknown !== undefined)
     throw new SettingsError(
-      `Unknown option "${unknown}". The options are nodes, token, ui, logLevel and settings.`,
+      `Unknown option "${unknown}". The options are nodes, token, fetch, ui, logLevel and settings.`,
+    );
+  if (fetch !== undefined && typeof fetch !== 'function')
+    throw new SettingsError(
+      'The option "fetch" must be a function, such as (url, init) => env.AGENTS.fetch(url, init).',
     );
   const named = {
     GATEWAY_NODES: nodes.join(','),

@@ -1,9 +1,11 @@
-/** The runtime for Workers, Bun and Deno, which reach the agents with `fetch`. */
+/** The runtime that reaches the agents with `fetch`: on Workers, Bun and Deno, and wherever the application provides one. */
 
 import { getRuntimeKey } from 'hono/adapter';
 import { parseIp } from '../../shared/formats/ip.ts';
+import type { GatewayOptions } from '../api.ts';
 import type { Runtime } from '../services.ts';
 import { parseSettings, type Variables } from '../settings.ts';
+import { agentsOnly } from '../upstream/agents-only.ts';
 import { createFetchTransport } from '../upstream/fetch-transport.ts';
 import { embeddedRuntime } from './embedded.ts';
 
@@ -15,19 +17,24 @@ const WORKERS_UPLOAD_BUDGET_BYTES = 32 * 1024 * 1024;
 const WORKERS_CONCURRENCY = 6;
 const BUN_CONCURRENCY = 256;
 
-/** @throws SettingsError */
-export function webRuntime(variables: Variables): Runtime {
+/**
+ * @param fetch replaces the global one for requests to agents
+ * @throws SettingsError
+ */
+export function webRuntime(variables: Variables, fetch?: GatewayOptions['fetch']): Runtime {
   const isLongRunning = ['bun', 'deno', 'node'].includes(getRuntimeKey());
   const settings = parseSettings(variables, [], isLongRunning ? DEFAULTS : workersDefaults(variables));
   const runtime = embeddedRuntime(settings);
+  const transport = createFetchTransport({
+    ...settings,
+    fetch,
+    clock: runtime.env.clock,
+    maxConcurrency: isLongRunning ? bunConcurrency() : WORKERS_CONCURRENCY,
+  });
   return {
     ...runtime,
     isLongRunning,
-    transport: createFetchTransport({
-      ...settings,
-      clock: runtime.env.clock,
-      maxConcurrency: isLongRunning ? bunConcurrency() : WORKERS_CONCURRENCY,
-    }),
+    transport: fetch === undefined ? transport : agentsOnly(transport, settings.nodes),
   };
 }
 
@@ -42,7 +49,7 @@ function bunConcurrency(): number | undefined {
     : BUN_CONCURRENCY;
 }
 
-/** Agents advertise IP addresses, which Cloudflare does not fetch. Only a self-hosted workerd is configured with them. */
+/** Agents advertise IP addresses. A Worker that is given host names either cannot fetch those, or lacks certificates for them. */
 function workersDefaults(variables: Variables): Variables {
   const isIp = (url: string) => parseIp(new URL(url).hostname.replace(/^\[|\]$/g, '')) !== undefined;
   return {

@@ -1,6 +1,7 @@
 /** `/ready` and `/metrics`. */
 
 import type { Handler } from 'hono';
+import { BINDING_ERROR } from '../../shared/http/binding-errors.ts';
 import {
   CERTIFICATE_ERROR_HEADER,
   DISCOVERY_HEADER,
@@ -48,17 +49,29 @@ export function ready(services: Dependencies): Handler {
     c.header(TIME_HEADER, String(Math.floor(clock.nowMs())));
     if (isReady) return c.text('ready\n');
     c.header(CERTIFICATE_ERROR_HEADER, certificateError(services));
-    const reason = poller.isTokenRejected() ? TOKEN_REJECTED : poller.connectionLimitError();
+    const reason = poller.isTokenRejected()
+      ? TOKEN_REJECTED
+      : (poller.connectionLimitError() ?? bindingError(services));
     return c.text(`${reason ?? 'no leader is known'}\n`, 503);
   };
 }
 
-/** Undefined if an agent responds, or if no certificate's dates explain why none does. */
-function certificateError({ certificateLeftMs, pool }: Dependencies): string | undefined {
+/** Why the agents' latest polls failed. Empty if an agent responds. */
+function pollErrors({ pool }: Dependencies): readonly string[] {
   // Not every client agent is polled.
   const polled = pool.nodes().filter(({ pollError, role }) => pollError !== '' || role === 'server');
   const errors = polled.map(({ pollError }) => pollError);
-  if (errors.length === 0 || errors.includes('')) return undefined;
+  return errors.includes('') ? [] : errors;
+}
+
+function bindingError(services: Dependencies): string | undefined {
+  return pollErrors(services).find((error) => error.startsWith(BINDING_ERROR));
+}
+
+/** Undefined if an agent responds, or if no certificate's dates explain why none does. */
+function certificateError(services: Dependencies): string | undefined {
+  const [errors, { certificateLeftMs }] = [pollErrors(services), services];
+  if (errors.length === 0) return undefined;
   // An agent that rejects the gateway's certificate may just close the connection.
   if ((certificateLeftMs?.() ?? 1) <= 0) return 'certificate has expired';
   return /certificate (?:has expired|is not yet valid)/.exec(errors.join())?.[0];

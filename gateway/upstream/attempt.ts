@@ -206,6 +206,13 @@ export function isQuickRead({ kind }: PoolRequest): boolean {
   );
 }
 
+/** These failures say nothing about the agent's health. */
+const BLAMELESS: ReadonlySet<UpstreamError['kind']> = new Set([
+  'abandoned',
+  'over-limit',
+  'connection-limit',
+]);
+
 interface HealthRecorder {
   /** @param startedMs given for a read whose latency is sampled */
   responded(node: PoolNode, startedMs: number | undefined): void;
@@ -230,7 +237,7 @@ function healthRecorder({ pool, poller, latencies, counters, clock }: Upstream):
     },
     failed(node, error) {
       counters.upstreamErrors.add(error.kind);
-      if (error.kind !== 'abandoned' && error.kind !== 'over-limit' && !awaitsServers(node, error, poller))
+      if (!BLAMELESS.has(error.kind) && !awaitsServers(node, error, poller))
         note(node, error.kind === 'timeout' ? 'silent' : 'broken');
     },
   };

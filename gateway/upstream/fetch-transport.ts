@@ -1,6 +1,7 @@
 /** The transport over `fetch`: Cloudflare Workers and other Web runtimes. */
 
 import type { Clock } from '../../shared/env.ts';
+import { unsentByBinding } from '../../shared/http/binding-errors.ts';
 import { collect } from '../../shared/http/body.ts';
 import { EMPTY, type RequestBody, toHeaders, type UpstreamResponse } from '../http/message.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
@@ -10,12 +11,12 @@ export interface FetchTransportOptions {
   readonly responseLimitBytes: number;
   readonly clock: Clock;
   readonly maxConcurrency?: number | undefined;
-  /** Overrides the global `fetch` in tests. */
-  readonly fetch?: typeof fetch;
+  /** Default: the global `fetch`. */
+  readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
 }
 
 /**
- * `fetch` does not report whether a failed request was sent, so every failure except a refused connection is
+ * `fetch` does not report whether a failed request was sent, so every failure that does not name a refusal is
  * 'broken'. Fewer writes can be retried than on Node, but none is retried unsafely.
  */
 export function createFetchTransport(options: FetchTransportOptions): Transport {
@@ -24,12 +25,10 @@ export function createFetchTransport(options: FetchTransportOptions): Transport 
   return {
     send: async (baseUrl, request) => {
       const attempt = startAttempt(request, options.clock);
+      let response: Response | undefined;
       try {
         const init = requestInit(request, attempt.signal);
-        const response = await call(
-          baseUrl + request.target,
-          bypassesCache ? { ...init, ...NO_STORE } : init,
-        );
+        response = await call(baseUrl + request.target, bypassesCache ? { ...init, ...NO_STORE } : init);
         if (isEdgeError(response)) {
           await response.body?.cancel();
           throw new Error(`status ${response.status} from a proxy in front of the agent`);
@@ -42,7 +41,7 @@ export function createFetchTransport(options: FetchTransportOptions): Transport 
           body: shouldBuffer ? await collect(body, options.responseLimitBytes) : body,
         } as UpstreamResponse;
       } catch (error) {
-        throw attempt.failure() ?? classify(error);
+        throw attempt.failure() ?? classify(error, response !== undefined);
       } finally {
         attempt.end();
       }
@@ -139,8 +138,16 @@ function isEdgeError({ status, headers }: Response): boolean {
   return (status >= 520 && status <= 530) || (status === 502 && !headers.has('x-consul-default-acl-policy'));
 }
 
-function classify(error: unknown): UpstreamError {
+function classify(error: unknown, hasResponse: boolean): UpstreamError {
   const text = error instanceof Error ? causeChain(error) : String(error);
+  if (hasResponse) return new UpstreamError('broken', text, error);
+  const unsent = unsentByBinding(text);
+  if (unsent !== undefined)
+    return new UpstreamError(
+      unsent.isPlatformLimit ? 'connection-limit' : 'not-sent',
+      `${text}. ${unsent.remedy}`,
+      error,
+    );
   if (/too many subrequests/i.test(text)) return new UpstreamError('over-limit', text, error);
   const isRefused = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|connection ?refused/i.test(text);
   return new UpstreamError(isRefused ? 'not-sent' : 'broken', text, error);

@@ -123,6 +123,10 @@ export class NodePool {
     return [...this.#nodes.values()];
   }
 
+  isAlive(url: string): boolean {
+    return this.#nodes.get(url)?.isAlive === true;
+  }
+
   byName(name: string): PoolNode | undefined {
     const lower = name.toLowerCase();
     const named = this.nodes().filter((node) => node.name.toLowerCase() === lower);

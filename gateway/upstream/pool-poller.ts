@@ -457,13 +457,17 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
       return undefined;
     }
     if (listing === undefined || listing.isPlain) return listing;
+    const agents = listing.agents.map((agent) =>
+      agent.url !== '' && options.transport.canReach?.(agent.url) === false ? { ...agent, url: '' } : agent,
+    );
     // Behind a TLS tunnel, agents that serve plain HTTP advertise no usable address.
-    const isDiscoverable = options.discovery !== false && listing.agents.some(({ url }) => url !== '');
-    return isDiscoverable ? listing : await options.restrict(listing, node.url);
+    const isDiscoverable = options.discovery !== false && agents.some(({ url }) => url !== '');
+    return isDiscoverable ? { ...listing, agents } : await options.restrict(listing, node.url);
   } catch (error) {
     if (!(error instanceof UpstreamError)) throw error;
     if (options.isStopped() || awaitsServers(node, error, options.outage)) return undefined;
     node.pollError = error.message;
+    if (error.kind === 'connection-limit') return undefined;
     const wasHealthy = node.circuit.state === 'closed';
     pool.note(node, 'broken', clock.monotonicMs());
     node.isLeader = false;

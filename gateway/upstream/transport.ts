@@ -33,7 +33,7 @@ export interface UpstreamRequest {
  * - `timeout`: the first-byte timeout elapsed; the request may have been applied.
  * - `abandoned`: the gateway aborted it, because the client disconnected or the agent was reported dead.
  * - `over-limit`: not sent, because the Workers invocation has used up its subrequests. No agent is at fault.
- * - `connection-limit`: the agent refused the connection at its per-address limit, without reading the request.
+ * - `connection-limit`: the agent or a tunnel refused the connection at a limit, without reading the request.
  */
 export type UpstreamErrorKind =
   | 'not-sent'
@@ -86,6 +86,8 @@ export interface AgentIdentity {
 export interface PoolView {
   nodes(): readonly AgentIdentity[];
   usable(nowMs: number): readonly AgentIdentity[];
+  /** Whether the last listing has a live agent at this URL. */
+  isAlive(url: string): boolean;
 }
 
 /** Neither method rejects. */
@@ -101,7 +103,9 @@ export interface Transport {
   readonly maxConcurrency?: number | undefined;
   /** The blocking query capacity of an agent's multiplexed connection, if it has one. */
   maxBlockingQueries?(baseUrl: string): number | undefined;
-  /** Provides the identities against which certificates are verified. */
+  /** Whether an address that an agent advertises leads to that agent. Default: true. */
+  canReach?(baseUrl: string): boolean;
+  /** Provides the identities against which certificates and destinations are verified. */
   usePool?(pool: PoolView, store?: PoolStore): void;
   /** Drops the connections to an agent that left the pool, once they are idle. */
   forget(baseUrl: string): void;

@@ -12,6 +12,8 @@ export interface Route {
   readonly attempts: number;
   readonly timeoutMs: number;
   readonly fetch: typeof fetch;
+  /** Follows the redirects that leave the services, if `fetch` is only for instances. */
+  readonly outside: typeof fetch | undefined;
   /** @returns undefined unless the URL names a service */
   readonly routeOf: (url: URL) => Route | undefined;
 }
@@ -45,7 +47,8 @@ export async function sendBalanced(
   const { redirect = IDEMPOTENT.test(init.method ?? 'GET') ? 'follow' : 'manual' } = init;
   // `fetch` cannot resolve a service's name, and its errors do not tell which request of a chain failed. But
   // browsers hide redirects, and `integrity` would be checked against the redirect's body.
-  if (redirect !== 'follow' || init.integrity || globalThis.process?.versions?.node === undefined)
+  const isLeftToFetch = init.integrity || globalThis.process?.versions?.node === undefined;
+  if (redirect !== 'follow' || (isLeftToFetch && route.outside === undefined))
     return (await tryInstances(route, path, { ...init, redirect })).response;
   return followRedirects(route, path, { ...init, redirect: 'manual' }, namedOrigin);
 }
@@ -69,7 +72,8 @@ async function followRedirects(
     init = redirectedInit(init, response.status, isSameInstance || target.origin === namedOrigin);
     const next = isSameInstance ? route : route.routeOf(target);
     if (next === undefined) {
-      const { clock, timeoutMs, fetch } = route;
+      const { clock, timeoutMs } = route;
+      const fetch = route.outside ?? route.fetch;
       const send = (signal: AbortSignal) => fetch(target.href, { ...init, redirect: 'follow', signal });
       return markRedirected(await withTimeout(clock, timeoutMs, init.signal, send));
     }

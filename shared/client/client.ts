@@ -240,7 +240,7 @@ const DEFAULT_TIMEOUT_MS = 30_000;
  */
 export function createClient(options: ConnectOptions = {}): ProconsulClient {
   const { env = realEnv, token, datacenter, timeoutMs = DEFAULT_TIMEOUT_MS, backoff, onError } = options;
-  const { domain = 'consul', services = {} } = options;
+  const { domain = 'consul', services = {}, instanceFetch } = options;
   // Validates the options before a watch needs them.
   createBackoff(env, backoff);
   const addresses = baseUrlsOf(options.address);
@@ -264,7 +264,7 @@ export function createClient(options: ConnectOptions = {}): ProconsulClient {
     clock: env.clock,
   });
   const calls = createCalls(congestion.observing(transport), env, { backoff, onError });
-  const discovery = createServiceClients(calls, { domain, services, fetch: platformFetch });
+  const discovery = createServiceClients(calls, { domain, services, fetch: platformFetch, instanceFetch });
   return {
     agent: createAgentClient(calls),
     catalog: createCatalogClient(calls),

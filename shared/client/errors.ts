@@ -1,5 +1,7 @@
 /** The errors that tell an unavailable registry, an unavailable instance and an empty service apart. */
 
+import { unsentByBinding } from '../http/binding-errors.ts';
+
 /**
  * No address of the registry responded. Like a failed `fetch`, it is a `TypeError` whose `cause` is the network
  * error. After a timeout its `name` is `TimeoutError`.
@@ -102,6 +104,7 @@ export function isUnsent(error: unknown): boolean {
     syscall === 'getaddrinfo' ||
     code === 'UND_ERR_CONNECT_TIMEOUT' ||
     message === 'bad port' ||
+    unsentByBinding(String(message)) !== undefined ||
     (cause !== undefined && isUnsent(cause))
   );
 }

@@ -252,3 +252,38 @@ test('rejects a Request whose body was read', async () => {
   await request.text();
   await expect(setUp().client.fetch(request)).rejects.toThrow(/already been read/);
 });
+
+test.each(['Node.js', 'Workers'])(
+  'on %s, instanceFetch carries only the requests to instances',
+  async (runtime) => {
+    if (runtime === 'Workers') {
+      const { node } = process.versions;
+      Object.defineProperty(process.versions, 'node', { value: undefined });
+      onTestFinished(() => void Object.defineProperty(process.versions, 'node', { value: node }));
+    }
+    const carried = [];
+    const instanceFetch = (url, init) => {
+      carried.push([new URL(url).origin, init.redirect, new Headers(init.headers).get('x-consul-token')]);
+      return fetch(url, init);
+    };
+    const { client } = setUp({ instanceFetch, services: { own: { fetch } } });
+    expect((await client.fetch(other.origin)).ok).toBe(true);
+    expect((await client.service('own').fetch('/')).ok).toBe(true);
+    expect(carried).toEqual([]);
+
+    const left = await client.fetch(`http://web.service.consul/?status=302&to=${other.origin}/outside`);
+    expect((await left.json()).url).toBe('/outside');
+    await client.service('web').fetch('/');
+    expect(carried).toEqual(Array(2).fill([instance.origin, 'manual', null]));
+  },
+);
+
+test('a POST that a VPC binding did not send is tried again', async () => {
+  const errors = [new Error('ProxyError: connection_refused')];
+  const { client } = setUp({
+    instanceFetch: (url, init) => (errors[0] ? Promise.reject(errors.pop()) : fetch(url, init)),
+  });
+  expect((await client.service('web').fetch('/', POST)).ok).toBe(true);
+  errors.push(new Error('ProxyError: connection_terminated'));
+  await expect(client.service('web').fetch('/', POST)).rejects.toThrow('connection_terminated');
+});

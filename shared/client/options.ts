@@ -37,6 +37,11 @@ export interface ConnectOptions extends Omit<ClientOptions, 'address' | 'token'>
   readonly onError?: (error: unknown) => void;
   /** Default options by service name, for `client.service` and `client.fetch`. */
   readonly services?: Readonly<Record<string, ServiceOptions>>;
+  /**
+   * The default `fetch` for requests to instances, such as that of a Worker's VPC binding. Requests to the registry, other
+   * URLs and redirects that leave the services never use it. Default: the global `fetch`.
+   */
+  readonly instanceFetch?: typeof fetch;
   /** The domain of the host names that `client.fetch` balances. Default: `consul`. */
   readonly domain?: string;
 }

@@ -25,7 +25,7 @@ export interface ServiceOptions extends Omit<InstanceSelection, 'near'> {
   readonly attempts?: number;
   /** How long each attempt waits for response headers, or for a streamed body to advance. Default: 30 s. */
   readonly timeoutMs?: number;
-  /** Sends the requests to instances. Default: the global `fetch`, not the client's. */
+  /** Sends the requests to instances. Default: the client's `instanceFetch` or the global `fetch`, never the client's `fetch`. */
   readonly fetch?: typeof fetch;
 }
 
@@ -65,6 +65,7 @@ export interface ServiceSettings {
   readonly services: Readonly<Record<string, ServiceOptions>>;
   /** The platform's `fetch`. */
   readonly fetch: typeof fetch;
+  readonly instanceFetch?: typeof fetch | undefined;
 }
 
 const MAX_POOLS = 1024;
@@ -87,7 +88,9 @@ export function createServiceClients(
   const retained = new WeakMap<object, unknown>();
 
   function routeTo(name: string, options: ServiceOptions): Route & { readonly selection: PoolOptions } {
-    const { attempts = 3, timeoutMs = 30_000, fetch = settings.fetch, ...selection } = options;
+    const { attempts = 3, timeoutMs = 30_000, fetch: own, ...selection } = options;
+    const fetch = own ?? settings.instanceFetch ?? settings.fetch;
+    const outside = own === undefined && settings.instanceFetch !== undefined ? settings.fetch : undefined;
     requirePositive({ attempts, timeoutMs });
     const { port = '' } = selection;
     if (typeof port !== 'string' && !(Number.isInteger(port) && port > 0 && port <= MAX_PORT))
@@ -96,7 +99,7 @@ export function createServiceClients(
     const pool = pools.get(key) ?? createInstancePool(calls, name, selection);
     if (!pools.has(key) && pools.size >= MAX_POOLS) pools.clear();
     pools.set(key, pool);
-    return { pool, selection, clock, attempts, timeoutMs, fetch, routeOf };
+    return { pool, selection, clock, attempts, timeoutMs, fetch, outside, routeOf };
   }
 
   function routeOf(url: URL): Route | undefined {

@@ -183,7 +183,7 @@ async function startWorkerd(
     ({ name, url }) =>
       `(name = "${name}", external = (address = "${url.host}", ${protocolOf(url, settings)}))`,
   );
-  const compatibility = 'compatibilityDate = "2026-06-01", compatibilityFlags = ["enable_request_signal"]';
+  const compatibility = 'compatibilityDate = "2026-05-01", compatibilityFlags = ["enable_request_signal"]';
   writeFileSync(
     join(folder, 'config.capnp'),
     `using Workerd = import "/workerd/workerd.capnp";

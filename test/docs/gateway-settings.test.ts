@@ -15,7 +15,7 @@ explanation and exits with status 2. It logs a warning for a setting that cannot
 
 ## All runtimes
 
-[Cloudflare Workers](../gateway/library.md#worker-variables) lists the exceptions on that platform.
+[Cloudflare Workers](../gateway/workers.md#worker-variables) lists the exceptions on that platform.
 
 ${table('all')}
 ## Node.js
@@ -26,6 +26,11 @@ ${table('node')}
 ## Standalone gateway
 
 ${table('server')}
+## Packaged Worker
+
+For [\`proconsul/worker\`](../gateway/workers.md). The library takes a [\`fetch\`](../gateway/library.md#options) instead.
+
+${table('worker')}
 ## Aliases
 
 | Alias | Setting |

@@ -17,10 +17,18 @@ export interface RunningWorker extends AsyncDisposable {
   readonly url: string;
 }
 
-/** @param folder receives the bundle and the configuration */
-export async function startWorker(folder: string, variables: Variables): Promise<RunningWorker> {
+/**
+ * @param folder receives the bundle and the configuration
+ * @param binding a module that becomes the binding `AGENTS`. The Worker's global `fetch` then reaches nothing
+ */
+export async function startWorker(
+  folder: string,
+  variables: Variables,
+  binding?: string,
+): Promise<RunningWorker> {
   copyFileSync(WORKER_BUNDLE, join(folder, 'worker.js'));
-  writeFileSync(join(folder, 'config.capnp'), workerdConfig(variables));
+  writeFileSync(join(folder, 'binding.js'), binding ?? 'export default {}');
+  writeFileSync(join(folder, 'config.capnp'), workerdConfig(variables, binding !== undefined));
   const workerd = spawn(WORKERD, ['serve', join(folder, 'config.capnp'), '--control-fd=3'], {
     stdio: ['ignore', 'inherit', 'inherit', 'pipe'],
   });
@@ -34,22 +42,26 @@ export async function startWorker(folder: string, variables: Variables): Promise
   };
 }
 
-function workerdConfig(variables: Variables): string {
+function workerdConfig(variables: Variables, hasBinding: boolean): string {
   const bindings = Object.entries(variables).map(([name, text]) => `(name = "${name}", text = "${text}")`);
+  if (hasBinding) bindings.push('(name = "AGENTS", service = "binding")');
+  const compatibility = 'compatibilityDate = "2026-05-01", compatibilityFlags = ["enable_request_signal"]';
   return `using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (
   services = [
     (name = "gateway", worker = .gateway),
+    (name = "binding", worker = (modules = [(name = "binding", esModule = embed "binding.js")],
+      ${compatibility}, globalOutbound = "agents")),
     (name = "agents", network = (allow = ["private", "local"])),
+    (name = "nowhere", network = (allow = [])),
   ],
   sockets = [(name = "http", address = "127.0.0.1:0", http = (), service = "gateway")],
 );
 const gateway :Workerd.Worker = (
   modules = [(name = "worker", esModule = embed "worker.js")],
-  compatibilityDate = "2026-06-01",
-  compatibilityFlags = ["enable_request_signal"],
+  ${compatibility},
   bindings = [${bindings.join(', ')}],
-  globalOutbound = "agents",
+  globalOutbound = "${hasBinding ? 'nowhere' : 'agents'}",
 );
 `;
 }

@@ -58,7 +58,7 @@ const config :Workerd.Config = (
 );
 const gateway :Workerd.Worker = (
   modules = [(name = "worker", esModule = embed "main.js")],
-  compatibilityDate = "2026-06-01",
+  compatibilityDate = "2026-05-01",
   compatibilityFlags = ["enable_request_signal"],
   bindings = [(name = "GATEWAY_NODES", text = "${nodes}"), (name = "GATEWAY_LEG", text = "100ms")],
   globalOutbound = "agents",
