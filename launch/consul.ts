@@ -24,6 +24,14 @@ export function consulMinorVersion(program: string): number {
   return Number(/^Consul v?1\.(\d+)/.exec(version)?.[1] ?? Number.POSITIVE_INFINITY);
 }
 
+/** Like `consulSettings`, for an open agent that is started with flags. */
+export function consulFlags(program: string): string[] {
+  return [
+    '-hcl=disable_update_check = true',
+    ...(consulMinorVersion(program) >= 14 ? ['-grpc-tls-port=-1'] : []),
+  ];
+}
+
 /**
  * The settings with which several Consul agents run on one machine without contacting another. Those from `init`
  * get the names that predate Consul 1.11.

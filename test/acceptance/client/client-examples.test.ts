@@ -11,6 +11,7 @@ import { promisify } from 'node:util';
 import { type Client, createClient } from 'proconsul/client';
 import { startServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { consulFlags } from '../../../launch/consul.ts';
 import { startDevAgent } from '../../../launch/dev-agent.ts';
 import { startProcess } from '../../../launch/process.ts';
 import { freePorts } from '../../../launch/programs.ts';
@@ -28,7 +29,7 @@ const REGISTRIES = {
   'a secured gateway': () => startServer({ gateway: true, acl: true }),
   ...(consul && {
     async Consul() {
-      const { url, process } = await startDevAgent({}, ['-hcl=disable_update_check = true'], consul);
+      const { url, process } = await startDevAgent({}, consulFlags(consul), consul);
       return { address: url, token: '', close: () => process.stop('SIGKILL') };
     },
   }),

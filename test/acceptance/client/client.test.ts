@@ -10,6 +10,7 @@ import {
 } from 'proconsul/client';
 import { startServer } from 'proconsul/testing';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { consulFlags } from '../../../launch/consul.ts';
 import { startDevAgent } from '../../../launch/dev-agent.ts';
 import { startProcess } from '../../../launch/process.ts';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
@@ -24,7 +25,7 @@ const REGISTRIES = {
   'a secured gateway': () => startServer({ gateway: true, acl: { token: TOKENS.management } }),
   ...(consul && {
     async Consul() {
-      const { url, process } = await startDevAgent({}, ['-hcl=disable_update_check = true'], consul);
+      const { url, process } = await startDevAgent({}, consulFlags(consul), consul);
       return { address: url, token: '', close: () => process.stop('SIGKILL') };
     },
   }),

@@ -4,6 +4,7 @@
  */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { consulFlags } from '../../../launch/consul.ts';
 import { type LocalProcess, startProcess } from '../../../launch/process.ts';
 import { AGENT_PROGRAM, fetchJson, freePorts, portFlags } from '../../../launch/programs.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
@@ -33,7 +34,12 @@ describe.runIf(consul !== undefined)('health checks', () => {
 
   async function start(name: string, program: string, ...before: string[]): Promise<string> {
     const ports = (await freePorts(1))(0);
-    const flags = ['-dev', '-log-level=error', '-grpc-port=-1', '-hcl=disable_update_check = true'];
+    const flags = [
+      '-dev',
+      '-log-level=error',
+      '-grpc-port=-1',
+      ...(program === consul ? consulFlags(program) : []),
+    ];
     const args = [...before, 'agent', ...flags, ...portFlags(ports)];
     processes.push(startProcess({ name, program, args, env: { SSL_CERT_FILE: targets.caFile } }));
     const url = `http://127.0.0.1:${ports.http}`;

@@ -4,6 +4,7 @@
  */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { consulFlags } from '../../../launch/consul.ts';
 import { type DevAgent, startDevAgent } from '../../../launch/dev-agent.ts';
 import type { LocalProcess } from '../../../launch/process.ts';
 import { resolverOf } from '../../../shared/dns/testing/example-catalog.ts';
@@ -189,7 +190,11 @@ describe.runIf(consul !== undefined)('DNS beside Consul', () => {
   async function start(hcl: string, program?: string): Promise<DevAgent> {
     const common = `disable_update_check = true log_level = "warn" dns_config { enable_truncate = true recursor_timeout = "60s" }`;
     const recursor = `-recursor=127.0.0.1:${upstream.addresses[0]?.port}`;
-    const agent = await startDevAgent({}, [`-hcl=${common} ${hcl}`, recursor], program);
+    const agent = await startDevAgent(
+      {},
+      [`-hcl=${common} ${hcl}`, recursor, ...(program ? consulFlags(program) : [])],
+      program,
+    );
     processes.push(agent.process);
     const instances = SERVICES.flatMap((service) => service.instances);
     for (let i = 0; i < instances.length; i += 25)

@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { HEALTH_METRICS } from '../../../gateway/routes/prometheus/health-series.ts';
+import { consulFlags } from '../../../launch/consul.ts';
 import { type DevAgent, startDevAgent } from '../../../launch/dev-agent.ts';
 import { type LocalProcess, startProcess } from '../../../launch/process.ts';
 import { fetchJson } from '../../../launch/programs.ts';
@@ -38,11 +39,7 @@ afterAll(async () => {
 });
 
 async function startCluster(program?: string): Promise<{ agent: DevAgent; gateway: TestGateway }> {
-  const agent = await startDevAgent(
-    {},
-    program === undefined ? [] : ['-hcl=disable_update_check = true'],
-    program,
-  );
+  const agent = await startDevAgent({}, program === undefined ? [] : consulFlags(program), program);
   processes.push(agent.process);
   const gateway = await startTestGateway(agent.url);
   processes.push(gateway.process);

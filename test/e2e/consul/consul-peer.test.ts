@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { consulMinorVersion } from '../../../launch/consul.ts';
+import { consulFlags, consulMinorVersion } from '../../../launch/consul.ts';
 import { AGENT_PROGRAM, type AgentPorts, fetchJson, freePorts, portFlags } from '../../../launch/programs.ts';
 import type { Member } from '../../../shared/model/agent.ts';
 import type { HealthCheck } from '../../../shared/model/catalog.ts';
@@ -13,7 +13,6 @@ import { eventually } from '../../../shared/testing/eventually.ts';
 import { findConsul } from '../tools.ts';
 
 const consul = findConsul();
-const OFFLINE = 'disable_update_check = true';
 
 interface Started {
   readonly url: string;
@@ -37,7 +36,7 @@ function startAgent(
       'agent',
       `-node=${name}`,
       `-data-dir=${dataDir}`,
-      `-hcl=${OFFLINE}`,
+      ...(file === consul ? consulFlags(file) : []),
       ...portFlags(ports),
       ...extra,
     ],

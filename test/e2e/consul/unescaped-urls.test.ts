@@ -3,6 +3,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { consulFlags } from '../../../launch/consul.ts';
 import { startCluster } from '../../../launch/local-cluster.ts';
 import { startProcess } from '../../../launch/process.ts';
 import { fetchJson, freePorts, portFlags } from '../../../launch/programs.ts';
@@ -15,7 +16,7 @@ describe.runIf(program !== undefined)('unescaped URLs', () => {
   let [cluster, consul, consulUrl] = [];
   beforeAll(async () => {
     const ports = (await freePorts(1))(0);
-    const args = ['agent', '-dev', '-grpc-port=-1', '-hcl=disable_update_check=true', ...portFlags(ports)];
+    const args = ['agent', '-dev', '-grpc-port=-1', ...consulFlags(program), ...portFlags(ports)];
     consul = startProcess({ name: 'consul', program, args });
     consulUrl = `http://127.0.0.1:${ports.http}`;
     cluster = await startCluster({ servers: 1, clients: 0, isSecured: true });
