@@ -11,6 +11,7 @@ import {
 } from '../../shared/http/request-id.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
+import { withTruthfulOutcome } from '../routes/virtual-agent/write-effects.ts';
 import { idempotencyKeys } from './idempotency.ts';
 import { type Dispatch, internalRead, kindOf, type PoolRequest } from './request.ts';
 
@@ -58,7 +59,7 @@ beforeEach(() => {
   responses = [];
 });
 
-function open(isLongRunning = true): Dispatch {
+function open(isLongRunning = true, resendsIfEvicted = false): Dispatch {
   const dispatch: Dispatch = async ({ method, target, headers, limitMs }) => {
     const [path, query = ''] = target.split('?');
     expect([method, path, headers]).toEqual(['PUT', WRITE_SESSION_PATH, ['X-Consul-Token', 'own']]);
@@ -73,7 +74,7 @@ function open(isLongRunning = true): Dispatch {
     sent.push(`${kind.replay} ${requestId ?? 'none'}`);
     return responses.shift() ?? reply(200, 'true');
   };
-  return idempotencyKeys(dispatch, { isLongRunning, clock: env.clock, token: 'own' })(send);
+  return idempotencyKeys(dispatch, { isLongRunning, resendsIfEvicted, clock: env.clock, token: 'own' })(send);
 }
 
 describe('request IDs', () => {
@@ -166,6 +167,14 @@ describe('a write', () => {
     const failure = await open()(WRITE).catch((error: unknown) => error);
     expect(failure).toMatchObject({ status: 502, code: 'outcome-unknown', applied: 'unknown' });
     expect(sent).toHaveLength(1);
+  });
+
+  test('that is sent again after an eviction stays in doubt until it succeeds', async () => {
+    const write = withTruthfulOutcome(open(true, true));
+    responses = [reply(409, EXPIRED_REQUEST_ID), reply(500, 'No cluster leader')];
+    await expect(write(WRITE)).rejects.toMatchObject({ status: 502, applied: 'unknown' });
+    responses = [reply(409, EXPIRED_REQUEST_ID)];
+    expect((await write(WRITE)).status).toBe(200);
   });
 
   test('uses a session of the datacenter that it names', async () => {

@@ -118,8 +118,11 @@ export function idempotencyKeys(
         const response = await next({ ...request, requestId });
         const meaning = response.status === 409 ? await unwrappedError(response) : '';
         const unknownOutcome = UNKNOWN_OUTCOMES.get(meaning);
-        if (unknownOutcome !== undefined && resendsIfEvicted) continue;
-        if (unknownOutcome !== undefined) throw new ConsulError('outcome-unknown', 502, unknownOutcome);
+        if (unknownOutcome !== undefined) {
+          if (!resendsIfEvicted) throw new ConsulError('outcome-unknown', 502, unknownOutcome);
+          if (request.effects !== undefined) request.effects.inDoubt++;
+          continue;
+        }
         if (!meaning.startsWith(UNKNOWN_WRITE_SESSION)) return response;
         const [, home] = meaning.split(IN_DATACENTER);
         if (home !== undefined && redirectedTo === undefined) return sendOnce(next, request, home);

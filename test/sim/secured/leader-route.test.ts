@@ -198,7 +198,8 @@ test('client agents and gateways leave a server that is behind', () =>
     };
     expect([await usesIt('client1'), await usesIt('gateway')]).toEqual([true, true]);
     cluster.agent(behind).disk.fillUpAfter(0);
-    for (let body = 1; body < 40; body++) await cluster.ok('PUT', 'kv/a', { body, via: leader });
+    // The follower applies entries from memory until the leader has 256 unacknowledged requests.
+    for (let body = 1; body < 300; body++) await cluster.ok('PUT', 'kv/a', { body, via: leader });
     await cluster.sleep(4000);
     expect([await usesIt('client1'), await usesIt('gateway')]).toEqual([false, false]);
   }));
