@@ -135,7 +135,7 @@ async function fillDisk(world: ReplicaWorld): Promise<void> {
     async () => !(await world.isHealthy(follower)),
   );
   // It still applies entries from memory, until the leader's window of unacknowledged appends is full.
-  await world.write(40);
+  await world.write(300);
   await cluster.ok('PUT', key, { body: 1 });
   await cluster.sleep(600);
   check(
