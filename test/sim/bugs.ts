@@ -198,8 +198,8 @@ export const BUGS: readonly Bug[] = [
     edits: [
       {
         file: 'node/raft/core/transfer.ts',
-        find: 'state.nowMs + state.options.timing.electionMs + extraMs',
-        replace: 'Number.POSITIVE_INFINITY',
+        find: 'startedAtMs: state.nowMs,\n    deadlineMs: state.nowMs + state.options.timing.electionMs + extraMs',
+        replace: 'startedAtMs: Number.POSITIVE_INFINITY,\n    deadlineMs: Number.POSITIVE_INFINITY',
       },
     ],
   },
