@@ -254,7 +254,7 @@ const SETTINGS = {
     scope: 'node',
   }),
   requestTimeoutMs: setting('GATEWAY_REQUEST_TIMEOUT', {
-    help: 'Time allowed for receiving a request, after which HTTP/1.1 gets 408 and an HTTP/2 stream is reset. Headers are allowed at most 1m.',
+    help: 'Time allowed for receiving an HTTP/1.1 request, after which it receives 408. Headers are allowed at most 1m. An HTTP/2 upload is reset after a pause of this length.',
     type: duration(100, 86_400_000),
     default: '5m',
     scope: 'server',

@@ -82,6 +82,17 @@ test('a stalled upload is aborted, and the other requests of its connection are 
   expect(await withBody).toBe('done');
 });
 
+test('a slow upload takes as long as it needs', async () => {
+  const { isOpenAfter, seen, session } = await start();
+  const upload = session.request({ ':method': 'PUT', ':path': '/upload' });
+  for (const part of 'abc') {
+    await new Promise((resolve) => upload.write(part, resolve));
+    await isOpenAfter(REQUEST_TIMEOUT_MS - 1);
+  }
+  expect(await text(upload.end())).toBe('done');
+  expect(seen).toEqual(['/upload', 'abc']);
+});
+
 test('a client that ignores the end of its connection does not keep it', async () => {
   const { clock, listener, session } = await start();
   session.destroy();

@@ -8,7 +8,7 @@ export interface Http2Timeouts {
   readonly firstRequestMs: number;
   /** How long a connection may have no open stream. */
   readonly idleMs: number;
-  /** Time allowed to receive a request's body. */
+  /** How long a request's body may pause. */
   readonly requestTimeoutMs: number;
   readonly clock: Clock;
 }
@@ -48,9 +48,18 @@ export function destroyAfterEnd(socket: Socket, clock: Clock): void {
 }
 
 function limitUpload(stream: ServerHttp2Stream, { clock, requestTimeoutMs }: Http2Timeouts): void {
-  const timer = clock.setTimer(requestTimeoutMs, () => {
+  let readMs = clock.monotonicMs();
+  const check = (): void => {
+    if (stream.state.remoteClose) return;
+    const leftMs = readMs + requestTimeoutMs - clock.monotonicMs();
+    if (leftMs > 0) timer = clock.setTimer(leftMs, check);
     // A response with 408 would end the stream normally, and the truncated body could pass for complete.
-    if (!stream.state.remoteClose) stream.destroy(new Error('the request body did not arrive in time'));
+    else stream.destroy(new Error('the request body has stalled'));
+  };
+  let timer = clock.setTimer(requestTimeoutMs, check);
+  // Unlike `on`, this does not start the flow of data.
+  stream.prependListener('data', () => {
+    readMs = clock.monotonicMs();
   });
   stream.on('close', () => timer.cancel());
 }

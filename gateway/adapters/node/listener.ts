@@ -33,8 +33,8 @@ export interface ListenerOptions {
   /** Larger request headers get 431 over HTTP/1.1 and ENHANCE_YOUR_CALM over HTTP/2. */
   readonly maxHeaderBytes: number;
   /**
-   * Time allowed to receive a request, and at most a minute for its headers. HTTP/1.1 then responds with 408,
-   * and HTTP/2 resets the stream.
+   * Time allowed to receive a request, and at most a minute for its headers. HTTP/1.1 then responds with 408.
+   * Over HTTP/2, it limits only a pause in the body.
    */
   readonly requestTimeoutMs: number;
   /** Whether a new HTTP/2 connection gets a low stream limit, so that its client opens others to other processes. */
