@@ -93,6 +93,15 @@ test('a slow upload takes as long as it needs', async () => {
   expect(seen).toEqual(['/upload', 'abc']);
 });
 
+test('a watch is no upload, even if its client never ends the request', async () => {
+  const { isOpenAfter, release, seen, session } = await start();
+  const response = text(session.request({ ':path': '/wait' }, { endStream: false }));
+  await eventually(() => seen.length === 1);
+  await isOpenAfter(REQUEST_TIMEOUT_MS);
+  release();
+  expect(await response).toBe('done');
+});
+
 test('a client that ignores the end of its connection does not keep it', async () => {
   const { clock, listener, session } = await start();
   session.destroy();

@@ -32,10 +32,10 @@ export function enforceTimeouts(session: ServerHttp2Session, timeouts: Http2Time
     if (--openStreams === 0) dueMs = clock.monotonicMs() + idleMs;
   };
   session.once('close', () => timer.cancel());
-  session.on('stream', (stream: ServerHttp2Stream) => {
+  session.on('stream', (stream, fields) => {
     openStreams++;
     stream.on('close', onStreamClose);
-    if (!stream.endAfterHeaders) limitUpload(stream, timeouts);
+    if (!stream.endAfterHeaders && fields[':method'] !== 'GET') limitUpload(stream, timeouts);
   });
 }
 
