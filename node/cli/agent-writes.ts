@@ -3,6 +3,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { text as readText } from 'node:stream/consumers';
 import type { Query } from '../../shared/client/transport.ts';
+import { NO_AGENT } from '../../shared/http/placement-headers.ts';
 import { WARNING_HEADER } from '../../shared/http/warning-header.ts';
 import { type ApiClient, responseError } from '../cli-runtime/api-client.ts';
 import type { CliIo } from '../cli-runtime/io.ts';
@@ -57,7 +58,7 @@ export async function isGateway(client: ApiClient): Promise<boolean> {
   const probe = {
     method: 'GET',
     path: '/v1/agent/version',
-    headers: { [NODE_HEADER]: '*' },
+    headers: { [NODE_HEADER]: NO_AGENT },
     accept: [404],
   } as const;
   return (await readText(await client.open(probe))).startsWith('No agent named');

@@ -15,6 +15,9 @@ export const MOVED_HEADER = 'x-proconsul-placements-moved';
  */
 export const ASSIGNED_NODE_HEADER = 'x-proconsul-assigned-node';
 
+/** In `X-Proconsul-Node`, a name that no agent has. The CLI, also that of earlier releases, recognizes a gateway by its 404. */
+export const NO_AGENT = '*';
+
 export interface PlacementIndexes {
   readonly applied: number;
   readonly moved: number;

@@ -62,6 +62,17 @@ test('a second URL of an agent that responds is not missing', async () => {
   expect((await put('agent/service/deregister/a', {}, { 'X-Proconsul-Node': 'c1' })).status).toBe(200);
 });
 
+test('the CLI recognizes a gateway while an agent of unknown name is down', async () => {
+  await pool.kill('c2');
+  await open();
+  await untilDown(1);
+  const named = (name: string) =>
+    gateway.app.request('/v1/agent/version', { headers: { 'X-Proconsul-Node': name } });
+  expect((await named('c2')).status).toBe(503);
+  const probe = await named('*');
+  expect([probe.status, await probe.text()]).toEqual([404, expect.stringMatching(/^No agent named/)]);
+});
+
 test('an agent that was ejected as slow is still asked', async () => {
   await open({ pollMs: 60_000 });
   give('c2', 'a');

@@ -4,6 +4,7 @@
  */
 
 import { until } from '../../../shared/env.ts';
+import { NO_AGENT } from '../../../shared/http/placement-headers.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
@@ -51,7 +52,7 @@ export async function warnOfUnasked(
 export function namedAgentUnreachable(pool: NodePool, name: string): UpstreamResponse | undefined {
   const known = pool.byName(name);
   const isMeant = (node: PoolNode) => node.name === (known?.name ?? '');
-  if (!unreachableAgents(pool).some(isMeant)) return undefined;
+  if (name === NO_AGENT || !unreachableAgents(pool).some(isMeant)) return undefined;
   const subject = known ? 'Agent' : 'An agent that may be';
   return textResponse(503, `${subject} ${JSON.stringify(name)} does not respond. ${REMEDY}`, RETRY_AFTER);
 }
