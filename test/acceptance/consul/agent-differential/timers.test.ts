@@ -28,7 +28,10 @@ test.runIf(program)(`instances fail and are removed when Consul's are (seed ${SE
     response.writeHead(state() === 'up' ? 200 : 503).end();
   }).listen(0, '127.0.0.1');
   await once(targets, 'listening');
-  const consul = side('reference', (await startConsul(program)).url);
+  const { url, isOld } = await startConsul(program);
+  const consul = side('reference', url);
+  // Later releases hold all registrations while one waits for the probe of the check that it replaces.
+  const timeoutsS = isOld ? [1, 10, 32] : [1];
   await using cluster = await startCluster({ servers: 1, clients: 2 });
 
   const { compared, differences } = await compare(
@@ -43,7 +46,7 @@ test.runIf(program)(`instances fail and are removed when Consul's are (seed ${SE
       url: `http://127.0.0.1:${targets.address().port}/`,
       setHost,
     },
-    sequences(new SeededRandom(SEED), SEQUENCES, [1, 10, 32]),
+    sequences(new SeededRandom(SEED), SEQUENCES, timeoutsS),
   );
   for (const id of hosts.keys()) setHost(id, 'up');
   expect(differences).toEqual([]);
