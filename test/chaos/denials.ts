@@ -66,8 +66,10 @@ export class DenialClient {
   /** @returns whether the write was acknowledged */
   async #write(write: Write, path: string, showsEffect: Claim['showsEffect']): Promise<boolean> {
     const outcome = await this.#send({ ...write, timeoutMs: this.#workload.timeoutMs });
-    if (outcome.kind === 'failed')
+    if (outcome.kind === 'failed') {
       this.#claims.push({ text: `${write.method} ${write.path} got ${outcome.reason}`, path, showsEffect });
+      this.#workload.recorder.denied++;
+    }
     return outcome.kind === 'answered' && outcome.status === 200;
   }
 }

@@ -26,8 +26,8 @@ export type Fault =
   | { readonly kind: 'slow'; readonly victims: 'all' }
   | { readonly kind: 'cut'; readonly cut: Partition; readonly victims: Victims };
 
-/** A part of the user's `--minutes`, or the time that the workload needs for a number of acknowledged writes. */
-export type Span = { readonly ms: number } | { readonly writes: number };
+/** A part of the user's `--minutes`, or the time that the workload needs for a number of acknowledged or denied writes. */
+export type Span = { readonly ms: number } | { readonly writes: number } | { readonly denials: number };
 
 export interface FaultStep {
   /** Faults that are injected together. */
@@ -97,10 +97,12 @@ export async function injectFaults(
 
 async function pass({ cluster, recorder }: Injector, span: Span, untilMs: number): Promise<void> {
   if ('ms' in span) return runFor(Math.min(span.ms, untilMs - recorder.now()));
-  const acknowledged = recorder.acknowledged + span.writes;
+  const [counter, count] =
+    'writes' in span ? (['acknowledged', span.writes] as const) : (['denied', span.denials] as const);
+  const wanted = recorder[counter] + count;
   await eventually(
-    () => recorder.acknowledged >= acknowledged || cluster.crashes.length > 0,
-    `${span.writes} writes after ${recorder.faults.at(-1)?.text ?? 'the start'}`,
+    () => recorder[counter] >= wanted || cluster.crashes.length > 0,
+    `${count} ${counter} writes after ${recorder.faults.at(-1)?.text ?? 'the start'}`,
   );
 }
 

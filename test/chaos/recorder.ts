@@ -17,6 +17,8 @@ export class Recorder {
   failed = 0;
   /** The number of acknowledged writes. */
   acknowledged = 0;
+  /** The number of claims that `DenialClient` will check. */
+  denied = 0;
   /** Counts of request failures by reason. */
   readonly reasons = new Map<string, number>();
 

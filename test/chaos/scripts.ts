@@ -8,11 +8,12 @@ const NONE = { writes: 0 };
 const SLOW_DISKS = { kind: 'slow', victims: 'all' } as const;
 
 export const SCRIPTS: Readonly<Record<string, readonly FaultStep[]>> = {
-  /** Process faults: kill the leader, pause it until another is elected, then kill all servers. */
+  /** Process faults: kill the leader, pause it until another is elected, then kill all servers twice. */
   processes: [
     { faults: [], hold: NONE, rest: PROGRESS },
     { faults: [{ kind: 'kill', victims: 'leader' }], hold: PROGRESS, rest: PROGRESS },
     { faults: [{ kind: 'pause', victims: 'leader' }], hold: PROGRESS, rest: PROGRESS },
+    { faults: [{ kind: 'kill', victims: 'all' }], hold: { denials: 1 }, rest: PROGRESS },
     { faults: [{ kind: 'kill', victims: 'all' }], hold: NONE, rest: PROGRESS },
   ],
   /** Slow down all disks, first alone and then while the leader is killed. */

@@ -86,6 +86,8 @@ test('survives kill -9, SIGSTOP and a crash of all servers, and detects an injec
     'healed',
     'kill -9 all',
     'healed',
+    'kill -9 all',
+    'healed',
   ]);
   expect(history.denials.length).toBeGreaterThan(0);
   writeHistory(file, withStaleRead(history));
