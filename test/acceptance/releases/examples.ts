@@ -8,9 +8,9 @@ const WITH_TOKEN = 'concepts kv kv-versions filters prepared-queries watches acl
 const WITHOUT_TOKEN =
   `README walk-through dns health-checks caching routing floating-services crash-detection virtual-agent
   file-formats prometheus connect apply consumers security`.split(/\s+/);
-/** These start another cluster, or need other machines, HTTPS or a value from the reader. */
+/** These start another cluster, or need other machines, Prometheus, HTTPS or a value from the reader. */
 const UNSUITABLE =
-  /^npm |docker |proconsul-gateway|proconsul init|\.example|\+https|SECRET|client1|hostname|acl bootstrap|tls ca/m;
+  /^npm |docker |proconsul-gateway|proconsul init|\.example|\+https|SECRET|client1|hostname|acl bootstrap|tls ca|ssh root@|=gateway:|:9090/m;
 
 const OPEN_ACCESS = `proconsul acl token update -accessor-id anonymous -policy-name global-management
 until curl -sf -o /dev/null "$API/acl/policies"; do sleep 0.1; done

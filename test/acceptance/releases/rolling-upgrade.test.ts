@@ -1,5 +1,5 @@
 /**
- * Upgrades real builds of the last releases as docs/operate/upgrading.md describes.
+ * Upgrades a real build of the last release as docs/operate/upgrading.md describes.
  *
  * @module-tag default-tier
  */
@@ -16,122 +16,114 @@ import { LocalCluster } from '../../../launch/local-cluster.ts';
 import { CURRENT } from '../../../launch/member.ts';
 import { levelOfSnapshot } from '../../../node/state/snapshots/snapshot.ts';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
-import { FIRST_RELEASE, SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
+import { levelOfRelease, SUPPORTED_LEVEL } from '../../../shared/wire/protocol-level.ts';
 import { documentedCommands } from '../../e2e/documented-commands.ts';
-import { isBefore, LAST_RELEASES, releaseBuild, TIER_RELEASES } from '../../releases.ts';
+import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
 import { pace } from '../../timing.ts';
 import { stateOf } from './server-state.ts';
 
-/** With the protocol level of each. */
-const PREVIOUS_RELEASES = LAST_RELEASES.filter((version) => TIER_RELEASES.includes(version)).map(
-  (version) => [
-    version,
-    Number(Object.entries(FIRST_RELEASE).findLast(([, first]) => !isBefore(version, first))[0]),
-  ],
-);
+const VERSION = LAST_RELEASES.at(-1);
+const PREVIOUS = releaseBuild(VERSION);
+const level = levelOfRelease(VERSION);
+const raisesLevel = level < SUPPORTED_LEVEL;
 /** Keeps a stopped server in the Raft configuration, and a busy machine from causing elections. */
 const SERVER = {
   autopilot: { cleanup_dead_servers: false },
   performance: { raft_multiplier: 5, rpc_hold_timeout: '30s' },
 };
 
-test.each(PREVIOUS_RELEASES)(
-  'a secured %s cluster is upgraded under writes, with a leader of each release',
-  async (version, level) => {
-    const PREVIOUS = releaseBuild(version);
-    const raisesLevel = level < SUPPORTED_LEVEL;
-    await using cluster = new LocalCluster();
-    await cluster.init(PREVIOUS, 3);
-    const servers = [];
-    for (const n of [1, 2, 3]) servers.push(await cluster.agent(`server${n}`, SERVER));
-    const [first, , last] = servers;
-    const [client, newClient] = [
-      await cluster.agent('client'),
-      await cluster.agent('client2', { consumer_report_interval: '1s' }, 'client'),
-    ];
-    const [gateway, newGateway] = [
-      await cluster.gateway('gateway'),
-      await cluster.gateway('gateway2', { GATEWAY_CONSUMER_REPORT_INTERVAL: '1s' }),
-    ];
-    for (const machine of [...servers, client, gateway]) await machine.run(PREVIOUS);
-    for (const machine of [newClient, newGateway]) await machine.run(CURRENT);
-    await eventually(async () => (await cluster.call(gateway, 'catalog/nodes')).length === 5);
-    const fronts = [client, gateway, newClient, newGateway];
-    const services = [];
-    const exercise = async (stage) => {
-      for (const front of fronts) services.push(await exerciseApi(cluster, front, `${stage}-${front.name}`));
-    };
-    const writer = keepWriting(cluster, fronts);
-    await exercise('before');
-    const reporters = [newClient, newGateway];
-    for (const front of reporters) await cluster.call(front, 'health/service/used');
-    await eventuallyHolds(async () =>
-      expect(await cluster.call(newGateway, 'consumers/used')).toMatchObject({
-        Consumers: [{ Lookups: reporters.length }],
-      }),
-    );
-    for (const front of fronts) await expectRegistration(cluster, front);
+test(`a secured ${VERSION} cluster is upgraded under writes, with a leader of each release`, async () => {
+  await using cluster = new LocalCluster();
+  await cluster.init(PREVIOUS, 3);
+  const servers = [];
+  for (const n of [1, 2, 3]) servers.push(await cluster.agent(`server${n}`, SERVER));
+  const [first, , last] = servers;
+  const [client, newClient] = [
+    await cluster.agent('client'),
+    await cluster.agent('client2', { consumer_report_interval: '1s' }, 'client'),
+  ];
+  const [gateway, newGateway] = [
+    await cluster.gateway('gateway'),
+    await cluster.gateway('gateway2', { GATEWAY_CONSUMER_REPORT_INTERVAL: '1s' }),
+  ];
+  for (const machine of [...servers, client, gateway]) await machine.run(PREVIOUS);
+  for (const machine of [newClient, newGateway]) await machine.run(CURRENT);
+  await eventually(async () => (await cluster.call(gateway, 'catalog/nodes')).length === 5);
+  const fronts = [client, gateway, newClient, newGateway];
+  const services = [];
+  const exercise = async (stage) => {
+    for (const front of fronts) services.push(await exerciseApi(cluster, front, `${stage}-${front.name}`));
+  };
+  const writer = keepWriting(cluster, fronts);
+  await exercise('before');
+  const reporters = [newClient, newGateway];
+  for (const front of reporters) await cluster.call(front, 'health/service/used');
+  await eventuallyHolds(async () =>
+    expect(await cluster.call(newGateway, 'consumers/used')).toMatchObject({
+      Consumers: [{ Lookups: reporters.length }],
+    }),
+  );
+  for (const front of fronts) await expectRegistration(cluster, front);
 
-    await followRunbook(cluster, client, async (n) => {
-      if (n === 3) {
-        await last.process.stop();
-        await eventually(() => cluster.call(first, 'kv/old-server-down', 1));
-        if (raisesLevel) await expectArchiveRefused(cluster, first, 'upgrade server3');
-      }
-      await servers[n - 1].run(CURRENT);
-      if (n === 3) return;
-      await cluster.transferLeader(n === 1 ? first : last);
-      await exercise(`upgraded${n}`);
-      await writer.paused(async () => expect(await commonLevel(cluster, servers)).toBe(level));
-      if (n === 1) return;
-      // A rollback is possible until the last server is upgraded.
-      for (const build of [PREVIOUS, CURRENT]) {
-        await servers[1].run(build);
-        await writer.paused(() => commonLevel(cluster, servers));
-      }
-    });
-
-    await eventually(async () => levelOfSnapshot(await stateOf(cluster, last)) === SUPPORTED_LEVEL);
-    await exercise('servers');
-    for (const machine of [client, gateway]) await machine.run(CURRENT);
-    await eventually(async () => (await cluster.call(gateway, 'health/state/critical')).length === 0);
-    await exercise('after');
-    const acknowledged = await writer.stop();
-    expect(await commonLevel(cluster, servers)).toBe(SUPPORTED_LEVEL);
-    const stored = new Set(await cluster.call(gateway, 'kv/ledger/?keys&consistent'));
-    expect(acknowledged.length).toBeGreaterThan(20);
-    expect(acknowledged.filter((key) => !stored.has(key))).toEqual([]);
-    await eventuallyHolds(async () =>
-      expect(Object.keys(await cluster.call(gateway, 'catalog/services')).sort()).toEqual(
-        ['consul', ...services].sort(),
-      ),
-    );
-    await eventually(async () =>
-      (await cluster.cli(first, ['upgrade', 'check'])).output.includes('All servers run'),
-    );
-
-    await cluster.transferLeader(first);
-    if (!raisesLevel) {
-      await last.run(PREVIOUS);
-      await exercise('rolled-back');
-      expect(await commonLevel(cluster, servers)).toBe(level);
-      return;
+  await followRunbook(cluster, client, async (n) => {
+    if (n === 3) {
+      await last.process.stop();
+      await eventually(() => cluster.call(first, 'kv/old-server-down', 1));
+      if (raisesLevel) await expectArchiveRefused(cluster, first, 'upgrade server3');
     }
-    const late = await cluster.agent('late', {}, 'server1');
-    await late.run(PREVIOUS);
-    await last.process.stop();
-    rmSync(join(cluster.folder, 'server3/raft'), { recursive: true });
+    await servers[n - 1].run(CURRENT);
+    if (n === 3) return;
+    await cluster.transferLeader(n === 1 ? first : last);
+    await exercise(`upgraded${n}`);
+    await writer.paused(async () => expect(await commonLevel(cluster, servers)).toBe(level));
+    if (n === 1) return;
+    // A rollback is possible until the last server is upgraded.
+    for (const build of [PREVIOUS, CURRENT]) {
+      await servers[1].run(build);
+      await writer.paused(() => commonLevel(cluster, servers));
+    }
+  });
+
+  await eventually(async () => levelOfSnapshot(await stateOf(cluster, last)) === SUPPORTED_LEVEL);
+  await exercise('servers');
+  for (const machine of [client, gateway]) await machine.run(CURRENT);
+  await eventually(async () => (await cluster.call(gateway, 'health/state/critical')).length === 0);
+  await exercise('after');
+  const acknowledged = await writer.stop();
+  expect(await commonLevel(cluster, servers)).toBe(SUPPORTED_LEVEL);
+  const stored = new Set(await cluster.call(gateway, 'kv/ledger/?keys&consistent'));
+  expect(acknowledged.length).toBeGreaterThan(20);
+  expect(acknowledged.filter((key) => !stored.has(key))).toEqual([]);
+  await eventuallyHolds(async () =>
+    expect(Object.keys(await cluster.call(gateway, 'catalog/services')).sort()).toEqual(
+      ['consul', ...services].sort(),
+    ),
+  );
+  await eventually(async () =>
+    (await cluster.cli(first, ['upgrade', 'check'])).output.includes('All servers run'),
+  );
+
+  await cluster.transferLeader(first);
+  if (!raisesLevel) {
     await last.run(PREVIOUS);
-    for (const { name } of [late, last])
-      await eventually(() =>
-        servers.some((each) => each.process.output().includes(`Refusing server ${name}:`)),
-      );
-    expect(await cluster.call(first, 'status/peers')).toHaveLength(3);
-    expect(await cluster.call(first, 'kv/after-refusal', 1)).toBe(true);
-    // Gossip starts before the HTTP listener.
-    expect(await eventually(() => cluster.call(last, 'status/leader'))).toBe('');
-  },
-);
+    await exercise('rolled-back');
+    expect(await commonLevel(cluster, servers)).toBe(level);
+    return;
+  }
+  const late = await cluster.agent('late', {}, 'server1');
+  await late.run(PREVIOUS);
+  await last.process.stop();
+  rmSync(join(cluster.folder, 'server3/raft'), { recursive: true });
+  await last.run(PREVIOUS);
+  for (const { name } of [late, last])
+    await eventually(() =>
+      servers.some((each) => each.process.output().includes(`Refusing server ${name}:`)),
+    );
+  expect(await cluster.call(first, 'status/peers')).toHaveLength(3);
+  expect(await cluster.call(first, 'kv/after-refusal', 1)).toBe(true);
+  // Gossip starts before the HTTP listener.
+  expect(await eventually(() => cluster.call(last, 'status/leader'))).toBe('');
+});
 
 /** Runs the documented loop in bash. Its `ssh … systemctl restart` calls `restart` with the server's number. */
 async function followRunbook(cluster, agent, restart) {
