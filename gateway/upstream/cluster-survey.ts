@@ -4,7 +4,7 @@ import { type Sighting, serverKeys } from '../../shared/cluster-succession.ts';
 import { type Clock, sleep } from '../../shared/env.ts';
 import type { AwaitedServices } from './awaited-services.ts';
 import { type ClusterChoice, MAX_FOREIGN, SURVEY_MS } from './cluster-choice.ts';
-import type { NodePool, PoolNode } from './node-pool.ts';
+import { abandonRequests, type NodePool, type PoolNode } from './node-pool.ts';
 import { type Get, listPool, type PoolListing } from './pool-listing.ts';
 import { UpstreamError } from './transport.ts';
 
@@ -80,6 +80,8 @@ export class ClusterSurvey {
     const former = cluster.surveyed(sightings.flat());
     if (former === undefined) return false;
     awaited?.expectFormerIndexes();
+    // A blocking query that has already reached the successor still has its long wait.
+    for (const node of pool.nodes()) abandonRequests(node, 'cut off');
     if (former.id !== cluster.known.identity.id)
       awaited?.replaced(clients.flatMap(({ isAlive, name }) => (isAlive ? name : [])));
     return true;
