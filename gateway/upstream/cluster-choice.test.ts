@@ -76,13 +76,14 @@ test.each([
     const cluster = new ClusterChoice(undefined, clock, silentLogger);
     cluster.accepts('c1', listing('a'));
     for (const url of moved) cluster.accepts(url, listing('b'));
-    const seeds = ['c1'];
+    const [seeds, abandoned] = [['c1'], []];
     const nodes = ['c1', 'c2'].map((url) => ({
       url,
       name: url,
       role: 'client',
       isAlive: true,
       hasResponded: true,
+      abandon: { all: () => [(reason) => abandoned.push(reason)] },
       circuit: { state: down.includes(url) ? 'open' : 'closed' },
     }));
     const get = async (url) => {
@@ -101,6 +102,7 @@ test.each([
       clock,
     });
     expect(await survey.runIfDue(false)).toBe(expected);
+    expect(abandoned).toHaveLength(expected ? 2 : 0);
   },
 );
 
@@ -154,6 +156,7 @@ function surveyOfClients(count, movedCount) {
     role: 'client',
     isAlive: true,
     hasResponded: true,
+    abandon: { all: () => [] },
     circuit,
   }));
   for (const { url } of nodes.slice(0, movedCount)) cluster.accepts(url, listing('b'));
