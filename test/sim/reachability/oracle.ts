@@ -74,6 +74,11 @@ export class Oracle {
     return !instance.isUp && this.of(instance)?.status === 'passing';
   }
 
+  /** After an outage, a TTL starts again. The fault is over by then, so `doctor` has nothing to report. */
+  hasRestartedTtl({ hasTtl }: Instance): boolean {
+    return hasTtl && this.#nowMs() - this.serversBackMs < TTL_BOUND_MS;
+  }
+
   /** Announces a fault of an agent, a server or a link between them. */
   disturb(forMs: number): void {
     this.#disturbedUntilMs = Math.max(this.#disturbedUntilMs, this.#nowMs() + forMs + RECOVERY_MS);

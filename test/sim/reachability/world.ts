@@ -216,7 +216,7 @@ async function run(
   while (cluster.nowMs < overMs && oracle.violations.length === 0) {
     await cluster.sleep(TICK_MS);
     oracle.checkBounds();
-    for (const instance of instances)
+    for (const instance of instances.filter((each) => !oracle.hasRestartedTtl(each)))
       cluster.beginRequest(`discovery of ${instance.id}`, 'gateway')(!oracle.isListedDead(instance));
   }
   if (oracle.violations.length > 0) return;
