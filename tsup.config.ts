@@ -14,6 +14,14 @@ const notices: Notices = new Map();
 const noticesPlugin = collectNotices(notices, () =>
   writeFileSync(`dist/${NOTICES_FILE}`, formatNotices(notices)),
 );
+/** The declarations that this table derives from would bring along every schema. */
+const requirementsPlugin: NonNullable<Options['esbuildPlugins']>[number] = {
+  name: 'evaluate-requirements',
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /api[\\/]requirements\.ts$/ }, () => ({
+      contents: `export const REQUIREMENTS = ${JSON.stringify(REQUIREMENTS)};`,
+    })),
+};
 
 const shared = {
   format: 'esm',
@@ -73,14 +81,7 @@ await build({
       setup: ({ onResolve }) =>
         onResolve({ filter: /apply\/preview\.ts$/ }, () => ({ path: './readers.js', external: true })),
     },
-    {
-      // The declarations that this table derives from would bring along every schema.
-      name: 'evaluate-requirements',
-      setup: ({ onLoad }) =>
-        onLoad({ filter: /api[\\/]requirements\.ts$/ }, () => ({
-          contents: `export const REQUIREMENTS = ${JSON.stringify(REQUIREMENTS)};`,
-        })),
-    },
+    requirementsPlugin,
     {
       // Only the API reference shows these descriptions, which would add 2 kB to the compressed bundle.
       name: 'drop-schema-descriptions',
@@ -133,6 +134,7 @@ const agentAndCli = {
   ...program,
   outDir: 'dist/node',
   noExternal: AGENT_LIBRARIES,
+  esbuildPlugins: [noticesPlugin, requirementsPlugin],
   env: { PROCONSUL_BUILD_DATE: `${new Date(sourceDateSeconds() * 1000).toISOString().slice(0, 19)}Z` },
 };
 for (const dir of [agentAndCli.outDir, 'dist/gateway-library'])
@@ -149,7 +151,7 @@ export default defineConfig([
       'dns-thread': 'node/agent/dns/dns-thread.ts',
     },
     esbuildPlugins: [
-      noticesPlugin,
+      ...agentAndCli.esbuildPlugins,
       {
         name: 'separate-agent',
         setup: ({ onResolve }) =>

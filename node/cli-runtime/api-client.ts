@@ -21,6 +21,7 @@ import { ConnectionError } from '../../shared/client/watch.ts';
 import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { dialError, isDialError, systemText, transportError } from '../../shared/formats/go-errors.ts';
+import { REQUIREMENTS } from '../../shared/model/api/requirements.ts';
 import {
   absenceIn,
   type ProbeResponse,
@@ -121,10 +122,7 @@ export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io:
   async function explained(input: OpenInput, error: RequestError): Promise<RequestError> {
     const { reason, status } = error;
     if (!suggestsAbsence(status, reason)) return error;
-    const needed = requirementOf(
-      (await import('../../shared/model/api/requirements.ts')).REQUIREMENTS,
-      input,
-    );
+    const needed = requirementOf(REQUIREMENTS, input);
     if (needed === undefined) return error;
     // Without a response, the error is explained as that of an older release.
     const backend = await probeBackend(probe).catch(() => undefined);

@@ -1,4 +1,4 @@
-/** The operations that some clusters lack, derived from their declarations. The UI's build replaces this file with its value. */
+/** The operations that some clusters lack, derived from their declarations. The builds replace this file with its value. */
 
 import { OPERATIONS } from './operations.ts';
 import type { Requirement } from './support.ts';
