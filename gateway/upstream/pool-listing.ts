@@ -19,7 +19,7 @@ export interface ListedAgent {
   readonly isDraining?: boolean;
   /** It relays heartbeats and honours `CLAIM_HEADER`, unlike Consul. */
   readonly isProconsul?: boolean;
-  /** What its release supports. Undefined for Consul. */
+  /** The protocol level of its release. Undefined for Consul. */
   readonly level?: ProtocolLevel;
   /** The address that a Consul agent advertises; '' if it is not known. */
   readonly address?: string;

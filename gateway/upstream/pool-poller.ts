@@ -53,7 +53,7 @@ export interface PoolPoller extends OutageState {
   isTokenRejected(): boolean;
   /** The error text if the last poll found no leader, and an agent refused it at its connection limit. */
   connectionLimitError(): string | undefined;
-  /** What the agents run, according to the last listing that showed it. */
+  /** The agents' product and protocol level, from the last conclusive listing. */
   backend(): Backend;
   /** Whether the pool is only the configured agents: they run Consul, or hide the listing from the gateway's token. */
   isPlainConsul(): boolean;

@@ -35,7 +35,7 @@ export interface PoolRequest {
   readonly isUrgent?: boolean | undefined;
 }
 
-/** What the requests of one client write have done so far. Mutable, and shared only among those requests. */
+/** The possible side effects of one client write's upstream requests. Mutable, and shared only among those requests. */
 export interface WriteEffects {
   /** Requests that are pending, or that ended with an unknown outcome. */
   inDoubt: number;

@@ -17,7 +17,7 @@ import type { Origin } from './operation.ts';
 
 export const POOL_PATH = '/v1/internal/proconsul/pool';
 
-/** What runs behind an address. */
+/** The product and protocol level of a cluster. */
 export interface Backend {
   readonly product: 'consul' | 'proconsul' | 'unknown';
   /**
@@ -30,7 +30,7 @@ export interface Backend {
 export const UNKNOWN_BACKEND: Backend = { product: 'unknown' };
 const CONSUL: Backend = { product: 'consul' };
 
-/** What an operation needs of a cluster. */
+/** The product and protocol level that an operation requires. */
 export interface Requirement extends Origin {
   readonly method: string;
   readonly route: string;

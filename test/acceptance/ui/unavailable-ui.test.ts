@@ -17,7 +17,7 @@ import { releaseBuild } from '../../releases.ts';
 const consul = findConsul('1.');
 const NARROW = `service "db" { policy = "write" } node_prefix "" { policy = "read" }
 session_prefix "" { policy = "write" } key_prefix "app/" { policy = "read" }`;
-/** What a page would say if it took a missing operation for an empty result or for a fault. */
+/** Texts that misreport an unsupported operation as an empty result or an error. */
 const MISREAD =
   /No changes|holds no key|Sync status unknown|No consumer|No gateway|No caller|not kept|returned an error|undefined/;
 

@@ -1,4 +1,4 @@
-/** What real Consul lacks: the declarations agree with it, and the gateway and the CLI say so. */
+/** The operations that real Consul does not support: the declarations match, and the gateway and the CLI report them. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -23,7 +23,7 @@ const OPTIONS = { hasAllFeatures: true, gatewaySettings: { GATEWAY_RETRY_DEADLIN
 const fail = (kind) => () => Promise.reject(new UpstreamError(kind, kind));
 const respond = (status, text) => async () => textResponse(status, text);
 
-/** What becomes of the gateway's requests after the first lost response. `send` delivers one. */
+/** The outcomes of the gateway's requests after the first lost response. `send` delivers one. */
 const AFTERMATHS = {
   'no agent is reachable': fail('not-sent'),
   'all responses are lost': (send) => send().then(fail('broken')),
