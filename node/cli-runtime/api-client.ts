@@ -20,7 +20,13 @@ import {
 import { ConnectionError } from '../../shared/client/watch.ts';
 import { realEnv } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { dialError, isDialError, systemText, transportError } from '../../shared/formats/go-errors.ts';
+import {
+  dialError,
+  dialTimeout,
+  isDialError,
+  systemText,
+  transportError,
+} from '../../shared/formats/go-errors.ts';
 import { REQUIREMENTS } from '../../shared/model/api/requirements.ts';
 import {
   absenceIn,
@@ -39,6 +45,7 @@ import { stderrLog } from './stderr-log.ts';
 /** How many requests a command sends at once. */
 export const PARALLEL_REQUESTS = 16;
 const PROBE_TIMEOUT_MS = 5000;
+const CONNECT_TIMEOUT_MS = 30_000;
 
 /**
  * Failures are `RequestError`s: `Unexpected response code: 500 (text)`, or a `ConnectionError` with
@@ -104,6 +111,7 @@ export async function createApiClient(flags: ReadonlyMap<string, FlagValue>, io:
       },
       ...(options?.signal === undefined ? {} : { signal: options.signal }),
     });
+    limitConnecting(sent, target);
     sent.on('response', resolve);
     sent.on('error', (error) => reject(requestError(0, failureText(target, method, path, error))));
     if (body instanceof Readable) body.on('error', (error) => sent.destroy(error)).pipe(sent);
@@ -207,6 +215,22 @@ interface Target {
   readonly prefix: string;
   readonly headers: http.OutgoingHttpHeaders;
   readonly options: http.RequestOptions & https.RequestOptions;
+}
+
+/** Bounds the name lookup, the TCP connection and the TLS handshake together, but never the response. */
+function limitConnecting(sent: http.ClientRequest, { isTls, options }: Target): void {
+  if (options.socketPath !== undefined) return;
+  sent.once('socket', (socket) => {
+    if (!socket.connecting) return;
+    const timer = realEnv.clock.setTimer(CONNECT_TIMEOUT_MS, () => {
+      const reason = socket.connecting
+        ? dialTimeout('tcp', String(options.host), Number(options.port))
+        : 'net/http: TLS handshake timeout';
+      sent.destroy(new Error(reason));
+    });
+    const cancel = (): void => timer.cancel();
+    socket.once(isTls ? 'secureConnect' : 'connect', cancel).once('close', cancel);
+  });
 }
 
 /**

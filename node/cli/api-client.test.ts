@@ -1,13 +1,18 @@
 /** How flags and environment variables map to requests, and failures to Consul's error messages. */
 
+import dns from 'node:dns';
+import { once } from 'node:events';
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
-import type { AddressInfo } from 'node:net';
+import net, { type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { realEnv } from '../../shared/env.ts';
+import { eventually } from '../../shared/testing/eventually.ts';
 import { isPosix } from '../../shared/testing/platform.ts';
+import { SimulatedClock } from '../../shared/testing/simulated-env.ts';
 import { encodePath } from '../cli-runtime/api-client.ts';
 import { testCa } from '../tls/testing/certificates.ts';
 import { type FakeAgent, startFakeAgent } from './testing/fake-agent.ts';
@@ -224,4 +229,53 @@ test('a truncated response is an error', async () => {
 test('encodes paths like Go', () => {
   expect(encodePath('a/b c/d:e@f+g=h&i$j')).toBe('a/b%20c/d:e@f+g=h&i$j');
   expect(encodePath("(x)!'*?%;,ä")).toBe('%28x%29%21%27%2A%3F%25%3B%2C%C3%A4');
+});
+
+describe('the connect timeout', () => {
+  let clock: SimulatedClock;
+  beforeEach(() => {
+    clock = new SimulatedClock();
+    vi.spyOn(realEnv.clock, 'setTimer').mockImplementation((ms, fire) => clock.setTimer(ms, fire));
+  });
+  afterEach(() => vi.restoreAllMocks());
+
+  const list = (address: string) => runCli(['catalog', 'datacenters'], { address, clock });
+  async function listen(server: net.Server): Promise<string> {
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  }
+
+  test('ends an attempt after 30 s', async () => {
+    const lookup = vi.spyOn(dns, 'lookup').mockImplementation(() => undefined);
+    const run = list('agent.test:8500');
+    await eventually(() => lookup.mock.calls.length > 0);
+    expect(clock.nextDueMs()).toBe(30_000);
+    clock.fireNext();
+    expect(await run).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('": dial tcp agent.test:8500: i/o timeout'),
+    });
+  });
+
+  test('includes the TLS handshake', async () => {
+    await using server = net.createServer();
+    const run = list(`https://${await listen(server)}`);
+    const [socket] = await once(server, 'connection');
+    await once(socket, 'data');
+    clock.advance(30_000);
+    socket.destroy();
+    expect((await run).err).toContain('net/http: TLS handshake timeout');
+  });
+
+  test('never limits a response, on a new or a reused connection', async () => {
+    const sockets = new Set<net.Socket>();
+    await using server = http.createServer((request, response) => {
+      sockets.add(request.socket);
+      clock.advance(3_600_000);
+      response.end('["dc1"]');
+    });
+    const address = await listen(server);
+    expect([(await list(address)).out, (await list(address)).out]).toEqual(['dc1\n', 'dc1\n']);
+    expect(sockets.size).toBe(1);
+  });
 });
