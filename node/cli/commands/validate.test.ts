@@ -20,7 +20,7 @@ test("validate prints Consul's exact message, and locations on request", async (
 test.each([
   [{ services: [{ port: 80 }] }, 'Failed to register service "": Service name missing'],
   [{ check: { name: 'x', ttl: '9s', service_id: 'z' } }, 'ServiceID "z" does not exist'],
-  [{ check: { name: 'x', args: ['true'], interval: '9s' } }, 'Scripts are disabled on this agent'],
+  [{ check: { name: 'x', args: ['true'] } }, 'Interval must be'],
   [{ watches: [{ type: 'key' }] }, 'Failed to parse watch'],
   [{ tls: { defaults: { ca_file: import.meta.filename } } }, 'it holds no certificate'],
 ])('validate rejects a configuration that the agent would reject: %j', async (tree, problem) => {
@@ -65,4 +65,35 @@ test.each([
   const path = join(folder, 'consul.json');
   writeFileSync(path, JSON.stringify({ bind_addr: '127.0.0.1', data_dir: folder, ...tree }));
   expect(await runCli(['validate', path])).toMatchObject({ code, err: expect.stringMatching(err) });
+});
+
+const SCRIPT = { name: 'disk', args: ['true'], interval: '30s' };
+
+test.each([
+  [{ check: SCRIPT }, /-enable-local-script-checks/, /Scripts are disabled/],
+  [{ service: { name: 'db', check: SCRIPT } }, /-enable-local-script-checks/, /Scripts are disabled/],
+  [{ tls: { defaults: { ca_file: '/none.pem' } } }, /not checked/, /none.pem/],
+])('validate warns about %j, and -strict refuses it', async (tree, warning, refusal) => {
+  const path = join(folder, 'partial.json');
+  writeFileSync(path, JSON.stringify({ bind_addr: '127.0.0.1', data_dir: folder, ...tree }));
+  expect(await runCli(['validate', path])).toMatchObject({ code: 0, err: expect.stringMatching(warning) });
+  expect(await runCli(['validate', '-quiet', path])).toEqual({
+    code: 0,
+    out: '',
+    err: 'tls' in tree ? '' : expect.stringMatching(warning),
+  });
+  expect(await runCli(['validate', '-strict', path])).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(refusal),
+  });
+});
+
+test('validate -strict accepts enabled script checks, and other warnings', async () => {
+  const path = join(folder, 'whole.json');
+  const tree = { check: SCRIPT, enable_local_script_checks: true, enable_syslog: true };
+  writeFileSync(path, JSON.stringify({ bind_addr: '127.0.0.1', data_dir: folder, ...tree }));
+  expect(await runCli(['validate', '-strict', path])).toMatchObject({
+    code: 0,
+    err: expect.stringMatching(/^enable_syslog.*\n$/),
+  });
 });

@@ -8,6 +8,9 @@ import { locationLines } from '../../config/config-error.ts';
 import { formatOf, readConfigPath } from '../../config/load.ts';
 import { bool, command as defineCommand, text } from '../command.ts';
 
+const SCRIPTS_DISABLED =
+  'Scripts are disabled in these files, which define script checks. The agent starts only with -enable-local-script-checks, or enable_local_script_checks = true';
+
 export const command = defineCommand({
   synopsis: 'Checks agent configuration without starting an agent',
   usage:
@@ -17,7 +20,10 @@ export const command = defineCommand({
     locations: bool(
       'Print the file, line and column of each error. Always enabled when standard error is a terminal.',
     ),
-    quiet: bool('Print nothing on success.'),
+    quiet: bool('Print nothing on success, except a warning about disabled script checks.'),
+    strict: bool(
+      'Check the files as the whole configuration of an agent on this machine: disabled script checks and missing TLS files are errors.',
+    ),
   },
   async run({ flags, args, io }) {
     const format = formatOf(flags['config-format']);
@@ -27,12 +33,13 @@ export const command = defineCommand({
       const sources = args.flatMap((path) => readConfigPath(path, format, warnings));
       const tree = sources.map((source) => source.tree).reduce(mergeTrees, {});
       const config = buildConfig({ tree, isDev: false, sources, warnings }, realHostFacts());
-      const missing = missingTlsFiles(config);
-      await runStartupChecks(config, missing.length === 0);
-      if (flags.quiet) return 0;
-      for (const warning of config.warnings) io.err(`${warning}\n`);
-      for (const path of missing)
-        io.err(`TLS files were not checked: ${path} does not exist on this machine\n`);
+      const conditions = await runStartupChecks(config, flags.strict);
+      if (flags.quiet) {
+        // A script that restarts the agent next would otherwise stop it without a hint.
+        if (conditions.includes(SCRIPTS_DISABLED)) io.err(`${SCRIPTS_DISABLED}\n`);
+        return 0;
+      }
+      for (const warning of [...config.warnings, ...conditions]) io.err(`${warning}\n`);
       return 'Configuration is valid!\n';
     } catch (error) {
       io.err(`Config validation failed: ${messageOf(error)}\n`);
@@ -53,14 +60,31 @@ function missingTlsFiles({ tls }: Config): string[] {
   return [...new Set(paths)].filter((path) => path !== '' && !existsSync(path));
 }
 
-/** Runs the agent's startup validation of certificates, services, checks and watches. @throws Error */
-async function runStartupChecks(config: Config, hasTlsFiles: boolean): Promise<void> {
+/**
+ * Runs the agent's startup validation of certificates, services, checks and watches.
+ *
+ * @returns warnings about what the agent's machine or command line must supply; none if `isStrict`
+ * @throws Error
+ */
+export async function runStartupChecks(config: Config, isStrict: boolean): Promise<string[]> {
   const [{ AgentTls }, { checkFileDefinitions }, { checkWatches }] = await Promise.all([
     import('../../tls/agent-tls.ts'),
     import('../../agent/local/file-definitions.ts'),
     import('./watch/configured.ts'),
   ]);
-  if (hasTlsFiles) new AgentTls(config);
-  checkFileDefinitions(config);
+  const missing = isStrict ? [] : missingTlsFiles(config);
+  if (missing.length === 0) new AgentTls(config);
+  const warnings = missing.map(
+    (path) => `TLS files were not checked: ${path} does not exist on this machine`,
+  );
+  try {
+    checkFileDefinitions(config);
+  } catch (error) {
+    if (isStrict) throw error;
+    // Throws again unless disabled scripts were the only mistake.
+    checkFileDefinitions({ ...config, enableLocalScriptChecks: true });
+    warnings.push(SCRIPTS_DISABLED);
+  }
   checkWatches(config);
+  return warnings;
 }
