@@ -22,10 +22,11 @@ import {
   textResponse,
   type UpstreamResponse,
 } from '../http/message.ts';
+import { kindOf } from '../http/request-kind.ts';
 import { hashed } from '../http/secrets.ts';
 import type { AwaitedServices } from '../upstream/awaited-services.ts';
 import { type OutageState, outageEnds, settlesWithin } from '../upstream/outage.ts';
-import { type Dispatch, internalRead, kindOf } from '../upstream/request.ts';
+import { type Dispatch, internalRead } from '../upstream/request.ts';
 import { createSavedValidations, type Validation } from './saved-validations.ts';
 import type { SharedState } from './store.ts';
 

@@ -3,6 +3,7 @@
 import type { Cancellation } from '../../shared/async/cancellation.ts';
 import type { Admission } from '../../shared/callers/admission.ts';
 import type { HeaderList, RequestBody, UpstreamResponse } from './message.ts';
+import type { RequestKind } from './request-kind.ts';
 
 export interface Exchange {
   readonly method: string;
@@ -10,6 +11,8 @@ export interface Exchange {
   readonly prefix: string;
   /** Path and query below the prefix, byte for byte where the runtime exposes them. */
   readonly target: string;
+  /** The adapter classifies the request once, for all later stages. */
+  readonly kind: RequestKind;
   readonly headers: HeaderList;
   /** The peer's IP address; '' if unknown. */
   readonly clientAddress: string;

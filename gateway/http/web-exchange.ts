@@ -6,7 +6,8 @@ import { basePath, baseRoutePath } from 'hono/route';
 import { Cancellation } from '../../shared/async/cancellation.ts';
 import type { Exchange, NodeServer } from './exchange.ts';
 import { hasNoBody, isBuffered, NO_BODY, toHeaders } from './message.ts';
-import { isEndless, onStreamEnd } from './streams.ts';
+import { kindOf } from './request-kind.ts';
+import { onStreamEnd } from './streams.ts';
 import { targetOfUrl } from './target.ts';
 
 /** The bindings that each server passes as `c.env`. */
@@ -30,8 +31,11 @@ export function openWebExchange(c: Context): Exchange {
   const gone = new Cancellation();
   if (request.signal.aborted) gone.cancel();
   else request.signal.addEventListener('abort', () => gone.cancel(), { once: true });
+  const { prefix, target } = splitPrefix(request.url, mountOf(c).path, bindings.incoming?.url);
   const exchange: Exchange = {
-    ...splitPrefix(request.url, mountOf(c).path, bindings.incoming?.url),
+    prefix,
+    target,
+    kind: kindOf(request.method, target),
     method: request.method,
     headers: headersOf(request),
     clientAddress: peerAddress(request, bindings)?.replace(/^::ffff:/, '') ?? '',
@@ -47,7 +51,7 @@ export function openWebExchange(c: Context): Exchange {
       const headers = toHeaders(upstream.headers);
       const location = headers.get('location');
       if (location?.startsWith('/')) headers.set('location', exchange.prefix + location);
-      if (!isBuffered(upstream) && isEndless(exchange.target)) forbidBuffering(headers);
+      if (!isBuffered(upstream) && exchange.kind.isEndless) forbidBuffering(headers);
       const body = isBuffered(upstream)
         ? upstream.body
         : onStreamEnd(upstream.body, () => exchange.streamEnd?.cancel(), gone);

@@ -1,23 +1,19 @@
 /** Admits a request once it is scheduled and the pool is known, and accounts for it until its response has ended. */
 
-import {
-  type Admission,
-  type CallerState,
-  declaredBytes,
-  isBlockingQuery,
-} from '../../shared/callers/admission.ts';
+import { type Admission, type CallerState, declaredBytes } from '../../shared/callers/admission.ts';
 import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import type { Logger } from '../../shared/log.ts';
+import { coalescingKey } from '../cache/cache-key.ts';
 import type { Gauge } from '../gauge.ts';
 import { type AddressBlocks, addressOf, tokenOf } from '../http/caller.ts';
 import { exchangeOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
+import { requestHeaders } from '../http/headers.ts';
 import { headerOf, textResponse, toHeaders } from '../http/message.ts';
+import { isWatch } from '../http/request-kind.ts';
 import { callRoute, type Route, type Wrapper } from '../http/route.ts';
-import { isEndless } from '../http/streams.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { errorHandler } from './error-handler.ts';
-import { waitReservations } from './watch-bursts.ts';
 
 const OVERLOADED = textResponse(
   503,
@@ -50,8 +46,6 @@ export function admission({
   logger,
 }: Dependencies): Wrapper {
   const errorResponse = errorHandler(logger);
-  const reserveWait = waitReservations();
-  const sharesWait = settings.coalesce;
   return (next) => {
     const whenPoolIsKnown: Route = (c) => poller.refreshIfStale()?.then(() => next(c)) ?? next(c);
     return (c) => {
@@ -59,8 +53,9 @@ export function admission({
       const caller = callers && callerOf(callers, exchange, settings.trustedProxies);
       const isFull = !hasRoom(inFlight.total(), settings.maxInFlight, caller);
       if (isFull && caller !== undefined) callers?.count(caller.token, caller.address, 1, 0);
-      const admitted = isFull ? undefined : callers && caller && admit(callers, caller, exchange, sharesWait);
-      if (sharesWait && admitted?.ready && admitted.isWatcher) reserveWait(exchange, admitted.ready);
+      const admitted = isFull
+        ? undefined
+        : callers && caller && admit(callers, caller, exchange, settings.coalesce);
       const share = inFlight.open();
       share.add(1);
       const complete = (result: Response): Response => {
@@ -101,31 +96,35 @@ export function hasRoom(inFlight: number, limit: number, caller: CallerState | u
 }
 
 /** Disconnecting is the normal way to end a blocking query. Any other abandoned request was too slow, and counts as failed. */
-function isEndedWatch({ gone, method, streamEnd, target }: Exchange): boolean {
-  return gone.isCancelled && streamEnd === undefined && isBlockingQuery(method, target);
+function isEndedWatch({ gone, kind, streamEnd }: Exchange): boolean {
+  return gone.isCancelled && streamEnd === undefined && kind.blocking !== undefined;
 }
 
 function callerOf(callers: CallerTable, exchange: Exchange, trustedProxies: AddressBlocks): CallerState {
-  const { target, headers, clientAddress } = exchange;
+  const { target, kind, headers, clientAddress } = exchange;
   // Parsing the target costs more than all the rest.
-  const token = tokenOf(target.includes('token=') ? target : '', headers);
+  const token = tokenOf(kind.hasTokenParameter ? target : '', headers);
   return callers.of(token, addressOf(clientAddress, headers, trustedProxies));
 }
 
-function admit(
-  callers: CallerTable,
-  caller: CallerState,
-  exchange: Exchange,
-  isWaitReserved: boolean,
-): Admission {
-  const { method, target, headers, gone } = exchange;
-  const admitted = callers.admit(caller, {
-    isWatcher: (method === 'GET' && isEndless(target)) || isBlockingQuery(method, target),
-    isWaitReserved,
-    isWrite: method !== 'GET',
-    bodyBytes: method === 'GET' ? 0 : declaredBytes(headerOf(headers, 'content-length')),
-  });
+function admit(callers: CallerTable, caller: CallerState, exchange: Exchange, coalesces: boolean): Admission {
+  const { method, kind, headers, gone } = exchange;
+  const admitted = callers.admit(
+    caller,
+    {
+      isWatcher: isWatch(kind),
+      isWrite: method !== 'GET',
+      bodyBytes: method === 'GET' ? 0 : declaredBytes(headerOf(headers, 'content-length')),
+    },
+    coalesces ? () => sharedWaitOf(exchange) : undefined,
+  );
   exchange.admission = admitted;
   if (admitted.ready !== undefined) gone.add(() => admitted.end());
   return admitted;
+}
+
+/** @returns the key of the upstream request that identical blocking queries share. The gateway's own routes have none */
+function sharedWaitOf({ target, kind, headers, clientAddress }: Exchange): string | undefined {
+  const isCoalesced = kind.isShareable && kind.operation !== undefined;
+  return isCoalesced ? coalescingKey(target, requestHeaders(headers, clientAddress)) : undefined;
 }

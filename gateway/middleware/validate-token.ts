@@ -5,7 +5,6 @@ import type { TokenValidator } from '../cache/token-validator.ts';
 import { exchangeOf, respond, routedPathOf } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
 import type { Wrapper } from '../http/route.ts';
-import { kindOf } from '../upstream/request.ts';
 
 /** For routes that respond from memory. Fails if no agent can validate the token. */
 export function requireToken(tokens: TokenValidator): Wrapper {
@@ -39,7 +38,7 @@ export function validateAgentToken(tokens: TokenValidator): Wrapper {
  * Exempts the version, which needs no permission, and the PUT and POST operations that are declared `idempotent`
  * (`replay === 'always'`): heartbeats, rechecks and `connect/authorize`.
  */
-function isExempt({ method, target }: Exchange): boolean {
-  const { isRead, replay } = kindOf(method, target);
+function isExempt({ kind, target }: Exchange): boolean {
+  const { isRead, replay } = kind;
   return isRead ? /^\/v1\/agent\/version(\?|$)/.test(target) : replay === 'always';
 }

@@ -1,11 +1,11 @@
 /** The routes that look up several services in one request, and count each of them. */
 
 import { exchangeOf, respond } from '../http/context.ts';
+import { kindOf } from '../http/request-kind.ts';
 import type { Route } from '../http/route.ts';
 import { splitTarget } from '../http/target.ts';
 import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
-import { kindOf } from '../upstream/request.ts';
 import type { PrometheusRoute } from './prometheus/selection.ts';
 import type { Changes } from './watch/changes.ts';
 import { parseTopics } from './watch/topics.ts';

@@ -5,14 +5,13 @@ import { absenceText, type Backend, lacks } from '../../shared/model/api/support
 import { type AddressBlocks, addressOf } from '../http/caller.ts';
 import { exchangeOf, executionContextOf, respond } from '../http/context.ts';
 import type { Exchange } from '../http/exchange.ts';
-import { findOperation } from '../http/find-operation.ts';
 import { CLIENT_ADDRESS_HEADER, requestHeaders } from '../http/headers.ts';
 import { type HeaderList, headerOf, textResponse, type UpstreamResponse } from '../http/message.ts';
+import { kindOf } from '../http/request-kind.ts';
 import type { Route } from '../http/route.ts';
-import { splitTarget } from '../http/target.ts';
 import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
-import { type Dispatch, kindOf, type PoolRequest, poolRequest, withWait } from '../upstream/request.ts';
+import { type Dispatch, type PoolRequest, poolRequest, withWait } from '../upstream/request.ts';
 import type { SendToAgent } from './virtual-agent/agents.ts';
 import { assignedNodeOf } from './virtual-agent/assigned-node.ts';
 import { namedAgentUnreachable, withSessionWarning } from './virtual-agent/before-consul.ts';
@@ -27,7 +26,10 @@ interface Dependencies extends AgentCallDependencies {
   readonly cached: Dispatch;
 }
 
-type ClientRequest = Pick<Exchange, 'method' | 'target' | 'headers' | 'clientAddress' | 'body' | 'gone'>;
+type ClientRequest = Pick<
+  Exchange,
+  'method' | 'target' | 'kind' | 'headers' | 'clientAddress' | 'body' | 'gone'
+>;
 
 /** Clients allow for a shorter delay, and an unchanged target is cheaper to forward. */
 const LONG_QUEUE_MS = 1000;
@@ -42,7 +44,7 @@ export function proxy(services: Dependencies): Route {
       ? callAgent(services, request, headerOf(exchange.headers, NODE_HEADER))
       : callServers(services, request);
     const { subject, blocking } = request.kind;
-    const client = lookups && subject && clientOf(exchange, 'http', settings.trustedProxies, request.kind);
+    const client = lookups && subject && clientOf(exchange, 'http', settings.trustedProxies);
     if (lookups !== undefined && subject !== undefined && client !== undefined) {
       if (blocking === undefined) lookups.count(subject, client);
       else {
@@ -62,20 +64,23 @@ export function proxy(services: Dependencies): Route {
 /** Consul's 404 for an operation that it lacks may have no body, and would read as an empty result. */
 function withAbsenceWarning(
   response: UpstreamResponse,
-  { method, target }: PoolRequest,
+  { method, kind }: PoolRequest,
   backend: Backend,
 ): UpstreamResponse {
   if (response.status !== 404 && response.status !== 405) return response;
-  const { origin, path } = findOperation(method, splitTarget(target).path ?? '') ?? {};
+  const { origin, path } = kind.operation ?? {};
   if (origin === undefined || !lacks(backend, origin)) return response;
   const warning = warningHeaders([`${method} ${path}: ${absenceText(backend, origin)}`]);
   return { ...response, headers: [...response.headers, ...warning] };
 }
 
 /** Sends a `/v1/agent/*` request as the proxy would, for routes that call an agent on a client's behalf. */
-export function agentCalls(services: AgentCallDependencies): Dispatch<ClientRequest> {
+export function agentCalls(services: AgentCallDependencies): Dispatch<Omit<ClientRequest, 'kind'>> {
   const toPoolRequest = poolRequests(services.settings.trustedProxies);
-  return (request) => callAgent(services, toPoolRequest(request), headerOf(request.headers, NODE_HEADER));
+  return (request) => {
+    const kind = kindOf(request.method, request.target);
+    return callAgent(services, toPoolRequest({ ...request, kind }), headerOf(request.headers, NODE_HEADER));
+  };
 }
 
 /** A client's timeout runs from when it sent the blocking query, and allows little more than its wait. */
@@ -96,8 +101,7 @@ function poolRequests(trustedProxies: AddressBlocks): (exchange: ClientRequest) 
     return list;
   };
   return (exchange) => {
-    const { method, target, body, gone } = exchange;
-    const kind = kindOf(method, target);
+    const { method, target, kind, body, gone } = exchange;
     let headers = requestHeaders(exchange.headers, exchange.clientAddress);
     if (!kind.isRead) headers = writeHeaders.get(headers) ?? withClientAddress(headers, exchange);
     // The client did not choose the agent, so its session must not depend on that agent.

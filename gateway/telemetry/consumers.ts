@@ -11,7 +11,7 @@ import { type AddressBlocks, addressOf, tokenOf } from '../http/caller.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { type HeaderList, headerOf, isRecord, jsonOf, textOf } from '../http/message.ts';
 import type { Upstream } from '../upstream/attempt.ts';
-import { type Dispatch, kindOf } from '../upstream/request.ts';
+import type { Dispatch } from '../upstream/request.ts';
 import type { MemberReporter } from './member-reports.ts';
 
 /** Memoized by list identity, because the listener reuses the list for identical header blocks. */
@@ -19,10 +19,9 @@ const clients = new WeakMap<HeaderList, Client & { readonly peer: string }>();
 
 /** @returns undefined if the request asks not to be counted */
 export function clientOf(
-  { target, headers, clientAddress }: Exchange,
+  { target, kind: { hasTokenParameter }, headers, clientAddress }: Exchange,
   protocol: Client['protocol'],
   trustedProxies: AddressBlocks,
-  { hasTokenParameter } = kindOf('GET', target),
 ): Client | undefined {
   const known = hasTokenParameter ? undefined : clients.get(headers);
   if (known?.peer === clientAddress && known.protocol === protocol) return known;

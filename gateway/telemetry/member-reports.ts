@@ -14,8 +14,9 @@ import {
   type ReportedCondition,
 } from '../../shared/model/member-report.ts';
 import { credentials, textOf } from '../http/message.ts';
+import { kindOf } from '../http/request-kind.ts';
 import type { Upstream } from '../upstream/attempt.ts';
-import { type Dispatch, internalRead, kindOf } from '../upstream/request.ts';
+import { type Dispatch, internalRead } from '../upstream/request.ts';
 
 const STEP_MS = 500;
 const TIMEOUT_MS = 3000;

@@ -3,9 +3,7 @@
 import { mayHaveName } from '../../shared/collections/name-filter.ts';
 import { type Clock, sleep } from '../../shared/env.ts';
 import { ConsulError } from '../../shared/errors.ts';
-import { findOperation } from '../http/find-operation.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
-import { splitTarget } from '../http/target.ts';
 import type { ListedAgent } from './pool-listing.ts';
 import { type Dispatch, type Layer, type PoolRequest, withWait } from './request.ts';
 
@@ -102,10 +100,9 @@ export class AwaitedServices {
     return this.#sinceMs !== undefined && this.#clock.monotonicMs() - this.#sinceMs < this.#limitMs;
   }
 
-  #concerns({ kind: { subject }, method, target }: PoolRequest): boolean {
+  #concerns({ kind: { operation, subject } }: PoolRequest): boolean {
     if (!this.#isWaiting()) return false;
-    if (subject?.kind !== 'service')
-      return findOperation(method, splitTarget(target).path ?? '')?.listsServices === true;
+    if (subject?.kind !== 'service') return operation?.listsServices === true;
     return (
       this.#absent.size > 0 || this.#holders.some(({ orphans = '' }) => mayHaveName(orphans, subject.name))
     );

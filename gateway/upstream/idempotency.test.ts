@@ -11,9 +11,10 @@ import {
 } from '../../shared/http/request-id.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
+import { kindOf } from '../http/request-kind.ts';
 import { withTruthfulOutcome } from '../routes/virtual-agent/write-effects.ts';
 import { idempotencyKeys } from './idempotency.ts';
-import { type Dispatch, internalRead, kindOf, type PoolRequest } from './request.ts';
+import { type Dispatch, internalRead, type PoolRequest } from './request.ts';
 
 const FIRST = 'aaaaaaaaaaaaaaaa';
 const SECOND = 'bbbbbbbbbbbbbbbb';

@@ -24,9 +24,10 @@ import {
   NO_BODY,
   type UpstreamResponse,
 } from '../http/message.ts';
+import { kindOf } from '../http/request-kind.ts';
 import { queryValue, splitTarget } from '../http/target.ts';
 import type { Upstream } from './attempt.ts';
-import { type Dispatch, kindOf, type Layer, type PoolRequest } from './request.ts';
+import type { Dispatch, Layer, PoolRequest } from './request.ts';
 import { unwrappedError } from './retry-rules.ts';
 
 export interface IdempotencyOptions extends Pick<Upstream, 'isLongRunning' | 'clock'> {

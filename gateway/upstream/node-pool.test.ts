@@ -1,7 +1,8 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../shared/testing/simulated-env.ts';
+import type { Preference } from '../http/request-kind.ts';
 import { retryAtMs } from './circuit-breaker.ts';
-import { MAX_REQUESTS_PER_AGENT, NodePool, type Preference } from './node-pool.ts';
+import { MAX_REQUESTS_PER_AGENT, NodePool } from './node-pool.ts';
 import type { ListedAgent } from './pool-listing.ts';
 
 const url = (name: string) => `http://${name}:8500`;

@@ -3,6 +3,7 @@
 import { Slots } from '../../shared/collections/slots.ts';
 import type { Random } from '../../shared/env.ts';
 import { byRendezvous } from '../../shared/floating/rendezvous.ts';
+import type { Preference } from '../http/request-kind.ts';
 import {
   admits,
   type Circuit,
@@ -57,21 +58,6 @@ export interface PoolNode {
  * - `cut off`: movable reads.
  */
 export type AbandonReason = 'unresponsive' | 'new leader' | 'missed poll' | 'cut off';
-
-/** A routing preference. All except `only` fall back to the rest of the pool. */
-export type Preference =
-  /** The leader, then other servers, then clients. */
-  | { readonly kind: 'leader' }
-  /** The least loaded agent. */
-  | { readonly kind: 'any' }
-  /** A server, least busy first; a client agent when there is none. */
-  | { readonly kind: 'server' }
-  /** A client agent, least busy first; a server when there is none. */
-  | { readonly kind: 'client' }
-  /** Consistent hashing by key, preferring servers. `isLocal` marks state that the agent holds without a leader. */
-  | { readonly kind: 'stable'; readonly key: string; readonly isLocal?: true }
-  /** This agent and no other. */
-  | { readonly kind: 'only'; readonly url: string };
 
 /** Per-agent limit on in-flight requests, excluding blocking queries. */
 export const MAX_REQUESTS_PER_AGENT = 4096;

@@ -5,7 +5,7 @@
 
 import { isInterrupted, isNotApplied, unwrapped } from '../../shared/http/write-outcome.ts';
 import { errorText, type UpstreamResponse } from '../http/message.ts';
-import type { Replay } from './request.ts';
+import type { Replay } from '../http/request-kind.ts';
 import type { UpstreamErrorKind } from './transport.ts';
 
 export type Failure =

@@ -7,6 +7,7 @@ import { silentLogger } from '../../shared/log.ts';
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { type Counters, createCounters } from '../counters.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
+import { kindOf, type RequestKind } from '../http/request-kind.ts';
 import { parseSettings } from '../settings.ts';
 import { overTransport, type Upstream } from './attempt.ts';
 import { hedging } from './hedge.ts';
@@ -16,14 +17,7 @@ import { NodePool } from './node-pool.ts';
 import { PROBE_TARGET } from './outage.ts';
 import { POOL_PATH } from './pool-listing.ts';
 import { createPoolPoller } from './pool-poller.ts';
-import {
-  compose,
-  type Dispatch,
-  internalRead,
-  kindOf,
-  type PoolRequest,
-  type RequestKind,
-} from './request.ts';
+import { compose, type Dispatch, internalRead, type PoolRequest } from './request.ts';
 import { retrying } from './retry.ts';
 import { type Transport, UpstreamError, type UpstreamErrorKind, type UpstreamRequest } from './transport.ts';
 

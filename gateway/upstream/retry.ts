@@ -7,9 +7,10 @@ import { UNKNOWN_WRITE_SESSION } from '../../shared/http/request-id.ts';
 import { MEMORY_EXHAUSTED } from '../../shared/http/request-memory.ts';
 import { NOTHING_CHANGED } from '../../shared/http/write-outcome.ts';
 import type { UpstreamResponse } from '../http/message.ts';
+import type { RequestKind } from '../http/request-kind.ts';
 import { type Attempt, isBlockingQuery, type Upstream } from './attempt.ts';
 import { isUsable, type NodePool, type PoolNode } from './node-pool.ts';
-import { type Dispatch, type PoolRequest, type RequestKind, withWait } from './request.ts';
+import { type Dispatch, type PoolRequest, withWait } from './request.ts';
 import { Resumptions } from './resumptions.ts';
 import {
   type Failure,

@@ -1,6 +1,6 @@
 /** The request pipeline: decode, normalize the path, route, authorize, handle, respond, log. */
 
-import { type Admission, declaredBytes, isBlockingQuery } from '../../shared/callers/admission.ts';
+import { type Admission, declaredBytes } from '../../shared/callers/admission.ts';
 import type { CallerTable } from '../../shared/callers/caller-table.ts';
 import { CLUSTER_HEADER, WRONG_CLUSTER_STATUS } from '../../shared/cluster-identity.ts';
 import { ConsulError, toConsulError } from '../../shared/errors.ts';
@@ -8,6 +8,7 @@ import { plainAddress } from '../../shared/formats/ip.ts';
 import { withoutPorts } from '../../shared/http/forwarded-for.ts';
 import { HeldRequests } from '../../shared/http/held-requests.ts';
 import { endsInId } from '../../shared/http/id-paths.ts';
+import { isWatchTarget } from '../../shared/http/request-memory.ts';
 import { createTokenEpochs } from '../acl/token-epochs.ts';
 import { traced } from '../lib/telemetry.ts';
 import { ChunkedBody } from '../rpc/chunked-body.ts';
@@ -242,7 +243,7 @@ function admit(
     ),
     {
       isForwarded: isFromGateway,
-      isWatcher: route.isEndless || isBlockingQuery(method, rawTarget),
+      isWatcher: route.isEndless || (method === 'GET' && isWatchTarget(rawTarget)),
       isWrite,
       isBodyPending:
         isWrite && !isBuffered && (bodyBytes > 0 || request.header('transfer-encoding') !== undefined),

@@ -56,8 +56,6 @@ export interface Arrival {
   /** Whether a gateway or another agent has counted the request. */
   readonly isForwarded?: boolean;
   readonly isWatcher?: boolean;
-  /** A gateway that coalesces watchers reserves the memory for their waits itself. */
-  readonly isWaitReserved?: boolean;
   /** Its client may close without waiting for the response, so it is dropped only from a lasting backlog. */
   readonly isWrite?: boolean;
   /** A disconnect would destroy the unread body, so the request is queued only in `bodyReceived`. */
@@ -65,6 +63,9 @@ export interface Arrival {
   /** The declared length of a body that is still to be read. */
   readonly bodyBytes?: number;
 }
+
+/** Watchers with equal keys will share one wait. Called only for a watcher that is queued. */
+export type WaitKey = () => string | undefined;
 
 export class Admission {
   /** Set if the request must wait. Resolves to false if it is dropped first. */
@@ -80,7 +81,7 @@ export class Admission {
   #cancelUpload: (() => void) | undefined;
   #hasEnded = false;
 
-  constructor(caller: CallerState, arrival: Arrival, scheduler: Scheduler, clock: Clock) {
+  constructor(caller: CallerState, arrival: Arrival, scheduler: Scheduler, clock: Clock, waitKey?: WaitKey) {
     const { isForwarded = false, isWatcher = false, bodyBytes = 0 } = arrival;
     this.#caller = caller;
     this.#scheduler = scheduler;
@@ -95,11 +96,7 @@ export class Admission {
     const mustWait =
       bytes > 0 && scheduler.isSharing && this.#sinceMs - (caller.fullSinceMs ?? Infinity) > OVERLOAD_MS;
     this.ready = mustWait ? this.#afterUploads(bytes) : this.#enqueue(bytes);
-    if (isWatcher && !arrival.isWaitReserved && this.ready !== undefined) reserveWait(this.ready);
-  }
-
-  get isWatcher(): boolean {
-    return this.#arrival.isWatcher === true;
+    if (isWatcher && this.ready !== undefined) reserveWait(waitKey?.() ?? this, this.ready);
   }
 
   /** The time since the request arrived. */
@@ -185,17 +182,20 @@ export class Admission {
   }
 }
 
+/** The number of queued watchers for each reserved wait. */
+const reservations = new Map<string | Admission, number>();
+
 /** Without it, the memory limit would admit a whole burst before the first of its waits counts. */
-function reserveWait(untilReady: Promise<boolean>): void {
-  requestMemory.addWaits(1);
-  void untilReady.then(() => requestMemory.addWaits(-1));
-}
-
-const BLOCKS = /[?&](?:index=0*[1-9]|hash=[^&])/;
-
-/** @param target the path and query as they were sent */
-export function isBlockingQuery(method: string, target: string): boolean {
-  return method === 'GET' && BLOCKS.test(target);
+function reserveWait(key: string | Admission, untilReady: Promise<boolean>): void {
+  const queued = reservations.get(key) ?? 0;
+  reservations.set(key, queued + 1);
+  if (queued === 0) requestMemory.addWaits(1);
+  void untilReady.then(() => {
+    const left = (reservations.get(key) ?? 1) - 1;
+    if (left > 0) return void reservations.set(key, left);
+    reservations.delete(key);
+    requestMemory.addWaits(-1);
+  });
 }
 
 /** A Content-Length that is absent or invalid counts as 0. */

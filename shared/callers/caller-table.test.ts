@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { countAcceptedConnection } from '../async/accepted-connections.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
-import { isBlockingQuery } from './admission.ts';
 import { CallerTable } from './caller-table.ts';
 
 function model() {
@@ -123,14 +122,6 @@ test('the first caller by each measure is reported, even among a flood of new to
   const tokens = () => table.takeBusiest().map(({ token }) => token);
   expect(tokens()).toEqual(expect.arrayContaining(['requests', 'bytes', 'watchers']));
   expect(tokens()).toEqual(['watchers']);
-});
-
-test.each([
-  ['GET', '/v1/kv/a?recurse&index=7', true],
-  ['GET', '/v1/kv/a?index=0&dc=', false],
-  ['PUT', '/v1/kv/a?index=7', false],
-])('whether %s %s blocks', (method, target, blocks) => {
-  expect(isBlockingQuery(method, target)).toBe(blocks);
 });
 
 test('an idle caller is forgotten within two minutes, unless it has unreported or open requests', async () => {

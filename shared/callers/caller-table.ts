@@ -3,7 +3,7 @@
 import { makeRoom } from '../collections/steady-table.ts';
 import type { Clock } from '../env.ts';
 import { MAX_FIELD_LENGTH } from '../model/consumers.ts';
-import { Admission, type Arrival, CallerState } from './admission.ts';
+import { Admission, type Arrival, CallerState, type WaitKey } from './admission.ts';
 import { busiest } from './busiest.ts';
 import { Scheduler } from './scheduler.ts';
 
@@ -71,8 +71,8 @@ export class CallerTable {
     if (delayed > 0) caller.onDelayed(delayed);
   }
 
-  admit(caller: CallerState, arrival: Arrival = {}): Admission {
-    const admission = new Admission(caller, arrival, this.scheduler, this.#clock);
+  admit(caller: CallerState, arrival: Arrival = {}, waitKey?: WaitKey): Admission {
+    const admission = new Admission(caller, arrival, this.scheduler, this.#clock, waitKey);
     if (caller.seenMs - this.#sweptMs > SWEEP_MS) this.#sweep(caller.seenMs);
     return admission;
   }

@@ -21,8 +21,7 @@ const SHARES = { small: 1 / 3, blocking: 0.3, large: 1 / 8, unparsed: 1 / 16 };
 const LEVELS = { idle: 0.905, blocking: 0.91, multiplexedBlocking: 0.92, connection: 0.94, large: 0.96 };
 /** Blocking queries are refused beyond this share of the heap. From 0.8, V8 may give up on it. */
 const HEAP_SHARE = 0.68;
-/** Blocking queries, and streams that stay open like them. */
-const BLOCKING = /[?&](?:index=0*[1-9%]|hash=[^&])|^(?:GET\n)?\/v1\/(?:watch\?|agent\/service\/hold\/)/;
+const WATCH = /[?&](?:index=0*[1-9%]|hash=[^&])|^(?:GET\n)?\/v1\/(?:watch\?|agent\/service\/hold\/)/;
 
 /** Invariant: each counter is the sum of what has been admitted and not yet released, and `usage[thread]` is their sum. */
 export class RequestMemory {
@@ -63,14 +62,14 @@ export class RequestMemory {
    */
   admit(bytes: number, target: string, isMultiplexed = false): boolean {
     const level = isMultiplexed ? LEVELS.multiplexedBlocking : LEVELS.blocking;
-    if (!this.#fitsBlocking(bytes, level) && BLOCKING.test(target)) return this.#refuse();
+    if (!this.#fitsBlocking(bytes, level) && isWatchTarget(target)) return this.#refuse();
     if (bytes > LARGE_REQUEST_BYTES) {
       if (this.#largeBytes + bytes > SHARES.large * this.limitBytes || !this.#fits(bytes, LEVELS.large))
         return this.#refuse();
       this.#largeBytes += bytes;
     } else {
       const share = (this.#smallBytes + bytes) / this.limitBytes;
-      if (share > SHARES.blocking && (share > SHARES.small || BLOCKING.test(target))) return this.#refuse();
+      if (share > SHARES.blocking && (share > SHARES.small || isWatchTarget(target))) return this.#refuse();
       this.#smallBytes += bytes;
     }
     this.addToTotal(bytes);
@@ -149,6 +148,15 @@ export class RequestMemory {
 
 /** Unlimited until the program's entry point sets the limits. */
 export const requestMemory = new RequestMemory();
+
+/**
+ * Recognizes blocking queries, and streams that stay open like them, before a request is parsed.
+ *
+ * @param text the target, or a whole head with one field per line
+ */
+export function isWatchTarget(text: string): boolean {
+  return WATCH.test(text);
+}
 
 /**
  * Estimates a request's memory. Its text counts twice, because caches and forwarding copy it.

@@ -307,7 +307,7 @@ export const BUGS: readonly Bug[] = [
       },
       // Disable request IDs, which would mask the bug.
       {
-        file: 'gateway/upstream/request.ts',
+        file: 'gateway/http/request-kind.ts',
         find: "  key: 'once',",
         replace: "  key: 'if-not-applied',",
       },
@@ -328,7 +328,7 @@ export const BUGS: readonly Bug[] = [
       },
       // Disable request IDs, which would mask the bug.
       {
-        file: 'gateway/upstream/request.ts',
+        file: 'gateway/http/request-kind.ts',
         find: "  key: 'once',",
         replace: "  key: 'if-not-applied',",
       },

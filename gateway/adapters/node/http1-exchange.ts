@@ -17,6 +17,7 @@ import {
   type RequestBody,
   type UpstreamResponse,
 } from '../../http/message.ts';
+import { kindOf, type RequestKind } from '../../http/request-kind.ts';
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
 import { copyBody, endsOnHalfClose, MAX_WRITE_BYTES } from './node-exchange.ts';
 
@@ -28,6 +29,7 @@ const ZERO_COPY_MIN_BYTES = 16 * 1024;
 export class Http1Exchange implements Exchange, FastExchange {
   readonly method: string;
   readonly target: string;
+  readonly kind: RequestKind;
   readonly headers: HeaderList;
   readonly clientAddress: string;
   readonly protocol = 'HTTP/1.1';
@@ -47,6 +49,7 @@ export class Http1Exchange implements Exchange, FastExchange {
   constructor(socket: Socket, parts: Http1Parts, { clock, fetch }: { clock: Clock; fetch: Fetch }) {
     this.method = parts.method;
     this.target = parts.target;
+    this.kind = kindOf(this.method, this.target);
     this.headers = parts.headers;
     this.clientAddress = parts.clientAddress;
     this.#body = parts.body;

@@ -19,6 +19,7 @@ import {
   type RequestBody,
   type UpstreamResponse,
 } from '../../http/message.ts';
+import { kindOf, type RequestKind } from '../../http/request-kind.ts';
 import { targetOfUrl } from '../../http/target.ts';
 import { lazyRequest, lazyResponse, partsOf } from './lazy-messages.ts';
 import { copyBody, reusedHeaders, STALL_MS, withLength } from './node-exchange.ts';
@@ -34,6 +35,7 @@ export function endCancelledStream(): void {
 export class Http2Exchange implements Exchange {
   readonly method: string;
   readonly target: string;
+  readonly kind: RequestKind;
   readonly headers: HeaderList;
   readonly clientAddress: string;
   readonly protocol = 'HTTP/2.0';
@@ -50,6 +52,7 @@ export class Http2Exchange implements Exchange {
     const target = escapeNonAscii(fields[':path'] ?? '/');
     this.method = fields[':method'] ?? 'GET';
     this.target = target.startsWith('/') ? target : targetOfUrl(target);
+    this.kind = kindOf(this.method, this.target);
     this.headers = reusedHeaders(stream.session ?? stream, endToEndHeaders(rawHeaders));
     this.clientAddress = stream.session?.socket?.remoteAddress?.replace(/^::ffff:/, '') ?? '';
     this.#stream = stream;

@@ -11,9 +11,8 @@ import { Cancellation } from '../../../shared/async/cancellation.ts';
 import { escapeNonAscii } from '../../../shared/http/unescaped-target.ts';
 import { EXCHANGE, type Exchange, type ExchangeBindings, type Fetch } from '../../http/exchange.ts';
 import { type HeaderList, NO_BODY, type UpstreamResponse } from '../../http/message.ts';
-import { isEndless } from '../../http/streams.ts';
+import { isWatch, kindOf } from '../../http/request-kind.ts';
 import { targetOfUrl } from '../../http/target.ts';
-import { kindOf } from '../../upstream/request.ts';
 import { isLazy, lazyResponse, partsOf } from './lazy-messages.ts';
 
 export type RequestListener = (incoming: IncomingMessage, outgoing: ServerResponse) => void;
@@ -50,10 +49,10 @@ export function createRequestListener(fetch: Fetch): RequestListener {
  * Whether a request ends when its client closes the sending side. That does not cancel a request (RFC 9112 §9.6), but a
  * client that has gone looks the same, and a request that waits would not notice for minutes.
  */
-export function endsOnHalfClose({ method, target, admission }: Exchange): boolean {
+export function endsOnHalfClose({ method, kind, admission }: Exchange): boolean {
   // A client that wants its response closes right after the request, and one that gives up does so later.
   if (method === 'GET' && admission?.isBacklogged) return true;
-  return isEndless(target) || kindOf(method, target).blocking !== undefined;
+  return isWatch(kind);
 }
 
 function watchHalfClose(socket: Socket, outgoing: ServerResponse, exchange: Exchange): void {
@@ -66,14 +65,17 @@ function watchHalfClose(socket: Socket, outgoing: ServerResponse, exchange: Exch
 }
 
 function openExchange(incoming: IncomingMessage, outgoing: ServerResponse): Exchange {
-  const target = escapeNonAscii(incoming.url ?? '/');
+  const { method = 'GET' } = incoming;
+  const sent = escapeNonAscii(incoming.url ?? '/');
+  const target = sent.startsWith('/') ? sent : targetOfUrl(sent);
   const gone = new Cancellation();
   outgoing.once('close', () => {
     if (!outgoing.writableFinished) gone.cancel();
   });
   return {
-    method: incoming.method ?? 'GET',
-    target: target.startsWith('/') ? target : targetOfUrl(target),
+    method,
+    target,
+    kind: kindOf(method, target),
     prefix: '',
     headers: reusedHeaders(incoming.socket, incoming.rawHeaders),
     clientAddress: incoming.socket.remoteAddress?.replace(/^::ffff:/, '') ?? '',

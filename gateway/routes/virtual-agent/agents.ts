@@ -3,8 +3,9 @@
 import { ConsulError } from '../../../shared/errors.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import { isRecord, jsonOf, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
+import { kindOf } from '../../http/request-kind.ts';
 import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
-import { type Dispatch, internalRead, kindOf, type PoolRequest } from '../../upstream/request.ts';
+import { type Dispatch, internalRead, type PoolRequest } from '../../upstream/request.ts';
 
 export type OwnedKind = 'service' | 'check';
 

@@ -13,6 +13,7 @@ import {
   NO_BODY,
   type UpstreamResponse,
 } from '../../../gateway/http/message.ts';
+import { kindOf } from '../../../gateway/http/request-kind.ts';
 import { createServices } from '../../../gateway/services.ts';
 import { parseSettings } from '../../../gateway/settings.ts';
 import { UpstreamError } from '../../../gateway/upstream/transport.ts';
@@ -127,6 +128,7 @@ export class Gateway implements RawAccess {
           prefix: '',
           method: request.method,
           target: request.target,
+          kind: kindOf(request.method, request.target),
           headers: request.headers ?? [],
           protocol: '',
           clientAddress: host.ip,
