@@ -3,6 +3,7 @@
 import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../shared/env.ts';
+import { detachListeners } from '../../shared/node/detach-listeners.ts';
 import {
   createFastPath,
   type FastExchange,
@@ -28,7 +29,7 @@ const head = new ResponseBuffer();
  * other 'connection' listeners are added to the server.
  */
 export function enableFastPath(server: Server, options: Http1Options): FastPath {
-  const builtIn = server.listeners('connection');
+  const builtIn = detachListeners(server);
   const fastPath = createFastPath({
     ...options,
     requestTimeoutMs: undefined,
@@ -36,12 +37,12 @@ export function enableFastPath(server: Server, options: Http1Options): FastPath 
     stallMs: Number.POSITIVE_INFINITY,
     openExchange: (socket, parts) => new Http1Exchange(socket, parts, options),
     handOver(socket) {
-      for (const listener of builtIn) listener.call(server, socket);
+      builtIn(socket);
       openAccount(socket, options.maxHeaderBytes);
       socket.resume();
     },
   });
-  server.removeAllListeners('connection').on('connection', fastPath.accept);
+  server.on('connection', fastPath.accept);
   return fastPath;
 }
 

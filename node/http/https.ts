@@ -2,10 +2,10 @@
 
 import type { Server } from 'node:http';
 import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2';
-import type { Socket } from 'node:net';
 import type { TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
 import { streamAdmission } from '../../shared/node/connection-memory.ts';
+import { detachListeners } from '../../shared/node/detach-listeners.ts';
 import { http2Limits } from '../../shared/node/http2-limits.ts';
 import { loadHttp2 } from '../lib/builtin-http.ts';
 import { acceptSecurely } from '../tls/accept.ts';
@@ -47,8 +47,7 @@ export function enableHttps(server: Server, options: HttpsOptions): Http2Session
     });
   });
   // Intercept the built-in listener, so that it receives only decrypted HTTP/1.1 connections.
-  const [serve] = server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
-  server.removeAllListeners('connection');
+  const serve = detachListeners(server);
   const accept = acceptSecurely({
     options: tls,
     mayRefuse: true,
@@ -60,7 +59,7 @@ export function enableHttps(server: Server, options: HttpsOptions): Http2Session
       socket.resume().end(PLAIN_HTTP_RESPONSE);
     },
     onSecure(socket) {
-      if (socket.alpnProtocol !== 'h2') return serve?.call(server, socket);
+      if (socket.alpnProtocol !== 'h2') return serve(socket);
       // The HTTP/1.1 server allows half-open sockets, which a session keeps forever unless the client sent GOAWAY.
       socket.once('end', () => socket.destroy());
       http2.emit('connection', socket);

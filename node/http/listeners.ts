@@ -12,6 +12,7 @@ import { CONNECTION_LIMIT_SETTING } from '../../shared/http/connection-limit.ts'
 import { HOLD_PREFIX } from '../../shared/http/held-requests.ts';
 import { inOrder } from '../../shared/http/http-pipelining.ts';
 import { bindTcp, ignoreAcceptErrors } from '../../shared/node/bind-tcp.ts';
+import { detachListeners } from '../../shared/node/detach-listeners.ts';
 import type { FastPath } from '../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../shared/node/http1/malformed-requests.ts';
 import { admitting, closeAccount } from '../../shared/node/request-admission.ts';
@@ -105,11 +106,11 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     // rest.
     server.keepAliveTimeout = 0;
     // A refused connection must never reach a parser, which could serve its request.
-    const accepting = server.listeners('connection');
-    server.removeAllListeners('connection').on('connection', (socket) => {
+    const accept = detachListeners(server);
+    server.on('connection', (socket) => {
       countAcceptedConnection();
       const address = plainAddress(socket.remoteAddress ?? '');
-      if (connections.admit(socket, address)) for (const accept of accepting) accept.call(server, socket);
+      if (connections.admit(socket, address)) accept(socket);
       else {
         options.onLimit(address);
         refused.refuse(socket, isSecure === true);

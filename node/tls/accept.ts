@@ -5,7 +5,7 @@ import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { Clock } from '../../shared/env.ts';
 import { loadTls } from '../../shared/node/builtin-tls.ts';
 import { admitTls, countTls } from '../../shared/node/connection-memory.ts';
-import { HandshakePacer } from '../../shared/node/handshake-pacer.ts';
+import { ConnectionQueue } from '../../shared/node/connection-queue.ts';
 import { onFirstBytes, parkSocket } from '../../shared/node/parked-socket.ts';
 import type { HandshakeQueue } from './handshake-queue.ts';
 import { isServiceCertificate } from './spiffe.ts';
@@ -32,7 +32,7 @@ export interface TlsAcceptOptions {
 /** @returns a handler for new sockets that have not been read from */
 export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) => void {
   const { clock, handshakeTimeoutMs, onFailed, onPlain, onSecure, queue } = listening;
-  const pacer = new HandshakePacer();
+  const connections = new ConnectionQueue();
   /** A TLS server that never listens. It is recreated when the options change. */
   let server: { readonly options: TlsOptions; readonly tlsServer: Server } | undefined;
   const serverFor = (options: TlsOptions): Server => {
@@ -62,7 +62,7 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
         else if (!admitTls(socket)) return;
         serverFor(options).emit('connection', socket);
       };
-      if (queue === undefined) pacer.add(socket, start);
+      if (queue === undefined) connections.addTls(socket, start);
       else waitInQueue(socket, queue, start);
     });
   };

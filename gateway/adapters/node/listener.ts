@@ -10,8 +10,9 @@ import type { Clock } from '../../../shared/env.ts';
 import { inOrder } from '../../../shared/http/http-pipelining.ts';
 import { ignoreAcceptErrors } from '../../../shared/node/bind-tcp.ts';
 import { admitTls, streamAdmission } from '../../../shared/node/connection-memory.ts';
+import { type AwaitConnection, ConnectionQueue } from '../../../shared/node/connection-queue.ts';
+import { detachListeners } from '../../../shared/node/detach-listeners.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
-import { type AwaitConnection, HandshakePacer } from '../../../shared/node/handshake-pacer.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../../shared/node/http1/malformed-requests.ts';
 import { http2Limits, MIN_STREAMS } from '../../../shared/node/http2-limits.ts';
@@ -86,9 +87,9 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const isTls = options.tls !== undefined;
   const event = isTls ? 'secureConnection' : 'connection';
   // The built-in listener assumes HTTP/1.1, so detach it and call it only after protocol detection.
-  const listeners = server.listeners(event);
+  const serveHttp1 = detachListeners(server, event);
   const acceptHttp1 = (socket: Socket) => {
-    for (const listener of listeners) listener.call(server, socket);
+    serveHttp1(socket);
     openAccount(socket, options.maxHeaderBytes);
     socket.resume();
   };
@@ -105,7 +106,6 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     openExchange: (socket, parts) => new Http1Exchange(socket, parts, options),
     handOver: (socket, head) => (protocolOf(head) === 'http2' ? acceptHttp2 : acceptHttp1)(socket),
   });
-  server.removeAllListeners(event);
   // Otherwise node:http aborts a request when its client closes the sending side.
   Object.assign(server, { httpAllowHalfOpen: true });
   server.on(event, (socket: Socket) => {
@@ -161,16 +161,16 @@ function paceHandshakes(
   server: http.Server,
   { awaitConnection, clock }: ListenerOptions,
 ): ReadonlySet<Socket> {
-  const pacer = new HandshakePacer(awaitConnection);
+  const connections = new ConnectionQueue(awaitConnection);
   const parked = new Set<Socket>();
-  const [startHandshake] = server.listeners('connection');
-  server.removeAllListeners('connection').on('connection', (socket: Socket) => {
+  const startHandshake = detachListeners(server);
+  server.on('connection', (socket: Socket) => {
     const forget = (): boolean => parked.delete(socket.off('close', forget));
     parked.add(socket.on('close', forget));
     onFirstBytes(socket, clock, HANDSHAKE_MS, () =>
-      pacer.add(socket, () => {
+      connections.addTls(socket, () => {
         forget();
-        if (admitTls(socket)) startHandshake?.call(server, socket);
+        if (admitTls(socket)) startHandshake(socket);
       }),
     );
   });

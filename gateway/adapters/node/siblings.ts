@@ -3,7 +3,7 @@
 import type { Worker } from 'node:cluster';
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import { type Clock, repeat } from '../../../shared/env.ts';
-import type { AwaitConnection } from '../../../shared/node/handshake-pacer.ts';
+import type { AwaitConnection } from '../../../shared/node/connection-queue.ts';
 import type { MetricFamily } from '../../../shared/telemetry/telemetry-export.ts';
 import type { SharedState } from '../../cache/store.ts';
 import type { Lease, SharedBuckets } from '../../rate-limiter.ts';

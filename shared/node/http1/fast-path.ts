@@ -8,7 +8,7 @@ import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../env.ts';
 import { requestBytes, requestMemory } from '../../http/request-memory.ts';
 import { countLargeBuffer, SHORT_IDLE_MS, SMALL_READ_BYTES } from '../connection-memory.ts';
-import { ConnectionBursts } from './connection-bursts.ts';
+import { ConnectionQueue } from '../connection-queue.ts';
 import { REQUEST_TIMEOUT } from './malformed-requests.ts';
 import { type HeaderBlock, Http1Parser, type Http1Request } from './parser.ts';
 
@@ -73,7 +73,7 @@ export function createFastPath(options: FastPathOptions): FastPath {
     ...options,
     reader: new Http1Parser(options.maxHeaderBytes),
     open: new Set(),
-    bursts: new ConnectionBursts(),
+    queue: new ConnectionQueue(),
     isClosing: false,
     receiveTimeoutMs: Math.min(RECEIVE_TIMEOUT_MS, options.requestTimeoutMs ?? RECEIVE_TIMEOUT_MS),
   };
@@ -111,7 +111,7 @@ export function createFastPath(options: FastPathOptions): FastPath {
 interface Shared extends FastPathOptions {
   readonly reader: Http1Parser;
   readonly open: Set<Http1Connection>;
-  readonly bursts: ConnectionBursts;
+  readonly queue: ConnectionQueue;
   isClosing: boolean;
   readonly receiveTimeoutMs: number;
 }
@@ -152,11 +152,14 @@ class Http1Connection {
     socket[CONNECTION] = this;
     // Shared listeners avoid allocating closures for each of tens of thousands of connections.
     socket.on('end', onEnd).on('error', onError).on('close', onClose);
-    shared.bursts.accepted(this.#clientAddress, this);
+    // A TLS connection was queued for its handshake.
+    if ('encrypted' in socket) this.#start();
+    else shared.queue.addPlain(this.#clientAddress, () => this.#start());
   }
 
-  start(): void {
+  #start(): boolean {
     if (this.#socket.writable) this.#socket.on('data', onData).resume();
+    return this.#socket.writable;
   }
 
   receive(chunk: Buffer): void {
