@@ -32,6 +32,31 @@ describe('operations', () => {
     expect((await gateway.app.request('/ready')).status).toBe(503);
   });
 
+  test("OPTIONS, which HAProxy's probe sends, gets the status of GET", async () => {
+    const statuses = () =>
+      Promise.all(
+        ['/health', '/ready'].map(
+          async (path) => (await gateway.app.request(path, { method: 'OPTIONS' })).status,
+        ),
+      );
+    expect(await statuses()).toEqual([200, 200]);
+    gateway.drain();
+    expect(await statuses()).toEqual([200, 503]);
+  });
+
+  test.for(['/health', '/ready'])('a CORS preflight for %s is no probe', async (path, { onTestFinished }) => {
+    const withCors = await openTestApp(pool, { corsOrigins: ['https://a.test'] });
+    onTestFinished(() => withCors.stop());
+    const preflight = (Origin: string) =>
+      withCors.app.request(path, {
+        method: 'OPTIONS',
+        headers: { Origin, 'Access-Control-Request-Method': 'GET' },
+      });
+    expect((await preflight('https://a.test')).status).toBe(204);
+    await preflight('https://b.test');
+    expect(requestsWith(`OPTIONS ${path}`)).toHaveLength(1);
+  });
+
   test('/metrics counts requests and agents', async () => {
     await gateway.app.request('/v1/catalog/nodes');
     const text = await (await gateway.app.request('/metrics')).text();
@@ -49,7 +74,7 @@ test('every route but the probes and the API description is rate-limited', async
   const unlimited = [];
   for (const { path } of limited.app.routes)
     if ((await limited.app.request(`${path}?token=t`)).status !== 429) unlimited.push(path);
-  expect(unlimited).toEqual(['/health', '/ready', '/metrics', '/openapi.json']);
+  expect([...new Set(unlimited)]).toEqual(['/health', '/ready', '/metrics', '/openapi.json']);
 });
 
 describe('proxying', () => {

@@ -9,7 +9,7 @@ import { accessLog } from './middleware/access-log.ts';
 import { admission } from './middleware/admission.ts';
 import { bodyLimit } from './middleware/body-limit.ts';
 import { canonicalPath } from './middleware/canonical-path.ts';
-import { agentCors, cors, originGuard } from './middleware/cors.ts';
+import { agentCors, cors, exceptPreflights, originGuard } from './middleware/cors.ts';
 import { errorHandler } from './middleware/error-handler.ts';
 import { keepProcessAlive } from './middleware/keep-alive.ts';
 import { rateLimit } from './middleware/rate-limit.ts';
@@ -17,7 +17,7 @@ import { tracing } from './middleware/tracing.ts';
 import { requireToken, validateAgentToken } from './middleware/validate-token.ts';
 import { prometheusRoute, watchRoute } from './routes/counted.ts';
 import { dnsOverHttps } from './routes/dns/route.ts';
-import { metrics, ready } from './routes/health.ts';
+import { health, metrics, ready } from './routes/health.ts';
 import { openApiText } from './routes/openapi.ts';
 import { withOwnTokenWarning } from './routes/own-faults.ts';
 import { proxy } from './routes/proxy.ts';
@@ -35,8 +35,11 @@ export function createApp(services: Services, { mayBeMounted = false } = {}): Ho
   if (settings.corsOrigins.length > 0) app.use(cors(settings.corsOrigins));
 
   // Probes and static files come first: they are neither limited nor logged.
-  app.get('/health', (c) => c.text('ok\n'));
+  app.get('/health', health);
   app.get('/ready', ready(services));
+  // HAProxy probes with OPTIONS by default.
+  app.options('/health', exceptPreflights(health));
+  app.options('/ready', exceptPreflights(ready(services)));
   app.get('/metrics', metrics(services));
   app.get('/openapi.json', (c) => c.body(openApiText(), 200, { 'Content-Type': 'application/json' }));
   if (ui !== undefined && settings.ui) app.route('/', uiRoutes(ui));

@@ -1,6 +1,6 @@
 /** Cross-origin policy: the gateway's own allowed origins, the agents' CORS headers, and the guard for local use. */
 
-import type { MiddlewareHandler } from 'hono';
+import type { Context, Handler, MiddlewareHandler } from 'hono';
 import { cors as honoCors } from 'hono/cors';
 import { isForeignBrowserRequest, isLoopbackHost } from '../../shared/http/cross-origin.ts';
 import type { Logger } from '../../shared/log.ts';
@@ -24,11 +24,9 @@ export function cors(origins: readonly string[]): MiddlewareHandler {
     maxAge: PREFLIGHT_MAX_AGE_SECONDS,
   });
   return async (c, next) => {
-    const { method, headers } = exchangeOf(c);
+    const { headers } = exchangeOf(c);
     const origin = allowed(origins, headerOf(headers, 'origin'));
-    const isPreflight =
-      method === 'OPTIONS' && headerOf(headers, 'access-control-request-method') !== undefined;
-    if (isPreflight && origin !== undefined) return preflight(c, next);
+    if (isPreflight(c) && origin !== undefined) return preflight(c, next);
     await next();
     c.res.headers.append('Vary', 'Origin');
     if (origin === undefined) return;
@@ -61,6 +59,16 @@ export function originGuard({ settings, poller }: Upstream): MiddlewareHandler {
     const isForeign = isForeignBrowserRequest(exchange.method, header, { allowedOrigin, isLoopback });
     return isForeign ? respond(exchange, FOREIGN_ORIGIN) : next();
   };
+}
+
+/** Leaves CORS preflights to the following routes. */
+export function exceptPreflights(handler: Handler): Handler {
+  return (c, next) => (isPreflight(c) ? next() : handler(c, next));
+}
+
+function isPreflight(c: Context): boolean {
+  const { method, headers } = exchangeOf(c);
+  return method === 'OPTIONS' && headerOf(headers, 'access-control-request-method') !== undefined;
 }
 
 /** The value of `Access-Control-Allow-Origin` for a request's origin, if it is allowed. */

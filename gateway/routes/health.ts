@@ -1,4 +1,4 @@
-/** `/ready` and `/metrics`. */
+/** `/health`, `/ready` and `/metrics`. */
 
 import type { Handler } from 'hono';
 import { BINDING_ERROR } from '../../shared/http/binding-errors.ts';
@@ -38,6 +38,8 @@ const NO_TOTAL = textResponse(
   503,
   "The gateway's primary process did not respond with the metrics of all processes.",
 );
+
+export const health: Handler = (c) => c.text('ok\n');
 
 export function ready(services: Dependencies): Handler {
   const { poller, pool, clock, isDraining } = services;
