@@ -5,8 +5,11 @@ import { LimitError, MAX_ENTRIES, TOO_MANY } from '../input.ts';
 import { type DocumentFile, type Entry, problemAt } from './entry.ts';
 import { isTargetGroup, targetEntries } from './file-sd.ts';
 import { exportedKeyEntry, keyEntries } from './keys.ts';
-import { fieldOf, type Node } from './node.ts';
+import { fieldOf, isCollection, type Node } from './node.ts';
 import { serviceEntry } from './service.ts';
+
+const CATALOG_REGISTRATION =
+  'this is a catalog registration, which apply does not manage; send it to PUT /v1/catalog/register, or rewrite it as a service with its own "name", "address" and "port"';
 
 /**
  * A document has `services`, `service` and `keys` sections, or is a registration body, or is a list of registration
@@ -33,7 +36,8 @@ function* documentEntries(document: Node, file: DocumentFile): Generator<Entry> 
       '',
       'expected "services" or "keys" sections, or a list; name a table .csv',
     );
-  else if (fieldOf(document, 'name') ?? fieldOf(document, 'id')) yield serviceEntry(document, '', file);
+  else if (fieldOf(document, 'name') || fieldOf(document, 'id') || isCatalogRegistration(document))
+    yield registrationEntry(document, '', file);
   else for (const section of document.items) yield* sectionEntries(section, file);
 }
 
@@ -41,7 +45,7 @@ function listEntries(item: Node, label: string, file: DocumentFile): Iterable<En
   if (item.kind !== 'map')
     return [problemAt(file, item, label, 'expected a service or a group; list addresses under "- targets:"')];
   if (isTargetGroup(item)) return targetEntries(item, label, file);
-  return [fieldOf(item, 'key') ? exportedKeyEntry(item, label, file) : serviceEntry(item, label, file)];
+  return [fieldOf(item, 'key') ? exportedKeyEntry(item, label, file) : registrationEntry(item, label, file)];
 }
 
 function* sectionEntries(section: Node, file: DocumentFile): Generator<Entry> {
@@ -53,7 +57,21 @@ function* sectionEntries(section: Node, file: DocumentFile): Generator<Entry> {
     yield problemAt(file, section, '', `unknown section ${quoted(section.name)}; ${sectionRemedy(name)}`);
   else if (section.kind !== 'null')
     for (const [at, item] of (section.kind === 'list' ? section.items : [section]).entries())
-      yield serviceEntry(item, `service ${at + 1}`, file);
+      yield registrationEntry(item, `service ${at + 1}`, file);
+}
+
+function registrationEntry(node: Node, label: string, file: DocumentFile): Entry {
+  return isCatalogRegistration(node)
+    ? problemAt(file, node, label, CATALOG_REGISTRATION)
+    : serviceEntry(node, label, file);
+}
+
+/** A service definition has `Name`, and an entry of a catalog listing has `ServiceName`. */
+function isCatalogRegistration(body: Node): boolean {
+  const node = fieldOf(body, 'node');
+  if (node === undefined || isCollection(node)) return false;
+  const has = (name: string): boolean => fieldOf(body, name) !== undefined;
+  return ['address', 'service', 'check', 'checks'].some(has) && !['name', 'servicename'].some(has);
 }
 
 function sectionRemedy(name: string): string {

@@ -190,3 +190,26 @@ test('refuses a directory with nothing to read but Ansible variables, whose host
   await expect(readInput([root])).rejects.toThrow('Name the inventory with -f');
   expect((await readInput([root], { allowsEmpty: true })).problems).toEqual([]);
 });
+
+const CATALOG_BODY = { Node: 'nas', Address: '10.0.0.7', Service: { Service: 'smb', Port: 445 } };
+
+test.each([
+  ['a.json', JSON.stringify(CATALOG_BODY)],
+  ['a.json', JSON.stringify([CATALOG_BODY])],
+  ['a.json', JSON.stringify({ services: [CATALOG_BODY] })],
+  ['a.json', JSON.stringify({ ID: '40e4a748-2192-161a-0510-9bf59fe950b5', ...CATALOG_BODY })],
+  ['a.yaml', 'node: nas\naddress: 10.0.0.7'],
+  ['a.hcl', 'node = "nas"\ncheck { name = "ping" }'],
+])('says where a catalog registration belongs: %s with %s', async (name, content) => {
+  const problems = [expect.stringContaining('PUT /v1/catalog/register')];
+  expect(await read(name, content)).toEqual({ services: [], keys: [], problems });
+});
+
+test.each([
+  '{Service: {Name: smb, Meta: {node: nas}}, keys: {Node: nas}}',
+  '{name: smb, address: 10.0.0.7, node: nas}',
+  '[{Node: nas, Address: 10.0.0.7, ServiceName: smb}]',
+  '[{Node: {Node: nas}, Service: {Service: smb}}]',
+])('does not take %s for a catalog registration', async (content) => {
+  expect((await read('a.yaml', content)).problems.join()).not.toContain('catalog');
+});
