@@ -19,6 +19,7 @@ import {
   catalogDeregister,
   catalogRegister,
   floatingAssign,
+  floatingHostBound,
   floatingInventory,
   floatingList,
   floatingOnNode,
@@ -449,4 +450,18 @@ it('does not mark the cluster as a successor when a caller creates a service', a
   harness.apply(levelRaised({ level: 7 }));
   await n1.registerService(CALLER, web(), { ...FLOATING, replaceExistingChecks: true, cas: 0 });
   expect([catalog(), isSuccessor(harness.store.tables)]).toEqual([['n1 alive=critical'], false]);
+});
+
+it('an instance without an address is host-bound only if it has a port, a socket or a check', async () => {
+  for (const definition of [
+    { Name: 'blackbox', Meta: { instance: 'https://shop.example.test' } },
+    { Name: 'check', Check: { TTL: 30e9 } },
+    { Name: 'port', Port: 80 },
+    { Name: 'socket', SocketPath: '/run/a.sock' },
+  ])
+    await n1.registerService(CALLER, definition, FLOATING);
+  await n1.setServiceMaintenance(CALLER, 'blackbox', true, '');
+  await settle();
+  const { value } = await backend.read(floatingHostBound, {}, {});
+  expect(value.map(({ ID }) => ID).sort()).toEqual(['check', 'port', 'socket']);
 });

@@ -10,6 +10,11 @@ export function hostBoundServices(tables: Tables): QueryResult<HostBoundService[
   const value = tables.floating
     .values()
     .flatMap(({ parts }) => parts)
+    // Nothing connects to the address of a target that is only described in `Meta`. Maintenance has no definition.
+    .filter(
+      ({ checks, service }) =>
+        service.Port || service.SocketPath || checks.some(({ definition }) => definition !== null),
+    )
     .map(({ checks, service }) => ({
       ID: service.ID,
       HasAddress: service.Address !== '',
