@@ -3,6 +3,7 @@
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
+import { inNetworks } from '../../config/addresses.ts';
 import type { CertifiedKey } from '../../tls/credentials.ts';
 
 export const HTTPS_PORT = 8501;
@@ -48,6 +49,20 @@ export const certificatePaths = (folder: string) => ({
 export function listenerSettings(address: string | undefined) {
   const ip = isIP(address ?? '') === 0 ? undefined : address;
   return { addresses: { https: ip ?? '0.0.0.0' }, bind_addr: ip };
+}
+
+/**
+ * An agent looks for a private IPv4 address by default, which servers with IPv6 addresses cannot reach.
+ *
+ * @returns a template for an IPv6 address of the servers' kind, or undefined unless they all have a routable one
+ */
+export function clientBindAddress(servers: readonly string[]): string | undefined {
+  if (!servers.every(inNetworks(['2000::/3', 'fc00::/7']))) return undefined;
+  const isUniqueLocal = inNetworks(['fc00::/7']);
+  const filters = ['include "type" "IPv6"', 'include "flags" "global unicast"'];
+  if (servers.every(isUniqueLocal)) filters.push('include "rfc" "4193"');
+  else if (!servers.some(isUniqueLocal)) filters.push('exclude "rfc" "4193"');
+  return `{{ GetAllInterfaces | ${filters.join(' | ')} | sort "default" | attr "address" }}`;
 }
 
 /** @param address a server's, or undefined for client agents */

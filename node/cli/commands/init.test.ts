@@ -334,3 +334,19 @@ describe('-update', () => {
     expect(config('client').retry_join).toEqual(['10.0.0.1']);
   });
 });
+
+test.each([
+  [['fd00::1', 'fd00::2'], expect.stringContaining('include "rfc" "4193"')],
+  [['2001:db8::1'], expect.stringContaining('exclude "rfc" "4193"')],
+  [['fd00::1', '2001:db8::1'], expect.stringContaining('unicast" | sort')],
+  [['fd00::1', '10.0.0.2'], undefined],
+  [['::1'], undefined],
+  [['::ffff:10.0.0.1'], undefined],
+  [['a.example'], undefined],
+])(
+  'client agents bind an IPv6 address only if all servers have a routable one: %j',
+  async (servers, bound) => {
+    await init(...servers.map((address) => `-address=${address}`));
+    expect(config('client').bind_addr).toEqual(bound);
+  },
+);

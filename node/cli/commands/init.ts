@@ -14,6 +14,7 @@ import { bool, command as defineCommand, int, list, text } from '../command.ts';
 import {
   agentCertificate,
   certificatePaths,
+  clientBindAddress,
   forApplicationHosts,
   HTTPS_PORT,
   jsonFile,
@@ -114,7 +115,8 @@ export const command = defineCommand({
     const files = await filesOf({ ...cluster, adopted, primary, allowsAutoEncrypt: flags['auto-encrypt'] });
     save(out, hasApplicationHosts ? forApplicationHosts(files, names) : files);
     const steps = nextSteps(out, cluster, primary === undefined ? undefined : resolve(flags.primary));
-    return hasApplicationHosts ? steps + nodeTokenStep(datacenter) : steps;
+    const bindStep = clientBindAddress(addresses) === undefined ? '' : IPV6_STEP;
+    return steps + bindStep + (hasApplicationHosts ? nodeTokenStep(datacenter) : '');
   },
 });
 
@@ -269,7 +271,10 @@ async function filesOf(cluster: Cluster): Promise<ReadonlyMap<string, string>> {
       ...(allowsAutoEncrypt && { auto_encrypt: { allow_tls: true } }),
       ...serverSettings,
     });
-  await addAgent('client', undefined, { acl: { ...acl, tokens: { agent } } });
+  await addAgent('client', undefined, {
+    bind_addr: clientBindAddress(addresses),
+    acl: { ...acl, tokens: { agent } },
+  });
   const recommended = recommendedFor('gateway', installation).map(
     ({ name, value, effect }) => `# ${effect}.\n${assignment(name, value)}\n`,
   );
@@ -322,6 +327,10 @@ API requests need a token:
 
   export CONSUL_HTTP_TOKEN=$(cat ${primaryFolder ?? out}/management.token)
   curl -H "X-Consul-Token: $CONSUL_HTTP_TOKEN" http://127.0.0.1:8500/v1/catalog/nodes
+`;
+
+const IPV6_STEP = `
+Client agents select an IPv6 address. On a machine with several, add -bind ADDRESS.
 `;
 
 const nodeTokenStep = (datacenter: string) => `
