@@ -312,6 +312,79 @@ describe('watchers', () => {
   });
 });
 
+describe("an agent's own limits", () => {
+  /** An agent without changes, which applies `max_query_time` and `default_query_time`. */
+  function setUp(maxMs: number, defaultMs = maxMs) {
+    const { clock, read } = sharing(({ kind, target }) => {
+      const waitMs = Math.min(maxMs, target.includes('wait=') ? kind.blocking.waitMs : defaultMs);
+      const response = { ...at(SEEN), startedMs: clock.monotonicMs() };
+      return new Promise((resolve) => clock.setTimer(waitMs + 2, () => resolve(response)));
+    });
+    /** Repeats a query. @returns the growing list of its durations */
+    const loop = (query: string): number[] => {
+      const durationsMs: number[] = [];
+      const next = async () => {
+        const arrivedMs = clock.monotonicMs();
+        const { startedMs } = await read(internalRead(`/v1/kv/k?${query}`, []));
+        expect(startedMs).toBeGreaterThanOrEqual(arrivedMs);
+        durationsMs.push(clock.monotonicMs() - arrivedMs);
+        clock.setTimer(1, next);
+      };
+      void next();
+      return durationsMs;
+    };
+    return { clock, read, loop };
+  }
+
+  /** Only a loop's first response may be early. */
+  function expectWaits(durationsMs: number[], waitMs: number): void {
+    expect(durationsMs.length).toBeGreaterThan(2);
+    expect(Math.max(...durationsMs)).toBeLessThanOrEqual(waitMs + 10);
+    expect(Math.min(...durationsMs.slice(1))).toBeGreaterThanOrEqual(waitMs - 10);
+  }
+
+  test.each([
+    ['stale&index=5&wait=120s', 5000, 5000],
+    ['stale&index=5&wait=120s', 90_000, 90_000],
+    ['stale&index=99&wait=120s', 5000, 5000],
+    ['max_stale=1s&index=5&wait=120s', 5000, 5000],
+    ['index=5&wait=120s', 5000, 5000],
+    ['stale&index=5', 600_000, 5000],
+    ['index=5', 600_000, 200_000],
+  ])('two watchers of ?%s, with a maximum of %i ms, wait %i ms', async (query, maxMs, waitMs) => {
+    const { clock, loop } = setUp(maxMs, waitMs);
+    const first = loop(query);
+    await clock.advanceAsync(2000);
+    const second = loop(query);
+    await clock.advanceAsync(5 * waitMs);
+    for (const each of [first, second]) expectWaits(each, waitMs);
+  });
+
+  test("stale watchers with different waits neither shorten nor extend each other's", async () => {
+    const { clock, loop } = setUp(5000, 3000);
+    const expected = { '&wait=120s': 5000, '&wait=60s': 5000, '&wait=1s': 1000, '': 3000 };
+    const loops = [];
+    for (const [wait, waitMs] of Object.entries(expected)) {
+      loops.push([loop(`stale&index=5${wait}`), waitMs]);
+      await clock.advanceAsync(700);
+    }
+    await clock.advanceAsync(30_000);
+    for (const [durationsMs, waitMs] of loops) expectWaits(durationsMs, waitMs);
+  });
+
+  test('the wait does not start over when the first watcher disconnects', async () => {
+    const { clock, read, loop } = setUp(5000);
+    const cancel = new Cancellation();
+    const first = read(internalRead('/v1/kv/k?stale&index=5&wait=120s', [], cancel));
+    const second = loop('stale&index=5&wait=120s');
+    await clock.advanceAsync(4000);
+    cancel.cancel();
+    await expect(first).rejects.toThrow();
+    await clock.advanceAsync(20_000);
+    expectWaits(second, 5000);
+  });
+});
+
 describe('the maximum upstream wait', () => {
   /** Each upstream request advances the simulated clock and returns the next scripted response. */
   function scripted(

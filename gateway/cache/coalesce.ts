@@ -4,7 +4,8 @@
  * their own writes.
  *
  * Blocking queries are coalesced the same way. The earliest caller deadline bounds the upstream wait, so
- * every caller gets a response within its own wait.
+ * every caller gets a response within its own wait. If the agent ends the wait sooner, as `max_query_time` and
+ * `default_query_time` make it, that ends the wait of the later callers too: their request does not wait again.
  */
 
 import { Cancellation } from '../../shared/async/cancellation.ts';
@@ -43,8 +44,8 @@ export interface Coalescer {
 /** Per-caller state, kept minimal because there may be tens of thousands. */
 interface Caller {
   /** Monotonic deadline of the caller's wait, without and with the agent's maximum jitter. */
-  readonly dueMs: number;
-  readonly latestMs: number;
+  dueMs: number;
+  latestMs: number;
   readonly cancel: Cancellation;
   readonly resolve: (response: UpstreamResponse) => void;
   readonly reject: (error: unknown) => void;
@@ -108,8 +109,10 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
         const response = await dispatchOnce(dispatch, flight, waitMs);
         if (response !== 'given up') {
           const nowMs = clock.monotonicMs();
-          // An early, unchanged response means that the endpoint does not block. Resending would busy-loop.
-          const isForAll = isDraining || hasChanged(flight.request, response) || nowMs - startMs < waitMs / 2;
+          // The agent has a lower limit, or the endpoint does not block and resending would busy-loop.
+          const isCutShort = nowMs - startMs < shortestWaitMs(waitMs);
+          if (isCutShort && hasTimedOut(flight.request, response)) endWaits(flight.late, nowMs);
+          const isForAll = isDraining || isCutShort || hasChanged(flight.request, response);
           const served = takeServed(flight, isForAll ? Number.POSITIVE_INFINITY : nowMs);
           if (served.length > 1) onShared(isWatch ? 'watch' : 'read', served.length - 1);
           distribute(response, served, flight.request, dispatch, clock);
@@ -169,7 +172,18 @@ function isSameRead(a: PoolRequest, b: PoolRequest): boolean {
 }
 
 function variantKey({ kind, target, headers }: PoolRequest): string {
-  return coalescingKey(kind.blocking === undefined ? target : withoutQuery(target, 'wait'), headers);
+  if (kind.blocking === undefined) return coalescingKey(target, headers);
+  const group = waitGroup(kind.blocking.requestedMs, kind.maxStaleMs !== undefined);
+  return group + coalescingKey(withoutQuery(target, 'wait'), headers);
+}
+
+/**
+ * Separates the watchers whose upstream waits would hide the agent's limits from each other: those that leave the wait to
+ * the agent, and stale ones whose waits differ by more than the jitter.
+ */
+function waitGroup(requestedMs: number | undefined, isStale: boolean): string {
+  if (requestedMs === undefined) return 'default';
+  return isStale ? String(Math.round(Math.log(requestedMs) / Math.log(longestWaitMs(1)))) : '';
 }
 
 /** A separate function, so that a waiting caller's closures do not retain its request. */
@@ -185,7 +199,8 @@ function join(flight: Flight, request: PoolRequest, clock: Clock): Promise<Upstr
     cancel.add(() => {
       if (!flight.early.delete(caller) && !flight.late.delete(caller)) return;
       reject(CALLER_LEFT);
-      if (flight.early.size === 0) flight.giveUp();
+      // A new request would start the agent's limit over for the late watchers.
+      if (flight.early.size === 0 && (waitMs === 0 || flight.late.size === 0)) flight.giveUp();
     });
     // If this caller's deadline precedes the end of the upstream wait, restart it with a shorter one. Callers
     // with longer waits then span several upstream requests.
@@ -214,6 +229,24 @@ function upstreamWaitMs({ early }: Flight, nowMs: number, maxUpstreamWaitMs: num
   const longestMs =
     early.size === 1 ? dueMs - nowMs : Math.max(dueMs - nowMs, (latestMs - nowMs) * (16 / 17));
   return Math.max(1, maxUpstreamWaitMs === 0 ? longestMs : Math.min(maxUpstreamWaitMs, longestMs));
+}
+
+/** The least that a complete wait takes on this clock, given the agent's clock rate and timer resolution. */
+function shortestWaitMs(waitMs: number): number {
+  return Math.max(waitMs / 2, 0.99 * waitMs - 20);
+}
+
+/** Whether the same query would block again. It also does with an index that is ahead of the agent's. */
+function hasTimedOut({ kind: { blocking } }: PoolRequest, { status, headers }: UpstreamResponse): boolean {
+  if (blocking === undefined || (status !== 200 && status !== 404)) return false;
+  return Number(headerOf(headers, blocking.seenHeader)) <= Number(blocking.seen);
+}
+
+function endWaits(callers: ReadonlySet<Caller>, nowMs: number): void {
+  for (const caller of callers) {
+    caller.dueMs = nowMs;
+    caller.latestMs = nowMs;
+  }
 }
 
 /**

@@ -54,6 +54,8 @@ const BACKOFF: Backoff = { initialMs: 250, maxMs: 10_000, jitter: [0.8, 1.2] };
 const MIN_ROUND_MS = 20;
 /** After more early, unchanged responses than this, the endpoint is considered non-blocking. */
 const MAX_EARLY_RETURNS = 3;
+/** A response that took longer has blocked, if only for the agent's `max_query_time`. */
+const MAX_EARLY_MS = 900;
 
 /** @returns a stop function, after which no callback runs */
 export function follow(options: FollowOptions): () => void {
@@ -92,7 +94,8 @@ export function follow(options: FollowOptions): () => void {
     const found = indexOf(response);
     if (response.status >= 500 || response.status === 429) throw failed(response);
     if (found === undefined || (response.status !== 200 && response.status !== 404)) return refuse(response);
-    earlyReturns = minIndex > 0 && found === index && tookMs <= waitMs / 2 ? earlyReturns + 1 : 0;
+    const isEarly = tookMs <= Math.min(waitMs / 2, MAX_EARLY_MS);
+    earlyReturns = minIndex > 0 && found === index && isEarly ? earlyReturns + 1 : 0;
     if (earlyReturns > MAX_EARLY_RETURNS) return refuse(response);
     // A lower index means a lagging agent or a restore. A read from the leader settles which.
     needsLeader = found < index && !needsLeader && mayBeStale(options.target);

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { ConsulError } from '../../shared/errors.ts';
 import { type BufferedResponse, headerOf } from '../http/message.ts';
 import { fakeRead } from '../testing/fake-read.ts';
-import { internalRead } from '../upstream/request.ts';
+import { internalRead, withWait } from '../upstream/request.ts';
 import { viewQuery } from './cache-key.ts';
 import { createViews } from './views.ts';
 
@@ -57,6 +57,15 @@ describe('a view', () => {
     expect(text(get())).toBe('["a"]');
     await read.env.clock.advanceAsync(1000);
     expect(text(get())).toBe('["b"]');
+  });
+
+  test.each([1000, 4000])('stays open at an agent whose max_query_time is %i ms', async (maxMs) => {
+    const read = fakeRead({ body: '["a"]' });
+    const dispatch = (request) => read.dispatch(withWait(request, maxMs));
+    const { get, warm } = setUp({}, { ...read, dispatch });
+    await warm();
+    await read.env.clock.advanceAsync(30_000);
+    expect(text(get())).toBe('["a"]');
   });
 
   test('is dated by the arrival of a queued response', async () => {

@@ -53,6 +53,8 @@ export interface BlockingQuery {
   readonly seenHeader: 'x-consul-index' | 'x-consul-contenthash';
   /** The requested or default wait, > 0 and capped at the maximum. Agents add up to 1/16 as jitter. */
   readonly waitMs: number;
+  /** The client's own wait, which `withWait` keeps. Undefined if it leaves the wait to the agent. */
+  readonly requestedMs: number | undefined;
 }
 
 /** A routing preference. All except `only` fall back to the rest of the pool. */
@@ -195,7 +197,7 @@ function maxStaleMs(query: string): number | undefined {
   return queryValue(query, 'stale') === undefined ? undefined : Number.POSITIVE_INFINITY;
 }
 
-const DEFAULT_WAIT_MS = 300_000;
+export const DEFAULT_WAIT_MS = 300_000;
 const MAX_WAIT_MS = 600_000;
 
 /** @returns undefined for a non-blocking or malformed query, to which the agent responds immediately */
@@ -208,7 +210,12 @@ function blockingOf(path: string, query: string): BlockingQuery | undefined {
   if (requestedMs === undefined) return undefined;
   const fallbackMs = path === '/v1/event/list' ? MAX_WAIT_MS : DEFAULT_WAIT_MS;
   const waitMs = requestedMs <= 0 ? fallbackMs : Math.min(requestedMs, MAX_WAIT_MS);
-  return { seen, seenHeader: isByHash ? 'x-consul-contenthash' : 'x-consul-index', waitMs };
+  return {
+    seen,
+    seenHeader: isByHash ? 'x-consul-contenthash' : 'x-consul-index',
+    waitMs,
+    requestedMs: requestedMs > 0 ? waitMs : undefined,
+  };
 }
 
 function durationMs(text: string): number | undefined {

@@ -2,7 +2,7 @@
 
 import { Cancellation } from '../../shared/async/cancellation.ts';
 import { type HeaderList, NO_BODY, type RequestBody, type UpstreamResponse } from '../http/message.ts';
-import { kindOf, type RequestKind } from '../http/request-kind.ts';
+import { DEFAULT_WAIT_MS, kindOf, type RequestKind } from '../http/request-kind.ts';
 import { withoutQuery, withQuery } from '../http/target.ts';
 
 export interface PoolRequest {
@@ -74,6 +74,9 @@ export function withWait(request: PoolRequest, wantedMs: number): PoolRequest {
   const { blocking } = request.kind;
   const waitMs = Math.max(1, Math.round(wantedMs));
   if (blocking === undefined || Math.round(blocking.waitMs) === waitMs) return request;
+  // A small correction is not worth overriding the agent's `default_query_time`.
+  const isDefault = blocking.requestedMs === undefined && blocking.waitMs === DEFAULT_WAIT_MS;
+  if (isDefault && Math.abs(DEFAULT_WAIT_MS - waitMs) < 1000) return request;
   const target = withQuery(request.target, 'wait', `${waitMs}ms`);
   return { ...request, target, kind: { ...request.kind, blocking: { ...blocking, waitMs } } };
 }
