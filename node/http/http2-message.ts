@@ -3,6 +3,7 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { escapeNonAscii } from '../../shared/http/unescaped-target.ts';
 import { untilSendable } from '../../shared/node/http2-backpressure.ts';
+import { endWithBody, writeBodyPart } from '../../shared/node/http2-bodies.ts';
 import { loadHttp2 } from '../lib/builtin-http.ts';
 import type { Outgoing, WireRequest } from './message.ts';
 
@@ -16,7 +17,10 @@ const CONNECTION_HEADERS: ReadonlySet<string> = new Set([
 
 const NO_BYTES = new Uint8Array(0);
 
+/** Also asks a client that waits for permission to send its body, as Node's HTTP/1.1 server does. */
 export function http2Request(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): WireRequest {
+  if (headers.expect?.toLowerCase() === '100-continue' && !stream.closed && !stream.destroyed)
+    stream.additionalHeaders({ ':status': 100 });
   const rawHeaders = ['Host', String(headers[':authority'] ?? headers.host ?? '')];
   for (const [name, value] of Object.entries(headers))
     if (!name.startsWith(':') && name !== 'host')
@@ -81,6 +85,12 @@ export class Http2Response implements Outgoing {
     return this.#isHead || this.destroyed || this.#stream.write(chunk);
   }
 
+  /** Like `write`, followed by a wait for 'drain' or 'close'. */
+  async writeLarge(chunk: Uint8Array): Promise<void> {
+    this.flushHeaders();
+    if (!this.#isHead && !this.destroyed) await writeBodyPart(this.#stream, chunk);
+  }
+
   end(body?: Uint8Array | string, encoding?: 'latin1'): void {
     const sendable = this.headersSent ? undefined : untilSendable(this.#stream);
     if (sendable === undefined) this.#end(body, encoding);
@@ -95,9 +105,8 @@ export class Http2Response implements Outgoing {
     // a listener also takes effect if its reader stops later.
     if (this.#stream.readableDidRead && !this.#stream.readableEnded)
       this.#stream.on('data', () => undefined).resume();
-    if (typeof body === 'string') this.#stream.end(body, encoding ?? 'utf8');
-    else if (body === undefined) this.#stream.end();
-    else this.#stream.end(body);
+    if (body === undefined) this.#stream.end();
+    else endWithBody(this.#stream, body, encoding);
   }
 
   on(event: 'drain' | 'close', listener: () => void): void {

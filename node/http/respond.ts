@@ -1,9 +1,11 @@
 /** Writes a reply with one flat header list and one body write. */
 
 import { createHash } from 'node:crypto';
+import { LARGE_BODY_BYTES } from '../../shared/node/http2-bodies.ts';
 import { DIGEST_HEADER } from '../../shared/wire/http.ts';
 import { ChunkedBody, chunksOf, discardBody, type JsonBody } from '../rpc/chunked-body.ts';
 import { acceptsGzip, gzipBody } from './compression.ts';
+import { Http2Response } from './http2-message.ts';
 import { findHeader, type Incoming, type Outgoing, WireResponse } from './message.ts';
 import type { Reply, StreamReply, StreamSink } from './reply.ts';
 
@@ -110,7 +112,8 @@ export function writeResponse(
   if (status !== 304) headers.push('Content-Length', String(length));
   response.writeHead(status, headers);
   if (typeof body === 'string' || length < INLINE_BELOW_BYTES) response.end(latin1(body, length), 'latin1');
-  else if (length <= CHUNK_BYTES) response.end(body);
+  // HTTP/2 chooses its own slices.
+  else if (length <= CHUNK_BYTES || response instanceof Http2Response) response.end(body);
   else writeChunks(response, body);
 }
 
@@ -127,7 +130,9 @@ export async function writeAll(
     for await (const chunk of chunks) {
       if (response.destroyed) return;
       count?.countBytes(chunk.length);
-      if (!response.write(chunk))
+      if (response instanceof Http2Response && chunk.length > LARGE_BODY_BYTES)
+        await response.writeLarge(chunk);
+      else if (!response.write(chunk))
         await new Promise<void>((resolve) => {
           proceed = resolve;
         });

@@ -4,6 +4,8 @@ import type { Http2Session, ServerHttp2Stream } from 'node:http2';
 import { Socket } from 'node:net';
 import { realEnv, type Timer } from '../env.ts';
 import { requestBytes, requestMemory } from '../http/request-memory.ts';
+import { admitResponse } from './http2-bodies.ts';
+import { enlargeWindows } from './http2-windows.ts';
 
 const TLS_BYTES = 46 * 1024;
 /** Node.js gives a TLS socket an input buffer of 1 KiB, and keeps a larger one once that has been full. */
@@ -65,9 +67,14 @@ export function streamAdmission(session: Http2Session): AdmitStream {
   requestMemory.addToTotal(SESSION_BYTES);
   session.once('close', () => requestMemory.addToTotal(-SESSION_BYTES));
   closeIfUnused();
+  enlargeWindows(session, realEnv.clock);
   return (stream, target, headers) => {
     const bytes = requestBytes(target, headers);
-    if (!requestMemory.admitConnection(all) || !requestMemory.admit(bytes, target, open > 0)) {
+    if (
+      !admitResponse(session) ||
+      !requestMemory.admitConnection(all) ||
+      !requestMemory.admit(bytes, target, open > 0)
+    ) {
       refuse(stream);
       closeIfUnused();
       return false;

@@ -11,8 +11,10 @@ export const MIN_STREAMS = 250;
 const MAX_STREAMS = 16_384;
 /** Keeps one connection's blocking queries within about half of their share of `requestMemory`. */
 const MEMORY_PER_STREAM_BYTES = 24 * 1024;
-/** Unsent responses count, and Node resets new streams beyond it. Its default is 10 MB, for `MIN_STREAMS`. */
-const SESSION_MB = { min: 10, perStream: 0.04, maxShare: 0.25 };
+/** Unsent responses count, and Node resets new streams beyond it. The minimum holds `MIN_STREAMS` bodies or slices of `endWithBody`. */
+const SESSION_MB = { min: 32, perStream: 0.04, maxShare: 0.25 };
+/** Browsers send each cookie as a field. Node's default is 128. */
+const MAX_FIELDS = 1000;
 
 /** Call after `limitRequestMemory`. */
 export function http2Limits(maxHeaderBytes: number, maxStreams = MAX_STREAMS): ServerOptions {
@@ -24,6 +26,7 @@ export function http2Limits(maxHeaderBytes: number, maxStreams = MAX_STREAMS): S
   );
   return {
     settings: { maxConcurrentStreams: streams, maxHeaderListSize: maxHeaderBytes },
+    maxHeaderListPairs: MAX_FIELDS,
     maxSessionMemory: Math.ceil(Math.max(SESSION_MB.min, sessionMb)),
     // More such resets in a row close the connection.
     maxSessionRejectedStreams: streams,

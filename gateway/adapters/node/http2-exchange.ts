@@ -9,6 +9,7 @@ import { Cancellation } from '../../../shared/async/cancellation.ts';
 import type { Admission } from '../../../shared/callers/admission.ts';
 import { escapeNonAscii } from '../../../shared/http/unescaped-target.ts';
 import { untilSendable } from '../../../shared/node/http2-backpressure.ts';
+import { endWithBody } from '../../../shared/node/http2-bodies.ts';
 import { EXCHANGE, type Exchange, type Fetch } from '../../http/exchange.ts';
 import {
   discard,
@@ -94,7 +95,7 @@ export class Http2Exchange implements Exchange {
 
   /** Responds to `Expect` and CONNECT as Node's servers do. */
   #isServable(): boolean {
-    const expected = headerOf(this.headers, 'expect');
+    const expected = headerOf(this.headers, 'expect')?.toLowerCase();
     if (this.method === 'CONNECT') this.#stream.respond({ ':status': 405 }, { endStream: true });
     else if (expected === '100-continue') this.#stream.additionalHeaders({ ':status': 100 });
     else if (expected !== undefined) this.#stream.respond({ ':status': 417 }, { endStream: true });
@@ -112,7 +113,7 @@ export class Http2Exchange implements Exchange {
     if (endStream) return void discard(response);
     stream.on('timeout', abort);
     if (!isWhole) return this.#pump(body);
-    stream.end(body);
+    endWithBody(stream, body);
     stream.setTimeout(STALL_MS);
     return undefined;
   }

@@ -1,0 +1,120 @@
+/**
+ * HTTP/2's upload windows and unsent bodies, as the process-wide `requestMemory` counts them.
+ *
+ * @module-tag unit-isolated
+ */
+
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { connect, constants, createServer } from 'node:http2';
+import { buffer } from 'node:stream/consumers';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { requestMemory } from '../http/request-memory.ts';
+import { eventually } from '../testing/eventually.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
+import { admitResponse, endWithBody } from './http2-bodies.ts';
+import { http2Limits, MIN_STREAMS } from './http2-limits.ts';
+import {
+  CONNECTION_WINDOW_BYTES,
+  DEFAULT_WINDOW_BYTES,
+  enlargeWindows,
+  IDLE_MS,
+  STREAM_WINDOW_BYTES,
+} from './http2-windows.ts';
+
+const MIB = 2 ** 20;
+const VALUE = randomBytes(1_500_000);
+const ignore = () => undefined;
+
+/** A server that leaves its streams to the test. Afterwards, everything must have been released. */
+async function setUp(limits = {}) {
+  const { clock } = simulatedEnv(1);
+  const { limitBytes, totalBytes } = requestMemory;
+  const usage = new Float64Array(1);
+  Object.assign(requestMemory, { limitBytes: 128 * MIB, ...limits }).shareTotal(usage, 0);
+  const usedBytes = () => usage[0];
+  const streams = [];
+  const server = createServer(http2Limits(65_536, MIN_STREAMS)).listen(0, '127.0.0.1');
+  server.on('session', (session) => enlargeWindows(session, clock));
+  server.on('stream', (stream) => streams.push(stream.on('error', ignore)));
+  await once(server, 'listening');
+  const client = connect(`http://127.0.0.1:${server.address().port}`, { maxSessionMemory: 1000 });
+  await once(client.on('error', ignore), 'remoteSettings');
+  onTestFinished(async () => {
+    client.destroy();
+    server.close();
+    Object.assign(requestMemory, { limitBytes, totalBytes });
+    await eventually(() => usedBytes() === 0);
+  });
+  /** @returns both ends of a new stream */
+  const open = async (body?: Buffer) => {
+    const request = client.request(body && { ':method': 'PUT', 'content-length': body.length });
+    request.on('error', ignore).end(body);
+    const [stream] = await once(server, 'stream');
+    return { request, stream };
+  };
+  const untilWindow = (bytes) => eventually(() => client.remoteSettings.initialWindowSize === bytes);
+  return { clock, open, streams, untilWindow, usedBytes };
+}
+
+describe('upload windows', () => {
+  test('grow for a large upload, are counted, and shrink when idle', async () => {
+    const { clock, open, untilWindow, usedBytes } = await setUp();
+    await open();
+    await open(VALUE.subarray(0, 60_000));
+    expect(usedBytes()).toBe(0);
+    const { stream } = await open(VALUE.subarray(0, 500_000));
+    await eventually(() => stream.readableLength === 500_000);
+    expect(usedBytes()).toBe(CONNECTION_WINDOW_BYTES + 500_000);
+    await once(stream.destroy(), 'close');
+    clock.advance(IDLE_MS);
+    await untilWindow(DEFAULT_WINDOW_BYTES);
+    await eventually(() => usedBytes() === 0);
+    await open(VALUE);
+    await untilWindow(STREAM_WINDOW_BYTES);
+  });
+
+  test('stay small while memory is short, and the upload completes', async () => {
+    const { open, usedBytes } = await setUp({ totalBytes: 3 * MIB });
+    const { stream } = await open(VALUE);
+    expect(usedBytes()).toBe(0);
+    expect(VALUE.equals(await buffer(stream))).toBe(true);
+  });
+
+  test.each([
+    ["the process's share", 128 * MIB, 8 * MIB],
+    ["one connection's limit", 4096 * MIB, 18 * MIB],
+  ])('shrink beyond %s, and the uploads can be read in any order', async (_, limitBytes, maxBytes) => {
+    const { open, streams, untilWindow, usedBytes } = await setUp({ limitBytes });
+    for (let i = 0; i < 40; i++) {
+      await open(VALUE);
+      expect(usedBytes()).toBeLessThanOrEqual(maxBytes);
+    }
+    await untilWindow(DEFAULT_WINDOW_BYTES);
+    for (const stream of streams.reverse()) expect(VALUE.equals(await buffer(stream))).toBe(true);
+  });
+});
+
+describe('large response bodies', () => {
+  test('count once if they are shared, and can be read in any order', async () => {
+    const { open, usedBytes } = await setUp();
+    const requests = [];
+    for (let i = 0; i < 20; i++) {
+      const { request, stream } = await open();
+      endWithBody(stream, VALUE);
+      requests.unshift(request);
+    }
+    expect(usedBytes()).toBe(VALUE.length);
+    for (const request of requests) expect(VALUE.equals(await buffer(request))).toBe(true);
+  });
+
+  test('beyond their share, only a connection with a backlog is refused, until it cancels', async () => {
+    const { open } = await setUp();
+    const { request, stream } = await open();
+    const { session } = stream;
+    endWithBody(stream, Buffer.alloc(50 * MIB));
+    expect([admitResponse(session), admitResponse({})]).toEqual([false, true]);
+    request.close(constants.NGHTTP2_CANCEL);
+    await eventually(() => admitResponse(session));
+  });
+});
