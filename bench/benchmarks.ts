@@ -45,6 +45,12 @@ export const BENCHMARKS: readonly Benchmark[] = [
     needs: 'Linux, Consul, nginx and wrk',
   },
   {
+    name: 'large-values',
+    file: 'throughput/large-values.ts',
+    minutes: 1,
+    summary: 'Large values over HTTP/2 on a link with a long round trip',
+  },
+  {
     name: 'targets',
     file: 'monitoring/targets.ts',
     minutes: 12,
