@@ -2,7 +2,9 @@
 # Deploys or updates a cluster. See docs/operate/ansible.md.
 - name: Prepare the cluster's files
   hosts: proconsul_*
-  gather_facts: false
+  # The inventory may refer to facts.
+  gather_facts: true
+  gather_subset: ["!all", network]
   become: true
   any_errors_fatal: true
   # Without it, later plays would run after an unreachable host.

@@ -1,4 +1,7 @@
-/** Debian hosts with only systemd, SSH, sudo and Python, and a control node that runs the playbook against them. */
+/**
+ * Debian hosts with only systemd, SSH, sudo, Python and `ip`, and a control node that runs the playbook against them.
+ * The control node reaches only their SSH port, and their homes are mounted `noexec`.
+ */
 
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
@@ -7,10 +10,12 @@ import { promisify } from 'node:util';
 import { startProcess } from '../../../launch/process.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
 import { debianRoot } from '../../cache.ts';
-import { Network } from '../../chaos/network.ts';
+import { HUB_ADDRESS, Network } from '../../chaos/network.ts';
 import { SystemdMachine } from './systemd-machine.ts';
 
 export const PLAYBOOK_FOLDER = join(import.meta.dirname, '../../../packaging/ansible');
+/** Refuses connections at once. */
+export const CLOSED_SSH_PORT = 2222;
 
 const run = promisify(execFile);
 
@@ -48,7 +53,7 @@ export class AnsibleHosts implements AsyncDisposable {
     const archive = await debianRoot(
       '--variant=apt',
       '--dpkgopt=force-unsafe-io',
-      '--include=systemd,openssh-server,sudo,python3,python3-apt',
+      '--include=systemd,openssh-server,sudo,python3,python3-apt,iproute2',
       '--customize-hook=cd "$1/srv" && APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get download libatomic1',
     );
     const key = join(this.#folder, 'key');
@@ -67,12 +72,19 @@ export class AnsibleHosts implements AsyncDisposable {
       await eventually(() =>
         machine.run('systemctl is-active ssh && systemctl is-active systemd-user-sessions'),
       );
+      await machine.run('mount --bind /home /home && mount -o remount,bind,noexec /home');
+      this.drop(i, `ip saddr ${HUB_ADDRESS} tcp dport != { 22, ${CLOSED_SSH_PORT} }`);
     }
   }
 
-  /** Runs a program on the control node. */
-  async control(...command: string[]): Promise<string> {
-    return (await run('ip', ['netns', 'exec', this.#network.hub, ...command])).stdout;
+  /** Drops a host's incoming packets that match an nftables expression. @returns the repair */
+  drop(host: number, match: string, verdict?: string): () => void {
+    return this.#network.drop(host, 'input', match, verdict);
+  }
+
+  /** Runs a program with the control node's files and a host's network. */
+  async runAt(host: number, ...command: string[]): Promise<string> {
+    return (await run('ip', ['netns', 'exec', this.#network.namespaceOf(host), ...command])).stdout;
   }
 
   startPlaybook(inventory: object, flags: readonly string[], onOutput: (text: string) => void) {

@@ -18,6 +18,8 @@ proconsul_agent_settings: {}
 # Additional gateway settings, such as { GATEWAY_DNS_LISTEN: "127.0.0.1:53" }.
 proconsul_gateway_settings: {}
 
+# Tests the servers' TCP ports before a new host is deployed.
+proconsul_check_ports: true
 # Restarts a server only once `proconsul upgrade check` succeeds, which it never does with fewer than three.
 proconsul_upgrade_check: "{{ groups['proconsul_servers'] | length > 2 }}"
 # Allows a run to replace the CA, gossip key, tokens or server name that a host has.

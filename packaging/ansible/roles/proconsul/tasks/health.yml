@@ -2,12 +2,10 @@
 # The request passes through the restarted server, because the leader's view alone may predate the restart.
 - name: Wait until the server is healthy
   ansible.builtin.command:
-    argv: ["{{ proconsul_cli }}", operator, autopilot, state, -format=json]
-  environment: "{{ proconsul_cli_environment }}"
-  delegate_to: localhost
+    argv: "{{ proconsul_with_api + ['/usr/bin/proconsul', 'operator', 'autopilot', 'state', '-format=json'] }}"
+    stdin: "{{ proconsul_management_token }}"
   vars:
-    ansible_become: false
-    proconsul_api_address: "{{ proconsul_address }}"
+    proconsul_api_addresses: ["{{ proconsul_address }}"]
   when: proconsul_kind == 'server'
   register: proconsul_autopilot
   until: >-
@@ -16,6 +14,15 @@
   retries: "{{ proconsul_retries }}"
   delay: 2
   changed_when: false
+  ignore_errors: true
+  no_log: true
+
+- name: Report an unhealthy server, which no_log hides
+  ansible.builtin.fail:
+    msg: >-
+      proconsul operator autopilot state does not show {{ proconsul_folder }} as a healthy voter:
+      {{ proconsul_autopilot.stdout | default('') }}{{ proconsul_autopilot.stderr | default(proconsul_autopilot.msg) }}
+  when: proconsul_autopilot is failed
 
 - name: Wait until the service reaches a leader
   ansible.builtin.uri:

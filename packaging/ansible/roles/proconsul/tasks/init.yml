@@ -7,11 +7,19 @@
     fail_msg: The group proconsul_servers needs hosts, and none of them may be in proconsul_clients.
     quiet: true
 
+- name: Gather the facts that the addresses of omitted servers need
+  ansible.builtin.setup:
+    gather_subset: ["!all", network]
+  delegate_to: "{{ item }}"
+  delegate_facts: true
+  loop: "{{ groups['proconsul_servers'] | difference(ansible_play_hosts_all) if inventory_hostname == ansible_play_hosts_all[0] else [] }}"
+  when: proconsul_server_addresses[groups['proconsul_servers'].index(item)] is not match(proconsul_ip_pattern)
+
 - name: Check the addresses
   ansible.builtin.assert:
     that: >-
       (proconsul_server_addresses + ([proconsul_address] if inventory_hostname in proconsul_agents else []))
-      | reject('match', '[0-9.]+$|.*:') | list == []
+      | reject('match', proconsul_ip_pattern) | list == []
     fail_msg: Set proconsul_address to the IP address of each server and client whose ansible_host is a name.
     quiet: true
 
@@ -20,6 +28,10 @@
     that: proconsul_executable is abs and proconsul_executable is file and proconsul_directory is abs
     fail_msg: proconsul_executable must be a file on the control node. Its path and proconsul_directory must be absolute.
     quiet: true
+
+- name: Check the ports
+  ansible.builtin.import_tasks: ports.yml
+  when: proconsul_check_ports | bool
 
 - name: Generate the files once for all hosts
   when: inventory_hostname == ansible_play_hosts_all[0]

@@ -1,38 +1,4 @@
 ---
-- name: Prepare a new host
-  when: "'/etc/systemd/system/' ~ proconsul_unit ~ '.service' in proconsul_differences"
-  block:
-    - name: List the shared libraries
-      ansible.builtin.command: /sbin/ldconfig --print-cache
-      register: proconsul_libraries
-      changed_when: false
-
-    - name: Add missing libraries
-      when: "'libatomic.so.1' not in proconsul_libraries.stdout or 'libstdc++.so.6' not in proconsul_libraries.stdout"
-      block:
-        - name: Identify the package manager
-          ansible.builtin.setup:
-            gather_subset: ["!all", "!min", pkg_mgr]
-
-        - name: Install the libraries
-          ansible.builtin.package:
-            name: "{{ ['libatomic1', 'libstdc++6'] if ansible_facts.pkg_mgr in ['apt', 'zypper'] else ['libatomic', 'libstdc++'] }}"
-            update_cache: true
-
-    - name: Create the group
-      ansible.builtin.group:
-        name: proconsul
-        system: true
-
-    - name: Create the user
-      ansible.builtin.user:
-        name: proconsul
-        group: proconsul
-        system: true
-        home: /var/lib/proconsul
-        create_home: false
-        shell: /usr/sbin/nologin
-
 - name: Create the directories
   ansible.builtin.file:
     path: "{{ item }}"
@@ -44,15 +10,9 @@
   when: "'FAILED open' in proconsul_comparison.stdout"
 
 - name: Install the executable
-  ansible.builtin.copy:
-    src: "{{ proconsul_executable }}"
-    dest: /usr/bin/proconsul
-    owner: root
-    group: root
-    mode: "0755"
-    validate: "%s version"
-  when: "'/usr/bin/proconsul' in proconsul_differences"
-  diff: false
+  ansible.builtin.command: mv -f /usr/bin/proconsul.new /usr/bin/proconsul
+  when: proconsul_has_new_executable
+  changed_when: true
 
 - name: Install the configuration and the unit
   ansible.builtin.copy:
@@ -73,7 +33,10 @@
     owner: root
     group: proconsul
     mode: "0640"
-    validate: /usr/bin/proconsul validate -config-format=json /etc/proconsul/{{ proconsul_folder }}/agent.json %s
+    # A release without -strict is always strict about script checks.
+    validate: >-
+      sh -c 'exec "$0" validate $("$0" validate -h 2>&1 | grep -q -e -strict && echo -strict) "$@"'
+      /usr/bin/proconsul -config-format=json /etc/proconsul/{{ proconsul_folder }}/agent.json %s
   when: "'/etc/proconsul.d/settings.json' in proconsul_differences"
   diff: false
 

@@ -6,9 +6,14 @@
 - name: Deploy the service
   when: not ansible_check_mode
   block:
+    - name: Stage the executable
+      ansible.builtin.import_tasks: stage.yml
+
     # A server that may not stop gets no files that its next start would use.
     - name: Check the other servers
       ansible.builtin.import_tasks: upgrade-check.yml
+      vars:
+        proconsul_next_executable: /usr/bin/proconsul{{ '.new' if proconsul_has_new_executable else '' }}
 
     - name: Mark the host as unfinished
       ansible.builtin.file:
@@ -26,6 +31,8 @@
 
     - name: Check the other servers again
       ansible.builtin.import_tasks: upgrade-check.yml
+      vars:
+        proconsul_next_executable: /usr/bin/proconsul
 
     - name: Restart the service
       ansible.builtin.systemd:

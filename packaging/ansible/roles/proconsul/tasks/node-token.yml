@@ -9,18 +9,18 @@
 - name: Issue a token
   when: proconsul_token_search.rc != 0
   block:
-    - name: Create the node's token
-      ansible.builtin.command: >-
-        {{ proconsul_cli | quote }} acl token create -format=json -description {{ ('agent ' ~ proconsul_node_name) | quote }}
-        -node-identity {{ proconsul_node_name | quote }}:{{ proconsul_datacenter }}
-      environment: "{{ proconsul_cli_environment }}"
-      delegate_to: localhost
+    # An application host must not see the management token.
+    - name: Create the node's token on a server
+      ansible.builtin.command:
+        argv: >-
+          {{ proconsul_with_api + ['/usr/bin/proconsul', 'acl', 'token', 'create', '-format=json',
+             '-description', 'agent ' ~ proconsul_node_name, '-node-identity', proconsul_node_name ~ ':' ~ proconsul_datacenter] }}
+        stdin: "{{ proconsul_management_token }}"
+      delegate_to: "{{ proconsul_issuer }}"
       vars:
-        ansible_become: false
         # Prefers a server that this run has reached.
-        proconsul_api_address: >-
-          {{ proconsul_server_addresses[groups['proconsul_servers'].index(groups['proconsul_current_server'][0])]
-             if 'proconsul_current_server' in groups else proconsul_server_addresses[0] }}
+        proconsul_issuer: "{{ groups['proconsul_current_server'] | default(groups['proconsul_servers']) | first }}"
+        proconsul_api_addresses: ["{{ proconsul_server_addresses[groups['proconsul_servers'].index(proconsul_issuer)] }}"]
       register: proconsul_token
       changed_when: true
       failed_when: false

@@ -5,21 +5,54 @@ proconsul_config: "{{ 'gateway.env' if proconsul_is_gateway else 'agent.json' }}
 proconsul_agents: "{{ groups['proconsul_servers'] + groups['proconsul_clients'] | default([]) }}"
 proconsul_debian: "{{ role_path }}/../../../debian"
 
-# hostvars lacks the role's defaults.
+proconsul_ip_pattern: "[0-9.]+$|[0-9A-Fa-f]*:"
+
+# hostvars lacks the role's defaults. An address that refers to a missing fact must not fall back to ansible_host.
 proconsul_server_addresses: >-
   {%- set addresses = [] -%}
   {%- for host in groups['proconsul_servers'] | map('extract', hostvars) -%}
-  {%- set _ = addresses.append(host.proconsul_address | default(host.ansible_host) | default(host.inventory_hostname)) -%}
+  {%- set _ = addresses.append(
+        host.proconsul_address | default('') if 'proconsul_address' in host.keys() | list else host.ansible_host | default(host.inventory_hostname)) -%}
   {%- endfor -%}
   {{ addresses }}
+
+# Each ADDRESS/PORT that this host needs on a server, if one of the two is new. A fault between deployed hosts must not block a repair.
+proconsul_port_targets: >-
+  {%- set targets = [] -%}
+  {%- set uses_api = 'proconsul_gateways' in group_names and 'GATEWAY_NODES' not in proconsul_gateway_settings -%}
+  {%- for server, address in groups['proconsul_servers'] | zip(proconsul_server_addresses)
+        if not (proconsul_deployment.stat.exists and hostvars[server].proconsul_deployment.stat.exists | default(true)) -%}
+  {%- set ports = hostvars[server].proconsul_agent_settings.ports | default({}) -%}
+  {%- for port in ([ports.server | default(8300), ports.serf_lan | default(8301)] if inventory_hostname in proconsul_agents else [])
+        + ([8501] if uses_api or server == inventory_hostname else []) -%}
+  {%- set _ = targets.append(address ~ '/' ~ port) -%}
+  {%- endfor -%}
+  {%- endfor -%}
+  {{ targets }}
 
 # The host's folder in proconsul_directory. In check mode, a new server has none yet.
 proconsul_folder: "{{ proconsul_server_config.files[0].path | default(proconsul_kind ~ '/') | dirname | basename }}"
 
-proconsul_cli_environment:
-  CONSUL_HTTP_ADDR: "https://{{ proconsul_api_address | regex_replace('^(.*:.*)$', '[\\1]') }}:8501"
-  CONSUL_CACERT: "{{ proconsul_directory }}/consul-agent-ca.pem"
-  CONSUL_HTTP_TOKEN_FILE: "{{ proconsul_directory }}/management.token"
+# Precedes a CLI command on a server, which then uses the first of proconsul_api_addresses that accepts a connection.
+# The token comes from standard input, because ps and sudo's log would show a task's environment.
+proconsul_with_api:
+  - env
+  - -i
+  - bash
+  - -c
+  - |
+    read -r token
+    for address in {{ proconsul_api_addresses | map('quote') | join(' ') }}; do
+      timeout 5 bash -c ": </dev/tcp/$address/8501" 2>/dev/null || continue
+      [[ $address != *:* ]] || address="[$address]"
+      export CONSUL_HTTP_ADDR="https://$address:8501" CONSUL_HTTP_TOKEN="$token"
+      export CONSUL_CACERT="$(dirname "$(realpath /etc/proconsul.d/agent.json)")/ca.pem"
+      exec "$@"
+    done
+    echo "Cannot connect to $address port 8501." >&2
+    exit 1
+  - bash
+proconsul_management_token: "{{ lookup('file', proconsul_directory ~ '/management.token') }}"
 
 proconsul_client_identity:
   node_name: "{{ proconsul_node_name }}"
@@ -69,3 +102,4 @@ proconsul_checksums: |
 proconsul_stamp: /etc/proconsul/{{ proconsul_unit }}.deployed
 proconsul_state: "{{ proconsul_comparison.stdout_lines[-1] }}"
 proconsul_differences: "{{ proconsul_comparison.stdout_lines[:-1] | map('regex_replace', ': FAILED.*', '') | list }}"
+proconsul_has_new_executable: "{{ '/usr/bin/proconsul' in proconsul_differences }}"
