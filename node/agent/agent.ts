@@ -325,7 +325,6 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
       local.setDiscardCheckOutput(reloaded.discardCheckOutput);
       local.setHostFloatingServices(reloaded.hostFloatingServices);
       core.callerTable.scheduler.isSharing = reloaded.shareCapacity;
-      dns?.reload(next);
       core.reloadLimits(reloaded);
       http?.setMaxConnectionsPerClient(reloaded.maxConnectionsPerClient);
       metrics.setFilter(metricsFilter(reloaded.telemetry));
@@ -333,6 +332,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
     } finally {
       local.resumeSync();
     }
+    await dns?.reload(next);
   }
 
   const api = createAgentApi({

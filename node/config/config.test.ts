@@ -210,9 +210,18 @@ test('reads the client RPC rate limit', () => {
 
 test.each<[Tree, string]>([
   [{}, 'data_dir cannot be empty'],
+  [{ ...valid, encrypt: '\n' }, 'encrypt has invalid key: illegal base64 data at input byte 0'],
   [
-    { ...valid, telemetry: { statsd_address: 'host' } },
-    'telemetry.statsd_address: invalid address: "host", want host:port',
+    { ...valid, addresses: { http: 'unix:///a' }, unix_sockets: { group: 'a' } },
+    'invalid group specified: a',
+  ],
+  [
+    { ...valid, addresses: { https: 'unix:///a' }, unix_sockets: { mode: 'rw' } },
+    'invalid mode specified: rw',
+  ],
+  [
+    { ...valid, telemetry: { statsd_address: 'udp://host' } },
+    'telemetry.statsd_address: invalid address: "udp://host", want host:port',
   ],
   [
     { ...valid, telemetry: { dogstatsd_addr: 'host:70000' } },
@@ -231,7 +240,6 @@ test.each<[Tree, string]>([
   ],
   [{ ...valid, datacenter: 'a b' }, 'datacenter cannot be "a b". Please use only [a-z0-9-_]'],
   [{ ...valid, datacenter: '' }, 'datacenter cannot be empty'],
-  [{ ...valid, node_name: '' }, 'node_name cannot be empty'],
   [{ ...valid, bootstrap: true }, "'bootstrap = true' requires 'server = true'"],
   [{ ...valid, bootstrap_expect: 3 }, "'bootstrap_expect > 0' requires 'server = true'"],
   [
@@ -248,7 +256,6 @@ test.each<[Tree, string]>([
   [{ ...valid, addresses: { dns: 'unix:///x' } }, 'DNS address cannot be a unix socket'],
   [{ ...valid, client_addr: 'localhost' }, 'client_addr: invalid ip address: localhost'],
   [{ ...valid, serf_lan: 'foo' }, 'serf_lan: invalid ip address: foo'],
-  [{ ...valid, unix_sockets: { mode: 'rw' } }, 'invalid mode specified: rw'],
   [{ ...valid, retry_join: ['provider=aws tag_key=a'] }, 'retry_join: provider=aws needs tag_value'],
   [
     { ...valid, bind_addr: '127.0.0.1 127.0.0.2' },
@@ -272,8 +279,8 @@ test.each<[Tree, string]>([
   ],
   [{ ...valid, recursors: ['::'] }, 'DNS recursor address cannot be 0.0.0.0, :: or [::]'],
   [
-    { ...valid, recursors: ['dns.example'] },
-    'DNS recursor "dns.example" is not an IP address with an optional port',
+    { ...valid, recursors: ['10.0.0.256'] },
+    'DNS recursor "10.0.0.256" is not an IP address or host name with an optional port',
   ],
   [
     { ...valid, dns_config: { recursor_strategy: 'x' } },
@@ -449,4 +456,17 @@ test('a new gossip key needs no restart once the keyring has it', () => {
   const [running, next] = keys.map((key) => build({ ...valid, encrypt: key.toString('base64') }));
   expect(keysNeedingRestart(running, next, keys.slice(0, 1))).toEqual(['encrypt']);
   expect(keysNeedingRestart(running, next, keys)).toEqual([]);
+});
+
+test.each<[Tree, Tree]>([
+  [{ bootstrap: true, bootstrap_expect: 1 }, { bootstrap: true }],
+  [{ node_name: '', recursors: [''] }, {}],
+  [{ bind_addr: ' 10.1.2.3\n' }, { bind_addr: '10.1.2.3' }],
+  [{ encrypt: 'AAAAAAAAAAAAAAAAAAAAAA==\n' }, { encrypt: 'AAAAAAAAAAAAAAAAAAAAAA==' }],
+  [{ domain: '.consul', alt_domain: '.example' }, { alt_domain: 'example' }],
+  [{ telemetry: { statsd_address: 'host' } }, { telemetry: { statsd_address: 'host:8125' } }],
+  [{ telemetry: { statsite_address: '::1' } }, { telemetry: { statsite_address: '[::1]:8125' } }],
+])('%j means %j', (given, usual) => {
+  const settingsOf = (tree: Tree) => ({ ...build({ ...valid, server: true, ...tree }), warnings: [] });
+  expect(settingsOf(given)).toEqual(settingsOf(usual));
 });

@@ -44,7 +44,7 @@ export function realHostFacts(): HostFacts {
 /** @throws ConfigError with the message that `agent` prints after `==> ` */
 export function buildConfig(loaded: LoadedConfig, host: HostFacts): Config {
   return withLocations(loaded.sources, '', () => {
-    const tree = mergeTrees(impliedBy(loaded.tree, host), loaded.tree);
+    const tree = mergeTrees(impliedBy(loaded.tree), loaded.tree);
     const ofTemplates = new Set<string>();
     const warn = (message: string) => ofTemplates.add(message);
     const config = withDerivedValues(settingsFrom(tree, loaded.isDev, { ...host, warn }), loaded.isDev, host);
@@ -71,10 +71,9 @@ export function namedSettings(config: Config): Tree {
   return named;
 }
 
-/** Returns the defaults that derive from the host or from other keys. */
-function impliedBy(tree: Tree, host: HostFacts): Tree {
+/** Returns the defaults that derive from other keys. */
+function impliedBy(tree: Tree): Tree {
   return {
-    node_name: host.hostname,
     enable_local_script_checks: tree.enable_script_checks ?? null,
     primary_datacenter: tree.acl_datacenter ?? null,
     read_replica: tree.non_voting_server ?? null,
@@ -164,9 +163,14 @@ function withDerivedValues(given: Settings, isDev: boolean, host: HostFacts): Co
 /** @param tree the explicitly configured values, without defaults */
 function rejectConflicts(config: Config, tree: Tree, host: HostFacts): void {
   const { isDev, isServer, dataDir, altDomain } = config;
-  const expects = Number(tree.bootstrap_expect ?? 0) > 0;
+  // A server's expectation of 1 has already become `bootstrap`.
+  const expects = config.bootstrapExpect > 0;
   const isBootstrap = tree.bootstrap === true;
   const reserved = ['service', 'connect', 'node', 'query', 'addr', config.datacenter];
+  const { group, mode } = config.unixSockets;
+  const hasSocket = [...config.httpAddresses, ...config.httpsAddresses].some((each) =>
+    each.startsWith('unix://'),
+  );
   const problems: readonly (readonly [isProblem: boolean, text: string | undefined, ...keys: string[]])[] = [
     [!isDev && dataDir === undefined, 'data_dir cannot be empty', 'data_dir'],
     [dataDir !== undefined, dataDir && host.dataDirProblem?.(dataDir), 'data_dir'],
@@ -191,6 +195,8 @@ function rejectConflicts(config: Config, tree: Tree, host: HostFacts): void {
       'alt_domain',
     ],
     [true, listenerConflict(config)],
+    [hasSocket && !/^\d*$/.test(group), `invalid group specified: ${group}`, 'unix_sockets.group'],
+    [hasSocket && !/^[0-7]{0,4}$/.test(mode), `invalid mode specified: ${mode}`, 'unix_sockets.mode'],
     [
       config.snapshotAgent.localStorage.path !== '' && config.snapshotAgent.awsStorage.s3Bucket !== '',
       'snapshot_agent: give local_storage or aws_storage, not both',

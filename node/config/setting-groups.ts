@@ -304,11 +304,11 @@ export const TELEMETRY = struct('Metrics sinks and filters.', {
     file: 'prometheus_retention_time',
     self: 'Telemetry.PrometheusRetentionTime',
   }),
-  statsd: collector('Address of a statsd server (UDP).', {
+  statsd: collector('Address of a statsd server (UDP, default port 8125).', {
     file: 'statsd_address',
     self: 'Telemetry.StatsdAddr',
   }),
-  statsite: collector('Address of a statsite server (TCP).', {
+  statsite: collector('Address of a statsite server (TCP, default port 8125).', {
     file: 'statsite_address',
     self: 'Telemetry.StatsiteAddr',
   }),

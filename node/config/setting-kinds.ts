@@ -67,12 +67,15 @@ export function checked<T>(
   });
 }
 
-/** A DNS domain, normalized for comparison. */
+/** A DNS domain, normalized for comparison. It may be written as a suffix, with a leading dot. */
 export const zone = (field: Schema<string>, normalize: (given: string) => string): Schema<string> =>
-  checked(transformed(field, normalize), (given, key) => {
-    const isName = ['', '.'].includes(given) || nameFromText(`hostmaster.${given}`) !== undefined;
-    return !isName && `${key}: ${JSON.stringify(given)} is not a valid DNS domain`;
-  });
+  checked(
+    transformed(field, (given) => normalize(given.replace(/^\.(?=[^.])/, ''))),
+    (given, key) => {
+      const isName = ['', '.'].includes(given) || nameFromText(`hostmaster.${given}`) !== undefined;
+      return !isName && `${key}: ${JSON.stringify(given)} is not a valid DNS domain`;
+    },
+  );
 
 /** Validates response headers at startup, since an invalid one would fail every response. */
 export function headerProblem(given: Readonly<Record<string, string>>, key: string): string | undefined {
@@ -126,7 +129,9 @@ export const noSockets = (field: Schema<string[]>, name: string) =>
   );
 
 export const address: Kind<string> = (doc, notes) =>
-  transformed(text(doc, notes), (given, host: HostFacts) => withoutBrackets(expandTemplates(given, host)));
+  transformed(text(doc, notes), (given, host: HostFacts) =>
+    withoutBrackets(expandTemplates(given, host).trim()),
+  );
 
 /** Join addresses. One template may expand to several addresses. */
 export const joinAddresses: Kind<string[]> = (doc, notes) =>
@@ -160,23 +165,22 @@ export const networks: Kind<string[]> = (doc, notes) =>
     }
   });
 
-/** A metrics collector address: `host:port`, `[v6]:port`, or `:port` for localhost. Undefined if unset. */
+/** A metrics collector address: `host`, `host:port`, `[v6]:port`, or `:port` for localhost. Undefined if unset. */
 export const collector = (doc: string, notes: SettingNotes) =>
   transformed(text(doc, notes), (given, _, key) => parseCollector(given, key));
 
-const DOGSTATSD_PORT = 8125;
+const STATSD_PORT = 8125;
 
-/** Like `collector`, but the port is optional, and a `unix://path` is accepted and kept as a string. */
+/** Like `collector`, but a `unix://path` is accepted and kept as a string. */
 export const collectorOrSocket = (doc: string, notes: SettingNotes) =>
-  transformed(text(doc, notes), (given, _, key) => {
-    if (/^unix:\/\/./.test(given)) return given;
-    const host = given.replace(/^\[(.*)\]$/, '$1');
-    const lacksPort = isIP(host) !== 0 || /^[\w.-]*[a-z][\w.-]*$/i.test(given);
-    return lacksPort ? { host, port: DOGSTATSD_PORT } : parseCollector(given, key);
-  });
+  transformed(text(doc, notes), (given, _, key) =>
+    /^unix:\/\/./.test(given) ? given : parseCollector(given, key),
+  );
 
 function parseCollector(given: string, key: string): { host: string; port: number } | undefined {
   if (given === '') return undefined;
+  const bare = given.replace(/^\[(.*)\]$/, '$1');
+  if (isIP(bare) !== 0 || /^[\w.-]*[a-z][\w.-]*$/i.test(given)) return { host: bare, port: STATSD_PORT };
   const [, v6, host = v6, port] = /^(?:\[([^\]]+)\]|([^:]*)):(\d{1,5})$/.exec(given) ?? [];
   if (host === undefined || !(Number(port) > 0 && Number(port) <= 65_535))
     throw new Error(`${key}: invalid address: ${JSON.stringify(given)}, want host:port`);

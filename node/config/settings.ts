@@ -7,7 +7,7 @@
 
 import { isIP } from 'node:net';
 import { metadataProblem } from '../../shared/catalog/metadata.ts';
-import { parseServerAddress } from '../../shared/dns/addresses.ts';
+import { parseServerAddress, parseServerName } from '../../shared/dns/addresses.ts';
 import { DNS_SETTINGS } from '../../shared/dns/config.ts';
 import { MIN_MEMORY_LIMIT_BYTES } from '../../shared/http/request-memory.ts';
 import { AutopilotSettings, DEFAULT_AUTOPILOT } from '../../shared/model/autopilot.ts';
@@ -38,6 +38,7 @@ import {
   durationMs,
   float,
   gossipKeyProblem,
+  type HostFacts,
   headerProblem,
   inBlock,
   int,
@@ -97,10 +98,13 @@ export const SETTINGS = struct('', {
     (given) => given || undefined,
   ),
   nodeName: checked(
-    text('Node name, which no other member may share. Defaults to the host name.', {
-      flag: 'node',
-      self: 'NodeName',
-    }),
+    transformed(
+      text('Node name, which no other member may share. Defaults to the host name.', {
+        flag: 'node',
+        self: 'NodeName',
+      }),
+      (given, host: HostFacts) => given || host.hostname,
+    ),
     (given) => given === '' && 'node_name cannot be empty',
   ),
   nodeId: checked(
@@ -235,7 +239,11 @@ export const SETTINGS = struct('', {
     flag: 'serf-wan-allowed-cidrs',
   }),
   encrypt: checked(
-    text('Base64 key that encrypts gossip, as printed by `proconsul keygen`.', { flag: 'encrypt' }),
+    transformed(
+      text('Base64 key that encrypts gossip, as printed by `proconsul keygen`.', { flag: 'encrypt' }),
+      // A key that was read from a file ends with a line break. A blank file must not disable encryption.
+      (given) => given.replace(/[\r\n]/g, '') || given,
+    ),
     gossipKeyProblem,
   ),
   encryptVerifyIncoming: bool('Refuses gossip that is not encrypted.', { default: true }),
@@ -398,14 +406,8 @@ export const SETTINGS = struct('', {
   // HTTP and DNS.
   unixSockets: struct('Ownership and permissions of Unix sockets. Unset values use the system defaults.', {
     user: text('Name or ID of the user that owns the sockets.', { self: 'UnixSocketUser' }),
-    group: checked(
-      text('Numeric ID of the group that owns the sockets.', { self: 'UnixSocketGroup' }),
-      (given) => !/^\d*$/.test(given) && `invalid group specified: ${given}`,
-    ),
-    mode: checked(
-      text('Socket permissions in octal, such as `0660`.', { self: 'UnixSocketMode' }),
-      (given) => !/^[0-7]{0,4}$/.test(given) && `invalid mode specified: ${given}`,
-    ),
+    group: text('Numeric ID of the group that owns the sockets.', { self: 'UnixSocketGroup' }),
+    mode: text('Socket permissions in octal, such as `0660`.', { self: 'UnixSocketMode' }),
   }),
   ...inBlock('http_config', {
     blockEndpoints: stringList('Path prefixes of API endpoints to block.', { self: 'HTTPBlockEndpoints' }),
@@ -533,14 +535,21 @@ export const SETTINGS = struct('', {
     text('Second DNS zone with the same records.', { self: 'DNSAltDomain', flag: 'alt-domain' }),
     (given) => given.toLowerCase().replace(/^(.+?)\.?$/, '$1.'),
   ),
-  recursors: listOf(
-    checked(address(''), (given) => {
-      if (isAnyAddress(given)) return 'DNS recursor address cannot be 0.0.0.0, :: or [::]';
-      const isServer = parseServerAddress(given) !== undefined;
-      return !isServer && `DNS recursor ${JSON.stringify(given)} is not an IP address with an optional port`;
-    }),
-    "Resolver for names outside the agent's DNS zones.",
-    { flag: 'recursor', self: 'DNSRecursors' },
+  recursors: transformed(
+    listOf(
+      checked(address(''), (given) => {
+        if (given === '') return undefined;
+        if (isAnyAddress(given)) return 'DNS recursor address cannot be 0.0.0.0, :: or [::]';
+        const isServer = (parseServerAddress(given) ?? parseServerName(given)) !== undefined;
+        return (
+          !isServer &&
+          `DNS recursor ${JSON.stringify(given)} is not an IP address or host name with an optional port`
+        );
+      }),
+      "Resolver for names outside the agent's DNS zones. A host name is resolved at startup and on a reload.",
+      { flag: 'recursor', self: 'DNSRecursors' },
+    ),
+    (given) => given.filter(Boolean),
   ),
   dns: DNS_SETTINGS,
   uiEnabled: bool('Serves the web UI.', {

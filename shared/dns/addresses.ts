@@ -43,3 +43,10 @@ export function parseServerAddress(text: string): { host: string; port: number }
   if (parseIp(host) === undefined || port < 1 || port > 65535) return undefined;
   return { host, port };
 }
+
+/** Like `parseServerAddress`, for `name` and `name:port`. The last label of a name is not a number. */
+export function parseServerName(text: string): { host: string; port: number } | undefined {
+  const [, host, digits = '53'] = /^((?:[\w-]+\.)*\d*[a-z_-][\w-]*\.?)(?::(\d{1,5}))?$/i.exec(text) ?? [];
+  const port = Number(digits);
+  return host === undefined || port < 1 || port > 65535 ? undefined : { host, port };
+}

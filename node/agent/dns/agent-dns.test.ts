@@ -1,4 +1,5 @@
 import dgram from 'node:dgram';
+import { once } from 'node:events';
 import { afterEach, describe, expect, test } from 'vitest';
 import { LookupCounter } from '../../../shared/consumers/lookup-counter.ts';
 import { buildQuery, plainAnswer } from '../../../shared/dns/testing/fake-catalog.ts';
@@ -187,7 +188,7 @@ describe.runIf(canSharePorts)('DNS worker threads', () => {
   test('apply reloaded settings, report metrics and follow the log level', async () => {
     const { ask, config, dns, logged, metrics, register, shown } = await start();
     await register('web', '10.0.0.1');
-    dns.reload({ ...config, dns: { ...config.dns, serviceTtlMs: { web: 7000 } } });
+    await dns.reload({ ...config, dns: { ...config.dns, serviceTtlMs: { web: 7000 } } });
     await eventually(async () => (await ask('web.service.consul')).includes(' 7 A '), 'the other TTL');
     await eventually(() => metrics.report().Samples.some(({ Name }) => Name === 'consul.dns.domain_query'));
     shown.level = 'DEBUG';
@@ -209,9 +210,29 @@ test.runIf(canSharePorts)(
     const { config, dns, logged, shown } = await start();
     shown.level = 'WARN';
     const locality = { region: 'eu', zone: 'a' };
-    dns.reload({ ...config, locality, dns: { ...config.dns, localityAwareLookup: 'always' } });
+    await dns.reload({ ...config, locality, dns: { ...config.dns, localityAwareLookup: 'always' } });
     expect(logged.map(({ message }) => message).filter((message) => message.includes('locality'))).toEqual([
       'a changed locality takes effect only after a restart',
     ]);
   },
 );
+
+test.runIf(canSharePorts)('resolves the name of a recursor at the start and at a reload', async () => {
+  await using first = dgram.createSocket('udp4');
+  await using second = dgram.createSocket('udp4');
+  const asked = new Set<dgram.Socket>();
+  for (const socket of [first, second]) {
+    socket.on('message', (query, from) => {
+      asked.add(socket);
+      query[2] |= 0x80;
+      socket.send(query, from.port, from.address);
+    });
+    await once(socket.bind(0, '127.0.0.1'), 'listening');
+  }
+  const { config, dns, port } = await start({ recursors: [`localhost:${first.address().port}`] });
+  const reaches = (socket: dgram.Socket) =>
+    exchange(port, buildQuery('example.test', 'A')).then(() => asked.has(socket));
+  expect(await reaches(first)).toBe(true);
+  await dns.reload({ ...config, recursors: [`localhost:${second.address().port}`] });
+  await eventually(() => reaches(second));
+});

@@ -15,11 +15,15 @@ import type { Metrics } from '../../lib/metrics.ts';
 import type { Backend } from '../../rpc/backend.ts';
 import { serviceQueryCounter } from '../../rpc/service-query-metrics.ts';
 import { createAgentResolver } from './agent-resolver.ts';
+import { recursorAddresses } from './recursor-addresses.ts';
 import { type DnsThreads, openDnsThreads } from './threads.ts';
 
 export interface AgentDns {
-  /** Applies new `dns_config` and `recursors`. Domains and listen addresses do not change. */
-  reload(next: Config): void;
+  /**
+   * Applies new `dns_config` and `recursors`. Domains and listen addresses do not change.
+   * @throws Error if a recursor's name cannot be resolved; the former settings then stay
+   */
+  reload(next: Config): Promise<void>;
   /** Call when the effective log level has changed. */
   logChanged(): void;
   close(): Promise<void>;
@@ -70,8 +74,9 @@ export async function startAgentDns(
     const warning = missingLocalityWarning(active, 'locality.zone or locality.region');
     if (warning !== undefined) options.log.warn(warning);
   };
-  warnAboutLocality(dnsConfigOf(config));
-  const resolver = createAgentResolver(dnsConfigOf(config), options);
+  const initial = dnsConfigOf({ ...config, recursors: await recursorAddresses(config.recursors) });
+  warnAboutLocality(initial);
+  const resolver = createAgentResolver(initial, options);
   const server = await startDnsServer({
     addresses: [...config.dnsAddresses],
     port: config.ports.dns,
@@ -86,7 +91,7 @@ export async function startAgentDns(
     await server.closeUdp();
     const { addresses } = server;
     try {
-      workers = await openDnsThreads(dnsConfigOf(config), {
+      workers = await openDnsThreads(initial, {
         ...options,
         ...threads,
         addresses,
@@ -103,9 +108,13 @@ export async function startAgentDns(
       log.info('Started DNS server', { address: `${address}:${config.ports.dns}`, network });
     }
   }
+  let reloads = 0;
   return {
-    reload({ dns, locality, recursors }) {
-      const next = dnsConfigOf({ ...config, dns, recursors });
+    async reload({ dns, locality, recursors }) {
+      const reload = ++reloads;
+      const next = dnsConfigOf({ ...config, dns, recursors: await recursorAddresses(recursors) });
+      // A slow lookup must not undo a later reload.
+      if (reload !== reloads) return;
       if (locality.region !== config.locality.region || locality.zone !== config.locality.zone)
         options.log.warn('a changed locality takes effect only after a restart');
       else warnAboutLocality(next);

@@ -1,0 +1,34 @@
+/**
+ * Whatever command line the last release accepts gives the same settings today.
+ *
+ * @module-tag default-tier
+ */
+
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
+import { SEED } from '../../seed.ts';
+import { combinedLines, systematicLines } from '../../start-verdicts/command-lines.ts';
+import { configOf } from '../../start-verdicts/verdicts.ts';
+
+test('command lines and files keep their meaning', async () => {
+  const { root } = releaseBuild(LAST_RELEASES.at(-1));
+  const modules = ['config', 'flags', 'load'].map((name) => import(join(root, `node/config/${name}.ts`)));
+  const released = Object.assign({}, ...(await Promise.all(modules)));
+  const lines = [...systematicLines(), ...combinedLines(SEED, 300)];
+  const accepted = lines.flatMap((line) => {
+    try {
+      return { line, before: configOf(line, released) };
+    } catch {
+      // A refused command line has no meaning to keep.
+      return [];
+    }
+  });
+  expect(accepted.length).toBeGreaterThan(lines.length / 2);
+  for (const { line, before } of accepted) {
+    // 0.8.0 published the spaces around this address, so nobody could connect to it.
+    if (before.advertiseAddressWan.includes(' ')) continue;
+    const { warnings: _, ...settings } = before;
+    expect.soft(configOf(line), line.join(' ')).toMatchObject(settings);
+  }
+});
