@@ -28,6 +28,21 @@ test.each([
     8000,
   ],
   ['a v1 container', '4:memory:/docker/abc', { 'memory/memory.limit_in_bytes': 4000 }, 4000],
+  [
+    'a v1 parent that is hidden from the container',
+    '4:memory:/ecs/task/abc',
+    {
+      'memory/memory.limit_in_bytes': V1_UNLIMITED,
+      'memory/memory.stat': 'rss 10\nhierarchical_memory_limit 3000\nhierarchical_memsw_limit 6000',
+    },
+    3000,
+  ],
+  [
+    'no v1 limit',
+    '4:memory:/',
+    { 'memory/memory.stat': `hierarchical_memory_limit ${V1_UNLIMITED}` },
+    totalmem(),
+  ],
 ])('finds %s', (_, membership, limits, expected) => {
   const root = mkdtempSync(join(tmpdir(), 'proconsul-cgroup-'));
   onTestFinished(() => rmSync(root, { recursive: true }));

@@ -11,7 +11,7 @@ import { totalmem } from 'node:os';
  */
 export function memoryLimit(root = ''): number {
   const limits = limitFiles(readIfPresent(`${root}/proc/self/cgroup`))
-    .map((file) => Number(readIfPresent(root + file)))
+    .map((file) => parseLimit(readIfPresent(root + file)))
     .filter((bytes) => bytes > 0);
   return Math.min(totalmem(), ...limits);
 }
@@ -27,9 +27,16 @@ function limitFiles(membership: string): string[] {
         ['max', 'high'].map((kind) => `/sys/fs/cgroup${group}/memory.${kind}`),
       );
     return controllers.split(',').includes('memory')
-      ? groups.map((group) => `/sys/fs/cgroup/memory${group}/memory.limit_in_bytes`)
+      ? groups.flatMap((group) =>
+          ['limit_in_bytes', 'stat'].map((kind) => `/sys/fs/cgroup/memory${group}/memory.${kind}`),
+        )
       : [];
   });
+}
+
+/** In cgroup v1, `memory.stat` also covers the ancestors that a container cannot see, such as an ECS task. */
+function parseLimit(text: string): number {
+  return Number(/^hierarchical_memory_limit (\d+)$/m.exec(text)?.[1] ?? text);
 }
 
 function readIfPresent(path: string): string {
