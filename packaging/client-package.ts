@@ -5,6 +5,7 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import manifest from '../package.json' with { type: 'json' };
+import { normalizeModes } from './file-modes.ts';
 
 const README = `# proconsul-client
 
@@ -41,6 +42,7 @@ export function packClient(root: string, destination: string): string {
       cpSync(join(root, path), join(cwd, path), { recursive: true });
     writeFileSync(join(cwd, 'package.json'), JSON.stringify(clientManifest, undefined, 2));
     writeFileSync(join(cwd, 'README.md'), README);
+    normalizeModes(cwd);
     const name = execFileSync('npm', ['pack', '--silent', `--pack-destination=${destination}`], {
       cwd,
       encoding: 'utf8',

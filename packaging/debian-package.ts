@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
   cpSync,
+  globSync,
   mkdirSync,
   mkdtempDisposableSync,
   readFileSync,
@@ -13,6 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import manifest from '../package.json' with { type: 'json' };
+import { normalizeModes } from './file-modes.ts';
 import { sourceDateSeconds } from './source-date.ts';
 
 const ROOT = join(import.meta.dirname, '..');
@@ -44,7 +46,9 @@ export function makeDebianPackage(
   put(executable, 'usr/bin/proconsul', 0o755);
   symlinkSync('proconsul', join(root, 'usr/bin/proconsul-gateway'));
   put(source('defaults.json'), 'usr/share/proconsul/defaults.json');
-  cpSync(join(ROOT, 'monitoring'), join(root, 'usr/share/proconsul/monitoring'), { recursive: true });
+  // A user's tokens and keys may lie beside these files.
+  for (const path of globSync('monitoring/*.{json,yml}', { cwd: ROOT }))
+    put(join(ROOT, path), `usr/share/proconsul/${path}`);
   put(join(ROOT, 'LICENSE'), 'usr/share/doc/proconsul/copyright');
   put(notices, `usr/share/doc/proconsul/${basename(notices)}`);
   mkdirSync(join(root, 'etc/proconsul.d'), { recursive: true });
@@ -65,6 +69,7 @@ Depends: libc6 (>= 2.28), libstdc++6, libatomic1, passwd
 Description: ${manifest.description}
 `;
   writeFileSync(join(root, 'DEBIAN/control'), control);
+  normalizeModes(root);
   try {
     const args = ['--root-owner-group', ...compression(), '--build', root, destination];
     execFileSync('dpkg-deb', args, {

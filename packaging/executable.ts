@@ -1,7 +1,7 @@
 /** Builds the single executable for Linux from the build in `dist`. */
 
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { join } from 'node:path';
 import { build } from 'tsup';
@@ -85,6 +85,7 @@ export function makeExecutable(work: string, arch: string, output: string): void
   );
   run(process.execPath, ['--build-sea', config], work);
   if (arch === 'arm64') allowLargePages(output);
+  chmodSync(output, 0o755);
 }
 
 /** Finds or downloads this Node version for Linux. @returns the directory with `bin/node` and `LICENSE` */

@@ -21,6 +21,7 @@ import manifest from '../package.json' with { type: 'json' };
 import { packClient } from './client-package.ts';
 import { DEBIAN_NAMES, makeDebianPackage } from './debian-package.ts';
 import { bundleScripts, makeExecutable } from './executable.ts';
+import { normalizeModes } from './file-modes.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
@@ -41,7 +42,7 @@ export async function makeRelease(out: string, work: string, arches: readonly st
       throw new Error(`Unsupported architecture ${arch}; expected one of ${Object.keys(DEBIAN_NAMES)}`);
   rmSync(out, { recursive: true, force: true });
   mkdirSync(out, { recursive: true });
-  execFileSync('npm', ['pack', '--silent', '--ignore-scripts', `--pack-destination=${out}`], { cwd: ROOT });
+  packProject(out);
   packClient(ROOT, out);
   await bundleScripts(work);
   const notices = join(out, NOTICES_FILE);
@@ -52,6 +53,20 @@ export async function makeRelease(out: string, work: string, arches: readonly st
     makeDebianPackage({ version: manifest.version, arch, executable, notices }, out);
   }
   writeChecksums(out);
+}
+
+/** npm selects the files but keeps their modes, so its tarball is packed a second time. */
+function packProject(out: string): void {
+  const pack = (cwd: string) =>
+    execFileSync('npm', ['pack', '--silent', '--ignore-scripts', `--pack-destination=${out}`], {
+      cwd,
+      encoding: 'utf8',
+    }).trim();
+  using work = mkdtempDisposableSync(join(tmpdir(), 'proconsul-npm-'));
+  execFileSync('tar', ['-xf', join(out, pack(ROOT)), '-C', work.path]);
+  const copy = join(work.path, 'package');
+  normalizeModes(copy);
+  pack(copy);
 }
 
 /** In the format of `sha256sum --check`. */
