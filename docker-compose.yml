@@ -147,7 +147,10 @@ services:
     volumes:
       - server1-secrets:/consul/cluster:ro
       - prometheus-secrets:/consul/secrets/prometheus
-      - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      # With SELinux, `z` lets containers read these files.
+      - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro,z
+      - ./monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro,z
+      - ./monitoring/service-alerts.yml:/etc/prometheus/service-alerts.yml:ro,z
     tmpfs: [/consul/data]
     depends_on: [gateway]
 
@@ -160,21 +163,28 @@ services:
     # The owner of the token file.
     user: "1000:1000"
     command:
-      # With HTTPS, monitoring-token writes an adapted copy of the file.
-      - --config.file=${PROCONSUL_HTTPS_NAMES:+/consul/cluster}/etc/prometheus/prometheus.yml
+      # monitoring-token links this directory to /etc/prometheus, or with HTTPS to an adapted copy.
+      - --config.file=/consul/cluster/config/prometheus.yml
       - --storage.tsdb.path=/data
     environment:
       # Recreates the container when the names in that copy change.
       PROCONSUL_HTTPS_NAMES: ${PROCONSUL_HTTPS_NAMES:-}
     volumes:
-      - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro
-      - ./monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro
-      - ./monitoring/service-alerts.yml:/etc/prometheus/service-alerts.yml:ro
+      - ./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro,z
+      - ./monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro,z
+      - ./monitoring/service-alerts.yml:/etc/prometheus/service-alerts.yml:ro,z
       - prometheus-secrets:/consul/cluster:ro
       - prometheus-data:/data
     ports:
       # Prometheus has no authentication, so PROCONSUL_BIND does not apply.
       - "127.0.0.1:9090:9090"
+    healthcheck:
+      # Prometheus's distroless image has no wget.
+      test: ["CMD", "promtool", "check", "ready"]
+      interval: 10s
+      timeout: 5s
+      # Prometheus is not ready while it replays its write-ahead log.
+      start_period: 10m
     depends_on:
       monitoring-token: { condition: service_completed_successfully }
 

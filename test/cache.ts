@@ -54,11 +54,11 @@ export async function debianRoot(...flags: string[]): Promise<string> {
   return join(entry, 'root.tar');
 }
 
-/** The root file system of the tests' container images: what Node, npm, Redis and the scripts in docker/ need. */
+/** The root file system of the Helm test's images: what Node, Redis and the scripts in docker/ need. */
 export const containerRoot = () =>
   debianRoot(
     '--variant=extract',
-    '--include=base-files,bash,coreutils,dash,diffutils,sed,gzip,libatomic1,libstdc++6,redis-server,tar',
+    '--include=base-files,bash,coreutils,curl,dash,diffutils,sed,gzip,libatomic1,libstdc++6,redis-server,tar',
   );
 
 /**

@@ -8,10 +8,12 @@ import { logOutput } from '../../../shared/node/log-output.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { retrySystemErrors } from '../../../shared/node/system-errors.ts';
 import { surviveUnhandledRejections } from '../../../shared/node/unhandled-rejections.ts';
+import { unreadableFileAdvice } from '../../../shared/node/unreadable-file.ts';
 import { tuneV8 } from '../../../shared/node/v8-tuning.ts';
 import { type Agent, createAgent } from '../../agent/agent.ts';
 import { startBanner } from '../../agent/banner.ts';
 import { watchFiles } from '../../agent/file-watch.ts';
+import { writeHealthFile } from '../../agent/health-file.ts';
 import { createConsoleSink } from '../../agent/logging/console-sink.ts';
 import { createFileSink } from '../../agent/logging/file-sink.ts';
 import { createMonitorSink } from '../../agent/logging/monitor-sink.ts';
@@ -70,11 +72,14 @@ export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {
   log.info('Proconsul', { version: PRODUCT_VERSION });
   for (const warning of config.warnings) log.warn(warning);
   writePidFile(config, log);
+  if (io.env.PROCONSUL_HEALTH_DIR) writeHealthFile(io.env.PROCONSUL_HEALTH_DIR, config, log);
   try {
     await agent.start();
     watches = startWatches(config, io, log);
     if (config.autoReloadConfig) stopFileWatch = reloadOnChange(agent, readConfig, flags, log);
     if (!config.logging.json) io.out('==> Consul agent running!\n');
+    // Testcontainers waits for this record. The line above appears at every log level.
+    log.info('Consul agent running!');
   } catch (error) {
     log.error('Error starting agent', { error: messageOf(error) });
     void stopping.now(1);
@@ -135,7 +140,9 @@ function withStartupError<T>(make: () => T): T {
 
 /** @throws Error in Consul's startup error format, followed by the source locations */
 function refuse(error: unknown): never {
-  throw new Error(`==> ${messageOf(error)}\n${locationLines(error)}`.slice(0, -1));
+  throw new Error(
+    `==> ${messageOf(error)}\n${locationLines(error)}`.slice(0, -1) + unreadableFileAdvice(error),
+  );
 }
 
 interface Logging {

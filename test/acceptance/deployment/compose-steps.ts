@@ -65,6 +65,22 @@ await 'curl -s "http://127.0.0.1:9090/api/v1/query?query=node_load1" | grep -q h
 await 'curl -s "http://127.0.0.1:9090/api/v1/query?query=up==1" | grep -q host.docker.internal:9100'
 )`;
 
+/** Follows the advice for the checkout's private files. */
+export const UNREADABLE_STEPS = `
+docker compose run --rm --no-deps -T monitoring-token </dev/null 2>../advice || say "status $?"
+advice=$(grep -o 'chmod .*' ../advice)
+say "$advice"
+$advice
+`;
+
+export const BAD_PROMETHEUS_STEPS = `
+docker compose stop prometheus
+cp monitoring/alerts.yml ../alerts.yml
+echo 'mistake: true' >>monitoring/alerts.yml
+docker compose up -d --wait --no-build 2>../up.out || say "$(tail -1 ../up.out)"
+cat ../alerts.yml >monitoring/alerts.yml
+`;
+
 export const FIRST_STEPS = `
 ${README_STEPS}
 say "token hints: $(docker compose logs --tail 3 init | grep -c 'export CONSUL_HTTP_TOKEN')"
@@ -166,7 +182,7 @@ say "open, without a token: $(curl -X PUT -d yes http://127.0.0.1:8500/v1/kv/ope
 ${restart}
 await 'curl "http://127.0.0.1:9090/api/v1/targets?state=active" | grep -q walk-through.,.scrapeUrl'
 await 'docker compose exec -T redis redis-cli client list | grep -qv addr=127.0.0.1'
-await '[ $(docker ps -q --filter health=healthy | wc -l) = 6 ]'
+await '[ $(docker ps -q --filter health=healthy | wc -l) = 7 ]'
 await '[ -z "$(docker ps -q --filter name=monitoring-token)" ]'
 say "restarts after failures:" $(docker inspect -f '{{.RestartCount}}' $(docker ps -q))
 say "endpoints: $(endpoints)"
@@ -188,10 +204,12 @@ say "$(state server3)"
 export const UPGRADE_STEPS = `
 destroy
 git branch --force next
-git checkout --force -B installed ${RELEASES['0.7.0']}
+git checkout --force -B installed ${RELEASES['0.8.0']}
+# That release cannot be built from a private checkout.
+chmod -R a+rX .
 git branch --set-upstream-to next
 printf 'COMPOSE_PROFILES=prometheus\\nGATEWAY_PROCESSES=2\\n' >.env
-PROMETHEUS=prometheus2 docker compose up -d --wait
+docker compose up -d --wait
 sign_in
 ${register}
 await_targets 8

@@ -1,6 +1,6 @@
 /**
- * Builds the image from a clone of the last commit with Git for Windows' line endings, and runs the documented containers
- * on a private Docker daemon and network. To avoid needing a registry, all other images are replaced by Debian with the
+ * Builds the image from a clone of the last commit with Git for Windows' line endings and umask 077, and runs the documented
+ * containers on a private Docker daemon and network. To avoid needing a registry, all other images are replaced by Debian with the
  * host's Node and npm, Prometheus and Redis.
  *
  * @module-tag starts-first
@@ -9,23 +9,24 @@
 
 import { execFile, execFileSync } from 'node:child_process';
 import {
+  chmodSync,
+  chownSync,
   cpSync,
   existsSync,
   mkdirSync,
   readFileSync,
   realpathSync,
-  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { createServer, type Server } from 'node:http';
+import { createServer, get, type Server } from 'node:http';
 import { connect } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { startProcess } from '../../../launch/process.ts';
 import manifest from '../../../package.json' with { type: 'json' };
-import { cached, containerRoot } from '../../cache.ts';
+import { cached, debianRoot } from '../../cache.ts';
 import { Network } from '../../chaos/network.ts';
 import { verifyShellClients } from '../../doctor-rule/shell.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
@@ -42,12 +43,12 @@ const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
 /** The host's address as seen from the containers. */
 const HOST_ADDRESS = '10.254.78.1';
 const PROXY_PORT = 18_128;
-const BUILD_ARGS = { BASE_IMAGE: 'stand-in', HTTPS_PROXY: `http://${HOST_ADDRESS}:${PROXY_PORT}` };
+const PROXY = `http://${HOST_ADDRESS}:${PROXY_PORT}`;
+const BUILD_ARGS = { BASE_IMAGE: 'stand-in', http_proxy: PROXY, https_proxy: PROXY };
 
-/** `prometheus2` fills the data volume before an upgrade. */
 const PROGRAMS = {
   prometheus: join(ROOT, '.cache/programs/prometheus'),
-  prometheus2: join(ROOT, '.cache/conda/prometheus/bin/prometheus'),
+  promtool: join(ROOT, '.cache/programs/promtool'),
 };
 const EXPORTER = 'prometheus-node-exporter';
 const EXPORTER_FLAGS = ['--collector.disable-defaults', '--collector.loadavg'];
@@ -103,10 +104,19 @@ describe.runIf(canRun)('Docker', () => {
     ip(`-n ${network.namespaceOf(0)} address add 192.0.2.2/24 dev eth0`);
     mkdirSync(join(folder.path, 'other'));
     proxy = await startProxy();
-    await run('git', ['clone', '--quiet', '--config=core.autocrlf=true', ROOT, clone]);
+    await run('sh', [
+      '-c',
+      'umask 077 && git clone --quiet --config=core.autocrlf=true "$0" "$1"',
+      ROOT,
+      clone,
+    ]);
     const services = {
       init: { build: { args: BUILD_ARGS } },
-      prometheus: { image: 'stand-in', entrypoint: [`\${PROMETHEUS:-prometheus}`] },
+      prometheus: {
+        image: 'stand-in',
+        entrypoint: ['prometheus'],
+        volumes: Object.entries(PROGRAMS).map(([name, path]) => `${path}:/usr/local/bin/${name}:ro`),
+      },
       redis: { image: 'stand-in', entrypoint: ['redis-server', '--protected-mode', 'no'] },
     };
     writeFileSync(join(folder.path, 'stand-ins.yml'), JSON.stringify({ services }));
@@ -136,7 +146,11 @@ describe.runIf(canRun)('Docker', () => {
    * daemon's files, because the builder would not use images from `docker load` as its cache.
    */
   async function restoreCachedImages(): Promise<void> {
-    const debian = await containerRoot();
+    const debian = await debianRoot(
+      '--variant=apt',
+      '--dpkgopt=force-unsafe-io',
+      '--include=libatomic1,redis-server',
+    );
     const tar = (...args: string[]) =>
       run('tar', ['--xattrs', '--xattrs-include=*', `--directory=${folder.path}`, ...args]);
     const npm = join(realpathSync(execFileSync('which', ['npm'], { encoding: 'utf8' }).trim()), '../..');
@@ -149,7 +163,6 @@ describe.runIf(canRun)('Docker', () => {
     const inputs = [
       basename(dirname(debian)),
       process.version,
-      Object.values(PROGRAMS).map((path) => statSync(path).size),
       files.map((path) => readFileSync(path, 'utf8')),
     ];
     const entry = await cached('docker', inputs, async (draft) => {
@@ -159,7 +172,6 @@ describe.runIf(canRun)('Docker', () => {
       await run('tar', ['--extract', `--file=${debian}`, `--directory=${base}`]);
       const put = (from: string, to: string) => cpSync(from, join(base, to), { recursive: true });
       put(process.execPath, 'usr/local/bin/node');
-      for (const [name, path] of Object.entries(PROGRAMS)) put(path, `usr/local/bin/${name}`);
       put(npm, 'usr/local/npm');
       symlinkSync('../npm/bin/npm-cli.js', join(base, 'usr/local/bin/npm'));
       for (const path of certificates) put(path, path);
@@ -194,6 +206,48 @@ describe.runIf(canRun)('Docker', () => {
     ).rejects.toThrow('chown -R 1000:1000');
   });
 
+  test("every user can read the image's files, and only root can change them", async () => {
+    const wrong = '! -type l ( ! -perm -444 -o -perm /022 -o -perm -100 ! -perm -111 -o ! -user root )';
+    const find = `/usr/bin/find /opt/proconsul /usr/local/bin ${wrong}`.split(' ');
+    expect((await docker('run', '--rm', '--network=none', 'proconsul:local', ...find)).stdout).toBe('');
+  });
+
+  test('names the chmod for unreadable mounts, and then finds the configured address', async () => {
+    const config = join(folder.path, 'config');
+    mkdirSync(config, 0o700);
+    for (const name of ['agent.hcl', 'unused.key'])
+      writeFileSync(join(config, name), 'ports { http = 8123 dns = 53 }', { mode: 0o600 });
+    const container = [
+      ...['--rm', '--read-only', '--cap-drop=ALL', '--memory=128m', '--env=CONSUL_CLIENT_INTERFACE=eth0'],
+      ...['--hostname=consul', `--volume=${config}:/consul/config:ro`, 'proconsul:local'],
+      ...['agent', '-server', '-bootstrap-expect=1'],
+    ];
+    for (const [path, mode] of [
+      ['', 0o750],
+      ['/agent.hcl', 0o640],
+    ] as const) {
+      await expect(docker('run', ...container)).rejects.toThrow(
+        `cannot read /consul/config${path}. For a container's bind mount, run "chgrp 1000" and "chmod g+rX"`,
+      );
+      chownSync(config + path, 0, 1000);
+      chmodSync(config + path, mode);
+    }
+    await expect(docker('run', '--env=CONSUL_LOCAL_CONFIG={}', ...container)).rejects.toThrow(
+      'needs a writable /consul/config',
+    );
+    const key =
+      '-hcl=tls { defaults { cert_file = "/consul/config/unused.key" key_file = "/consul/config/unused.key" } }';
+    await expect(docker('run', ...container, key)).rejects.toThrow('cannot read /consul/config/unused.key.');
+
+    await docker('run', '--detach', '--name=single', '--health-interval=1s', ...container);
+    onTestFinished(async () => void (await docker('rm', '--force', '--volumes', 'single')));
+    const health = async () =>
+      (await docker('inspect', '--format={{.State.Health.Status}}', 'single')).stdout;
+    await expect.poll(health).toBe('healthy\n');
+    const { stdout } = await docker('exec', 'single', 'curl', '-f', 'http://consul:8123/v1/status/leader');
+    expect(stdout).toContain(':8300');
+  });
+
   test('down removes the containers of all profiles, and their network', async () => {
     const list = async (...args: string[]) => (await docker(...args, '--quiet')).stdout.match(/\w+/g) ?? [];
     const counts = async () => ({
@@ -203,6 +257,12 @@ describe.runIf(canRun)('Docker', () => {
     expect(await counts()).toEqual({ containers: 10, networks: 1 });
     await run('sh', ['-c', steps.DOWN], { env });
     expect(await counts()).toEqual({ containers: 0, networks: 0 });
+  });
+
+  test("names the chmod for Prometheus's files", async () => {
+    expect(await shell(steps.UNREADABLE_STEPS)).toBe(
+      'status 1\nchmod a+r docker/prometheus.yml monitoring/alerts.yml monitoring/service-alerts.yml\n',
+    );
   });
 
   const consul = findConsul();
@@ -292,9 +352,13 @@ describe.runIf(canRun)('Docker', () => {
       .toEqual(['client1', 'client2', 'gateway', 'prometheus', 'redis', 'server1', 'server2']);
   });
 
+  test('up --wait fails if Prometheus cannot load its rules', async () => {
+    expect(await shell(steps.BAD_PROMETHEUS_STEPS)).toMatch(/proconsul-prometheus-1 (is unhealthy|exited)/);
+  });
+
   if (TIER === 'default') return;
 
-  test('git pull and up upgrade 0.7.0 with its volumes, and its snapshot restores a new installation', async () => {
+  test('git pull and up upgrade 0.8.0 with its volumes, and its snapshot restores a new installation', async () => {
     expect(await shell(steps.UPGRADE_STEPS)).toMatchInlineSnapshot(`
       "containers kept: 0
       earlier samples: kept
@@ -322,9 +386,13 @@ function startIn(namespace: string, program: string, args: string[]) {
   return started;
 }
 
-/** Proxies the npm registry for the build, because the test network is isolated. */
+/** Proxies the npm registry and Debian's mirror for the build, because the test network is isolated. */
 async function startProxy(): Promise<Server> {
-  const server = createServer((_, response) => response.writeHead(501).end());
+  const server = createServer(({ url = '', headers }, response) => {
+    get(url, { headers }, (upstream) =>
+      upstream.pipe(response.writeHead(upstream.statusCode, upstream.headers)),
+    ).on('error', () => response.destroy());
+  });
   server.on('connect', ({ url = '' }, client) => {
     const { hostname, port } = new URL(`http://${url}`);
     const upstream = connect(Number(port || 80), hostname, () => {

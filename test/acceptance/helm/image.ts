@@ -31,7 +31,7 @@ image() {
     "rootfs": { "type": "layers", "diff_ids": ['"$1"'] }, "config": '"$2"' }'
 }
 image $debian,$product '{ "User": "1000:1000", "WorkingDir": "/opt/proconsul", "Entrypoint": ["entrypoint"],
-  "Env": ["PATH=/usr/local/bin:/usr/bin:/bin", "NODE_ENV=production"] }' >proconsul.json
+  "Env": ["PATH=/usr/local/bin:/usr/bin:/bin", "NODE_ENV=production", "PROCONSUL_HEALTH_DIR=/dev/shm"] }' >proconsul.json
 image $debian '{ "Entrypoint": ["/bin/sleep", "infinity"] }' >pause.json
 echo '[{ "Config": "proconsul.json", "Layers": ["debian.tar", "product.tar"], "RepoTags": ["registry.example/proconsul:'$VERSION'"] },
   { "Config": "pause.json", "Layers": ["debian.tar"], "RepoTags": ["registry.example/pause:1"] }]' >manifest.json

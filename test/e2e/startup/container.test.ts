@@ -120,6 +120,13 @@ test('.env.example lists every variable with its default', () => {
   );
 });
 
+test('the file suits podman-compose 1.5, which leaves alternative values unexpanded, and SELinux', () => {
+  expect(JSON.stringify(compose)).not.toMatch(/\$\{\w+:?\+/);
+  const bindMounts = ({ volumes = [] }: Service) => volumes.filter((volume) => volume.startsWith('.'));
+  for (const mount of Object.values(compose.services).flatMap(bindMounts)) expect(mount).toMatch(/:ro,z$/);
+  expect(bindMounts(compose.services['monitoring-token'])).toEqual(bindMounts(compose.services.prometheus));
+});
+
 test('CI builds the Prometheus release that Compose runs', () => {
   const [, major, minor, patch] = /:v(\d)\.(\d+)\.(\d+)@/.exec(compose.services.prometheus.image);
   expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toContain(
@@ -189,7 +196,8 @@ test.each(['new', 'existing'])(
     for (const [name, service] of services) {
       const { command = [], environment = {} } = service;
       const file = name === 'prometheus' ? readFileSync(join(SCRIPTS, 'prometheus.yml'), 'utf8') : '';
-      for (const [path] of [...command, ...Object.values(environment), file]
+      // Prometheus's command names a link that monitoring-token creates.
+      for (const [path] of [...(name === 'prometheus' ? [] : command), ...Object.values(environment), file]
         .join(' ')
         .matchAll(/(?<=\/consul\/cluster\/)[\w./-]+/g))
         expect(existsSync(join(mountOf(root, service) ?? '', path)), `${name}: ${path}`).toBe(true);
