@@ -152,7 +152,9 @@ services:
       - ./monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro,z
       - ./monitoring/service-alerts.yml:/etc/prometheus/service-alerts.yml:ro,z
     tmpfs: [/consul/data]
-    depends_on: [gateway]
+    # Podman cannot start Prometheus if this container, which has exited by then, depends on a running one.
+    depends_on:
+      init: { condition: service_completed_successfully }
 
   prometheus:
     image: prom/prometheus:v3.16.0@sha256:e04987641b57704f408e31f6373ba4138ecf27cb4a165d24aabb6c38fddd0f06
@@ -186,6 +188,7 @@ services:
       # Prometheus is not ready while it replays its write-ahead log.
       start_period: 10m
     depends_on:
+      gateway: { condition: service_started }
       monitoring-token: { condition: service_completed_successfully }
 
   redis:

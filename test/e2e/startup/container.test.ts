@@ -127,6 +127,14 @@ test('the file suits podman-compose 1.5, which leaves alternative values unexpan
   expect(bindMounts(compose.services['monitoring-token'])).toEqual(bindMounts(compose.services.prometheus));
 });
 
+test('a container that exits depends on no running one, which Podman cannot resolve', () => {
+  const jobs = services.filter(([, service]) => !('restart' in service));
+  const needed = jobs.flatMap(([, { depends_on = [] }]) =>
+    Array.isArray(depends_on) ? depends_on : Object.keys(depends_on),
+  );
+  expect(jobs.map(([name]) => name)).toEqual(expect.arrayContaining(needed));
+});
+
 test('CI builds the Prometheus release that Compose runs', () => {
   const [, major, minor, patch] = /:v(\d)\.(\d+)\.(\d+)@/.exec(compose.services.prometheus.image);
   expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toContain(
