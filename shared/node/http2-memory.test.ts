@@ -83,7 +83,7 @@ describe('upload windows', () => {
 
   test.each([
     ["the process's share", 128 * MIB, 8 * MIB],
-    ["one connection's limit", 4096 * MIB, 18 * MIB],
+    ["one connection's limit", 4096 * MIB, 20 * MIB],
   ])('shrink beyond %s, and the uploads can be read in any order', async (_, limitBytes, maxBytes) => {
     const { open, streams, untilWindow, usedBytes } = await setUp({ limitBytes });
     for (let i = 0; i < 40; i++) {

@@ -13,8 +13,8 @@ import { requestMemory } from '../http/request-memory.ts';
 export const DEFAULT_WINDOW_BYTES = 65_535;
 /** That of Go's server. */
 export const STREAM_WINDOW_BYTES = 1024 * 1024;
-/** Twice that of Go's server, because nghttp2 renews a window only once half of it is used. */
-export const CONNECTION_WINDOW_BYTES = 2 * 1024 * 1024;
+/** nghttp2 renews only half of a window per round trip, so this carries twice as much as Go's 1 MiB. */
+export const CONNECTION_WINDOW_BYTES = 4 * 1024 * 1024;
 /** The part of `requestMemory` that all enlarged windows may reserve. */
 const SHARE = 1 / 16;
 /**
