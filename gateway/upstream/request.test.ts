@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { textHash } from '../../shared/collections/text-hash.ts';
 import { OPERATIONS } from '../../shared/model/api/operations.ts';
-import { internalRead, kindOf as kind, withWait } from './request.ts';
+import { kindOf as kind } from '../http/request-kind.ts';
+import { internalRead, withWait } from './request.ts';
 
 test.each([
   ['GET', '/v1/kv/a', 'leader'],
