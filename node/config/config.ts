@@ -57,6 +57,12 @@ export function buildConfig(loaded: LoadedConfig, host: HostFacts): Config {
   });
 }
 
+/** Not a part of `buildConfig`, because files are valid if a flag can complete them. @throws Error */
+export function requireClusterPorts({ isServer, ports }: Config): void {
+  if (ports.serfLan < 0) throw new Error('ports.serf_lan cannot be disabled');
+  if (isServer && ports.server < 0) throw new Error('ports.server cannot be disabled on a server');
+}
+
 /** Returns the settings exposed in `DebugConfig`, under Consul's field names. */
 export function namedSettings(config: Config): Tree {
   const named: Tree = {};
@@ -151,6 +157,7 @@ function withDerivedValues(given: Settings, isDev: boolean, host: HostFacts): Co
     httpAddresses: orClient(given.httpAddresses),
     httpsAddresses: orClient(given.httpsAddresses),
     dnsAddresses: orClient(given.dnsAddresses),
+    dns: { ...given.dns, recursorStrategy: given.dns.recursorStrategy || 'sequential' },
     uiEnabled: given.uiEnabled || given.uiDir !== '',
     tls: {
       ...given.tls,

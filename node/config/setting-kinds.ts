@@ -230,6 +230,7 @@ export const caConfig = (doc: string) =>
 
 /** @throws Error with Consul's message */
 export function requestLimitMode(given: string): 'disabled' | 'permissive' | 'enforcing' {
+  if (given === '') return 'disabled';
   if (given === 'disabled' || given === 'permissive' || given === 'enforcing') return given;
   throw new Error(`limits.request_limits.mode: invalid mode: ${JSON.stringify(given)}`);
 }

@@ -75,7 +75,13 @@ const UNUSUAL: Values = {
     ['statsd_address', 'statsite_address', 'dogstatsd_addr'].map((key) => [`telemetry.${key}`, PEERS]),
   ),
   client_addr: [...ADDRESSES, '127.0.0.1 127.0.0.1', `127.0.0.1,${HOST_ADDRESS}`],
-  recursors: [...PEERS, '0.0.0.0', '127.0.0.2:domain', '127.0.0.2,127.0.0.3'].map((each) => [each]),
+  // Whether a recursor's name resolves is not a property of the configuration.
+  recursors: [
+    ...PEERS.filter((each) => !each.includes('.invalid')),
+    '0.0.0.0',
+    '127.0.0.2:domain',
+    '127.0.0.2,127.0.0.3',
+  ].map((each) => [each]),
   retry_join: [['missing.invalid'], ['127.0.0.2,127.0.0.3'], ['provider=none'], '127.0.0.2'],
   node_name: [' ', ' web ', 'web_1', '节点'],
   node_id: ['web-1', 'ADF4238A-882B-9DDC-4A9D-5B6758E4159E'],

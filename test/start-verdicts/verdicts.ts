@@ -42,6 +42,9 @@ link set eth0 up
 END
 exec "$@"`;
 
+/** The part of a lookup error that depends on the machine. */
+const RESOLVER = / on \S+:53: .*/;
+
 const CURRENT_READER = { AGENT_FLAGS, buildConfig, loadConfig, parseFlags };
 
 /** @param reader that of a release, or by default the current one */
@@ -95,8 +98,13 @@ function withFiles(line: CommandLine, folder: string): string[] {
 
 function errorIn(output: string): string {
   const [, logged, fatal, printed] =
-    /Error starting agent: error=([\s\S]*?)^\d{4}-|^((?:panic:|invalid |flag provided).*)|^==> (?!Starting|Log data)([\s\S]*)/m.exec(
+    /Error starting agent: error=([\s\S]*?)^ *\d{4}-|^((?:panic:|invalid |flag provided).*)|^==> (?!Starting|Log data)([\s\S]*)/m.exec(
       output,
     ) ?? [];
-  return (logged ?? fatal ?? printed ?? output).replace(/\s+/g, ' ').trim().slice(0, 160).trim();
+  return (logged ?? fatal ?? printed ?? output)
+    .replace(/\s+/g, ' ')
+    .replace(RESOLVER, '')
+    .trim()
+    .slice(0, 160)
+    .trim();
 }

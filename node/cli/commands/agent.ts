@@ -19,7 +19,7 @@ import { createFileSink } from '../../agent/logging/file-sink.ts';
 import { createMonitorSink } from '../../agent/logging/monitor-sink.ts';
 import { PRODUCT_VERSION } from '../../agent/product-version.ts';
 import type { CliIo } from '../../cli-runtime/io.ts';
-import { buildConfig, type Config, realHostFacts } from '../../config/config.ts';
+import { buildConfig, type Config, realHostFacts, requireClusterPorts } from '../../config/config.ts';
 import { locationLines } from '../../config/config-error.ts';
 import type { ParsedFlags } from '../../config/flags.ts';
 import { loadConfig } from '../../config/load.ts';
@@ -39,6 +39,7 @@ export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {
   if (flags.order.length === 0) throw new Error(`==> data_dir cannot be empty\n${FIRST_STEPS}`);
   const readConfig = () => buildConfig(loadConfig(flags), realHostFacts());
   const config = withStartupError(readConfig);
+  withStartupError(() => requireClusterPorts(config));
   const { log, consoleSink, monitor, applyLogLevel } = withStartupError(() => openLogging(config));
   surviveUnhandledRejections(log);
   const exit = Promise.withResolvers<number>();

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { messageOf } from '../../../shared/errors.ts';
 import { mergeTrees } from '../../../shared/model/read-tree.ts';
-import { buildConfig, type Config, realHostFacts } from '../../config/config.ts';
+import { buildConfig, type Config, realHostFacts, requireClusterPorts } from '../../config/config.ts';
 import { locationLines } from '../../config/config-error.ts';
 import { formatOf, readConfigPath } from '../../config/load.ts';
 import { bool, command as defineCommand, text } from '../command.ts';
@@ -72,6 +72,7 @@ export async function runStartupChecks(config: Config, isStrict: boolean): Promi
     import('../../agent/local/file-definitions.ts'),
     import('./watch/configured.ts'),
   ]);
+  if (isStrict) requireClusterPorts(config);
   const missing = isStrict ? [] : missingTlsFiles(config);
   if (missing.length === 0) new AgentTls(config);
   const warnings = missing.map(
