@@ -397,21 +397,24 @@ export class LocalCluster implements AsyncDisposable {
 
   async #waitUntilReady(gateways: readonly GatewayMember[]): Promise<void> {
     const { agents, servers } = this;
-    const hasAll = async (agent: Member, path: string, { length }: readonly Member[]) =>
-      (await this.#get<unknown[]>(agent, path)).length >= length;
-    const hasVoters = async (server: Member) => {
+    const requireAll = async (agent: Member, path: string, { length }: readonly Member[]) => {
+      const found = (await this.#get<unknown[]>(agent, path)).length;
+      if (found < length) throw new Error(`${agent.name} lists ${found} of ${length} in ${path}`);
+    };
+    const requireVoters = async (server: Member) => {
       const raft = await this.#get<{ Servers: { Voter: boolean }[] }>(server, 'operator/raft/configuration');
-      return raft.Servers.filter(({ Voter }) => Voter).length >= servers.length;
+      const voters = raft.Servers.filter(({ Voter }) => Voter).length;
+      if (voters < servers.length) throw new Error(`${voters} of ${servers.length} servers are voters`);
     };
     await eventually(async () => {
       const dead = [...agents, ...gateways].find((member) => !member.isRunning());
       if (dead !== undefined) throw new AbortPolling(`${dead.name} is not running`);
       // The slowest conditions come first, so that most polls are one or two requests.
-      for (const server of servers.slice(0, 1)) if (!(await hasVoters(server))) return false;
-      for (const gateway of gateways) if (!(await this.#hasDiscoveredAgents(gateway))) return false;
+      for (const server of servers.slice(0, 1)) await requireVoters(server);
+      for (const gateway of gateways) await this.#requireDiscoveredAgents(gateway);
       for (const agent of agents) {
-        if (!(await hasAll(agent, 'catalog/nodes', agents))) return false;
-        if (!(await hasAll(agent, 'catalog/service/consul', servers))) return false;
+        await requireAll(agent, 'catalog/nodes', agents);
+        await requireAll(agent, 'catalog/service/consul', servers);
       }
       return true;
     }, 'the cluster to be ready');
@@ -421,12 +424,12 @@ export class LocalCluster implements AsyncDisposable {
    * The gateway refreshes its pool once a second and routes only to discovered agents. Without a leader or a
    * valid token it cannot distinguish clients from servers, and may send a server requests meant for a client.
    */
-  async #hasDiscoveredAgents({ url }: GatewayMember): Promise<boolean> {
+  async #requireDiscoveredAgents({ name, url }: GatewayMember): Promise<void> {
     const metrics = await requestText(`${url}/metrics`, this.#pollOptions());
     const nodes = { usable: this.agents.length, leader: 1, client: this.clients.length };
-    return Object.entries(nodes).every(([state, count]) =>
-      metrics.includes(`proconsul_gateway_pool_nodes{state="${state}"} ${count}\n`),
-    );
+    for (const [state, count] of Object.entries(nodes))
+      if (!metrics.includes(`proconsul_gateway_pool_nodes{state="${state}"} ${count}\n`))
+        throw new Error(`${name} reports ${metrics.match(/pool_nodes\{.*/g)?.join(', ')}`);
   }
 
   #get<T>({ url }: Member, path: string): Promise<T> {
