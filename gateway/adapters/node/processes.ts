@@ -8,6 +8,7 @@ import { guardFailedSpawns } from '../../../shared/node/failed-spawns.ts';
 import { onUnhandledRejections } from '../../../shared/node/unhandled-rejections.ts';
 import type { GatewaySettings } from '../../settings.ts';
 import { IpcChannel, STARTED } from './ipc-channel.ts';
+import { closeLostHandovers } from './lost-handovers.ts';
 import { PrimaryState } from './primary-state.ts';
 
 /** The environment variable with a worker's number, such as `2/4`, which its replacement inherits. */
@@ -75,6 +76,7 @@ export async function runProcesses(count: number, clock: Clock, logger: Logger):
     const channel: IpcChannel = new IpcChannel(worker, clock, (request) =>
       request.type === 'ping' ? replaceIfBroken() : state.reply(request, channel),
     );
+    closeLostHandovers(worker);
     workers.add(worker);
     state.add(channel);
     worker.on('exit', (status) => {
