@@ -9,6 +9,10 @@
 import { executionAsyncResource } from 'node:async_hooks';
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import type { Logger } from '../log.ts';
+
+const SWITCH = 'PROCONSUL_V8_TUNING';
+const CONSEQUENCE = 'expect more memory use and longer pauses; see docs/internals/runtime.md#v8-tuning';
 
 /** Target size of the young generation: both semi-spaces plus V8's overhead. */
 const YOUNG_GENERATION_BYTES = 12 * 1024 * 1024;
@@ -50,13 +54,38 @@ const FLAGS: Readonly<Record<string, readonly number[]>> = {
 export function tuneV8(program: 'agent' | 'gateway'): void {
   const heapBytes = getHeapStatistics().heap_size_limit;
   keepTickShape();
-  const given = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(/[\s"]+/)];
-  for (const flag of flagsFor(process.versions.v8, given))
+  for (const flag of wantedFlags())
     if (flag === GROWTH_FLAG) limitYoungGeneration();
     else if (flag === OLD_GROWTH_FLAG && heapBytes < SMALL_HEAP_BYTES)
       setFlagsFromString('--heap-growing-percent=15');
     else if (flag !== EXTERNAL_FLAG || heapBytes >= EXTERNAL_MIN_HEAP_BYTES[program])
       setFlagsFromString(flag);
+}
+
+/** For a command whose large data is live only briefly. */
+export function limitHeapGrowth(): void {
+  if (wantedFlags().includes(OLD_GROWTH_FLAG)) setFlagsFromString(OLD_GROWTH_FLAG);
+}
+
+/** Call once per program. Skipping single flags is routine, and is not logged. */
+export function logSkippedTuning(log: Logger, v8 = process.versions.v8): void {
+  const isOn = readSwitch();
+  if (isOn === undefined) log.warn(`${SWITCH} must be true or false, and is ignored`);
+  if (isOn === false) log.info(`V8 tuning is skipped because ${SWITCH} is false: ${CONSEQUENCE}`);
+  else if (flagsFor(v8, []).length === 0)
+    log.warn(`V8 tuning is skipped on this version of Node.js: ${CONSEQUENCE}`, { v8 });
+}
+
+/** @returns undefined if the value is invalid */
+function readSwitch(): boolean | undefined {
+  const value = process.env[SWITCH] || 'true';
+  if (/^(false|0)$/i.test(value)) return false;
+  return /^(true|1)$/i.test(value) || undefined;
+}
+
+function wantedFlags(): string[] {
+  const given = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(/[\s"]+/)];
+  return readSwitch() === false ? [] : flagsFor(process.versions.v8, given);
 }
 
 /** @param given the user's own flags. Each disables only the flag that it replaces */
@@ -93,7 +122,7 @@ const retained: object[] = [];
  * Call once per thread; `tuneV8` does it for the main thread.
  */
 export function keepTickShape(): void {
-  process.nextTick(() => retained.push(executionAsyncResource()));
+  if (readSwitch() !== false) process.nextTick(() => retained.push(executionAsyncResource()));
 }
 
 function youngGenerationBytes(): number {

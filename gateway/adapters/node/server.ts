@@ -9,7 +9,7 @@ import { GATEWAY_CONDITIONS } from '../../../shared/members/conditions.ts';
 import { logOutput } from '../../../shared/node/log-output.ts';
 import { limitRequestMemory } from '../../../shared/node/request-admission.ts';
 import { surviveUnhandledRejections } from '../../../shared/node/unhandled-rejections.ts';
-import { tuneV8 } from '../../../shared/node/v8-tuning.ts';
+import { logSkippedTuning, tuneV8 } from '../../../shared/node/v8-tuning.ts';
 import { lacksOutageDiscovery } from '../../cache/outage-discovery.ts';
 import { settingWarnings } from '../../setting-warnings.ts';
 import { describeSettings, parseSettings, SettingsError } from '../../settings.ts';
@@ -44,6 +44,7 @@ async function main(args: readonly string[]): Promise<number | undefined> {
     for (const warning of settingWarnings(settings, 'standalone', process.env, args)) logger.warn(warning);
   if (cluster.isPrimary && lacksOutageDiscovery(settings))
     logger.warn(`with ACLs, ${GATEWAY_CONDITIONS['no-outage-discovery'].text}; see docs/gateway/outages.md`);
+  if (cluster.isPrimary) logSkippedTuning(logger);
   // Without a listener Node would open its debugger.
   process.on('SIGUSR1', (signal) =>
     logger.info('signal ignored; metrics are available at GET /metrics', { signal }),

@@ -9,7 +9,7 @@ import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
 import { retrySystemErrors } from '../../../shared/node/system-errors.ts';
 import { surviveUnhandledRejections } from '../../../shared/node/unhandled-rejections.ts';
 import { unreadableFileAdvice } from '../../../shared/node/unreadable-file.ts';
-import { tuneV8 } from '../../../shared/node/v8-tuning.ts';
+import { logSkippedTuning, tuneV8 } from '../../../shared/node/v8-tuning.ts';
 import { type Agent, createAgent } from '../../agent/agent.ts';
 import { startBanner } from '../../agent/banner.ts';
 import { watchFiles } from '../../agent/file-watch.ts';
@@ -72,6 +72,7 @@ export async function runAgent(flags: ParsedFlags, io: CliIo): Promise<number> {
   consoleSink.open();
   log.info('Proconsul', { version: PRODUCT_VERSION });
   for (const warning of config.warnings) log.warn(warning);
+  logSkippedTuning(log);
   writePidFile(config, log);
   if (io.env.PROCONSUL_HEALTH_DIR) writeHealthFile(io.env.PROCONSUL_HEALTH_DIR, config, log);
   try {

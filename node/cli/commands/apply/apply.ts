@@ -1,6 +1,5 @@
 /** `apply`: makes the registry match files that declare services and keys. */
 
-import { setFlagsFromString } from 'node:v8';
 import { type BulkFailure, writeAll } from '../../../../shared/apply/bulk.ts';
 import { emptiedServices } from '../../../../shared/apply/emptied.ts';
 import {
@@ -18,6 +17,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import { requireAddressable } from '../../../../shared/http/id-paths.ts';
 import { ownerOf } from '../../../../shared/instances/canonical-definition.ts';
 import { checksOf, type ServiceDefinition } from '../../../../shared/model/definitions.ts';
+import { limitHeapGrowth } from '../../../../shared/node/v8-tuning.ts';
 import { validateApiService, validateTaggedAddresses } from '../../../agent/local/service-validation.ts';
 import type { ApiClient } from '../../../cli-runtime/api-client.ts';
 import type { CliIo } from '../../../cli-runtime/io.ts';
@@ -79,7 +79,7 @@ export const command = clientCommand({
     if (!/^\w[\w.-]{0,63}$/.test(owner))
       throw new Error('Specify -owner: a name of up to 64 letters, digits, dots, dashes and underscores.');
     // By default the heap grows to four times its live size, and a syntax tree is live only while it is read.
-    setFlagsFromString('--heap-growing-percent=50');
+    limitHeapGrowth();
     const { encoding, sheet, prefix, tree: trees, 'allow-empty': allowsEmpty } = flags;
     let reading: Promise<RegisteredInstance[]> | undefined;
     const readOnce = (): Promise<RegisteredInstance[]> => (reading ??= readInstances(senderFor(client)));
