@@ -18,6 +18,8 @@ const RULES = {
     'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } agent_prefix "" { policy = "read" }',
 };
 
+const CURRENT_ACL_MODE = '1';
+
 /** @returns 8 for Consul 1.8, and Infinity for a later major version */
 export function consulMinorVersion(program: string): number {
   const version = execFileSync(program, ['version'], { encoding: 'utf8' });
@@ -70,6 +72,14 @@ export async function createConsulTokens(
 ): Promise<void> {
   const call = <T>(path: string, body?: object) =>
     requestJson<T>(`${urls[0]}/v1/acl/${path}`, { token, ...(body && { body }) });
+  // A Consul 1.8 agent leaves legacy ACL mode up to 30 s after its servers, and then has no token in its cache.
+  for (const url of urls)
+    await eventually(async () => {
+      const self = await requestJson<{ Member: { Tags: { acls?: string } } }>(`${url}/v1/agent/self`, {
+        token,
+      });
+      return (self.Member.Tags.acls ?? CURRENT_ACL_MODE) === CURRENT_ACL_MODE;
+    }, `${url} to leave legacy ACL mode`);
   for (const kind of ['gateway', 'discovery'] as const) {
     // A migration copies the policy into a cluster that has those of `init`.
     const [Name, SecretID] = [`consul-${kind}`, secrets[kind]];
@@ -78,9 +88,10 @@ export async function createConsulTokens(
     if (policies.some((policy) => policy.Name === Name)) continue;
     await eventually(() => call('policy', { Name, Rules: RULES[kind] }), `the policy ${Name}`);
     await call('token', { SecretID, Policies: [{ Name }] });
+    // This also caches the policy. If Consul 1.8 first needs one during an outage, it goes on denying it afterwards.
     for (const url of urls)
       await eventually(
-        () => requestJson(`${url}/v1/acl/token/self?stale`, { token: SecretID }),
+        () => requestJson(`${url}/v1/agent/self`, { token: SecretID }),
         `${url} to know the token ${Name}`,
       );
   }
