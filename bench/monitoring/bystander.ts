@@ -19,9 +19,11 @@ interface Result {
   readonly failure: string | undefined;
 }
 
-export function startBystander(url: URL, token: string): Bystander {
+/** @param keepAlive reuses connections instead */
+export function startBystander(url: URL, token: string, keepAlive = false): Bystander {
+  const protocol = url.protocol === 'https:' ? https : http;
   const options = {
-    agent: false,
+    agent: keepAlive && new protocol.Agent({ keepAlive }),
     headers: { 'X-Consul-Token': token },
     secureContext: createSecureContext(),
   };
@@ -31,7 +33,7 @@ export function startBystander(url: URL, token: string): Bystander {
     const startMs = performance.now();
     const failure = await new Promise<string | undefined>((resolve) => {
       const fail = (error: Error) => resolve(error.message);
-      (url.protocol === 'https:' ? https : http)
+      protocol
         .get(url, { ...options, signal: AbortSignal.timeout(TIMEOUT_MS) }, (response) => {
           const { statusCode } = response.resume().on('error', fail);
           response.on('end', () => resolve(statusCode === 200 ? undefined : `status ${statusCode}`));

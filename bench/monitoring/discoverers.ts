@@ -29,9 +29,10 @@ export async function startDiscoverers(
   cluster: MonitoredCluster,
   token: string,
   cleanup: AsyncDisposableStack,
+  count = 2,
 ): Promise<Discoverers> {
   const config = (separator: string) => configFor(cluster, token, separator);
-  const servers = (await freePorts(2)).map((port) => startPrometheusWith(program, config(','), port));
+  const servers = (await freePorts(count)).map((port) => startPrometheusWith(program, config(','), port));
   for (const server of servers) cleanup.defer(() => server.stop());
   return {
     read: () => Promise.all(servers.map(async (server) => parse(await server.metrics()))),

@@ -2,7 +2,8 @@
 
 import { join } from 'node:path';
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
-import { type LocalCluster, startCluster } from '../../launch/local-cluster.ts';
+import { LocalCluster } from '../../launch/local-cluster.ts';
+import { recommendedFor, TYPICAL } from '../../shared/recommended-settings.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import type { ReleaseBuild } from '../../test/releases.ts';
@@ -15,6 +16,8 @@ export interface MonitoredOptions {
   readonly consul?: string | undefined;
   readonly release?: ReleaseBuild | undefined;
   readonly isSecured: boolean;
+  /** One part of a secured cluster's configuration to leave out. */
+  readonly without?: 'tls' | 'acls' | 'settings' | undefined;
   /** For Consul and nginx. */
   readonly maxConnections: number;
   readonly gatewayProcesses: string;
@@ -38,7 +41,19 @@ export interface MonitoredCluster extends Omit<TargetsCluster, 'pids'> {
   outages(): number;
 }
 
-const AGENTS = ['server1', 'server2', 'server3', 'client1', 'client2'];
+const GATEWAY_SETTINGS = [
+  'GATEWAY_NODES_CA',
+  'GATEWAY_NODES_TLS_NAMES',
+  'GATEWAY_TOKEN',
+  ...recommendedFor('gateway', TYPICAL).map(({ name }) => name),
+];
+/** The agents' and the gateway's settings of each part. The numbers of threads and processes always stay. */
+const PARTS = {
+  tls: /^(tls|verify_\w+|(ca|cert|key)_file|GATEWAY_NODES_\w+)$/,
+  acls: /^(acl|GATEWAY_TOKEN)$/,
+  settings:
+    /^(encrypt|telemetry|resume_ttl_on_listen|undo_window|autopilot|snapshot_agent|GATEWAY_(?!NODES|TOKEN)\w+)$/,
+};
 const OUTAGE = /no server responds;|failed to list the pool/g;
 
 export async function startMonitoredCluster(
@@ -46,28 +61,26 @@ export async function startMonitoredCluster(
   cleanup: AsyncDisposableStack,
 ): Promise<MonitoredCluster> {
   const { consul, isSecured, release } = options;
-  const httpsPorts = consul !== undefined && isSecured ? await freePorts(AGENTS.length) : undefined;
   let outages = 0;
-  const cluster = cleanup.use(
-    await startCluster({
-      consul,
-      release,
-      isSecured,
-      servers: 3,
-      clients: 2,
-      hasGateway: false,
-      settings: consul === undefined ? {} : consulSettings(options),
-      flagsOf: (name) => (httpsPorts ? [`-https-port=${httpsPorts[AGENTS.indexOf(name)]}`] : []),
-      onOutput: (_, text) => {
-        outages += text.match(OUTAGE)?.length ?? 0;
-      },
-    }),
-  );
-  if (isSecured) setDefaultCACertificates([...getCACertificates(), cluster.readInitFile('client/ca.pem')]);
+  const onOutput = (_: string, text: string): void => {
+    outages += text.match(OUTAGE)?.length ?? 0;
+  };
+  const cluster = cleanup.use(new LocalCluster({ consul, release, onOutput }));
+  const settings = consul === undefined ? {} : consulSettings(options);
+  await cluster.add({ isSecured, servers: 3, clients: 2, hasGateway: false, settings });
   const { agents, clients, servers, token } = cluster;
-  const serverPorts = servers.map(({ ports }, index) => httpsPorts?.[index] ?? ports.http);
+  for (const agent of agents) {
+    for (const name of Object.keys(agent.settings))
+      if (isLeftOut(name, options)) agent.settings[name] = undefined;
+    if (!hasTls(options)) agent.settings.ports = { ...Object(agent.settings.ports), https: -1 };
+    agent.start();
+  }
+  await cluster.waitUntilReady();
+  if (isSecured) setDefaultCACertificates([...getCACertificates(), cluster.readInitFile('client/ca.pem')]);
+  const urls = hasTls(options) ? cluster.gatewayNodes : agents.map(({ url }) => url);
+  const serverPorts = urls.slice(0, servers.length).map((url) => Number(new URL(url).port));
   const frontEnd = await (consul === undefined
-    ? startGateway(cluster, options)
+    ? startGateway(cluster, urls, options)
     : startBalancer(cluster, serverPorts, options, cleanup));
   return {
     servers,
@@ -77,10 +90,18 @@ export async function startMonitoredCluster(
     // Consul runs a check on the agent that received its registration.
     urls: consul === undefined ? [frontEnd.url] : clients.map(({ url }) => new URL(url)),
     headers: { 'X-Consul-Token': token },
-    caFile: isSecured ? clientFile(cluster, 'ca.pem') : undefined,
+    caFile: hasTls(options) ? clientFile(cluster, 'ca.pem') : undefined,
     pids: () => [...agents.map(({ process }) => process.pid), ...frontEnd.pids()],
     outages: () => outages,
   };
+}
+
+function hasTls({ isSecured, without }: MonitoredOptions): boolean {
+  return isSecured && without !== 'tls';
+}
+
+function isLeftOut(setting: string, { without }: MonitoredOptions): boolean {
+  return without !== undefined && PARTS[without].test(setting);
 }
 
 function consulSettings({ isSecured, maxConnections }: MonitoredOptions): object {
@@ -91,10 +112,18 @@ function consulSettings({ isSecured, maxConnections }: MonitoredOptions): object
   };
 }
 
-async function startGateway(cluster: LocalCluster, options: MonitoredOptions): Promise<FrontEnd> {
+async function startGateway(
+  cluster: LocalCluster,
+  urls: readonly string[],
+  options: MonitoredOptions,
+): Promise<FrontEnd> {
   const gateway = await cluster.gateway('gateway', {
+    ...Object.fromEntries(
+      GATEWAY_SETTINGS.filter((name) => isLeftOut(name, options)).map((name) => [name, '']),
+    ),
+    GATEWAY_NODES: urls.join(','),
     GATEWAY_PROCESSES: options.gatewayProcesses,
-    ...(options.isSecured && {
+    ...(hasTls(options) && {
       GATEWAY_TLS_CERT: clientFile(cluster, 'cert.pem'),
       GATEWAY_TLS_KEY: clientFile(cluster, 'key.pem'),
     }),
@@ -116,14 +145,19 @@ async function startGateway(cluster: LocalCluster, options: MonitoredOptions): P
 async function startBalancer(
   { folder }: LocalCluster,
   upstreamPorts: readonly number[],
-  { isSecured, maxConnections }: MonitoredOptions,
+  monitored: MonitoredOptions,
   cleanup: AsyncDisposableStack,
 ): Promise<FrontEnd> {
-  const urlOf = (port = 0) => new URL(`${isSecured ? 'https' : 'http'}://127.0.0.1:${port}`);
+  const urlOf = (port = 0) => new URL(`${hasTls(monitored) ? 'https' : 'http'}://127.0.0.1:${port}`);
   if (!isNginxInstalled())
     return { url: urlOf(upstreamPorts[0]), pids: () => [], restart: () => Promise.resolve() };
   const [port = 0] = await freePorts(1);
-  const options = { port, upstreamPorts, folder: join(folder, 'nginx'), maxClients: maxConnections };
+  const options = {
+    port,
+    upstreamPorts,
+    folder: join(folder, 'nginx'),
+    maxClients: monitored.maxConnections,
+  };
   let nginx = await startNginx(options);
   cleanup.defer(() => nginx.stop());
   return {

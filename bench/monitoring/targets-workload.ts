@@ -1,13 +1,17 @@
 /** The steps of the monitoring workload on a running cluster, and what is measured in each. */
 
+import { once } from 'node:events';
+import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { HealthCheck } from '../../shared/model/catalog.ts';
+import { LISTEN_BACKLOG } from '../../shared/node/dual-stack.ts';
+import { freePorts } from '../../shared/testing/ports.ts';
 import { httpRequestBytes, runHttpLoad } from '../harness/http-load.ts';
 import { cpuUs, privateKib, residentKib } from '../harness/process-usage.ts';
-import { call } from '../harness/targets-cluster.ts';
+import { call, createToken } from '../harness/targets-cluster.ts';
 import { startBystander } from './bystander.ts';
 import { type Discovery, startDiscoverers, TAG } from './discoverers.ts';
-import type { MonitoredCluster } from './monitored-cluster.ts';
+import { type MonitoredCluster, type MonitoredOptions, startMonitoredCluster } from './monitored-cluster.ts';
 
 export type Report = Map<string, number>;
 
@@ -15,17 +19,23 @@ export interface Workload {
   readonly cluster: MonitoredCluster;
   readonly targets: number;
   readonly token: string;
+  readonly bystanderToken: string;
   readonly report: Report;
+  /** Stops or starts the server that all checks probe. */
+  readonly setExporter: (isUp: boolean) => Promise<unknown>;
+}
+
+export interface WorkloadOptions extends Omit<MonitoredOptions, 'maxConnections'> {
+  readonly targets: number;
+  /** For the registrations. */
+  readonly connections: number;
 }
 
 export interface DiscoveryOptions {
   readonly prometheus: string;
-  readonly bystanderToken: string;
   readonly steadyMs: number;
   readonly beforeSteady?: () => Promise<unknown>;
   readonly afterSteady?: () => Promise<unknown>;
-  /** Stops or starts the server that all checks probe. */
-  readonly setExporter: (isUp: boolean) => Promise<unknown>;
 }
 
 /** The rows that must be zero. */
@@ -41,12 +51,48 @@ export const FAULTS = {
 const [REFRESH_MS, WATCH_MS] = [30_000, 120_000];
 /** Consul and Proconsul add up to a sixteenth to a wait. */
 const JITTER_MS = WATCH_MS / 16;
+/** From discovery until the watches are open, because the first request for a service does not block. */
+export const OPENING_MS = REFRESH_MS + JITTER_MS;
 /** Prometheus's pause after an error. */
 const RETRY_MS = 15_000;
 const POLL_MS = 1000;
 const TIMEOUT_MS = 900_000;
 
-export async function register(workload: Workload, port: number, connections: number): Promise<void> {
+const RULES = `service_prefix "" { policy = "write" }
+node_prefix "" { policy = "read" }
+agent_prefix "" { policy = "read" }`;
+
+/** Resolves when all targets are registered and pass their checks. */
+export async function startWorkload(
+  options: WorkloadOptions,
+  cleanup: AsyncDisposableStack,
+): Promise<Workload> {
+  const { connections, isSecured, targets, without } = options;
+  const cluster = await startMonitoredCluster({ ...options, maxConnections: targets + 5000 }, cleanup);
+  const tokenFor = async (name: string) =>
+    isSecured && without !== 'acls' ? createToken(cluster, name, RULES) : '';
+  const [token, bystanderToken] = [await tokenFor('targets'), await tokenFor('bystander')];
+  const [port = 0] = await freePorts(1);
+  const exporter = createServer((_, response) => response.end('ok\n'));
+  const setExporter = async (isUp: boolean) => {
+    if (isUp) await once(exporter.listen(port, '127.0.0.1', LISTEN_BACKLOG), 'listening');
+    else exporter.close().closeAllConnections();
+  };
+  await setExporter(true);
+  cleanup.defer(() => setExporter(false));
+  const workload = {
+    cluster,
+    targets,
+    token,
+    bystanderToken,
+    setExporter,
+    report: new Map<string, number>(),
+  };
+  await register(workload, port, connections);
+  return workload;
+}
+
+async function register(workload: Workload, port: number, connections: number): Promise<void> {
   const { cluster, report, targets, token } = workload;
   const { urls } = cluster;
   const service = (n: number) => ({
@@ -82,7 +128,7 @@ export async function discover(workload: Workload, options: DiscoveryOptions): P
   const [firstTerm, earlierOutages] = [await raftTerm(cluster), cluster.outages()];
   await using cleanup = new AsyncDisposableStack();
   const bystander = cleanup.use(
-    startBystander(new URL('/v1/health/service/host-0', cluster.frontEnd.url), options.bystanderToken),
+    startBystander(new URL('/v1/health/service/host-0', cluster.frontEnd.url), workload.bystanderToken),
   );
   const discoverers = await startDiscoverers(options.prometheus, cluster, token, cleanup);
   let [lost, failures] = [0, 0];
@@ -108,8 +154,7 @@ export async function discover(workload: Workload, options: DiscoveryOptions): P
   const openWatches = async (step: string, before: readonly Discovery[]) => {
     const startUs = cpuUs(cluster.pids());
     report.set(`${step}: time to discovery, s`, await secondsUntilEach('updates', before));
-    // The first request for a service does not block.
-    await watchFor(REFRESH_MS + JITTER_MS);
+    await watchFor(OPENING_MS);
     report.set(`${step}: CPU time, s`, (cpuUs(cluster.pids()) - startUs) / 1e6);
     await endStep(step);
   };
@@ -136,7 +181,7 @@ export async function discover(workload: Workload, options: DiscoveryOptions): P
   await endStep('restart');
 
   const restarted = await discoverers.read();
-  await options.setExporter(false);
+  await workload.setExporter(false);
   report.set('mass failure: time to publish, s', await secondsUntilPassing(workload, 0));
   // Shows that every watch has come back after the restart.
   await secondsUntilEach('updates', restarted);
@@ -144,7 +189,7 @@ export async function discover(workload: Workload, options: DiscoveryOptions): P
   report.set(FAULTS.lost, lost).set(FAULTS.bystander, failures).set(FAULTS.discovery, errors);
   report.set(FAULTS.elections, (await raftTerm(cluster)) - firstTerm);
   report.set(FAULTS.outages, cluster.outages() - earlierOutages);
-  await options.setExporter(true);
+  await workload.setExporter(true);
 }
 
 /** Kills a client agent, and waits until all its services pass their checks on other agents. */
@@ -202,7 +247,7 @@ async function passingChecks(cluster: MonitoredCluster): Promise<HealthCheck[]> 
 }
 
 /** Unlike `eventually`, fails on the first error, and polls slowly enough to leave the CPU to the cluster. */
-async function secondsUntil(what: string, isDone: () => Promise<boolean>): Promise<number> {
+export async function secondsUntil(what: string, isDone: () => Promise<boolean>): Promise<number> {
   console.error(`  … waiting for ${what}`);
   const startMs = performance.now();
   while (!(await isDone())) {
@@ -210,4 +255,8 @@ async function secondsUntil(what: string, isDone: () => Promise<boolean>): Promi
     await sleep(POLL_MS);
   }
   return (performance.now() - startMs) / 1000;
+}
+
+export function printRow(name: string, cells: readonly string[]): void {
+  console.log(name.padEnd(38) + cells.map((cell) => cell.padStart(11)).join(''));
 }

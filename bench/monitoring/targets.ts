@@ -4,7 +4,7 @@
  * their watches and a restart of the gateway, while a bystander opens new connections. Linux only.
  *
  * npm run bench:targets -- [--targets 1000] [--mode open] [--seconds 120] [--connections 16]
- *   [--consul PROGRAM | --baseline RELEASE] [--exporter PROGRAM] [--processes 1]
+ *   [--consul PROGRAM | --baseline RELEASE] [--exporter PROGRAM] [--processes 1] [--steady | --without PART|each]
  *
  * By default it runs 1,000 and 10,000 targets in the mode `secured`, with the settings from `init` and HTTPS.
  * `--consul` repeats each run with Consul, behind nginx if that is installed, and `--baseline` with an earlier
@@ -12,35 +12,31 @@
  * `--exporter` names consul_exporter, and measures scrapes of health metrics instead of discovery: the gateway's
  * endpoint for Proconsul, the exporter for Consul.
  * `--processes 0` gives the gateway one process per core.
+ * `--steady` measures only the steady state, with all products at once, and allows both `--consul` and `--baseline`.
+ * `--without` measures how much of the steady state's usage a part costs: tls, acls, settings,
+ * second-prometheus, handshakes or watches. It may be repeated. A product's variants run at once, and take 1 GiB each.
  * PROCONSUL_PROMETHEUS names the Prometheus binary. Without HTTPS, each server opens one connection per target
  * (`ulimit -n`).
  *
  * It exits with status 1 if this build loses a target, fails a request outside the restart, or has an outage or election.
  */
 
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import { LISTEN_BACKLOG } from '../../shared/node/dual-stack.ts';
-import { freePorts } from '../../shared/testing/ports.ts';
 import { findPrometheus } from '../../test/e2e/tools.ts';
 import { baselineBuild } from '../../test/releases.ts';
 import { exitWithUsageError, parseFlags } from '../harness/flags.ts';
 import { isNginxInstalled } from '../harness/nginx.ts';
-import { createToken } from '../harness/targets-cluster.ts';
 import { measureScrapes } from './health-scrapes.ts';
-import { type MonitoredOptions, startMonitoredCluster } from './monitored-cluster.ts';
+import type { MonitoredOptions } from './monitored-cluster.ts';
+import { PARTS, printSteadyUsage, printSubtraction } from './subtraction.ts';
 import {
   type DiscoveryOptions,
   discover,
   FAULTS,
+  printRow,
   type Report,
   reassign,
-  register,
+  startWorkload,
 } from './targets-workload.ts';
-
-const RULES = `service_prefix "" { policy = "write" }
-node_prefix "" { policy = "read" }
-agent_prefix "" { policy = "read" }`;
 
 const flags = parseFlags({
   targets: { type: 'string', multiple: true, default: ['1000', '10000'] },
@@ -52,16 +48,28 @@ const flags = parseFlags({
   consul: { type: 'string' },
   baseline: { type: 'string' },
   exporter: { type: 'string' },
+  steady: { type: 'boolean' },
+  without: { type: 'string', multiple: true },
 });
 const sizes = flags.targets.map((text) => positiveInteger('targets', text));
 const steadyMs = positiveInteger('seconds', flags.seconds) * 1000;
 const connections = positiveInteger('connections', flags.connections);
 if (flags.mode.some((mode) => mode !== 'open' && mode !== 'secured'))
   exitWithUsageError('--mode must be open or secured');
-if (flags.consul !== undefined && flags.baseline !== undefined)
+if (flags.consul !== undefined && flags.baseline !== undefined && !flags.steady)
   exitWithUsageError('give either --consul or --baseline');
 if (flags.exporter !== undefined && flags.baseline !== undefined)
   exitWithUsageError('give either --exporter or --baseline');
+const parts = flags.without?.flatMap((name) =>
+  name === 'each'
+    ? PARTS
+    : (PARTS.find((part) => part === name) ??
+      exitWithUsageError(`--without must be each or one of ${PARTS.join(', ')}`)),
+);
+const isSteadyOnly = flags.steady || parts !== undefined;
+if (flags.steady && parts !== undefined) exitWithUsageError('give either --steady or --without');
+if (isSteadyOnly && (flags.exporter !== undefined || flags.mode.includes('open')))
+  exitWithUsageError('--steady and --without exclude --exporter and --mode open');
 const release = flags.baseline === undefined ? undefined : baselineBuild(flags.baseline);
 const prometheusProgram = findPrometheus() ?? '';
 if (prometheusProgram === '')
@@ -72,6 +80,10 @@ if (flags.consul !== undefined && !isNginxInstalled())
   );
 
 for (const targets of sizes) {
+  if (isSteadyOnly) {
+    await compareSteadyStates(targets);
+    continue;
+  }
   for (const mode of flags.mode) {
     const [own, peer] = await measureBoth(targets, mode === 'secured');
     printRow(`${targets} targets, ${mode}`, ['Proconsul', flags.baseline ?? 'Consul', 'ratio']);
@@ -85,6 +97,25 @@ for (const targets of sizes) {
     }
     if (Object.values(FAULTS).some((name) => (own.get(name) ?? 0) !== 0)) process.exitCode = 1;
   }
+}
+
+async function compareSteadyStates(targets: number): Promise<void> {
+  const options = {
+    targets,
+    connections,
+    steadyMs,
+    prometheus: prometheusProgram,
+    isSecured: true,
+    gatewayProcesses: flags.processes,
+  };
+  const products = {
+    Proconsul: {},
+    ...(release && { [`Baseline ${flags.baseline}`]: { release } }),
+    ...(flags.consul && { Consul: { consul: flags.consul } }),
+  };
+  if (parts === undefined) return printSteadyUsage(products, options);
+  for (const [name, product] of Object.entries(products))
+    await printSubtraction(name, parts, { ...options, ...product });
 }
 
 /** Two releases run at the same time, because the machine's speed varies by more than they differ. */
@@ -118,34 +149,15 @@ async function measure(
 ): Promise<Report> {
   console.error(`  … starting ${consul ?? release?.root ?? 'Proconsul'}`);
   await using cleanup = new AsyncDisposableStack();
-  const cluster = await startMonitoredCluster(
-    { consul, release, isSecured, maxConnections: targets + 5000, gatewayProcesses: flags.processes },
+  const workload = await startWorkload(
+    { consul, release, isSecured, targets, connections, gatewayProcesses: flags.processes },
     cleanup,
   );
-  const token = isSecured ? await createToken(cluster, 'targets', RULES) : '';
-  const [port = 0] = await freePorts(1);
-  const exporter = createServer((_, response) => response.end('ok\n'));
-  const setExporter = async (isUp: boolean) => {
-    if (isUp) await once(exporter.listen(port, '127.0.0.1', LISTEN_BACKLOG), 'listening');
-    else exporter.close().closeAllConnections();
-  };
-  await setExporter(true);
-  cleanup.defer(() => setExporter(false));
-
-  const workload = { cluster, targets, token, report: new Map<string, number>() };
-  await register(workload, port, connections);
   if (flags.exporter !== undefined) {
     const exporterProgram = consul === undefined ? undefined : flags.exporter;
     return await measureScrapes({ ...workload, exporterProgram }, cleanup);
   }
-  const bystanderToken = isSecured ? await createToken(cluster, 'bystander', RULES) : '';
-  await discover(workload, {
-    ...barriers,
-    bystanderToken,
-    prometheus: prometheusProgram,
-    steadyMs,
-    setExporter,
-  });
+  await discover(workload, { ...barriers, prometheus: prometheusProgram, steadyMs });
   // Consul does not reassign services.
   if (consul === undefined) await reassign(workload);
   return workload.report;
@@ -154,8 +166,4 @@ async function measure(
 function positiveInteger(flag: string, text: string): number {
   if (!/^[1-9]\d*$/.test(text)) exitWithUsageError(`--${flag} must be a positive integer`);
   return Number(text);
-}
-
-function printRow(name: string, cells: readonly string[]): void {
-  console.log(name.padEnd(38) + cells.map((cell) => cell.padStart(11)).join(''));
 }
