@@ -206,6 +206,16 @@ describe('a response', () => {
     expect(client.seen).not.toContain('Set-Cookie');
   });
 
+  test('is the last one if its request has Connection: close', async () => {
+    respondWith({ status: 200, headers: [], body: Buffer.from('bye') });
+    const client = new Client().send(
+      `GET /v1/a HTTP/1.1\r\nHost: a\r\nConnection: Close\r\n\r\n${get('/v1/b')}`,
+    );
+    await eventually(() => client.isClosed, 'the end');
+    expect(fastPathRequests).toHaveLength(1);
+    expect(client.seen).toMatch(/Connection: close.*bye$/s);
+  });
+
   test('closes the connection on Connection: close or during shutdown', async () => {
     respondWith({ status: 200, headers: ['Connection', 'close'], body: Buffer.from('bye') });
     const client = new Client().send(get('/v1/a') + get('/v1/b'));

@@ -280,7 +280,8 @@ class Http1Connection {
       body,
       clientAddress: this.#clientAddress,
     });
-    exchange.closesAfter = this.#shared.isClosing || (!this.#hasServed && this.#shouldMakeRoom());
+    exchange.closesAfter =
+      request.block.isLast || this.#shared.isClosing || (!this.#hasServed && this.#shouldMakeRoom());
     this.#exchange = exchange;
     this.#hasServed = true;
     this.#block = request.block.bytes.length > MAX_KEPT_HEADER_BYTES ? undefined : request.block;
@@ -299,7 +300,7 @@ class Http1Connection {
     this.#release();
     this.#sinceMs = this.#shared.clock.monotonicMs();
     if (exchange.closesAfter) {
-      socket.destroySoon();
+      this.#stop();
       return;
     }
     if (this.#unread !== undefined) this.#next(this.#unread);

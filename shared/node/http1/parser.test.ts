@@ -99,7 +99,7 @@ describe('unsupported requests, left to node:http', () => {
     ['a long body', `${PUT}${HOST}Content-Length: 65537\r\n\r\n`],
     ['Expect', `${PUT}${HOST}Content-Length: 3\r\nExpect: 100-continue\r\n\r\n`],
     ['Upgrade', `${GET}${HOST}Connection: Upgrade\r\nUpgrade: h2c\r\n\r\n`],
-    ['Connection: close', `${GET}${HOST}Connection: close\r\n\r\n`],
+    ['several connection options', `${GET}${HOST}Connection: close, a\r\n\r\n`],
     ['a connection header with names', `${GET}${HOST}Connection: keep-alive, X-Consul-Token\r\n\r\n`],
     ['unterminated headers', `${GET}${HOST}A: ${'x'.repeat(20_000)}`],
     ['oversized headers', `${GET}${HOST}A: ${'x'.repeat(20_000)}\r\n\r\n`],

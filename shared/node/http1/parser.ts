@@ -58,6 +58,8 @@ export interface HeaderBlock {
   readonly bytes: Uint8Array;
   readonly headers: readonly string[];
   readonly contentLength: number;
+  /** Whether it has `Connection: close`. */
+  readonly isLast: boolean;
 }
 
 const MAX_CACHED_BLOCKS = 1024;
@@ -151,12 +153,16 @@ function parseBlock(text: string): HeaderBlock | 'unsupported' {
   let hosts = 0;
   let lengths = 0;
   let contentLength = 0;
+  let isLast = false;
   for (const line of text.split('\r\n')) {
     const [, name, value] = FIELD.exec(line) ?? [];
     if (name === undefined || value === undefined) return 'unsupported';
     const lower = name.toLowerCase();
     if (UNSUPPORTED_FIELDS.has(lower)) return 'unsupported';
-    if (lower === 'connection' && value.toLowerCase() !== 'keep-alive') return 'unsupported';
+    if (lower === 'connection') {
+      if (value.toLowerCase() === 'close') isLast = true;
+      else if (value.toLowerCase() !== 'keep-alive') return 'unsupported';
+    }
     if (lower === 'host') hosts++;
     if (lower === 'content-length') {
       if (!/^\d{1,9}$/.test(value)) return 'unsupported';
@@ -166,6 +172,6 @@ function parseBlock(text: string): HeaderBlock | 'unsupported' {
     headers.push(name, value);
   }
   return hosts === 1 && lengths <= 1
-    ? { bytes: bytesOf(text + HEAD_END), headers, contentLength }
+    ? { bytes: bytesOf(text + HEAD_END), headers, contentLength, isLast }
     : 'unsupported';
 }
