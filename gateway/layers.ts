@@ -70,9 +70,10 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
   return { ...caches, coalescer, live, withFallback, cached, discovery, readHeld };
 }
 
-function coalescerOf({ settings, counters, isLongRunning, clock }: Upstream): Coalescer {
+function coalescerOf({ settings, counters, isLongRunning, poller, clock }: Upstream): Coalescer {
   const options: CoalescerOptions = {
     isOn: settings.coalesce,
+    authorizesAtEnd: poller.isProconsul,
     maxUpstreamWaitMs: settings.maxUpstreamWaitMs,
     clock,
     onShared: (by, callers) => counters.coalesced.add(by, callers),

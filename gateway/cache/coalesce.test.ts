@@ -385,6 +385,36 @@ describe("an agent's own limits", () => {
   });
 });
 
+test.each([
+  ['stale&wait=120s', 2000, true, 1],
+  ['stale&wait=120s', 5000, true, 2],
+  ['stale&wait=120s', 2000, false, 2],
+  ['stale&wait=10s', 100, true, 2],
+  ['max_stale=1s&wait=120s', 2000, true, 2],
+  ['wait=120s', 2000, true, 2],
+])(
+  'two watchers of ?%s, %i ms apart, with tokens checked at the end (%s) take %i requests',
+  async (query, apartMs, isChecked, expected) => {
+    let requests = 0;
+    const { clock, read } = sharing(
+      ({ kind }) => {
+        requests++;
+        return new Promise((resolve) => clock.setTimer(1.03 * kind.blocking.waitMs, () => resolve(at(SEEN))));
+      },
+      { authorizesAtEnd: () => isChecked },
+    );
+    const watch = async () => {
+      const [request, startMs] = [internalRead(`/v1/kv/k?index=5&${query}`, []), clock.monotonicMs()];
+      await read(request);
+      expect(clock.monotonicMs() - startMs).toBeGreaterThanOrEqual(request.kind.blocking.waitMs);
+    };
+    const first = watch();
+    await clock.advanceAsync(apartMs);
+    await Promise.all([first, watch(), clock.advanceAsync(140_000)]);
+    expect(requests).toBe(expected);
+  },
+);
+
 describe('the maximum upstream wait', () => {
   /** Each upstream request advances the simulated clock and returns the next scripted response. */
   function scripted(

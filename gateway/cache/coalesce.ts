@@ -26,6 +26,8 @@ import {
 import { coalescingKey, varyingPart } from './cache-key.ts';
 
 export interface CoalescerOptions {
+  /** Whether the agents check a token again when its wait ends. Consul does not. */
+  readonly authorizesAtEnd?: () => boolean;
   /** When false, each caller sends its own request. */
   readonly isOn: boolean;
   /** Maximum wait of one upstream blocking query; 0 means no limit. */
@@ -40,6 +42,9 @@ export interface Coalescer {
   /** Completes all current and future blocking queries immediately, as if they had timed out. */
   completeBlockingQueries(): void;
 }
+
+/** Exceeds the time for which a response can be in transit before its connection counts as dead. */
+const MIN_SHARED_WAIT_MS = 30_000;
 
 /** Per-caller state, kept minimal because there may be tens of thousands. */
 interface Caller {
@@ -111,7 +116,10 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
           const nowMs = clock.monotonicMs();
           // The agent has a lower limit, or the endpoint does not block and resending would busy-loop.
           const isCutShort = nowMs - startMs < shortestWaitMs(waitMs);
-          if (isCutShort && hasTimedOut(flight.request, response)) endWaits(flight.late, nowMs);
+          if (hasTimedOut(flight.request, response)) {
+            if (isCutShort) endWaits(flight.late, nowMs);
+            else if (options.authorizesAtEnd?.()) admitElapsed(flight, response.receivedMs ?? nowMs);
+          }
           const isForAll = isDraining || isCutShort || hasChanged(flight.request, response);
           const served = takeServed(flight, isForAll ? Number.POSITIVE_INFINITY : nowMs);
           if (served.length > 1) onShared(isWatch ? 'watch' : 'read', served.length - 1);
@@ -213,6 +221,20 @@ function admitLate(flight: Flight): void {
   if (flight.early.size === 0) flight.early = flight.late;
   else for (const caller of flight.late) flight.early.add(caller);
   flight.late = NO_CALLERS;
+}
+
+/**
+ * Lets the late `?stale` watchers whose own wait is over share a response that timed out. The server produced it a whole
+ * wait after they arrived, so another request would only repeat it.
+ */
+function admitElapsed(flight: Flight, receivedMs: number): void {
+  const { blocking, maxStaleMs } = flight.request.kind;
+  if (maxStaleMs !== Number.POSITIVE_INFINITY || (blocking?.waitMs ?? 0) < MIN_SHARED_WAIT_MS) return;
+  const elapsed = [...flight.late].filter(({ dueMs }) => dueMs <= receivedMs);
+  for (const caller of elapsed) {
+    flight.late.delete(caller);
+    flight.early.add(caller);
+  }
 }
 
 /**

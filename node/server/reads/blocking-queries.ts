@@ -44,6 +44,10 @@ export interface WaiterCallbacks {
 /** Consul adds a random part of at most this fraction to every wait. */
 const JITTER_FRACTION = 16;
 
+/** Long waits end together at multiples of this, because a wake-up and a write at each hop cost more than a response. */
+const BATCH_MS = 250;
+const MIN_BATCHES = 8;
+
 export class BlockingQueries {
   readonly #env: Env;
   readonly #limit: number;
@@ -75,8 +79,7 @@ export class BlockingQueries {
         resolve,
         reject,
       };
-      const jitterMs = (this.#env.random.next() * waitMs) / JITTER_FRACTION;
-      waiter.timer = this.#env.clock.setTimer(waitMs + jitterMs, () => callbacks.timedOut(waiter));
+      waiter.timer = this.#env.clock.setTimer(jittered(waitMs, this.#env), () => callbacks.timedOut(waiter));
       this.#count++;
       requestMemory.addWaits(1);
       waiters.add(waiter);
@@ -95,4 +98,12 @@ export class BlockingQueries {
     waiter.permissionChange?.remove(waiter.onAbort);
     return true;
   }
+}
+
+function jittered(waitMs: number, { clock, random }: Env): number {
+  const maxJitterMs = waitMs / JITTER_FRACTION;
+  if (maxJitterMs < MIN_BATCHES * BATCH_MS) return waitMs + random.next() * maxJitterMs;
+  const nowMs = clock.monotonicMs();
+  const endMs = nowMs + waitMs + random.next() * (maxJitterMs - BATCH_MS);
+  return Math.ceil(endMs / BATCH_MS) * BATCH_MS - nowMs;
 }
