@@ -3,6 +3,7 @@
 import { messageOf } from '../../../shared/errors.ts';
 import { lineColumn } from '../../../shared/formats/hcl.ts';
 import { readTextFile } from '../../../shared/node/text-file.ts';
+import { unreadableFileAdvice } from '../../../shared/node/unreadable-file.ts';
 import { configFilePath, SettingsError } from '../../settings.ts';
 
 /** An assignment, a comment or a blank line. `util.parseEnv` would skip malformed lines silently. */
@@ -25,7 +26,7 @@ export function withEnvFile(variables: NodeJS.ProcessEnv, args: readonly string[
     for (const [name, value] of parseAssignments(readTextFile(path), path)) own[name] ||= value;
     return own;
   } catch (error) {
-    throw new SettingsError(`-config-file: ${messageOf(error)}`);
+    throw new SettingsError(`-config-file: ${messageOf(error)}${unreadableFileAdvice(error)}`);
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { checkServerIdentity, createSecureContext } from 'node:tls';
 import { readPemFile } from '../../../shared/node/text-file.ts';
+import { unreadableFileAdvice } from '../../../shared/node/unreadable-file.ts';
 import { type GatewaySettings, SettingsError } from '../../settings.ts';
 
 /** A matching certificate and key, in PEM format. */
@@ -72,7 +73,9 @@ function readPem(path: string, source: string, label: string): string {
   try {
     text = readPemFile(path);
   } catch (error) {
-    throw new SettingsError(`${source} names a file that can't be read: ${messageOf(error)}.`);
+    throw new SettingsError(
+      `${source} names a file that can't be read: ${messageOf(error)}.${unreadableFileAdvice(error)}`,
+    );
   }
   if (!text.includes('-----BEGIN ') || !text.includes(label))
     throw new SettingsError(`${source} must name a PEM file with a ${label}; ${path} has none.`);
