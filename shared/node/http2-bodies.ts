@@ -17,6 +17,7 @@ const BACKLOG_BYTES = 10e6;
 /** The number of streams that send each body. Invariant: `unsentBytes` is the sum of its keys' lengths. */
 const senders = new Map<Uint8Array, number>();
 let unsentBytes = 0;
+let countedBytes = 0;
 const backlogs = new WeakMap<Http2Session, { bodies: number; bytes: number }>();
 
 /** Like `stream.end`. */
@@ -78,5 +79,8 @@ function countSender(body: Uint8Array, change: 1 | -1): void {
   else senders.set(body, after);
   if (before > 0 && after > 0) return;
   unsentBytes += change * body.length;
-  requestMemory.addToTotal(change * body.length);
+  // A burst is admitted before it has any bodies. Its excess must not get other connections refused.
+  const bytes = Math.min(unsentBytes, Math.floor(SHARE * requestMemory.limitBytes));
+  requestMemory.addToTotal(bytes - countedBytes);
+  countedBytes = bytes;
 }

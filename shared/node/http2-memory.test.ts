@@ -108,6 +108,15 @@ describe('large response bodies', () => {
     for (const request of requests) expect(VALUE.equals(await buffer(request))).toBe(true);
   });
 
+  test("one connection's burst leaves room for other clients", async () => {
+    const { open, usedBytes } = await setUp({ totalBytes: 88 * MIB });
+    const { request, stream } = await open();
+    endWithBody(stream, Buffer.alloc(90 * MIB));
+    expect([requestMemory.admitConnection(MIB), requestMemory.admitBlocking()]).toEqual([true, true]);
+    request.close(constants.NGHTTP2_CANCEL);
+    await eventually(() => usedBytes() === 0);
+  });
+
   test('beyond their share, only a connection with a backlog is refused, until it cancels', async () => {
     const { open } = await setUp();
     const { request, stream } = await open();
