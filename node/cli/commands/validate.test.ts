@@ -97,3 +97,15 @@ test('validate -strict accepts enabled script checks, and other warnings', async
     err: expect.stringMatching(/^enable_syslog.*\n$/),
   });
 });
+
+test('only validate -strict resolves the names of recursors', async () => {
+  const path = join(folder, 'recursors.json');
+  // The system's resolver refuses so long a label without a query.
+  const recursors = [`${'a'.repeat(64)}.invalid`];
+  writeFileSync(path, JSON.stringify({ bind_addr: '127.0.0.1', data_dir: folder, recursors }));
+  expect(await runCli(['validate', path])).toMatchObject({ code: 0 });
+  expect(await runCli(['validate', '-strict', path])).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('Invalid recursor address'),
+  });
+});

@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs';
 import { messageOf } from '../../../shared/errors.ts';
 import { mergeTrees } from '../../../shared/model/read-tree.ts';
+import { recursorAddresses } from '../../agent/dns/recursor-addresses.ts';
 import { buildConfig, type Config, realHostFacts, requireClusterPorts } from '../../config/config.ts';
 import { locationLines } from '../../config/config-error.ts';
 import { formatOf, readConfigPath } from '../../config/load.ts';
@@ -22,7 +23,7 @@ export const command = defineCommand({
     ),
     quiet: bool('Print nothing on success, except a warning about disabled script checks.'),
     strict: bool(
-      'Check the files as the whole configuration of an agent on this machine: disabled script checks and missing TLS files are errors.',
+      'Check the files as the whole configuration of an agent on this machine: disabled script checks, missing TLS files and unknown recursors are errors.',
     ),
   },
   async run({ flags, args, io }) {
@@ -34,6 +35,7 @@ export const command = defineCommand({
       const tree = sources.map((source) => source.tree).reduce(mergeTrees, {});
       const config = buildConfig({ tree, isDev: false, sources, warnings }, realHostFacts());
       const conditions = await runStartupChecks(config, flags.strict);
+      if (flags.strict && config.ports.dns > 0) await recursorAddresses(config.recursors);
       if (flags.quiet) {
         // A script that restarts the agent next would otherwise stop it without a hint.
         if (conditions.includes(SCRIPTS_DISABLED)) io.err(`${SCRIPTS_DISABLED}\n`);
