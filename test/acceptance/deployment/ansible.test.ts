@@ -316,6 +316,8 @@ describe.runIf(
     expect(await cliOn('gateway1', 'kv get kept')).toBe('yes');
 
     delete registry2.proconsul_agent_settings;
+    // The check before a repair must not need the files that the repair restores.
+    await machine('registry3').run('rm /etc/proconsul.d/agent.json');
     expect(await play()).toMatchObject({
       started: ['registry2', 'registry1', 'registry3', 'app1'],
       isSerial: true,

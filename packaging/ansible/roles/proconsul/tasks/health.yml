@@ -3,7 +3,7 @@
 - name: Wait until the server is healthy
   ansible.builtin.command:
     argv: "{{ proconsul_with_api + ['/usr/bin/proconsul', 'operator', 'autopilot', 'state', '-format=json'] }}"
-    stdin: "{{ proconsul_management_token }}"
+    stdin: "{{ proconsul_api_credentials }}"
   vars:
     proconsul_api_addresses: ["{{ proconsul_address }}"]
   when: proconsul_kind == 'server'

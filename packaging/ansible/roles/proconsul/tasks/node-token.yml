@@ -15,7 +15,7 @@
         argv: >-
           {{ proconsul_with_api + ['/usr/bin/proconsul', 'acl', 'token', 'create', '-format=json',
              '-description', 'agent ' ~ proconsul_node_name, '-node-identity', proconsul_node_name ~ ':' ~ proconsul_datacenter] }}
-        stdin: "{{ proconsul_management_token }}"
+        stdin: "{{ proconsul_api_credentials }}"
       delegate_to: "{{ proconsul_issuer }}"
       vars:
         # Prefers a server that this run has reached.

@@ -3,7 +3,7 @@
 - name: Wait until the server may stop
   ansible.builtin.command:
     argv: "{{ proconsul_with_api + [proconsul_next_executable, 'upgrade', 'check', proconsul_folder] }}"
-    stdin: "{{ proconsul_management_token }}"
+    stdin: "{{ proconsul_api_credentials }}"
   vars:
     # This server may be broken, whereas all others must be healthy. But their port may be closed to it.
     proconsul_api_addresses: "{{ (proconsul_server_addresses | reject('eq', proconsul_address) | list)[:1] + [proconsul_address] }}"

@@ -35,6 +35,7 @@ proconsul_folder: "{{ proconsul_server_config.files[0].path | default(proconsul_
 
 # Precedes a CLI command on a server, which then uses the first of proconsul_api_addresses that accepts a connection.
 # The token comes from standard input, because ps and sudo's log would show a task's environment.
+# So does the CA certificate, because the server may have lost its own.
 proconsul_with_api:
   - env
   - -i
@@ -42,17 +43,22 @@ proconsul_with_api:
   - -c
   - |
     read -r token
+    ca=$(mktemp) || exit
+    trap 'rm -f "$ca"' EXIT
+    cat >"$ca"
     for address in {{ proconsul_api_addresses | map('quote') | join(' ') }}; do
       timeout 5 bash -c ": </dev/tcp/$address/8501" 2>/dev/null || continue
       [[ $address != *:* ]] || address="[$address]"
-      export CONSUL_HTTP_ADDR="https://$address:8501" CONSUL_HTTP_TOKEN="$token"
-      export CONSUL_CACERT="$(dirname "$(realpath /etc/proconsul.d/agent.json)")/ca.pem"
-      exec "$@"
+      export CONSUL_HTTP_ADDR="https://$address:8501" CONSUL_HTTP_TOKEN="$token" CONSUL_CACERT="$ca"
+      "$@"
+      exit
     done
     echo "Cannot connect to $address port 8501." >&2
     exit 1
   - bash
-proconsul_management_token: "{{ lookup('file', proconsul_directory ~ '/management.token') }}"
+proconsul_api_credentials: |
+  {{ lookup('file', proconsul_directory ~ '/management.token') }}
+  {{ lookup('file', proconsul_directory ~ '/consul-agent-ca.pem') }}
 
 proconsul_client_identity:
   node_name: "{{ proconsul_node_name }}"
