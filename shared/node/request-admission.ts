@@ -77,7 +77,7 @@ export function reportMemoryRefusals(log: Logger, count: () => void): void {
     const nowMs = realEnv.clock.monotonicMs();
     if (nowMs - warnedMs < WARNING_INTERVAL_MS) return;
     warnedMs = nowMs;
-    log.warn('refusing requests at the memory limit; see docs/operate/security.md#memory-limits');
+    log.warn('refusing requests at the memory limit; see docs/operate/request-under-load.md#memory');
   };
 }
 
