@@ -70,9 +70,8 @@ describe.runIf(program !== undefined)('unescaped URLs', () => {
       await curl('PUT', 'agent/service/register', '-d', JSON.stringify({ Name: name, Address: '127.0.9.1' }));
       await curl('PATCH', `agent/service/${name}?add-tag=生产`, '-f');
       expect(JSON.parse(await curl('GET', `agent/service/${name}`)).Tags).toEqual(['生产']);
-      expect(await curl('GET', 'kv/生产', '-H', 'Connection: close')).toMatch(
-        /^400 .*percent-encode the URL/,
-      );
+      expect(await curl('PUT', 'kv/关闭', '-H', 'Connection: close')).toMatch(/^true/);
+      expect(await curl('GET', 'kv/生产', '--http1.0')).toMatch(/^400 .*percent-encode the URL/);
       expect(await curl('GET', 'kv/a', '-H', 'Bad Name: 1')).toBe('400 Bad Request');
       expect(await curl('GET', 'kv/a', '-H', 'Host:')).toBe(
         await curlAt(consulUrl)('GET', 'kv/a', '-H', 'Host:'),
