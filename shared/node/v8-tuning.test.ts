@@ -16,7 +16,7 @@ test('an unmeasured version gets no flag', () => {
 test.each([
   ['--max_semi_space_size=64', ['--semi-space-growth-factor']],
   ['--heap-growing-percent=10', ['--heap-growing-percent=50']],
-  ['--parallel-scavenge', ['--no-parallel-scavenge']],
+  ['--no-external-memory-accounted-in-global-limit', ['--external-memory-accounted-in-global-limit']],
   ['--max-old-space-size=400', []],
   ['--require=./semi-space.js', []],
 ])('%s disables only %j', (given, disabled) => {

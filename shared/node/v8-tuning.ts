@@ -41,8 +41,6 @@ const FLAGS: Readonly<Record<string, readonly number[]>> = {
   [EXTERNAL_FLAG]: [NODE_24, NODE_26],
   // Strings have more than four internal shapes, the default limit, so loops over their characters would be megamorphic.
   '--max-valid-polymorphic-map-count=10': [NODE_26],
-  // For a small young generation, waking helper threads costs more than they save.
-  '--no-parallel-scavenge': [NODE_26],
   // With the default threshold, optimizing rarely used functions competes with the first thousands of requests.
   '--invocation-count-for-turbofan=20000': [NODE_26],
 };
