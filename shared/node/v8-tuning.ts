@@ -60,6 +60,13 @@ export function tuneV8(program: 'agent' | 'gateway'): void {
       setFlagsFromString(flag);
 }
 
+let keepsFlags = false;
+
+/** For a process that stores its bytecode when it ends. V8 would reject it at the next start if a flag had changed. */
+export function keepDefaultFlags(): void {
+  keepsFlags = true;
+}
+
 /** For a command whose large data is live only briefly. */
 export function limitHeapGrowth(): void {
   if (wantedFlags().includes(OLD_GROWTH_FLAG)) setFlagsFromString(OLD_GROWTH_FLAG);
@@ -83,7 +90,7 @@ function readSwitch(): boolean | undefined {
 
 function wantedFlags(): string[] {
   const given = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(/[\s"]+/)];
-  return readSwitch() === false ? [] : flagsFor(process.versions.v8, given);
+  return keepsFlags || readSwitch() === false ? [] : flagsFor(process.versions.v8, given);
 }
 
 /** @param given the user's own flags. Each disables only the flag that it replaces */

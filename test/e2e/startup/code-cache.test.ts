@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { globSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { temporaryFolder } from '../agent-process.ts';
@@ -31,4 +31,18 @@ it('reuses bytecode only while both the bundle and the cache file are intact', (
     writeFileSync(file, damaged);
     expect(run()).toBe('two miss');
   }
+});
+
+it("a test server's second start accepts the bytecode of the first", () => {
+  const folder = temporaryFolder();
+  onTestFinished(folder.remove);
+  const script = "await (await (await import('proconsul/testing')).startServer()).close()";
+  const env = { ...process.env, NODE_COMPILE_CACHE: folder.path };
+  const savedAtMs = () => {
+    execFileSync(process.execPath, ['--input-type=module', '-e', script], { env });
+    return globSync(`${folder.path}/*/proconsul-*`).map((path) => statSync(path).mtimeMs);
+  };
+  const first = savedAtMs();
+  expect(first).toHaveLength(1);
+  expect(savedAtMs()).toEqual(first);
 });
