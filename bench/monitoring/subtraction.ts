@@ -24,6 +24,8 @@ interface Options extends WorkloadOptions {
 
 type Variant = Options & { readonly part?: Part | undefined };
 
+/** Beside the whole workload. All six at once saturate two cores. */
+const PARTS_AT_ONCE = 2;
 const COLUMNS = ['leader', 'followers', 'clients', 'front end', 'total', 'memory'];
 /** Keeps the variants' watches from expiring together, which would saturate the machine. Per 1,000 targets, and at most. */
 const STAGGER_MS = { each: 15_000, max: 40_000 };
@@ -34,12 +36,15 @@ export async function printSubtraction(
   parts: readonly Part[],
   options: Options,
 ): Promise<void> {
-  const [whole = [], ...others] = await measureTogether([
-    options,
-    ...parts.map((part) => ({ ...options, part })),
-  ]);
-  const costs = others.map((other) => whole.map((value, column) => value - (other[column] ?? 0)));
-  printTable(options, [product, ...parts.map((part) => `cost of ${part}`)], [whole, ...costs]);
+  for (let first = 0; first < parts.length; first += PARTS_AT_ONCE) {
+    const batch = parts.slice(first, first + PARTS_AT_ONCE);
+    const [whole = [], ...others] = await measureTogether([
+      options,
+      ...batch.map((part) => ({ ...options, part })),
+    ]);
+    const costs = others.map((other) => whole.map((value, column) => value - (other[column] ?? 0)));
+    printTable(options, [product, ...batch.map((part) => `cost of ${part}`)], [whole, ...costs]);
+  }
 }
 
 export async function printSteadyUsage(
@@ -107,6 +112,7 @@ async function steadyUsage(
       `  ${failures} failed requests, or an election, at ${cluster.frontEnd.url}`,
       ...discoverers.errors(),
     );
+    process.exitCode = 1;
     return COLUMNS.map(() => Number.NaN);
   }
   return [...used, mean(memoryMib)];

@@ -14,7 +14,7 @@
  * `--processes 0` gives the gateway one process per core.
  * `--steady` measures only the steady state, with all products at once, and allows both `--consul` and `--baseline`.
  * `--without` measures how much of the steady state's usage a part costs: tls, acls, settings,
- * second-prometheus, handshakes or watches. It may be repeated. A product's variants run at once, and take 1 GiB each.
+ * second-prometheus, handshakes or watches. It may be repeated. Two parts take five minutes per product.
  * PROCONSUL_PROMETHEUS names the Prometheus binary. Without HTTPS, each server opens one connection per target
  * (`ulimit -n`).
  *

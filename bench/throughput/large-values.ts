@@ -3,7 +3,7 @@
  * The client has the flow-control windows of Go's. Each cluster has one secured server.
  *
  * npm run bench -- large-values [--consul PROGRAM] [--baseline RELEASE] [--round-trip-ms 50] [--rounds 3]
- *   [--seconds 0.5]
+ *   [--seconds 1.5]
  */
 
 import { randomBytes } from 'node:crypto';
@@ -30,7 +30,7 @@ const flags = parseFlags({
   baseline: { type: 'string' },
   'round-trip-ms': { type: 'string', default: '50' },
   rounds: { type: 'string', default: '3' },
-  seconds: { type: 'string', default: '0.5' },
+  seconds: { type: 'string', default: '1.5' },
 });
 if (Number(flags.rounds) < 1 || Number(flags.seconds) === 0)
   exitWithUsageError('--rounds and --seconds must be positive');
@@ -41,6 +41,8 @@ await addCluster('Proconsul', {});
 if (flags.consul !== undefined) await addCluster('Consul', { consul: flags.consul });
 if (flags.baseline !== undefined)
   await addCluster(flags.baseline, { release: baselineBuild(flags.baseline) });
+// V8 has not optimized anything in the first round.
+for (const client of clients.values()) await measure(client);
 const results = await alternate(clients, Number(flags.rounds), measure);
 for (const part of ['agent', 'gateway'])
   printRounds(
