@@ -26,7 +26,7 @@ test('command lines and files keep their meaning', async () => {
   });
   expect(accepted.length).toBeGreaterThan(lines.length / 2);
   for (const { line, before } of accepted) {
-    // 0.8.0 published the spaces around this address, so nobody could connect to it.
+    // 0.8.0 published the spaces around this address, which made it unreachable.
     if (before.advertiseAddressWan.includes(' ')) continue;
     const { warnings: _, ...settings } = before;
     expect.soft(configOf(line), line.join(' ')).toMatchObject(settings);
