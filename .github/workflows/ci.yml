@@ -52,12 +52,12 @@ jobs:
           # The upgrade tests build earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
           init-shell: none
       # The pinned peers and the builds of earlier releases.
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: .cache
           key: peers-${{ needs.plan.outputs.tier }}-${{ matrix.suites }}-${{ hashFiles('.ci/run', 'test/releases.ts', 'test/acceptance/programs/spring/**', 'test/go-client/**/go.sum') }}
