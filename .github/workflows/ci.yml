@@ -60,7 +60,7 @@ jobs:
       - uses: actions/cache@v5
         with:
           path: .cache
-          key: peers-${{ needs.plan.outputs.tier }}-${{ matrix.suites }}-${{ hashFiles('.ci/run', 'test/releases.ts', 'test/acceptance/programs/spring/**', 'test/go-client/**/go.sum') }}
+          key: peers-${{ needs.plan.outputs.tier }}-${{ matrix.suites }}-${{ hashFiles('.ci/install', 'test/releases.ts', 'test/acceptance/programs/spring/**', 'test/go-client/**/go.sum') }}
           restore-keys: peers-${{ needs.plan.outputs.tier }}-${{ matrix.suites }}-
       # The other jobs use Debian's Consul 1.8.
       - name: Download Consul

@@ -137,7 +137,7 @@ test('a container that exits depends on no running one, which Podman cannot reso
 
 test('CI builds the Prometheus release that Compose runs', () => {
   const [, major, minor, patch] = /:v(\d)\.(\d+)\.(\d+)@/.exec(compose.services.prometheus.image);
-  expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toContain(
+  expect(readFileSync(join(ROOT, '.ci/install'), 'utf8')).toContain(
     ` v0.${major}${minor.padStart(2, '0')}.${patch} `,
   );
 });
