@@ -22,7 +22,7 @@ export function limitedToAssigned(find: FindOwner): FindOwner {
       isFloating
         ? node === found.assigned
         : encodeURIComponent(node.name.toWellFormed()).toLowerCase() === name;
-    const limited = { ...found, agents: found.agents.filter(isMeant), abandoned: [], isLimited: true };
+    const limited = { ...found, agents: found.agents.filter(isMeant), deadNodes: [], isLimited: true };
     if (isFloating || limited.agents.length > 0 || found.agents.length === 0) return limited;
     const subject = `floating ${query.kind} ${JSON.stringify(query.id)}`;
     const refusal = found.isIncomplete

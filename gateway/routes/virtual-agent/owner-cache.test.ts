@@ -23,8 +23,8 @@ function setUp() {
       return {
         agents: [cluster.owner],
         holders: [],
-        abandoned: [],
-        assignedAgentState: 'here',
+        deadNodes: [],
+        assignedAgentState: 'usable',
         assigned: cluster.owner,
       };
     },

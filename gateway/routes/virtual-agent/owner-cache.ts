@@ -38,7 +38,7 @@ export class OwnerCache {
     return owner?.node.isAlive && owner.deaths === owner.node.deaths ? owner : undefined;
   }
 
-  set(kind: OwnedKind, id: string, node: PoolNode, isFloating: boolean, isShared = false): void {
+  set(kind: OwnedKind, id: string, { node, isFloating, isShared }: Omit<CachedOwner, 'expiresMs'>): void {
     const expiresMs = this.#clock.monotonicMs() + MAX_AGE_MS;
     // Copies the ID, because a substring would retain its whole request.
     this.#owners[kind].set(structuredClone(id), {

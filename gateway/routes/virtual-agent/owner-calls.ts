@@ -73,12 +73,7 @@ export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamRe
     if (!request.kind.isRead && !call.isRelayable) await warnOfUnasked(router, call, found);
     return outcome;
   };
-  return retryOperation(
-    router,
-    request,
-    (_mayBeReplay, _isFirst, deadlineMs) => attempt(deadlineMs),
-    call.isRepeatable,
-  );
+  return retryOperation(router, request, ({ deadlineMs }) => attempt(deadlineMs), call.isRepeatable);
 }
 
 async function sendToCached(router: Router, call: OwnerCall): Promise<FirstTry> {
@@ -121,8 +116,9 @@ async function relayToAssigned(
   const response =
     assigned === first.relayedTo ? first.response : await deliverHeartbeat(router, assigned, call.request);
   if (response === undefined) throw reassignmentPending(call);
-  if (response.status === 200) router.owners.set(call.kind, call.id, assigned, true, holders.length > 1);
-  return response.status === 200 || assignedAgentState === 'away' ? response : undefined;
+  if (response.status === 200)
+    router.owners.set(call.kind, call.id, { node: assigned, isFloating: true, isShared: holders.length > 1 });
+  return response.status === 200 || assignedAgentState === 'unusable' ? response : undefined;
 }
 
 async function sendToFound(
@@ -133,13 +129,13 @@ async function sendToFound(
 ): Promise<UpstreamResponse> {
   const { dispatch, owners, sendKeyed } = router;
   const { kind, id, request } = call;
-  if (assignedAgentState === 'away') throw reassignmentPending(call);
+  if (assignedAgentState === 'unusable') throw reassignmentPending(call);
   const first = agents[0] ?? known ?? chooseOwner(router, id);
   if (first === undefined) return dispatch(request);
   const [node, response] = await sendToPermitted(sendKeyed, first, agents.slice(1), request);
   const isUnknown = await isUnknownId(response);
   if (agents.length > 0 && !isUnknown && response.status !== 403)
-    owners.set(kind, id, node, node === assigned, holders.length > 1);
+    owners.set(kind, id, { node, isFloating: node === assigned, isShared: holders.length > 1 });
   if (!isUnknown || isOtherCase || assignedAgentState === undefined) return response;
   // The assigned agent may not have learned of the placement yet. Resend once it has, but not with a used-up wait.
   if (request.kind.blocking || !(await agentHas(sendKeyed, node, kind, id, request)))

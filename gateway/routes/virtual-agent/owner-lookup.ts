@@ -60,15 +60,15 @@ export interface OwnerResult {
   /** Omits the instances that are known to be hidden from the caller. */
   readonly holders: readonly Holder[];
   /** Dead nodes that still have the ID in the catalog. */
-  readonly abandoned: readonly string[];
-  /** For a floating service, whether its assigned agent is usable ('here') or not ('away'). */
-  readonly assignedAgentState: 'here' | 'away' | undefined;
+  readonly deadNodes: readonly string[];
+  /** For a floating service, whether this gateway can use its assigned agent. Otherwise undefined. */
+  readonly assignedAgentState: 'usable' | 'unusable' | undefined;
   /** That agent, if the pool lists it. */
   readonly assigned?: PoolNode | undefined;
   /** The catalog ignores case and agents do not, so the assigned agent will never know this ID. */
   readonly isOtherCase?: boolean;
   /** A live agent outside the pool that has the ID, if it is neither floating nor in the pool. */
-  readonly outsider?: string | undefined;
+  readonly agentOutsidePool?: string | undefined;
   /** Whether the result came from the servers, which makes `assignedAgentState` reliable. */
   readonly knowsPlacements?: boolean;
   /** The ID is in use, but only by services that the caller may not read, let alone write. */
@@ -91,7 +91,7 @@ export interface OwnerResult {
 
 export type FindOwner = (query: OwnerQuery) => Promise<OwnerResult>;
 
-const NO_OWNER: OwnerResult = { agents: [], holders: [], abandoned: [], assignedAgentState: undefined };
+const NO_OWNER: OwnerResult = { agents: [], holders: [], deadNodes: [], assignedAgentState: undefined };
 /** How long to wait for a leader before falling back to a stale read. */
 const RETRY_FOR_MS = 2000;
 /** An outage that is detected meanwhile ends the wait sooner. */
@@ -186,12 +186,13 @@ function findOwnerViaServers(pool: NodePool, dispatch: Dispatch, nowMs: () => nu
       agents: [...(assigned === undefined ? [] : [assigned]), ...byRendezvous(id, others, nameOf)],
       holders: holdersIn(pool, names, holders),
       // A floating service's entry is removed by the leader or by its next registration.
-      abandoned: pool
+      deadNodes: pool
         .dead()
         .flatMap(({ name }) => (names.includes(name) && name !== assignedNode ? [name] : [])),
-      assignedAgentState: assignedNode === undefined ? undefined : assigned === undefined ? 'away' : 'here',
+      assignedAgentState:
+        assignedNode === undefined ? undefined : assigned === undefined ? 'unusable' : 'usable',
       assigned: assignedNode === undefined ? undefined : pool.byName(assignedNode),
-      outsider:
+      agentOutsidePool:
         assignedNode === undefined && !names.some((name) => pool.byName(name))
           ? names.find((name) => pool.excluded?.has(name.toLowerCase()))
           : undefined,

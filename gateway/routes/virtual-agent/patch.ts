@@ -26,7 +26,7 @@ export function patch(router: Router, call: IdCall): Promise<UpstreamResponse> {
     queryValue(splitTarget(request.target).query, 'move-checks') ?? '0',
   );
   const needs = (movesChecks && origin.parameters?.['move-checks']) || origin.level;
-  return retryOperation(router, request, async (_mayBeReplay, _isFirst, deadlineMs) => {
+  return retryOperation(router, request, async ({ deadlineMs }) => {
     const found = await router.find({
       kind,
       id,

@@ -14,7 +14,7 @@ import {
   type IdCall,
   ifUsable,
   type Router,
-  removeAbandoned,
+  removeFromDeadNodes,
   senderFor,
   sendToPermitted,
 } from './router.ts';
@@ -25,12 +25,12 @@ const withClaim = derivedHeaders((headers) => [...headers, CLAIM_HEADER, '1']);
  * Fails over if the request is not delivered. Entries with the same ID on dead agents are removed, because IDs are
  * unique within the virtual agent.
  *
- * @param Address a service's, or ''
+ * @param Address the service's address, or '' if it has none. Undefined for a check
  */
 export function register(router: Router, call: IdCall, Address?: string): Promise<UpstreamResponse> {
   const { dispatch, find, owners } = router;
   const { kind, id, request } = call;
-  return retryOperation(router, request, async (mayBeReplay, isFirst) => {
+  return retryOperation(router, request, async ({ isFirst, mayBeReplay }) => {
     const claimed = kind === 'service' && isFirst && !call.needs ? await claim(router, call) : undefined;
     if (claimed !== undefined) return claimed;
     const known = ifUsable(router, owners.get(kind, id)?.node);
@@ -44,9 +44,9 @@ export function register(router: Router, call: IdCall, Address?: string): Promis
     });
     const refusal = await guardSharedId(router, call, found);
     if (refusal !== undefined) return refusal;
-    const { agents, abandoned } = found;
+    const { agents, deadNodes } = found;
     // Only the leader moves a service: other gateways may reach its agent, and would move it back.
-    const isRelayed = found.assignedAgentState === 'away';
+    const isRelayed = found.assignedAgentState === 'unusable';
     const first = agents[0] ?? chooseSubstitute(router, call, found);
     if (first === undefined) return dispatch(request);
     const [node, response] = await sendToPermitted(
@@ -56,9 +56,9 @@ export function register(router: Router, call: IdCall, Address?: string): Promis
       isRelayed ? relayed(request, found.assigned) : request,
     );
     if (response.status !== 200) return response;
-    if (found.outsider !== undefined)
+    if (found.agentOutsidePool !== undefined)
       call.warn(
-        `This is a second instance: agent ${JSON.stringify(found.outsider)}, outside the gateway's pool, has the same ID.`,
+        `This is a second instance: agent ${JSON.stringify(found.agentOutsidePool)}, outside the gateway's pool, has the same ID.`,
       );
     // Proconsul's agents add this warning themselves. An update in place means its agent's address.
     if (found.unasked && agents.length === 0 && Address !== undefined)
@@ -66,9 +66,10 @@ export function register(router: Router, call: IdCall, Address?: string): Promis
     await warnOfUnasked(router, call, found);
     // A replayed registration stays with the agent of the first attempt.
     const isFloating = kind === 'service' && (agents.length === 0 || node === found.assigned);
-    if (!mayBeReplay && !isRelayed) owners.set(kind, id, node, isFloating, found.holders.length > 1);
+    const isShared = found.holders.length > 1;
+    if (!mayBeReplay && !isRelayed) owners.set(kind, id, { node, isFloating, isShared });
     // A failed cleanup does not fail the registration; the next registration retries it.
-    if (abandoned.length > 0) await removeAbandoned(router, call, abandoned).catch(() => undefined);
+    if (deadNodes.length > 0) await removeFromDeadNodes(router, call, deadNodes).catch(() => undefined);
     return response;
   });
 }
@@ -88,7 +89,7 @@ async function claim(router: Router, { id, request }: IdCall): Promise<UpstreamR
     node,
     sendKeyed(node, { ...request, headers: withClaim(request.headers) }),
   );
-  if (response.status === 200) owners.set('service', id, node, true);
+  if (response.status === 200) owners.set('service', id, { node, isFloating: true, isShared: false });
   // The owner may allow what this agent denies.
   return response.status === CLAIM_REFUSED.status || response.status === 403 ? undefined : response;
 }

@@ -13,7 +13,7 @@ import {
   lookupFailure,
   type Router,
   reassignmentPending,
-  removeAbandoned,
+  removeFromDeadNodes,
   senderFor,
   serviceOfCheck,
 } from './router.ts';
@@ -25,7 +25,7 @@ import {
 export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> {
   const { dispatch, find, owners, width } = router;
   const { kind, id, request } = call;
-  return retryOperation(router, request, async (_mayBeReplay, _isFirst, deadlineMs) => {
+  return retryOperation(router, request, async ({ deadlineMs }) => {
     const found = await find({
       kind,
       id,
@@ -42,7 +42,7 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
       return textResponse(404, unknownNomadId(kind, id).message);
     const refusal = await guardSharedId(router, call, found);
     if (refusal !== undefined) return refusal;
-    if (kind === 'check' && assignedAgentState === 'away') throw reassignmentPending(call);
+    if (kind === 'check' && assignedAgentState === 'unusable') throw reassignmentPending(call);
     const other =
       found.agents.length === 0 ? (found.denying ?? chooseSubstitute(router, call, found)) : undefined;
     const nodes = other === undefined ? found.agents : [other];
@@ -51,12 +51,12 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
     // The assigned agent may not have learned of the placement yet.
     if (
       kind === 'check' &&
-      assignedAgentState === 'here' &&
+      assignedAgentState === 'usable' &&
       !found.isOtherCase &&
       responses[0]?.status === 404
     )
       throw reassignmentPending(call);
-    const removed = await removeAbandoned(router, call, found.abandoned);
+    const removed = await removeFromDeadNodes(router, call, found.deadNodes);
     owners.delete(kind, id);
     if (found.unasked && other !== undefined && other !== found.denying) call.warn(ONLY_LISTED);
     await warnOfUnasked(router, call, found);

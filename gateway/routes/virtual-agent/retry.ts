@@ -12,20 +12,27 @@ export interface OperationRetryOptions extends Env {
   readonly retryDeadlineMs: number;
 }
 
+interface RetryState {
+  readonly isFirst: boolean;
+  /** An earlier attempt may have been applied. */
+  readonly mayBeReplay: boolean;
+  /** The monotonic time at which retries end. */
+  readonly deadlineMs: number;
+}
+
 const BACKOFF: Backoff = { initialMs: 100, maxMs: 800, jitter: [0.5, 1.5] };
 
 /**
  * Retries if the attempt was definitely not applied, or if the request is idempotent or has an idempotency
  * key.
  *
- * @param attempt receives whether an earlier attempt may have been applied, whether this is the first, and the deadline
  * @param isRepeatable a second application of the write changes nothing
  * @returns the last attempt's outcome, which `withTruthfulOutcome` corrects if an earlier one may have been applied
  */
 export async function retryOperation(
   { clock, random, retryDeadlineMs }: OperationRetryOptions,
   request: PoolRequest,
-  attempt: (mayBeReplay: boolean, isFirst: boolean, deadlineMs: number) => Promise<UpstreamResponse>,
+  attempt: (state: RetryState) => Promise<UpstreamResponse>,
   isRepeatable = false,
 ): Promise<UpstreamResponse> {
   let deadlineMs = clock.monotonicMs() + retryDeadlineMs;
@@ -34,7 +41,7 @@ export async function retryOperation(
   let mayBeReplay = false;
   for (let retries = 0; ; retries++) {
     const startMs = clock.monotonicMs();
-    const outcome = attempt(mayBeReplay, retries === 0, deadlineMs);
+    const outcome = attempt({ isFirst: retries === 0, mayBeReplay, deadlineMs });
     try {
       const response = await outcome;
       if (request.kind.isRead || !isFailure(response)) return response;

@@ -145,7 +145,7 @@ export async function sendToPermitted(
 }
 
 /** Removes the ID's catalog entries from dead nodes. */
-export function removeAbandoned(
+export function removeFromDeadNodes(
   { dispatch, width }: Router,
   { kind, id, request }: IdCall,
   nodes: readonly string[],
@@ -159,8 +159,8 @@ export function removeAbandoned(
 /** The response if the lookup was denied, or could not tell whether the ID exists. Warns of an ID outside the pool. */
 export function lookupFailure(call: IdCall, found: OwnerResult): UpstreamResponse | undefined {
   if (found.isForbidden) return found.refusal ?? FORBIDDEN;
-  if (found.outsider !== undefined && found.agents.length === 0)
-    call.warn(`Agent ${JSON.stringify(found.outsider)}, outside the gateway's pool, has this ID.`);
+  if (found.agentOutsidePool !== undefined && found.agents.length === 0)
+    call.warn(`Agent ${JSON.stringify(found.agentOutsidePool)}, outside the gateway's pool, has this ID.`);
   return found.isIncomplete && found.agents.length === 0 ? lookupFailed(call, found) : undefined;
 }
 
