@@ -22,22 +22,40 @@ export interface LeaderRouteOptions {
   readonly onConfirmed: (address: string, isProbed: boolean) => void;
 }
 
-/** A request that takes longer casts doubt on its server. The other servers are probed after the same time again. */
+// The timers of a search. One round, in a cluster too small for `backlogMs` to stretch it:
+//
+//   0            probe through the current server
+//   SLOW_MS      probe through the standby
+//   2 * SLOW_MS  probe through the other servers
+//   ROUND_MS     give up, and start the next round after ROUND_PAUSE_MS
+//
+// If the watch starts the search, the current server gets no head start, so the first round's other probes are
+// SLOW_MS earlier.
+
+/** A request that takes longer starts a search. Also the delay between the probes of a round. */
 export const SLOW_MS = 500;
 /** A slower probe may have waited for an election, and then does not show that its server is the better one. */
 const QUICK_PROBE_MS = 1000;
 /** The current server is kept if it responds this soon after another. */
 const GRACE_MS = 100;
+/** Must exceed `2 * SLOW_MS + QUICK_PROBE_MS + GRACE_MS`, or a round could end before its last quick probe counts. */
 const ROUND_MS = 3000;
 const ROUND_PAUSE_MS = 250;
-/** How long requests wait to learn whether a newly chosen server has a leader. */
+/**
+ * How long requests wait to learn whether a newly chosen server has a leader. Exceeds `SLOW_MS + GRACE_MS`, so that
+ * if it has none, the watch's search can find any other server first.
+ */
 const CONFIRMATION_MS = 1000;
+
+// The timers of the watch. Its query returns as soon as the leader is lost, so a long wait does not delay a search.
+
 const WATCH_WAIT_MS = 60_000;
-/** The minimum interval between the watch's requests. */
+/** The minimum interval between the watch's requests, which paces those that fail or return at once. */
 const WATCH_INTERVAL_MS = 1000;
 
-/** An agent with this many writes in one period uses the leader. Few agents reach this rate. */
+/** An agent with this many writes in `WRITE_PERIOD_MS` uses the leader. Few agents reach this rate. */
 export const BUSY_WRITES = 100;
+/** Independent of the other timers. */
 const WRITE_PERIOD_MS = 5000;
 
 const ANONYMOUS = { datacenter: '', token: '' } as const;
