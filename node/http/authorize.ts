@@ -15,7 +15,7 @@ type Item<Id extends WithPart<'shows'>> = Parameters<(typeof HTTP_PERMISSIONS)[I
  * Checks permissions, synchronously if the token needs no lookup. @throws ConsulError 403, possibly as a
  * rejection
  */
-export function require(
+export function requirePermissions(
   request: HttpRequest,
   required: readonly RequiredPermission[],
 ): Promise<void> | undefined {
@@ -33,7 +33,7 @@ export async function permit<Id extends WithPart<'about'>>(
 ): Promise<void> {
   const { about } = HTTP_PERMISSIONS[id];
   // The signature guarantees that `subject` matches this operation.
-  await require(request, about(subject as never, request.context.config.nodeName));
+  await requirePermissions(request, about(subject as never, request.context.config.nodeName));
 }
 
 /**

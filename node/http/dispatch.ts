@@ -14,7 +14,7 @@ import { traced } from '../lib/telemetry.ts';
 import { ChunkedBody } from '../rpc/chunked-body.ts';
 import { type AccessRules, accessRules } from './access.ts';
 import { beginAudit } from './audit.ts';
-import { require } from './authorize.ts';
+import { requirePermissions } from './authorize.ts';
 import { SHUTTING_DOWN } from './blocking-query-tracker.ts';
 import { countLookup } from './lookups.ts';
 import type { Incoming, Outgoing } from './message.ts';
@@ -300,7 +300,7 @@ function handle(
   request.refusePartition();
   if (request.rawQuery !== '') rejectUnsupportedParameters(request, match);
   const needs = match.needs.get(method);
-  const authorized = needs && require(request, needs(request.context.config.nodeName));
+  const authorized = needs && requirePermissions(request, needs(request.context.config.nodeName));
   return authorized === undefined ? handler(request) : authorized.then(() => handler(request));
 }
 
