@@ -108,11 +108,6 @@ export class Swim {
     return this.#context.nodes.get(name)?.state === 'suspect';
   }
 
-  /** Up to `count` random live nodes other than this one. */
-  randomAlive(count: number): NodeSnapshot[] {
-    return this.#pickAlive(count).map(snapshotOf);
-  }
-
   /** The node table in push/pull format. */
   table(): PushNodeState[] {
     return Array.from(this.#context.nodes.all(), (node) => ({
