@@ -14,7 +14,9 @@ test.each(['', 'job'])('keeps the address column of instances with the owner %j'
   expect(plan).toMatchObject({ steps: [{ name: 'x-web2' }], unchanged: 1 });
   expect(layouts[0].sections[0].columns).toMatchObject([{ field: 'address' }, { field: 'ignore' }]);
   expect(warnings).toContain('hosts.csv: column 1 stays the address, as registered');
-  expect(preview({ '1:2': 'address' }).plan.steps).toMatchObject([
+  // A column's key is HEADER_ROW:COLUMN, both counted from 1.
+  const privateIpColumn = '1:2';
+  expect(preview({ [privateIpColumn]: 'address' }).plan.steps).toMatchObject([
     { name: 'x-10.0.0.1' },
     { name: 'x-10.0.0.2' },
   ]);
