@@ -6,7 +6,7 @@ import { TestCluster } from '../testing/test-cluster.ts';
 const cluster = new TestCluster();
 afterEach(() => cluster.stop());
 
-// An unhandled rejection would terminate the process, and fails this test run.
+// No assertion covers the unhandled rejection: Vitest fails the run if there is one.
 test('a denial from another datacenter reaches the caller without an unhandled rejection', async () => {
   const acl = { ...DEFAULT_CONFIG.acl, enabled: true, defaultPolicy: 'deny' as const };
   const settings = { bootstrap: true, datacenter: 'dc2', primaryDatacenter: 'dc1', acl };
