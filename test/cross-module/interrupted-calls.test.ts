@@ -3,13 +3,13 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { textResponse } from '../gateway/http/message.ts';
-import { mayHaveApplied, unwrappedError, verdictOf } from '../gateway/upstream/retry-rules.ts';
-import { ConnectionPool } from '../node/rpc/connection-pool.ts';
-import { requestOf } from '../node/rpc/messages.ts';
-import { REROUTED } from '../node/rpc/pending-calls.ts';
-import { realEnv } from '../shared/env.ts';
-import { Connection } from '../shared/wire/connection.ts';
+import { textResponse } from '../../gateway/http/message.ts';
+import { mayHaveApplied, unwrappedError, verdictOf } from '../../gateway/upstream/retry-rules.ts';
+import { ConnectionPool } from '../../node/rpc/connection-pool.ts';
+import { requestOf } from '../../node/rpc/messages.ts';
+import { REROUTED } from '../../node/rpc/pending-calls.ts';
+import { realEnv } from '../../shared/env.ts';
+import { Connection } from '../../shared/wire/connection.ts';
 
 test('a gateway retries a keyed write that an agent took off a slow server, and no other write', async () => {
   const failure = {

@@ -2,10 +2,10 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
-import { applyMove } from '../node/agent/identity/move.ts';
-import { runCli } from '../node/cli/testing/run-cli.ts';
-import { createNodeDisk } from '../node/raft/wal/node-disk.ts';
-import { silentLogger } from '../shared/log.ts';
+import { applyMove } from '../../node/agent/identity/move.ts';
+import { runCli } from '../../node/cli/testing/run-cli.ts';
+import { createNodeDisk } from '../../node/raft/wal/node-disk.ts';
+import { silentLogger } from '../../shared/log.ts';
 
 const ID = 'a'.repeat(16);
 const FORK = `${ID}.1.7`;

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { runtimeProblem } from '../packaging/check-runtime.ts';
+import { runtimeProblem } from './check-runtime.ts';
 
 const RELEASES = ['27.1.0', '26.15.1', '26.10.0', '26.9.0'];
 

@@ -4,15 +4,15 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { lockDataDir } from '../node/agent/data-dir-lock.ts';
-import { appendCommands, SERVERS, writeServerData } from '../node/agent/testing/data-dir.ts';
-import { runCli } from '../node/cli/testing/run-cli.ts';
-import { openStorage } from '../node/raft/driver/open.ts';
-import { encodeCommand } from '../node/server/commands/commands.ts';
-import { createStateMachine } from '../node/server/writes/fsm.ts';
-import { Store } from '../node/state/store.ts';
-import { realEnv } from '../shared/env.ts';
-import { silentLogger } from '../shared/log.ts';
+import { lockDataDir } from '../../node/agent/data-dir-lock.ts';
+import { appendCommands, SERVERS, writeServerData } from '../../node/agent/testing/data-dir.ts';
+import { runCli } from '../../node/cli/testing/run-cli.ts';
+import { openStorage } from '../../node/raft/driver/open.ts';
+import { encodeCommand } from '../../node/server/commands/commands.ts';
+import { createStateMachine } from '../../node/server/writes/fsm.ts';
+import { Store } from '../../node/state/store.ts';
+import { realEnv } from '../../shared/env.ts';
+import { silentLogger } from '../../shared/log.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'proconsul-drop-'));
 let dataDir: string;
