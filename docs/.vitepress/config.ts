@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { type DefaultTheme, defineConfig, type MarkdownRenderer, type Plugin } from 'vitepress';
 import { githubSlug, sourceLinks } from './links.ts';
+import { miniSearch } from './search.ts';
 
 const base = process.env.DOCS_BASE ?? '/';
 const sources = sourceLinks(base, process.env.DOCS_SOURCE_URL);
@@ -15,7 +16,7 @@ export default defineConfig({
   themeConfig: {
     sidebar: sidebarOf(readFileSync(new URL('../README.md', import.meta.url), 'utf8')),
     outline: [2, 3],
-    search: { provider: 'local', options: { detailedView: true } },
+    search: { provider: 'local', options: { detailedView: true, miniSearch } },
   },
   markdown: {
     anchor: { slugify: githubSlug },
