@@ -13,7 +13,9 @@ const files = execFileSync('git', ['ls-files', '-z', '--cached', '--others', '--
   encoding: 'utf8',
 })
   .split('\0')
-  .filter((path) => /\.(test|spec)\.[cm]?[jt]sx?$/.test(path) && existsSync(path));
+  .filter((path) => /\.(test|spec)\.[cm]?[jt]sx?$/.test(path) && existsSync(path))
+  // The manual's site is a separate package, whose build runs its tests.
+  .filter((path) => !path.startsWith('docs/.vitepress/'));
 const all = filesOf('all');
 for (const file of files) {
   const count = all.filter((each) => each === file).length;
