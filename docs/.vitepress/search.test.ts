@@ -63,7 +63,7 @@ const { default: serialized } = await import(pathToFileURL(indexFile).href);
 const index = MiniSearch.loadJSON(serialized, { searchOptions, ...options });
 
 for (const [query, pages] of Object.entries(QUERIES))
-  test(`"${query}" finds ${pages.join(' or ')}`, () => {
+  await test(`"${query}" finds ${pages.join(' or ')}`, () => {
     const found = index
       .search(query)
       .slice(0, 3)
