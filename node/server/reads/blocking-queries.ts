@@ -48,9 +48,17 @@ const JITTER_FRACTION = 16;
 const BATCH_MS = 250;
 const MIN_BATCHES = 8;
 
+interface Batch {
+  readonly timer: Timer;
+  readonly ends: Set<() => void>;
+}
+
+/** Invariant: `#batches` holds no empty batch. */
 export class BlockingQueries {
   readonly #env: Env;
   readonly #limit: number;
+  /** The long waits, by the monotonic time at which they end. */
+  readonly #batches = new Map<number, Batch>();
   #count = 0;
 
   constructor(env: Env, limit: number) {
@@ -79,7 +87,7 @@ export class BlockingQueries {
         resolve,
         reject,
       };
-      waiter.timer = this.#env.clock.setTimer(jittered(waitMs, this.#env), () => callbacks.timedOut(waiter));
+      waiter.timer = this.#afterWait(waitMs, () => callbacks.timedOut(waiter));
       this.#count++;
       requestMemory.addWaits(1);
       waiters.add(waiter);
@@ -98,12 +106,34 @@ export class BlockingQueries {
     waiter.permissionChange?.remove(waiter.onAbort);
     return true;
   }
-}
 
-function jittered(waitMs: number, { clock, random }: Env): number {
-  const maxJitterMs = waitMs / JITTER_FRACTION;
-  if (maxJitterMs < MIN_BATCHES * BATCH_MS) return waitMs + random.next() * maxJitterMs;
-  const nowMs = clock.monotonicMs();
-  const endMs = nowMs + waitMs + random.next() * (maxJitterMs - BATCH_MS);
-  return Math.ceil(endMs / BATCH_MS) * BATCH_MS - nowMs;
+  /** Calls `end` after the wait and its jitter. The timer must be cancelled even if it has fired. */
+  #afterWait(waitMs: number, end: () => void): Timer {
+    const { clock, random } = this.#env;
+    const maxJitterMs = waitMs / JITTER_FRACTION;
+    if (maxJitterMs < MIN_BATCHES * BATCH_MS)
+      return clock.setTimer(waitMs + random.next() * maxJitterMs, end);
+    const earliestMs = clock.monotonicMs() + waitMs + random.next() * (maxJitterMs - BATCH_MS);
+    const endMs = Math.ceil(earliestMs / BATCH_MS) * BATCH_MS;
+    const { ends, timer } = this.#batches.get(endMs) ?? this.#openBatch(endMs);
+    ends.add(end);
+    return {
+      cancel: () => {
+        if (!ends.delete(end) || ends.size > 0) return;
+        timer.cancel();
+        this.#batches.delete(endMs);
+      },
+    };
+  }
+
+  #openBatch(endMs: number): Batch {
+    const { clock } = this.#env;
+    const ends = new Set<() => void>();
+    const timer = clock.setTimer(endMs - clock.monotonicMs(), () => {
+      for (const end of ends) end();
+    });
+    const batch = { ends, timer };
+    this.#batches.set(endMs, batch);
+    return batch;
+  }
 }
