@@ -6,7 +6,7 @@ import type { Clock } from '../../shared/env.ts';
 import { loadTls } from '../../shared/node/builtin-tls.ts';
 import { admitTls, countTls } from '../../shared/node/connection-memory.ts';
 import { ConnectionQueue } from '../../shared/node/connection-queue.ts';
-import { onFirstBytes, parkSocket } from '../../shared/node/parked-socket.ts';
+import { parkSocket } from '../../shared/node/parked-socket.ts';
 import type { HandshakeQueue } from './handshake-queue.ts';
 import { isServiceCertificate } from './spiffe.ts';
 
@@ -54,15 +54,20 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
     return tlsServer;
   };
   return (socket) => {
-    onFirstBytes(socket, clock, handshakeTimeoutMs, (first) => {
+    parkSocket(socket, clock, handshakeTimeoutMs, (unpark, first) => {
       const options = first[0] === HANDSHAKE ? listening.options() : undefined;
-      if (options === undefined) return onPlain(socket);
-      const start = () => {
+      if (options === undefined) {
+        if (unpark()) onPlain(socket);
+        return;
+      }
+      const start = (): boolean => {
+        if (!unpark()) return false;
         if (!listening.mayRefuse) countTls(socket);
-        else if (!admitTls(socket)) return;
+        else if (!admitTls(socket)) return true;
         serverFor(options).emit('connection', socket);
+        return true;
       };
-      if (queue === undefined) connections.addTls(socket, start);
+      if (queue === undefined) connections.addTls(socket.remoteAddress ?? '', start);
       else waitInQueue(socket, queue, start);
     });
   };
@@ -70,9 +75,8 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
 
 function waitInQueue(socket: Socket, queue: HandshakeQueue, start: () => void): void {
   const key = keyOf(socket);
-  const unpark = parkSocket(socket);
   socket.on('close', () => queue.remove(key));
-  queue.add(key, () => unpark() && start());
+  queue.add(key, start);
 }
 
 /** Equal for a TCP socket and the TLS socket that wraps it. */

@@ -7,6 +7,7 @@ import { realEnv } from '../env.ts';
 import { eventually, turns } from '../testing/eventually.ts';
 import { ConnectionQueue } from './connection-queue.ts';
 import { createFastPath } from './http1/fast-path.ts';
+import { parkSocket } from './parked-socket.ts';
 
 test.runIf(process.platform === 'linux')("a new connection passes another address's burst", async () => {
   // The clients run on this thread too, and their CPU time would end the queue's yielding.
@@ -67,8 +68,12 @@ test('handshakes take turns by address, then by oldest and newest, without those
   const queue = new ConnectionQueue();
   const started = [];
   for (const name of ['a1', 'a2', 'a3', 'a4', 'b1', 'gone']) {
-    const socket = Object.assign(new PassThrough(), { remoteAddress: name[0] });
-    queue.addTls(socket, () => started.push(name));
+    const socket = new PassThrough();
+    parkSocket(socket, realEnv.clock, 10_000, (unpark) =>
+      queue.addTls(name[0], () => unpark() && started.push(name) > 0),
+    );
+    socket.write('hello');
+    await new Promise(process.nextTick);
     if (name === 'gone') socket.destroy();
   }
   await turns(4);

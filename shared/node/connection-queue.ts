@@ -3,9 +3,7 @@
  * far less than starting it, so accepting goes first, and the storm waits here instead of in the kernel.
  */
 
-import type { Socket } from 'node:net';
 import { watchAcceptedConnections } from '../async/accepted-connections.ts';
-import { parkSocket } from './parked-socket.ts';
 
 /** More than the one connection that a turn accepts, so that the queue also drains if turns are long. */
 const STARTS_PER_TURN = 2;
@@ -57,19 +55,10 @@ export class ConnectionQueue {
     else this.#enqueue(address, start, 'in order');
   }
 
-  /**
-   * Calls `startHandshake` with the received bytes unread, unless the client disconnects first. Clients behind a load
-   * balancer share an address, so its oldest and newest connections take turns.
-   */
-  addTls(socket: Socket, startHandshake: () => void): void {
-    const unpark = parkSocket(socket);
-    const start = (): boolean => {
-      const isOpen = unpark();
-      if (isOpen) startHandshake();
-      return isOpen;
-    };
+  /** Clients behind a load balancer share an address, so its oldest and newest connections take turns. */
+  addTls(address: string, start: Start): void {
     this.#schedule();
-    this.#enqueue(socket.remoteAddress ?? '', start, 'oldest');
+    this.#enqueue(address, start, 'oldest');
   }
 
   #enqueue(key: string, start: Start, next: Address['next']): void {
