@@ -22,11 +22,18 @@ export const SUPPORTED_LEVEL: ProtocolLevel = 8;
 /** The level of an agent with this version. A version that is no release number counts as the current one. */
 export function levelOfRelease(version: string): ProtocolLevel {
   if (version === '') return BASE_LEVEL;
-  if (!/^\d+\.\d+\./.test(version)) return SUPPORTED_LEVEL;
-  const reached = Object.values(FIRST_RELEASE).filter(
-    (first) => first.localeCompare(version, 'en', { numeric: true }) <= 0,
-  );
+  const rank = rankOf(version);
+  if (Number.isNaN(rank)) return SUPPORTED_LEVEL;
+  const reached = FIRST_RANKS.filter((first) => first <= rank);
   return Math.max(BASE_LEVEL, BASE_LEVEL + reached.length - 1) as ProtocolLevel;
+}
+
+const FIRST_RANKS = Object.values(FIRST_RELEASE).map(rankOf);
+
+/** Orders releases by major and minor version, because a patch adds no level. NaN for other text. */
+function rankOf(version: string): number {
+  const [, major, minor] = /^(\d+)\.(\d+)\./.exec(version) ?? [];
+  return Number(major) * 1e6 + Number(minor);
 }
 
 /** Identifies a level error by its text, because 0.2.0 agents relay only the error codes that they know. */
