@@ -8,14 +8,14 @@ import { join } from 'node:path';
  * @returns the contents of each `sh` or `cron` code block
  */
 export function documentedCommands(page: string, title?: string): string[] {
-  const text = documentedPage(page);
-  const part = title === undefined ? text : text.split(/^## /m).find((each) => each.startsWith(`${title}\n`));
-  return [...(part ?? '').matchAll(/^ *```(?:sh|cron)\n(.*?)^ *```/gms)].map(([, commands = '']) => commands);
+  return [...sectionOf(page, title).matchAll(/^ *```(?:sh|cron)\n(.*?)^ *```/gms)].map(
+    ([, commands = '']) => commands,
+  );
 }
 
-/** Each `sh` code block of a page, with the contents of the `text` block that directly follows it, or ''. */
-export function documentedExamples(page: string): { commands: string; output: string }[] {
-  return [...documentedPage(page).matchAll(/^```sh\n(.*?)^```\n(?:\n```text\n(.*?)^```)?/gms)].map(
+/** Each `sh` code block of a page or section, with the contents of the `text` block that directly follows it, or ''. */
+export function documentedExamples(page: string, title?: string): { commands: string; output: string }[] {
+  return [...sectionOf(page, title).matchAll(/^```sh\n(.*?)^```\n(?:\n```text\n(.*?)^```)?/gms)].map(
     ([, commands = '', output = '']) => ({ commands, output }),
   );
 }
@@ -34,4 +34,11 @@ export function patternOf(output: string): RegExp {
     (mark) => `\\x${mark.charCodeAt(0).toString(16)}`,
   );
   return new RegExp(`^${escaped.replaceAll('…', '.*')}$`);
+}
+
+function sectionOf(page: string, title: string | undefined): string {
+  const text = documentedPage(page);
+  return title === undefined
+    ? text
+    : (text.split(/^## /m).find((each) => each.startsWith(`${title}\n`)) ?? '');
 }

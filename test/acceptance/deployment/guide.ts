@@ -12,14 +12,17 @@ const PAGES = [
   'operate/monitoring.md',
   'operate/backups.md',
 ];
-/** These need a second machine, so compose-steps.ts runs them. */
-const OPTIONAL = documentedCommands('start/tokens-and-tls.md', 'Other machines');
+/** These need an exporter or a second machine, so compose-steps.ts runs them. */
+const OPTIONAL = [
+  ...documentedCommands('guides/prometheus.md', 'Scrape your own machine'),
+  ...documentedCommands('start/tokens-and-tls.md', 'Other machines'),
+];
 /** A block that only observes the cluster, which a reader repeats until the last change has taken effect. */
 const OBSERVATION = /^(?!.* -X )(curl|dig|proconsul (members|doctor|history))\b/s;
 
 export const END_OF_EXAMPLE = '-- end of example --';
 
-export const EXAMPLES = PAGES.flatMap(documentedExamples).filter(
+export const EXAMPLES = PAGES.flatMap((page) => documentedExamples(page)).filter(
   ({ commands }) => !OPTIONAL.includes(commands),
 );
 

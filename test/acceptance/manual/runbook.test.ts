@@ -12,7 +12,12 @@ import { eventually } from '../../../shared/testing/eventually.ts';
 import { Network, serverAddress } from '../../chaos/network.ts';
 import { doctorRule } from '../../doctor-rule/processes.ts';
 import { temporaryFolder } from '../../e2e/agent-process.ts';
-import { documentedCommands } from '../../e2e/documented-commands.ts';
+import {
+  documentedCommands,
+  documentedExamples,
+  patternOf,
+  withoutSpace,
+} from '../../e2e/documented-commands.ts';
 import { canUseNamespaces, findPrometheus } from '../../e2e/tools.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
@@ -20,7 +25,7 @@ const SERVERS = ['server1', 'server2', 'server3'];
 const prometheus = findPrometheus();
 
 // The second block needs systemd and is covered by packages.test.ts.
-const [init = '', , verifyCommands = ''] = documentedCommands('operate/operations.md', 'Day one');
+const [{ commands: init }, , verify] = documentedExamples('operate/operations.md', 'Day one');
 const [monitoring = ''] = documentedCommands('operate/operations.md', 'Connecting Prometheus');
 
 describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', () => {
@@ -133,10 +138,13 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
 
   test('initial setup yields three servers and no doctor findings', async () => {
     const looked = await eventually(async () => {
-      const { output } = await shell(verifyCommands);
+      const { output } = await shell(verify.commands);
       return (output.match(/ (?:leader|follower) +true /g)?.length === 3 && output) || undefined;
     }, 'three voters');
-    for (const name of SERVERS) expect(looked).toContain(name);
+    // The servers are listed in any order.
+    const [header, ...rest] = looked.split('\n');
+    const sorted = [header, ...rest.splice(0, SERVERS.length).sort(), ...rest].join('');
+    expect(withoutSpace(sorted)).toMatch(patternOf(localize(verify.output)));
     await eventually(async () => (await findings()).length === 0, 'nothing to do');
   });
 
@@ -157,6 +165,7 @@ describe.runIf(canUseNamespaces() && prometheus !== undefined)('the runbook', ()
     // The shell creates the file before the token is written.
     const token = join(out, 'monitoring.token');
     await eventually(() => existsSync(token) && statSync(token).size > 0, 'the token');
+    expect(statSync(token).mode & 0o777).toBe(0o600);
     for (const counter of ['audit_dropped', 'snapshot_agent_save_count', 'floating_moves{reason="drain"}'])
       await eventually(
         async () => (await instancesOf(`consul_${counter} == 0`)).length === 3,
