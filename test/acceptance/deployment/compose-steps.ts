@@ -5,6 +5,8 @@ import { documentedCommands } from '../../e2e/documented-commands.ts';
 import { RELEASES } from '../../releases.ts';
 
 const [start] = documentedCommands('start/compose.md', 'Starting');
+const [connect] = documentedCommands('start/compose.md', 'Connecting');
+const [ownExporter] = documentedCommands('guides/prometheus.md', 'Scrape your own machine');
 const [prometheusToken] = documentedCommands('guides/prometheus.md', 'Connect your own Prometheus');
 const section = (title: string) => documentedCommands('start/tokens-and-tls.md', title);
 const [tokens] = section('Ready-made tokens');
@@ -23,7 +25,8 @@ const register = `curl -f -X PUT http://127.0.0.1:8500/v1/agent/service/register
   "ID": "front-1", "Name": "front", "Tags": ["metrics"], "Address": "gateway", "Port": 8500,
   "Check": {"HTTP": "http://gateway:8500/v1/status/leader", "Interval": "2s"}}'`;
 
-const [readmeUp, ...readmeSteps] = documentedCommands('../README.md', 'Register and discover services');
+const [readmeUp] = documentedCommands('../README.md', 'Three ways to run it');
+const [lookUp, deregister, benchmark] = documentedCommands('../README.md', 'Register and discover services');
 
 export { down as DOWN, scrape as OTHER_PROMETHEUS };
 
@@ -51,14 +54,22 @@ sign_in() { export CONSUL_HTTP_TOKEN=$(docker compose exec -T server1 cat /consu
 destroy() { docker compose --profile '*' kill; ${down} -v; }
 `;
 
-/** Runs without the `curl` function, which would supply a token that the README had forgotten. */
+/**
+ * The README's requests are written for `npm start`, so they get their token from the `curl` function. The guide's request runs
+ * without it, because it would supply a token that the guide had forgotten.
+ */
 const README_STEPS = `(
-unset -f curl
 cd ..
 ${readmeUp}
 members >members.before
-{ ${readmeSteps.join('')} } >readme.out
-say "README lookup: $(grep -F .addr.dc1.consul. readme.out | cut -d ' ' -f 3), benchmark rows of the gateway: $(grep -c '^[a-z-]* *gateway ' readme.out)"
+${connect}
+{ ${lookUp}${deregister} } >readme.out
+say "README printed:" "$(paste -sd' ' readme.out)"
+unset -f curl
+${ownExporter}
+docker compose --profile prometheus up -d --wait
+{ ${benchmark} } >benchmark.out
+say "benchmark rows of the gateway: $(grep -c '^[a-z-]* *gateway ' benchmark.out)"
 say "README left: $(curl -sS -H "$AUTH" $API/catalog/services)"
 await 'curl -s -H "$AUTH" "$API/health/service/node?passing" | grep -q node-1'
 await 'curl -s "http://127.0.0.1:9090/api/v1/query?query=node_load1" | grep -q host.docker.internal:9100'
@@ -105,7 +116,7 @@ curl -X PUT $API/agent/service/deregister/typo
 say "checks of localhost: $(proconsul doctor | grep -c localhost)"
 await 'docker compose exec -T server2 ls /consul/backups | grep -q snap$'
 for name in server2 client1 gateway; do say "$name sees:" $(docker compose exec -T $name ls -A /consul/cluster); done
-# Five agents, the gateway, service health, the README's exporter and front.
+# Five agents, the gateway, service health, this machine's exporter and front.
 await 'holds "sum(up) == 9 and min(up) == 1"'
 await 'holds service:proconsul_instances:healthy'
 say "cluster alerts: $(curl http://127.0.0.1:9090/api/v1/rules | grep -c ProconsulNoSpareServer)"
@@ -116,6 +127,7 @@ await '[ -z "$(service)" ]'
 export const PUBLISH_STEPS = `
 ${prometheusToken}
 ${tokens}
+say "token modes:" $(stat -c %a prometheus.token exporters.token viewer.token)
 say "by default: $(other curl -s http://192.0.2.1:8500/ready || echo refused)"
 ${publish}
 say "published: $(other curl -sS http://192.0.2.1:8500/ready), warnings: $(docker compose logs init | grep -c Warning)"

@@ -283,7 +283,8 @@ describe.runIf(canRun)('Docker', () => {
   test('the containers form a cluster', async () => {
     startIn(network.hub, EXPORTER, EXPORTER_FLAGS);
     expect(await shell(steps.FIRST_STEPS)).toMatchInlineSnapshot(`
-      "README lookup: 8080, benchmark rows of the gateway: 7
+      "README printed: {"ID":"web-1","Address":"10.0.0.5","Port":8080} 10.0.0.5 []
+      benchmark rows of the gateway: 7
       README left: {"consul":[],"node":["metrics"]}
       token hints: 1
       users: 1000 1000
@@ -305,7 +306,8 @@ describe.runIf(canRun)('Docker', () => {
     const other = network.namespaceOf(0);
     const exporter = startIn(other, EXPORTER, EXPORTER_FLAGS);
     expect(await shell(steps.PUBLISH_STEPS)).toMatchInlineSnapshot(`
-      "by default: refused
+      "token modes: 600 600 600
+      by default: refused
       published: ready, warnings: 0
       containers kept: 5
       exporters: 200 403

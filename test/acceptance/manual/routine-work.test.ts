@@ -16,7 +16,13 @@ import { parse } from 'yaml';
 import { eventually, eventuallyHolds } from '../../../shared/testing/eventually.ts';
 import { HUB_ADDRESS } from '../../chaos/network.ts';
 import { type Browser, startBrowser } from '../../e2e/browser.ts';
-import { documentedCommands, documentedPage } from '../../e2e/documented-commands.ts';
+import {
+  documentedCommands,
+  documentedExamples,
+  documentedPage,
+  patternOf,
+  withoutSpace,
+} from '../../e2e/documented-commands.ts';
 import { canUseNamespaces, findPrometheusWithHttp, hasTool } from '../../e2e/tools.ts';
 import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
 import { pace, runFor } from '../../timing.ts';
@@ -28,7 +34,7 @@ const CLIENT = '10.0.0.4';
 const GATEWAYS = ['10.0.0.5', '10.0.1.5'];
 const EXTRA = { client: '10.0.1.1', gateway: '10.0.1.2' };
 const SETTLE_MS = 60_000;
-/** By default, long enough for gossip to declare a failure. `alerts.test.ts` covers the runbook's four minutes. */
+/** By default, long enough for gossip to declare a failure. `alerts.test.ts` covers the documented four minutes. */
 const REBOOT_S = Number(process.env.PROCONSUL_REBOOT_S ?? 15);
 
 describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasTool('dig'))(
@@ -271,7 +277,12 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
       });
 
       test('scaling up', async () => {
-        for (const [role, host] of Object.entries(EXTRA)) await install(host, role);
+        const [, start] = documentedCommands('operate/operations.md', 'Day one');
+        const [scaleUp] = documentedCommands('operate/routine-work.md', 'Scaling up');
+        await operate(start.replace(/^for .*/m, '') + scaleUp);
+        hosts.push(EXTRA.client, EXTRA.gateway);
+        await untilJoined(EXTRA.client);
+        await untilReady(EXTRA.gateway);
         await scrape([...GATEWAYS, EXTRA.gateway]);
       });
 
@@ -290,9 +301,7 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
 
       test('scaling down', async () => {
         await scrape(GATEWAYS);
-        await operate(
-          `ssh root@${EXTRA.client} systemctl stop proconsul; ssh root@${EXTRA.gateway} systemctl stop proconsul-gateway`,
-        );
+        await operate(documentedCommands('operate/routine-work.md', 'Scaling down')[0]);
       });
 
       test('changing an address', async () => {
@@ -338,11 +347,15 @@ describe.runIf(prometheus && canUseNamespaces() && hasTool('chromium') && hasToo
       });
 
       test("the README's commands", async () => {
-        const [, exporter, , lookup] = documentedCommands('../README.md', 'Register and discover services');
-        const example = exporter.replaceAll('host.docker.internal', HUB_ADDRESS) + lookup;
-        const output = await operate(`export CONSUL_HTTP_TOKEN=$(cat management.token)
-      ssh root@${GATEWAYS[0]} sh -e <<'END'\n${example}END`);
-        expect(output).toMatch(/^1 1 8080 /);
+        const [exporter] = documentedCommands('guides/prometheus.md', 'Scrape your own machine');
+        const [lookUp, deregister] = documentedExamples('../README.md', 'Register and discover services');
+        const output =
+          await operate(`export AUTH="X-Consul-Token: $(cat management.token)" API=http://127.0.0.1:8500/v1
+      ssh root@${GATEWAYS[0]} sh -e <<'END'
+      ${exporter.replaceAll('host.docker.internal', HUB_ADDRESS)}
+      curl() { command curl -H "$AUTH" "$@"; }
+      ${lookUp.commands}${deregister.commands}END`);
+        expect(withoutSpace(output)).toMatch(patternOf(machines.localize(lookUp.output + deregister.output)));
         await expect.poll(() => api('health/service/node?passing'), { interval: 1000 }).toContain('node-1');
       });
 

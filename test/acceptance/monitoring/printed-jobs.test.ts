@@ -41,7 +41,7 @@ beforeAll(async () => {
   const settings = { telemetry: { prometheus_retention_time: '1m' } };
   [secured, open] = await Promise.all([
     startCluster({ servers: 1, isSecured: true, settings }),
-    startCluster({ servers: 1, hasGateway: false }),
+    startCluster({ servers: 1 }),
   ]);
   const client = (name: string) => join(secured.folder, 'init/client', name);
   const tls = { GATEWAY_TLS_CERT: client('cert.pem'), GATEWAY_TLS_KEY: client('key.pem') };
@@ -104,7 +104,10 @@ function jobsFor(version: string) {
       version === '2' && file === 'docker/prometheus.yml'
         ? text.replace(/.*fallback_scrape_protocol:.*\n/, '')
         : text;
-    const { scrape_configs } = parse(localized(usable));
+    // The README's job is for `npm start`, which has no ACLs.
+    const addressed =
+      file === 'README.md' ? usable.replace('127.0.0.1:8500', hostOf(open.firstGateway.url)) : usable;
+    const { scrape_configs } = parse(localized(addressed));
     return scrape_configs.map((job) => ({ ...job, job_name: `${file} ${i} ${job.job_name}` }));
   });
 }
@@ -124,7 +127,12 @@ describe.each(Object.entries(PROGRAMS))('Prometheus %s', (version, program) => {
     await register(secured, secured.firstGateway, 'exporter', EXPORTER);
     const jobs = jobsFor(version);
     expect(jobs.map(({ job_name }) => job_name.split(' ')[0])).toEqual(
-      expect.arrayContaining(['docs/guides/prometheus.md', 'docker/prometheus.yml', OPEN_EXAMPLE]),
+      expect.arrayContaining([
+        'README.md',
+        'docs/guides/prometheus.md',
+        'docker/prometheus.yml',
+        OPEN_EXAMPLE,
+      ]),
     );
     const prometheus = await start(jobs);
     const works = (job, { discoveredLabels, health, scrapePool }) =>

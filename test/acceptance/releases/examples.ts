@@ -12,6 +12,8 @@ const WITHOUT_TOKEN =
 const UNSUITABLE =
   /^npm |docker |proconsul-gateway|proconsul init|\.example|\+https|SECRET|client1|hostname|acl bootstrap|tls ca|ssh root@|=gateway:|:9090/m;
 
+/** The quick start defines these in a block that needs Docker. */
+const SHORTCUTS = 'API=http://127.0.0.1:8500/v1 AUTH="X-Consul-Token: $CONSUL_HTTP_TOKEN"\n';
 const OPEN_ACCESS = `proconsul acl token update -accessor-id anonymous -policy-name global-management
 until curl -sf -o /dev/null "$API/acl/policies"; do sleep 0.1; done
 `;
@@ -23,7 +25,7 @@ const AWAIT_FRONT =
 export function examplesOf(roots: readonly string[]): string[] {
   const blocksOf = (pages: readonly string[]): string[] =>
     pages.flatMap((page) => roots.flatMap((root) => codeBlocks(root, 'sh', page)));
-  const all = [...blocksOf(WITH_TOKEN), OPEN_ACCESS, ...blocksOf(WITHOUT_TOKEN)];
+  const all = [SHORTCUTS, ...blocksOf(WITH_TOKEN), OPEN_ACCESS, ...blocksOf(WITHOUT_TOKEN)];
   return [...new Set(all)]
     .filter((block) => !UNSUITABLE.test(block))
     .flatMap((block) => (block.includes('front.service.consul') ? [AWAIT_FRONT, block] : block));
