@@ -18,8 +18,10 @@ export interface AgentPoolsOptions {
 
 /** The kernel closes a single dead connection after 9 s of silence. Before Node.js 26.4, it sends ten probes. */
 const TCP_KEEPALIVE = [4000, 1000, 5] as const;
-/** Concurrent TLS handshakes per pool. */
-const MAX_HANDSHAKES = 8;
+/** Concurrent TLS handshakes per pool that need no evidence of the agent's capacity. */
+const MIN_HANDSHAKES = 8;
+/** Further ones start only if they can be expected to end within this time, which is half of the connect timeout. */
+const HANDSHAKE_TARGET_MS = 1000;
 /** These count as responses, because an agent that is shutting down or at its connection limit still serves requests. */
 const REFUSALS: readonly unknown[] = ['ECONNREFUSED', 'ECONNRESET', 'UND_ERR_SOCKET'];
 
@@ -57,7 +59,7 @@ export class AgentPools {
       new Pool(baseUrl, {
         ...settings,
         connections,
-        connect: baseUrl.startsWith('https:') ? limitHandshakes(connect) : connect,
+        connect: baseUrl.startsWith('https:') ? limitHandshakes(connect, options.clock) : connect,
       });
     this.short = poolOf(options.maxConnections);
     this.waits = poolOf(options.maxBlockingQueries);
@@ -109,24 +111,27 @@ export class AgentPools {
 }
 
 /**
- * Hundreds of simultaneous handshakes share the agent's CPU until all of them time out, and so do their retries. The
- * pool's size bounds the queue. A failure also fails the queue, so that a dead agent costs one timeout.
+ * Hundreds of simultaneous handshakes share the agent's CPU until all of them time out, and so do their retries. As in
+ * TCP's slow start, a quick one makes room for two, so that a long link does not serialize them. The pool's size bounds
+ * the queue. A failure also fails the queue, so that a dead agent costs one timeout.
  */
-export function limitHandshakes(connect: buildConnector.connector): buildConnector.connector {
+export function limitHandshakes(connect: buildConnector.connector, clock: Clock): buildConnector.connector {
   const waiting: Parameters<buildConnector.connector>[] = [];
   let running = 0;
   const start: buildConnector.connector = (target, callback) => {
-    running++;
+    const startMs = clock.monotonicMs();
+    const position = ++running;
     connect(target, (...result) => {
       running--;
       const [error] = result;
       if (error !== null) for (const [, fail] of waiting.splice(0)) fail(error, null);
-      const next = waiting.shift();
-      if (next !== undefined) start(...next);
+      const eachMs = (clock.monotonicMs() - startMs) / position;
+      const isQuick = eachMs * (running + 2) < HANDSHAKE_TARGET_MS;
+      for (const next of waiting.splice(0, isQuick ? 2 : MIN_HANDSHAKES - running)) start(...next);
       callback(...result);
     });
   };
-  return (...attempt) => (running < MAX_HANDSHAKES ? start(...attempt) : void waiting.push(attempt));
+  return (...attempt) => (running < MIN_HANDSHAKES ? start(...attempt) : void waiting.push(attempt));
 }
 
 function responds(client: Client): Promise<boolean> {
