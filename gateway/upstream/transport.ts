@@ -1,6 +1,8 @@
 /** The transport interface: sends one request to one agent, without routing or retries. */
 
+import { CLUSTER_HEADER } from '../../shared/cluster-identity.ts';
 import { IGNORED, LOOKUP_HEADER } from '../../shared/consumers/header.ts';
+import { CONNECTION_LIMIT_HEADER } from '../../shared/http/connection-limit.ts';
 import { REQUEST_ID_HEADER } from '../../shared/http/request-id.ts';
 import { type HeaderList, headerOf, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 
@@ -64,7 +66,10 @@ export const PING = { method: 'OPTIONS', target: '/v1/status/leader' } as const;
 
 /** The headers over plain HTTP, where an agent cannot tell a gateway by its connection. */
 export function allHeaders(request: UpstreamRequest): HeaderList {
-  const headers = withLookupMark(request, IGNORED);
+  const marked = withLookupMark(request, IGNORED);
+  // An agent at its connection limit decides by the first bytes that it receives.
+  const headers =
+    headerOf(marked, CLUSTER_HEADER) === undefined ? marked : [CONNECTION_LIMIT_HEADER, 'report', ...marked];
   return request.requestId === undefined ? headers : [...headers, REQUEST_ID_HEADER, request.requestId];
 }
 

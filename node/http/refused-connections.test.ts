@@ -123,3 +123,13 @@ test('the upgrade of an older gateway gets no response, which would turn off its
   expect(refusals()).toBe(1);
   expect(await exchange(`${head}x-proconsul-connection-limit: report\r\n\r\n`)).toMatch(REFUSAL);
 });
+
+test('the request of an older gateway gets no response, which it would pass on', async () => {
+  const { exchange } = await startFull(false);
+  const put = (headers: string, body = '') =>
+    exchange(`PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body}`);
+  const cluster = 'X-Proconsul-Cluster: id\r\n';
+  expect(await put(cluster)).toBe('');
+  expect(await put(`X-Proconsul-Connection-Limit: report\r\n${cluster}`)).toMatch(REFUSAL);
+  expect(await put('', `\r\n${cluster}`)).toMatch(REFUSAL);
+});

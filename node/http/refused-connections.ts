@@ -3,6 +3,7 @@
 import type { Socket } from 'node:net';
 import type { TlsOptions } from 'node:tls';
 import { type RateLimit, TokenBucket } from '../../shared/async/token-bucket.ts';
+import { CLUSTER_HEADER } from '../../shared/cluster-identity.ts';
 import type { Clock } from '../../shared/env.ts';
 import {
   CONNECTION_LIMIT_HEADER,
@@ -95,9 +96,12 @@ function respondAfterRequest(socket: Socket, clock: Clock): void {
   socket.resume();
 }
 
-/** After a reset, it tries another agent and upgrades again. After a response, it would stop multiplexing for a minute. */
+/** After a reset, it tries another agent. It would pass a response on to its client, or stop multiplexing for a minute. */
 function isOldGateway(firstBytes: Buffer): boolean {
-  return firstBytes.indexOf(`GET ${UPGRADE_PATH} `) === 0 && !firstBytes.includes(CONNECTION_LIMIT_HEADER);
+  const [head = ''] = firstBytes.toString('latin1').split('\r\n\r\n', 1);
+  const hasHeader = (name: string) => head.toLowerCase().includes(`\r\n${name}:`);
+  const isGateway = head.startsWith(`GET ${UPGRADE_PATH} `) || hasHeader(CLUSTER_HEADER);
+  return isGateway && !hasHeader(CONNECTION_LIMIT_HEADER);
 }
 
 /** Clients that prefer HTTP/2 fall back to HTTP/1.1, which needs no session. Memoized, like the options themselves. */

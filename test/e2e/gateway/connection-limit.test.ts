@@ -5,6 +5,7 @@ import { connect } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type LocalCluster, startCluster } from '../../../launch/local-cluster.ts';
 import { eventually } from '../../../shared/testing/eventually.ts';
+import { LAST_RELEASES, releaseBuild } from '../../releases.ts';
 import { useOpenCluster } from '../security.ts';
 import { startWorker } from '../workerd.ts';
 
@@ -99,6 +100,20 @@ test.each(RUNTIMES)('%s: uses another agent while the leader is at its limit', a
   await eventually(async () => (await fetch(`${gateway.url}/ready`)).ok);
   expect(await outcome(gateway, 'kv/moved', { method: 'PUT', body: runtime })).toBe('200 true');
   expect(await outcome(gateway, 'kv/moved?raw')).toBe(`200 ${runtime}`);
+});
+
+test("the previous release's gateway uses another agent while the leader is at its limit", async () => {
+  const env = { GATEWAY_NODES: urlsFor('Node').join(), GATEWAY_DISCOVERY: 'false', GATEWAY_MUX: 'false' };
+  const gateway = await cluster.gateway('previous', env);
+  onTestFinished(() => gateway.crash());
+  // Selecting a build needs every agent to respond.
+  await gateway.run(releaseBuild(LAST_RELEASES.at(-1)));
+  await gateway.crash();
+  await exhaust(cluster.servers[0]);
+  gateway.start();
+  await eventually(async () => (await fetch(`${gateway.url}/ready`)).ok);
+  expect(await outcome(gateway, 'kv/old', { method: 'PUT', body: 'x' })).toBe('200 true');
+  expect(await outcome(gateway, 'kv/old?raw')).toBe('200 x');
 });
 
 test('a gateway multiplexes as soon as the agent accepts it', async () => {
