@@ -1,13 +1,13 @@
 /** Detects a cluster that keeps tokens away from some members, whose announced roles and addresses prove nothing. */
 
-import { RequestError, type Transport } from '../../shared/client/transport.ts';
+import { isConnectionLimit, RequestError, type Transport } from '../../shared/client/transport.ts';
 import { DISCOVERY_HEADER } from '../../shared/model/gateway-status.ts';
 
 const TIMEOUT_MS = 5000;
 
 /**
  * @param settings the `DebugConfig` of the queried agent
- * @throws ConnectionError if the target does not respond
+ * @throws ConnectionError if the target does not respond, and RequestError if it refuses the connection
  */
 export async function isPoolRestricted(
   client: Pick<Transport, 'send'>,
@@ -20,7 +20,7 @@ export async function isPoolRestricted(
     return headers.get(DISCOVERY_HEADER) === 'false';
   } catch (error) {
     // Only gateways have this endpoint.
-    if (error instanceof RequestError && error.status !== 0) return false;
+    if (error instanceof RequestError && error.status !== 0 && !isConnectionLimit(error)) return false;
     throw error;
   }
 }

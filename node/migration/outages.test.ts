@@ -1,7 +1,10 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { RequestError } from '../../shared/client/transport.ts';
+import { TOO_MANY_CONNECTIONS } from '../../shared/http/connection-limit.ts';
 import { IMPORTER_FAILURE } from '../../shared/model/migration.ts';
 import { SimulatedClock } from '../../shared/testing/simulated-env.ts';
 import { methodsOver } from '../cli-runtime/api-client.ts';
+import { isPoolRestricted } from '../lib/restricted-pool.ts';
 import { importerState } from './importer-state.ts';
 import { movePrefix } from './move-prefix.ts';
 import { Servers } from './servers.ts';
@@ -70,6 +73,26 @@ test.each([
   await Servers.connect(client, 'Proconsul', io);
   for (let i = 0; i < 20; i++) await clock.advanceAsync(100);
   expect([...used]).toEqual(expected);
+});
+
+describe('an agent at its connection limit', () => {
+  const refuse = (path: string) => {
+    throw new RequestError(`GET ${path}`, 429, TOO_MANY_CONNECTIONS);
+  };
+
+  test('gets a refused read again', async () => {
+    let reads = 0;
+    const { client, io } = connect((path) => {
+      if (path === '/v1/kv/a') return ++reads === 1 ? refuse(path) : 'value';
+      return path === '/v1/status/leader' ? '192.0.2.1:8300' : [];
+    });
+    const servers = await Servers.connect(client, 'Proconsul', io);
+    expect(await servers.client.get('/v1/kv/a')).toBe('value');
+  });
+
+  test('does not pass for one with an unrestricted pool', async () => {
+    await expect(isPoolRestricted({ send: async ({ path }) => refuse(path) }, {})).rejects.toThrow('429');
+  });
 });
 
 const RUNNING = { Importer: 'a', Homes: [{ Prefix: '', Home: 'consul' }], HomesIndex: 1, Problems: [] };

@@ -1,7 +1,12 @@
 /** The importer's connection to a cluster, which moves to another server when the one in use fails. */
 
 import { withTimeout } from '../../shared/client/resource.ts';
-import { type RawResponse, RequestError, type RequestInput } from '../../shared/client/transport.ts';
+import {
+  isConnectionLimit,
+  type RawResponse,
+  RequestError,
+  type RequestInput,
+} from '../../shared/client/transport.ts';
 import { pause } from '../../shared/env.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { type ApiClient, methodsOver, requestError } from '../cli-runtime/api-client.ts';
@@ -248,6 +253,7 @@ export class Servers {
 }
 
 function isUnavailable(error: unknown): boolean {
+  if (isConnectionLimit(error)) return true;
   if (!(error instanceof RequestError)) return false;
   return error.status === 0 || error.status > 501 || (error.status === 500 && NO_LEADER.test(error.reason));
 }
