@@ -126,7 +126,7 @@ function keptWarning(ids: readonly string[]): string {
 
 function manualStep({ policy, setting }: InitialToken): string {
   const name = policy?.Name ?? 'global-management';
-  return `the restored state lacks the token in the servers' acl.tokens.${setting}, so its users are refused. Unless it was deleted on purpose, check the policy with "proconsul acl policy read -name=${name}", and run "proconsul acl token create -policy-name=${name} -secret=SECRET" with that setting's value. See "Tokens after a restore" in docs/operate/backups.md`;
+  return `the restored state lacks the token in the servers' acl.tokens.${setting}, so its users are refused. Unless it was deleted on purpose, check the policy with "proconsul acl policy read -name=${name}", and run "proconsul acl token create -policy-name=${name} -secret=SECRET" with that setting's value. See "Tokens after a restore" in docs/reference/snapshots.md`;
 }
 
 /** Splits the state into pieces. Nothing is proposed until the format marker has been verified. */
