@@ -1,3 +1,9 @@
+/**
+ * In a shared process, the fake timers would also catch the timers that other test files renew.
+ *
+ * @module-tag unit-isolated
+ */
+
 import { EventEmitter } from 'node:events';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { untilSendable } from './http2-backpressure.ts';
