@@ -7,6 +7,7 @@ import type { Clock } from '../../shared/env.ts';
 import { streamAdmission } from '../../shared/node/connection-memory.ts';
 import { detachListeners } from '../../shared/node/detach-listeners.ts';
 import { http2Limits } from '../../shared/node/http2-limits.ts';
+import { refusePlainHttp } from '../../shared/node/parked-socket.ts';
 import { loadHttp2 } from '../lib/builtin-http.ts';
 import { acceptSecurely } from '../tls/accept.ts';
 import { Http2Response, http2Request } from './http2-message.ts';
@@ -26,10 +27,6 @@ export interface Http2Sessions {
   leave(): void;
   destroyAll(): void;
 }
-
-/** Go's exact response, which users search for. */
-const PLAIN_HTTP_RESPONSE =
-  'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n';
 
 /** Must be called before other 'connection' listeners are added to the server. */
 export function enableHttps(server: Server, options: HttpsOptions): Http2Sessions {
@@ -53,11 +50,7 @@ export function enableHttps(server: Server, options: HttpsOptions): Http2Session
     mayRefuse: true,
     handshakeTimeoutMs,
     clock,
-    onPlain(socket) {
-      socket.setTimeout(handshakeTimeoutMs, () => socket.destroy());
-      // Drain the request: closing with unread data resets the connection and may discard the response.
-      socket.resume().end(PLAIN_HTTP_RESPONSE);
-    },
+    onPlain: (socket) => refusePlainHttp(socket, clock, handshakeTimeoutMs),
     onSecure(socket) {
       if (socket.alpnProtocol !== 'h2') return serve(socket);
       // The HTTP/1.1 server allows half-open sockets, which a session keeps forever unless the client sent GOAWAY.

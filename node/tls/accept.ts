@@ -6,12 +6,9 @@ import type { Clock } from '../../shared/env.ts';
 import { loadTls } from '../../shared/node/builtin-tls.ts';
 import { admitTls, countTls } from '../../shared/node/connection-memory.ts';
 import { ConnectionQueue } from '../../shared/node/connection-queue.ts';
-import { parkSocket } from '../../shared/node/parked-socket.ts';
+import { parkSocket, TLS_HANDSHAKE } from '../../shared/node/parked-socket.ts';
 import type { HandshakeQueue } from './handshake-queue.ts';
 import { isServiceCertificate } from './spiffe.ts';
-
-/** The handshake record type in every TLS version. No other agent protocol starts with this byte. */
-const HANDSHAKE = 22;
 
 export interface TlsAcceptOptions {
   /** The current TLS options, or undefined if TLS is disabled. Changes affect only new connections. */
@@ -55,7 +52,7 @@ export function acceptSecurely(listening: TlsAcceptOptions): (socket: Socket) =>
   };
   return (socket) => {
     parkSocket(socket, clock, handshakeTimeoutMs, (unpark, first) => {
-      const options = first[0] === HANDSHAKE ? listening.options() : undefined;
+      const options = first[0] === TLS_HANDSHAKE ? listening.options() : undefined;
       if (options === undefined) {
         if (unpark()) onPlain(socket);
         return;

@@ -1,10 +1,15 @@
-/** Holds a connection that waits for its TLS handshake. */
+/** A connection before its TLS handshake: holds it while it waits, or refuses it if it is plaintext. */
 
 import type { Socket } from 'node:net';
 import type { Clock } from '../env.ts';
 
 /** Above the first message of a handshake, also with post-quantum keys. */
 const MAX_PARKED_BYTES = 4096;
+/** The handshake record type in every TLS version. Neither HTTP nor an agent protocol starts with this byte. */
+export const TLS_HANDSHAKE = 22;
+/** Go's exact response, which users search for. */
+const PLAIN_HTTP_RESPONSE =
+  'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n';
 
 /** Pauses the socket and puts its bytes back. @returns false if the connection has closed */
 export type Unpark = () => boolean;
@@ -40,6 +45,14 @@ export function parkSocket(
   };
   // The socket's next owner attaches its own error listener.
   socket.on('error', ignore).on('end', close).on('close', cancel).on('data', receive);
+}
+
+/** Responds with 400 on an unparked socket, and closes it within `limitMs`. */
+export function refusePlainHttp(socket: Socket, clock: Clock, limitMs: number): void {
+  const timer = clock.setTimer(limitMs, () => socket.destroy());
+  socket.on('close', () => timer.cancel());
+  // Drain the request: closing with unread data resets the connection and may discard the response.
+  socket.resume().end(PLAIN_HTTP_RESPONSE);
 }
 
 const ignore = (): void => undefined;

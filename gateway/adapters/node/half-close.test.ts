@@ -44,6 +44,14 @@ describe.each(identity === undefined ? ['TCP'] : ['TCP', 'TLS'])('over %s', (tra
   /** Resolves when the gateway has closed the connection. */
   const send = (requests: string) => text(open().end(requests));
 
+  test('a plaintext request gets a response', async () => {
+    const socket = connect(Number(new URL(gateway.url).port), '127.0.0.1').end(
+      'GET /health HTTP/1.0\r\n\r\n',
+    );
+    const expected = transport === 'TLS' ? / 400 .*Client sent an HTTP request to an HTTPS server/s : / 200 /;
+    expect(await text(socket)).toMatch(expected);
+  });
+
   // `Expect` is one of the headers that the fast path leaves to node:http.
   describe.each(['', 'Expect: 100-continue\r\n'])('with the header %j', (header) => {
     const head = (line: string) => `${line} HTTP/1.1\r\nHost: x\r\n${header}`;

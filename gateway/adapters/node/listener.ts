@@ -16,7 +16,7 @@ import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../../shared/node/http1/malformed-requests.ts';
 import { http2Limits, MIN_STREAMS } from '../../../shared/node/http2-limits.ts';
-import { parkSocket } from '../../../shared/node/parked-socket.ts';
+import { parkSocket, refusePlainHttp, TLS_HANDSHAKE } from '../../../shared/node/parked-socket.ts';
 import { admitting, isResponding, openAccount } from '../../../shared/node/request-admission.ts';
 import type { Fetch } from '../../http/exchange.ts';
 import { Http1Exchange } from './http1-exchange.ts';
@@ -167,11 +167,13 @@ function paceHandshakes(
   server.on('connection', (socket: Socket) => {
     const forget = (): boolean => parked.delete(socket.off('close', forget));
     parked.add(socket.on('close', forget));
-    parkSocket(socket, clock, HANDSHAKE_MS, (unpark) =>
+    parkSocket(socket, clock, HANDSHAKE_MS, (unpark, first) =>
       connections.addTls(socket.remoteAddress ?? '', () => {
         if (!unpark()) return false;
-        forget();
-        if (admitTls(socket)) startHandshake(socket);
+        if (first[0] === TLS_HANDSHAKE) {
+          forget();
+          if (admitTls(socket)) startHandshake(socket);
+        } else refusePlainHttp(socket, clock, HANDSHAKE_MS);
         return true;
       }),
     );
