@@ -10,9 +10,10 @@
  * `--consul` repeats each run with Consul, behind nginx if that is installed, and `--baseline` with an earlier
  * release, which runs at the same time.
  * `--exporter` names consul_exporter, and measures scrapes of health metrics instead of discovery: the gateway's
- * endpoint for Proconsul, the exporter for Consul.
+ * endpoint for Proconsul, the exporter for Consul. Scrapes are uncompressed, 15 s apart, and must contain every instance.
  * `--processes 0` gives the gateway one process per core.
  * `--steady` measures only the steady state, with all products at once, and allows both `--consul` and `--baseline`.
+ * At 10,000 targets, Consul beside two other clusters saturates two cores.
  * `--without` measures how much of the steady state's usage a part costs: tls, acls, settings,
  * second-prometheus, handshakes or watches. It may be repeated. Two parts take five minutes per product.
  * PROCONSUL_PROMETHEUS names the Prometheus binary. Without HTTPS, each server opens one connection per target

@@ -1,7 +1,7 @@
 /**
  * The time from a pod's readiness change until a blocking query through the gateway returns it, with a real API server
- * and EndpointSlice controller. Then counts the syncer's writes while nothing changes. Needs root, and the programs
- * that `.ci/run` installs.
+ * and EndpointSlice controller. No kubelet runs. Then counts the syncer's writes while nothing changes. Needs root, and
+ * the programs that `.ci/run` installs.
  *
  * npm run bench:kubernetes -- [--services 50] [--pods 100] [--changes 500] [--idle-seconds 130]
  */

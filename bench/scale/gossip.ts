@@ -2,6 +2,10 @@
  * Simulates a large gossip pool on the agent's SWIM code with the default LAN timers, without and with packet loss.
  * Times are simulated, so the results depend only on the seed. 5,000 members need 6 GB of memory and 17 minutes.
  *
+ * The one-way delay is 1 ms. A stable period is followed by five joins and five crashes. Loss is independent for each
+ * packet, and a TCP ping fails if any of its four segments is lost. State exchanges always succeed. Sizes are compressed
+ * and encrypted, and UDP sizes include the IP and UDP headers. User events and queries are not simulated.
+ *
  * npm run bench:gossip -- [--members 5000] [--loss 5] [--seconds 120] [--seed 1]
  */
 

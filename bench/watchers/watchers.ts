@@ -10,7 +10,8 @@
  * npm run bench:watchers -- --streams [--rounds 3] [--baseline RELEASE]
  * npm run bench:watchers -- --failover [--watchers 5000] [--baseline RELEASE]
  *
- * `--streams` measures change streams instead, and `--failover` a leader change.
+ * `--failover` measures a leader change instead, and `--streams` change streams: 20 follow each of two services, of 10 and
+ * 17,000 instances, which take turns to receive 10 status changes a second.
  *
  * Each target and this process need one file descriptor per watcher (`ulimit -n`).
  */

@@ -82,8 +82,13 @@ test("the manual's index links to every page", () => {
   ).toEqual([]);
 });
 
-test('only the pages about upgrades and storage name a release', () => {
-  const allowed = ['CHANGELOG.md', 'docs/operate/upgrading.md', 'docs/internals/storage.md'];
+test('only the pages about upgrades, storage and measurements name a release', () => {
+  const allowed = [
+    'CHANGELOG.md',
+    'docs/operate/upgrading.md',
+    'docs/internals/storage.md',
+    'docs/reference/performance.md',
+  ];
   const releases = captures(proseOf('CHANGELOG.md'), /^## \[?(\d+\.\d+\.\d+)/gm);
   expect(releases).toContain('0.3.0');
   const mentions = PAGES.filter((page) => !allowed.includes(page)).flatMap((page) =>

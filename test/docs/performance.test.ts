@@ -43,3 +43,19 @@ test('the chart shows the throughput table', async () => {
 test('the README repeats its ratios', () => {
   expect(read('README.md').match(/[\d.]+× \([\d.–]+\)/g)).toEqual(rows.map((row) => row.at(-1)));
 });
+
+test("the README's other figures are those of the page", () => {
+  const page = read('docs/reference/performance.md').replaceAll(/ = [\d.]+×| \([\d.,–]+\)/g, '');
+  const targets = read('README.md').match(/(\| [\d.,]+ \/ [\d.,]+ ){2}\|/g);
+  expect(targets.length).toBeGreaterThan(3);
+  expect(targets.filter((cells) => !page.includes(cells))).toEqual([]);
+
+  const failovers = [...read('README.md').matchAll(/\| ([\d.]+) s, ([\d,]+) failed/g)];
+  const measured = [
+    ...page.matchAll(
+      /\| (?:Proconsul|Consul behind nginx|The same with .*?) \| ([\d.]+) \| [\d.]+ \| ([\d,]+) \|/g,
+    ),
+  ];
+  expect(failovers.length).toBeGreaterThan(0);
+  expect(failovers.map(([, ...figures]) => figures)).toEqual(measured.map(([, ...figures]) => figures));
+});
