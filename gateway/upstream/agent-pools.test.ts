@@ -53,6 +53,10 @@ test('a long link costs a round of handshakes per doubling', () => {
   expect(simulate(1000, 300, 1).allMs).toBeLessThan(10 * 300);
 });
 
+test('without a long link, more handshakes would only queue at the agent', () => {
+  expect(simulate(1000, 1, 5).slowestMs).toBeLessThan(100);
+});
+
 test.each([0, 80, 300].flatMap((linkMs) => [1, 5, 20, 80, 200].map((cpuMs) => [linkMs, cpuMs])))(
   'no handshake times out with %i ms on the link and %i ms at the agent',
   (linkMs, cpuMs) => {

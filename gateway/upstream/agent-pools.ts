@@ -118,6 +118,7 @@ export class AgentPools {
 export function limitHandshakes(connect: buildConnector.connector, clock: Clock): buildConnector.connector {
   const waiting: Parameters<buildConnector.connector>[] = [];
   let running = 0;
+  let fastestMs = Number.POSITIVE_INFINITY;
   const start: buildConnector.connector = (target, callback) => {
     const startMs = clock.monotonicMs();
     const position = ++running;
@@ -125,8 +126,10 @@ export function limitHandshakes(connect: buildConnector.connector, clock: Clock)
       running--;
       const [error] = result;
       if (error !== null) for (const [, fail] of waiting.splice(0)) fail(error, null);
-      const eachMs = (clock.monotonicMs() - startMs) / position;
-      const isQuick = eachMs * (running + 2) < HANDSHAKE_TARGET_MS;
+      const tookMs = clock.monotonicMs() - startMs;
+      if (error === null) fastestMs = Math.min(fastestMs, tookMs);
+      // Time beyond the fastest handshake was spent in the agent's queue.
+      const isQuick = tookMs < 2 * fastestMs && (tookMs / position) * (running + 2) < HANDSHAKE_TARGET_MS;
       for (const next of waiting.splice(0, isQuick ? 2 : MIN_HANDSHAKES - running)) start(...next);
       callback(...result);
     });
