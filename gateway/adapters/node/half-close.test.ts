@@ -45,11 +45,13 @@ describe.each(identity === undefined ? ['TCP'] : ['TCP', 'TLS'])('over %s', (tra
   const send = (requests: string) => text(open().end(requests));
 
   test('a plaintext request gets a response', async () => {
-    const socket = connect(Number(new URL(gateway.url).port), '127.0.0.1').end(
-      'GET /health HTTP/1.0\r\n\r\n',
+    const port = Number(new URL(gateway.url).port);
+    // Enough at once that some wait in the queue of new connections.
+    const requests = Array.from({ length: 50 }, () =>
+      text(connect(port, '127.0.0.1').end('GET /health HTTP/1.0\r\n\r\n')),
     );
     const expected = transport === 'TLS' ? / 400 .*Client sent an HTTP request to an HTTPS server/s : / 200 /;
-    expect(await text(socket)).toMatch(expected);
+    for (const response of await Promise.all(requests)) expect(response).toMatch(expected);
   });
 
   // `Expect` is one of the headers that the fast path leaves to node:http.

@@ -167,16 +167,19 @@ function paceHandshakes(
   server.on('connection', (socket: Socket) => {
     const forget = (): boolean => parked.delete(socket.off('close', forget));
     parked.add(socket.on('close', forget));
-    parkSocket(socket, clock, HANDSHAKE_MS, (unpark, first) =>
+    parkSocket(socket, clock, HANDSHAKE_MS, (unpark, first) => {
+      // A refusal costs too little to queue, and a parked socket is closed when its client stops sending.
+      if (first[0] !== TLS_HANDSHAKE) {
+        if (unpark()) refusePlainHttp(socket, clock, HANDSHAKE_MS);
+        return;
+      }
       connections.addTls(socket.remoteAddress ?? '', () => {
         if (!unpark()) return false;
-        if (first[0] === TLS_HANDSHAKE) {
-          forget();
-          if (admitTls(socket)) startHandshake(socket);
-        } else refusePlainHttp(socket, clock, HANDSHAKE_MS);
+        forget();
+        if (admitTls(socket)) startHandshake(socket);
         return true;
-      }),
-    );
+      });
+    });
   });
   return parked;
 }
