@@ -5,6 +5,7 @@ import { text } from 'node:stream/consumers';
 import { connect as connectSecurely } from 'node:tls';
 import { promisify } from 'node:util';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { createClient, RegistryUnavailableError } from '../../shared/client/client.ts';
 import { createLogger } from '../../shared/log.ts';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { isPosix } from '../../shared/testing/platform.ts';
@@ -132,4 +133,13 @@ test('the request of an older gateway gets no response, which it would pass on',
   expect(await put(cluster)).toBe('');
   expect(await put(`X-Proconsul-Connection-Limit: report\r\n${cluster}`)).toMatch(REFUSAL);
   expect(await put('', `\r\n${cluster}`)).toMatch(REFUSAL);
+});
+
+test('the client library throws the error class of a reset, which names the setting', async () => {
+  const { url } = await startFull(false);
+  const error = await createClient({ address: url })
+    .kv.get('k')
+    .catch((error) => error);
+  expect(error).toBeInstanceOf(RegistryUnavailableError);
+  expect(error.message).toContain('limits.http_max_conns_per_client');
 });

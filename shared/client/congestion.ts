@@ -2,7 +2,7 @@
 
 import { type Env, pause, type Timer } from '../env.ts';
 import { isTimeout, RegistryUnavailableError } from './errors.ts';
-import { RequestError, type RequestInput, type Transport } from './transport.ts';
+import { isConnectionLimit, RequestError, type RequestInput, type Transport } from './transport.ts';
 
 /** One attempt to hold a request. */
 export interface Hold {
@@ -113,8 +113,9 @@ class CongestionTracker implements Congestion {
   }
 }
 
-/** A proxy without a free connection closes the client's, or responds with an error page. */
+/** A proxy or agent without a free connection closes the client's, or responds with an error. */
 export function isProxyFull(error: unknown): boolean {
+  if (isConnectionLimit(error)) return true;
   return error instanceof RegistryUnavailableError
     ? ['UND_ERR_SOCKET', 'ECONNRESET', 'EPIPE'].includes(Object(error.cause).code)
     : isProxyErrorPage(error);

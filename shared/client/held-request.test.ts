@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { TOO_MANY_CONNECTIONS } from '../http/connection-limit.ts';
+import { CONNECTION_LIMIT_HEADER, TOO_MANY_CONNECTIONS } from '../http/connection-limit.ts';
 import { simulatedEnv } from '../testing/simulated-env.ts';
 import { createClient, type RegisterOptions } from './client.ts';
 import { abortable } from './resource.ts';
@@ -9,6 +9,11 @@ const HEALTHY = { body: [{ Checks: [{ ServiceID: 'api/1', Status: 'passing' }] }
 const HEARTBEAT = '/v1/agent/check/update/heartbeat%3Aapi%2F1';
 const ERROR_PAGE = { status: 500, body: '<html>\r\n<head><title>500 Internal Server Error</title>' };
 const CLOSED = new TypeError('fetch failed', { cause: { code: 'UND_ERR_SOCKET' } });
+const FULL_AGENT = {
+  status: 429,
+  headers: { [CONNECTION_LIMIT_HEADER]: 'reached' },
+  body: TOO_MANY_CONNECTIONS,
+};
 const REFUSED = new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } });
 
 interface Setup extends RegisterOptions {
@@ -169,6 +174,7 @@ test('another request waits a second for the only connection', async () => {
 test.each([
   ['a closed connection', 300_000, CLOSED],
   ["a proxy's error page", 300_000, ERROR_PAGE],
+  ["an agent's connection limit", 300_000, FULL_AGENT],
   ['a refused connection', 500, REFUSED],
   ['status 503', 500, { status: 503 }],
 ])('after %s, no request is held for about %i ms', async (_, pauseMs, failure) => {
@@ -238,7 +244,8 @@ test.each([
 
 test.each([
   ['a full proxy', CLOSED],
-  ['an agent at its connection limit', { status: 429, body: TOO_MANY_CONNECTIONS }],
+  ['an agent at its connection limit', FULL_AGENT],
+  ['Consul at its connection limit', { status: 429, body: TOO_MANY_CONNECTIONS }],
 ])('a deregistration waits for %s', async (_, refusal) => {
   const { env, errors, registration, server } = await registered();
   server.continueWith(refusal, HEALTHY);

@@ -10,7 +10,7 @@ import { type Calls, errorReporter, pathSegment } from './calls.ts';
 import { isProxyFull } from './congestion.ts';
 import { type Holder, hasSpareConnection, holdRequest } from './held-request.ts';
 import { abortable, type Resource, requirePositive, resource, withTimeout } from './resource.ts';
-import { decodeJsonResponse, isConnectionLimit, RequestError } from './transport.ts';
+import { decodeJsonResponse, RequestError } from './transport.ts';
 import { isRetryable } from './watch.ts';
 
 export type HealthStatus = 'passing' | 'warning' | 'critical';
@@ -161,8 +161,7 @@ async function retryIfProxyFull(
       return await send();
     } catch (error) {
       const delayMs = backoffMs({ initialMs: 250, maxMs: RETRY_MS }, failures);
-      const isFull = isProxyFull(error) || isConnectionLimit(error);
-      if (!isFull || clock.monotonicMs() + delayMs > endMs) throw error;
+      if (!isProxyFull(error) || clock.monotonicMs() + delayMs > endMs) throw error;
       await pause(clock, delayMs, signal);
       signal?.throwIfAborted();
     }

@@ -3,7 +3,7 @@
 import type { Clock } from '../env.ts';
 import { JsonBatches, LONG_JSON_BYTES } from '../formats/json-batches.ts';
 import { parseUint64Json } from '../formats/uint64-json.ts';
-import { TOO_MANY_CONNECTIONS } from '../http/connection-limit.ts';
+import { CONNECTION_LIMIT_HEADER, TOO_MANY_CONNECTIONS } from '../http/connection-limit.ts';
 import { knownLeaderOf } from '../http/known-leader.ts';
 import { isTimeout, isUnsent, RegistryUnavailableError, shareIdentity } from './errors.ts';
 import { abortable, withTimeout } from './resource.ts';
@@ -156,6 +156,7 @@ export function createTransport(settings: TransportOptions): Transport {
 
 /** Whether an agent has refused the connection at its per-address limit. Agents up to 0.8.0 reset it instead. */
 export function isConnectionLimit(error: unknown): boolean {
+  if (error instanceof RegistryUnavailableError) return isConnectionLimit(error.cause);
   return (
     error instanceof RequestError &&
     error.status === 429 &&
@@ -204,7 +205,10 @@ export function exchange<T>(
       });
       const { status } = response;
       if (status === 200 || accept.includes(status)) return await readBody(response);
-      return new RequestError(`${method} ${path}`, status, textOf((await readWhole(response)).bytes));
+      const error = new RequestError(`${method} ${path}`, status, textOf((await readWhole(response)).bytes));
+      // Programs expect the same error class as from older agents, which reset the connection.
+      if (isConnectionLimit(error) && response.headers.has(CONNECTION_LIMIT_HEADER)) throw error;
+      return error;
     } catch (error) {
       options.signal?.throwIfAborted();
       throw new RegistryUnavailableError(address, signal.aborted ? signal.reason : error);

@@ -14,6 +14,7 @@ export interface RecordedRequest {
 export interface ScriptedResponse {
   readonly status?: number;
   readonly index?: string;
+  readonly headers?: Readonly<Record<string, string>>;
   readonly body?: unknown;
   /** Never responds. Rejects like `fetch` when the request is aborted. */
   readonly hangs?: boolean;
@@ -42,7 +43,11 @@ export function fakeServer(...responses: readonly (ScriptedResponse | Error)[]):
     const scripted = (script.length > 1 ? script.shift() : script[0]) ?? {};
     if (scripted instanceof Error) throw scripted;
     if (scripted.hangs === true) return whenAborted(signal);
-    const responseHeaders = new Headers({ 'X-Consul-Knownleader': 'true', 'X-Consul-Lastcontact': '7' });
+    const responseHeaders = new Headers({
+      'X-Consul-Knownleader': 'true',
+      'X-Consul-Lastcontact': '7',
+      ...scripted.headers,
+    });
     if (scripted.index !== undefined) responseHeaders.set('X-Consul-Index', scripted.index);
     const text = typeof scripted.body === 'string' ? scripted.body : JSON.stringify(scripted.body ?? null);
     return new Response(text, { status: scripted.status ?? 200, headers: responseHeaders });
