@@ -71,7 +71,7 @@ export interface DnsResolver {
   reconfigure(config: DnsConfig): void;
 }
 
-/** Size of the parsed-name cache, which is cleared when full. */
+/** Size of each cache of parsed names. */
 const MAX_CACHED_NAMES = 4096;
 
 /** @throws RangeError if a configured domain is invalid */
