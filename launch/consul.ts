@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process';
 import { eventually } from '../shared/testing/eventually.ts';
-import { requestJson } from '../shared/testing/request.ts';
+import { request, requestJson } from '../shared/testing/request.ts';
 
 /** The part of an agent's configuration from `init` that Consul can use. */
 export interface SecuritySettings {
@@ -19,6 +19,8 @@ const RULES = {
 };
 
 const CURRENT_ACL_MODE = '1';
+/** Names no agent, except in legacy ACL mode, where every rule is a prefix. */
+const LEGACY_PROBE_RULES = 'agent "" { policy = "read" }';
 
 /** @returns 8 for Consul 1.8, and Infinity for a later major version */
 export function consulMinorVersion(program: string): number {
@@ -72,21 +74,13 @@ export async function createConsulTokens(
 ): Promise<void> {
   const call = <T>(path: string, body?: object) =>
     requestJson<T>(`${urls[0]}/v1/acl/${path}`, { token, ...(body && { body }) });
-  // A Consul 1.8 agent leaves legacy ACL mode up to 30 s after its servers, and then has no token in its cache.
-  for (const url of urls)
-    await eventually(async () => {
-      const self = await requestJson<{ Member: { Tags: { acls?: string } } }>(`${url}/v1/agent/self`, {
-        token,
-      });
-      return (self.Member.Tags.acls ?? CURRENT_ACL_MODE) === CURRENT_ACL_MODE;
-    }, `${url} to leave legacy ACL mode`);
+  await leaveLegacyAclMode(urls, token);
   for (const kind of ['gateway', 'discovery'] as const) {
     // A migration copies the policy into a cluster that has those of `init`.
     const [Name, SecretID] = [`consul-${kind}`, secrets[kind]];
-    // Consul 1.8 refuses policies until its servers have left legacy ACL mode.
-    const policies = await eventually(() => call<{ Name: string }[]>('policies'), 'ACLs to be ready');
+    const policies = await call<{ Name: string }[]>('policies');
     if (policies.some((policy) => policy.Name === Name)) continue;
-    await eventually(() => call('policy', { Name, Rules: RULES[kind] }), `the policy ${Name}`);
+    await call('policy', { Name, Rules: RULES[kind] });
     await call('token', { SecretID, Policies: [{ Name }] });
     // This also caches the policy. If Consul 1.8 first needs one during an outage, it goes on denying it afterwards.
     for (const url of urls)
@@ -95,4 +89,35 @@ export async function createConsulTokens(
         `${url} to know the token ${Name}`,
       );
   }
+}
+
+/**
+ * A Consul 1.8 agent leaves legacy ACL mode up to 30 s after its servers, and then has no token in its cache. Its `acls`
+ * tag changes seconds too early, so a token's permissions have to confirm the mode.
+ */
+async function leaveLegacyAclMode(urls: readonly string[], token: string): Promise<void> {
+  const acl = `${urls[0]}/v1/acl`;
+  // The servers refuse policies until they have left that mode.
+  const { ID } = await eventually(
+    () =>
+      requestJson<{ ID: string }>(`${acl}/policy`, {
+        token,
+        body: { Name: `probe-${crypto.randomUUID()}`, Rules: LEGACY_PROBE_RULES },
+      }),
+    'ACLs to be ready',
+  );
+  const probe = await requestJson<{ AccessorID: string; SecretID: string }>(`${acl}/token`, {
+    token,
+    body: { Policies: [{ ID }] },
+  });
+  for (const url of urls)
+    await eventually(async () => {
+      const self = `${url}/v1/agent/self`;
+      const { Member } = await requestJson<{ Member: { Tags: { acls?: string } } }>(self, { token });
+      if ((Member.Tags.acls ?? CURRENT_ACL_MODE) !== CURRENT_ACL_MODE) return false;
+      const { text } = await request(self, { token: probe.SecretID });
+      return text.startsWith('Permission denied');
+    }, `${url} to leave legacy ACL mode`);
+  await requestJson(`${acl}/token/${probe.AccessorID}`, { token, method: 'DELETE' });
+  await requestJson(`${acl}/policy/${ID}`, { token, method: 'DELETE' });
 }
