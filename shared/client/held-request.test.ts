@@ -242,6 +242,14 @@ test.each([
   expect(await outcome).toBe(expected);
 });
 
+test('a registration without an address waits for a full agent', async () => {
+  const env = simulatedEnv(1);
+  const { fetch } = fakeServer(FULL_AGENT, { status: 404 }, HEALTHY);
+  const registering = createClient({ env, fetch }).register({ Name: 'api', ID: 'api/1' });
+  const [{ id }] = await Promise.all([registering, elapse(env, 1000)]);
+  expect(id).toBe('api/1');
+});
+
 test.each([
   ['a full proxy', CLOSED],
   ['an agent at its connection limit', FULL_AGENT],

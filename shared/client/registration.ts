@@ -80,7 +80,9 @@ export async function register(
   const { services } = createAgentClient(calls);
   const id = service.ID || `${Name}-${randomUuid(random)}`;
   const { onError = errorReporter(calls, `registration of ${id}`) } = options;
-  const Address = service.Address || (await defaultAddress(calls, registry.addresses, options.signal));
+  const fullWaitMs = Math.min(timeoutMs, FULL_PROXY_WAIT_MS);
+  const findAddress = () => defaultAddress(calls, registry.addresses, options.signal);
+  const Address = service.Address || (await retryIfProxyFull(clock, fullWaitMs, findAddress, options.signal));
   const check = {
     CheckID: `heartbeat:${id}`,
     Name: 'Heartbeat',
@@ -118,7 +120,7 @@ export async function register(
   }
 
   options.signal?.throwIfAborted();
-  await retryIfProxyFull(clock, Math.min(timeoutMs, FULL_PROXY_WAIT_MS), create, options.signal);
+  await retryIfProxyFull(clock, fullWaitMs, create, options.signal);
   const isHeld = watchesPort && (options.hold ?? hasSpareConnection(registry.fetch));
   const held = isHeld ? holdRequest(calls, id, registry, intervalMs) : undefined;
   const heartbeats = (async () => {
@@ -149,12 +151,12 @@ export async function register(
 }
 
 /** Repeats an idempotent request for up to `limitMs`, while a proxy or agent has no connection for it. */
-async function retryIfProxyFull(
+async function retryIfProxyFull<T>(
   clock: Clock,
   limitMs: number,
-  send: () => Promise<void>,
+  send: () => Promise<T>,
   signal?: AbortSignal,
-): Promise<void> {
+): Promise<T> {
   const endMs = clock.monotonicMs() + limitMs;
   for (let failures = 0; ; failures++) {
     try {
