@@ -4,6 +4,7 @@ import { type Coalescer, type CoalescerOptions, createCoalescer } from './cache/
 import { conditionalReads } from './cache/conditional-reads.ts';
 import { enforceMinIndex } from './cache/min-index.ts';
 import {
+  blockingCapacity,
   createReadCaches,
   heldReads,
   type ReadCaches,
@@ -70,10 +71,12 @@ export function createLayers(upstream: Upstream, stores: Stores): Layers {
   return { ...caches, coalescer, live, withFallback, cached, discovery, readHeld };
 }
 
-function coalescerOf({ settings, counters, isLongRunning, poller, clock }: Upstream): Coalescer {
+function coalescerOf(upstream: Upstream): Coalescer {
+  const { settings, counters, isLongRunning, poller, clock } = upstream;
   const options: CoalescerOptions = {
     isOn: settings.coalesce,
     authorizesAtEnd: poller.isProconsul,
+    blockingCapacity: () => blockingCapacity(upstream),
     maxUpstreamWaitMs: settings.maxUpstreamWaitMs,
     clock,
     onShared: (by, callers) => counters.coalesced.add(by, callers),

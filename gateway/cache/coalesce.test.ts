@@ -16,6 +16,7 @@ function sharing(dispatch: Dispatch, changes: { isOn?: boolean; maxUpstreamWaitM
   const { layer, completeBlockingQueries } = createCoalescer({
     isOn: true,
     maxUpstreamWaitMs: 0,
+    blockingCapacity: () => 128,
     clock,
     onShared: (_by, callers) => {
       shared += callers;
@@ -383,6 +384,23 @@ describe("an agent's own limits", () => {
     await clock.advanceAsync(20_000);
     expectWaits(second, 5000);
   });
+});
+
+test.each([
+  [50, ['', '&wait=2m', '&wait=10m'], 50],
+  [128, ['&wait=2m', '&wait=2m'], 128],
+  [20, ['', '&wait=2m', '&wait=10m'], 32],
+])('watchers of %i keys with the waits %j take %i of 128 blocking queries', async (keys, waits, expected) => {
+  let open = 0;
+  const { clock, read } = sharing(({ cancel }) => {
+    open++;
+    cancel.add(() => open--);
+    return new Promise(() => undefined);
+  });
+  for (const wait of waits)
+    for (let key = 0; key < keys; key++) void read(internalRead(`/v1/kv/${key}?stale&index=5${wait}`, []));
+  await clock.advanceAsync(10);
+  expect(open).toBe(expected);
 });
 
 test.each([

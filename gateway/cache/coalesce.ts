@@ -28,6 +28,8 @@ import { coalescingKey, varyingPart } from './cache-key.ts';
 export interface CoalescerOptions {
   /** Whether the agents check a token again when its wait ends. Consul does not. */
   readonly authorizesAtEnd?: () => boolean;
+  /** Concurrent blocking queries that the pool accepts. */
+  readonly blockingCapacity: () => number;
   /** When false, each caller sends its own request. */
   readonly isOn: boolean;
   /** Maximum wait of one upstream blocking query; 0 means no limit. */
@@ -45,12 +47,15 @@ export interface Coalescer {
 
 /** Exceeds the time for which a response can be in transit before its connection counts as dead. */
 const MIN_SHARED_WAIT_MS = 30_000;
+/** Watchers with different waits get queries of their own only while less than this share of the capacity is in use. */
+const SPARE_SHARE = 1 / 4;
 
 /** Per-caller state, kept minimal because there may be tens of thousands. */
 interface Caller {
   /** Monotonic deadline of the caller's wait, without and with the agent's maximum jitter. */
   dueMs: number;
   latestMs: number;
+  readonly waitMs: number;
   readonly cancel: Cancellation;
   readonly resolve: (response: UpstreamResponse) => void;
   readonly reject: (error: unknown) => void;
@@ -82,6 +87,7 @@ const CALLER_LEFT = new ConsulError('shutting-down', 503, 'The client disconnect
 export function createCoalescer(options: CoalescerOptions): Coalescer {
   const { clock, isOn, maxUpstreamWaitMs, onShared } = options;
   const flights = new SlotMap<FlightKey, Flight>();
+  let watchFlights = 0;
   let isDraining = false;
 
   const dispatchOnce = (
@@ -107,6 +113,7 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
 
   const run = async (dispatch: Dispatch, key: FlightKey, flight: Flight): Promise<void> => {
     const isWatch = flight.request.kind.blocking !== undefined;
+    if (isWatch) watchFlights++;
     for (admitLate(flight); flight.early.size > 0; admitLate(flight)) {
       const startMs = clock.monotonicMs();
       const waitMs = isWatch ? upstreamWaitMs(flight, startMs, maxUpstreamWaitMs) : 0;
@@ -129,7 +136,15 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
         inBatches(takeServed(flight, Number.POSITIVE_INFINITY), ({ reject }) => reject(error), clock);
       }
     }
+    if (isWatch) watchFlights--;
     flights.delete(key);
+  };
+
+  const watchKey = (request: PoolRequest): string => {
+    const key = coalescingKey(withoutQuery(request.target, 'wait'), request.headers);
+    const first = flights.get(key)?.request;
+    if (first === undefined || waitGroup(first) === waitGroup(request)) return key;
+    return watchFlights < SPARE_SHARE * options.blockingCapacity() ? waitGroup(request) + key : key;
   };
 
   /** The first caller of a non-blocking read dispatches its own request. */
@@ -149,10 +164,10 @@ export function createCoalescer(options: CoalescerOptions): Coalescer {
     const isShared = isOn && isShareable;
     if (!isShared && blocking === undefined) return dispatch(request);
     // A string key costs more than the rest of this layer, so it is used only if a different read has the same hash.
-    let key = !isShared ? Symbol() : blocking === undefined ? textHash(request.target) : variantKey(request);
+    let key = !isShared ? Symbol() : blocking === undefined ? textHash(request.target) : watchKey(request);
     let known = flights.get(key);
     if (known !== undefined && typeof key === 'number' && !isSameRead(known.request, request)) {
-      key = variantKey(request);
+      key = coalescingKey(request.target, request.headers);
       known = flights.get(key);
     }
     if (known !== undefined) return join(known, request, clock);
@@ -179,19 +194,15 @@ function isSameRead(a: PoolRequest, b: PoolRequest): boolean {
   return a.target === b.target && varyingPart(a.headers) === varyingPart(b.headers);
 }
 
-function variantKey({ kind, target, headers }: PoolRequest): string {
-  if (kind.blocking === undefined) return coalescingKey(target, headers);
-  const group = waitGroup(kind.blocking.requestedMs, kind.maxStaleMs !== undefined);
-  return group + coalescingKey(withoutQuery(target, 'wait'), headers);
-}
-
 /**
  * Separates the watchers whose upstream waits would hide the agent's limits from each other: those that leave the wait to
  * the agent, and stale ones whose waits differ by more than the jitter.
  */
-function waitGroup(requestedMs: number | undefined, isStale: boolean): string {
+function waitGroup({ kind }: PoolRequest): string {
+  const requestedMs = kind.blocking?.requestedMs;
   if (requestedMs === undefined) return 'default';
-  return isStale ? String(Math.round(Math.log(requestedMs) / Math.log(longestWaitMs(1)))) : '';
+  if (kind.maxStaleMs === undefined) return 'explicit';
+  return String(Math.round(Math.log(requestedMs) / Math.log(longestWaitMs(1))));
 }
 
 /** A separate function, so that a waiting caller's closures do not retain its request. */
@@ -201,7 +212,7 @@ function join(flight: Flight, request: PoolRequest, clock: Clock): Promise<Upstr
   const { cancel } = request;
   return new Promise((resolve, reject) => {
     const latestMs = nowMs + longestWaitMs(waitMs);
-    const caller: Caller = { dueMs: nowMs + waitMs, latestMs, cancel, resolve, reject };
+    const caller: Caller = { dueMs: nowMs + waitMs, latestMs, waitMs, cancel, resolve, reject };
     if (flight.late === NO_CALLERS) flight.late = new Set();
     flight.late.add(caller);
     cancel.add(() => {
@@ -228,9 +239,10 @@ function admitLate(flight: Flight): void {
  * wait after they arrived, so another request would only repeat it.
  */
 function admitElapsed(flight: Flight, receivedMs: number): void {
-  const { blocking, maxStaleMs } = flight.request.kind;
-  if (maxStaleMs !== Number.POSITIVE_INFINITY || (blocking?.waitMs ?? 0) < MIN_SHARED_WAIT_MS) return;
-  const elapsed = [...flight.late].filter(({ dueMs }) => dueMs <= receivedMs);
+  if (flight.request.kind.maxStaleMs !== Number.POSITIVE_INFINITY) return;
+  const elapsed = [...flight.late].filter(
+    ({ dueMs, waitMs }) => waitMs >= MIN_SHARED_WAIT_MS && dueMs <= receivedMs,
+  );
   for (const caller of elapsed) {
     flight.late.delete(caller);
     flight.early.add(caller);

@@ -43,8 +43,7 @@ export function createReadCaches(
   const { poller: outage, settings, counters, isLongRunning, clock } = upstream;
   const limits = {
     // Half of the pool's capacity is reserved for clients' own blocking queries.
-    maxViews: () =>
-      isLongRunning ? Math.min(settings.maxViews, Math.floor(blockingCapacity(upstream) / 2)) : 0,
+    maxViews: () => (isLongRunning ? maxViewsOf(upstream) : 0),
     maxBytes: settings.viewBytes,
   };
   const views = createViews({
@@ -120,12 +119,18 @@ export function serveFromViews({ views, tokens }: ReadCaches, { keep, markInOuta
   };
 }
 
-/** Concurrent blocking queries that the pool accepts, multiplexed or with a connection each. */
-function blockingCapacity({ pool, poller, settings, transport, clock }: Upstream): number {
+function maxViewsOf(upstream: Upstream): number {
+  const { maxViews } = upstream.settings;
   // An outage must not evict the views, which then hold the last known state.
-  if (poller.isOutage()) return Number.POSITIVE_INFINITY;
+  return upstream.poller.isOutage()
+    ? maxViews
+    : Math.min(maxViews, Math.floor(blockingCapacity(upstream) / 2));
+}
+
+/** Concurrent blocking queries that the pool accepts, multiplexed or with a connection each. */
+export function blockingCapacity({ pool, settings, transport, clock }: Upstream): number {
   const usable = pool.usable(clock.monotonicMs());
-  // Nor must one failed connection, which ejects a sole agent for a moment.
+  // One failed connection, which ejects a sole agent for a moment, must not evict the views.
   const ofAgents = (usable.length > 0 ? usable : pool.nodes()).reduce(
     (sum, node) => sum + Math.max(settings.maxBlockingQueries, node.multiplexedCapacity),
     0,
