@@ -27,26 +27,45 @@ test('the queue does not wait for one timeout after another', () => {
   expect([inProgress, outcomes]).toEqual([[], Array(100).fill('timeout')]);
 });
 
-/** An agent that serves handshakes in order, behind a link. @returns how long the slowest one and all of them took */
-function simulate(count: number, linkMs: number, cpuMs: number) {
+/**
+ * An agent that serves handshakes in order, behind a link.
+ * @returns a function that opens connections at once, and returns how long the slowest one and all of them took
+ */
+function agentBehind(linkMs: () => number, cpuMs: number) {
   const { clock } = simulatedEnv(1);
-  const startMs = clock.monotonicMs();
-  const took = { slowestMs: 0, allMs: 0, connected: 0 };
-  let freeMs = startMs;
+  let freeMs = 0;
+  let slowestMs = 0;
   const connect = limitHandshakes((_, callback) => {
     const nowMs = clock.monotonicMs();
     freeMs = Math.max(freeMs, nowMs) + cpuMs;
-    took.slowestMs = Math.max(took.slowestMs, freeMs + linkMs - nowMs);
-    clock.setTimer(freeMs + linkMs - nowMs, () => callback(null, {}));
+    const tookMs = freeMs + linkMs() - nowMs;
+    slowestMs = Math.max(slowestMs, tookMs);
+    clock.setTimer(tookMs, () => callback(null, {}));
   }, clock);
-  for (let i = 0; i < count; i++)
-    connect({}, () =>
-      Object.assign(took, { allMs: clock.monotonicMs() - startMs, connected: took.connected + 1 }),
-    );
-  clock.advance(3_600_000);
-  expect(took.connected).toBe(count);
-  return took;
+  return (count: number) => {
+    const startMs = clock.monotonicMs();
+    const endsMs: number[] = [];
+    for (let i = 0; i < count; i++) connect({}, () => endsMs.push(clock.monotonicMs()));
+    clock.advance(3_600_000);
+    expect(endsMs.length).toBe(count);
+    return { slowestMs, allMs: Math.max(...endsMs) - startMs };
+  };
 }
+
+const simulate = (count: number, linkMs: number, cpuMs: number) => agentBehind(() => linkMs, cpuMs)(count);
+
+test('an earlier quick handshake does not slow a burst', () => {
+  let linkMs = 140;
+  const open = agentBehind(() => linkMs, 1);
+  open(1);
+  linkMs = 300;
+  expect(open(1000).allMs).toBeLessThan(10 * 300);
+});
+
+test("a link's jitter does not count as the agent's queue", () => {
+  const { random } = simulatedEnv(1);
+  expect(agentBehind(() => 100 + 300 * random.next(), 1)(1000).allMs).toBeLessThan(10 * 300);
+});
 
 test('a long link costs a round of handshakes per doubling', () => {
   expect(simulate(120, 300, 1).allMs).toBeLessThan(6 * 300);

@@ -22,6 +22,7 @@ const TCP_KEEPALIVE = [4000, 1000, 5] as const;
 const MIN_HANDSHAKES = 8;
 /** Further ones start only if they can be expected to end within this time, which is half of the connect timeout. */
 const HANDSHAKE_TARGET_MS = 1000;
+const NO_RANGE: readonly [number, number] = [Number.POSITIVE_INFINITY, 0];
 /** These count as responses, because an agent that is shutting down or at its connection limit still serves requests. */
 const REFUSALS: readonly unknown[] = ['ECONNREFUSED', 'ECONNRESET', 'UND_ERR_SOCKET'];
 
@@ -118,8 +119,9 @@ export class AgentPools {
 export function limitHandshakes(connect: buildConnector.connector, clock: Clock): buildConnector.connector {
   const waiting: Parameters<buildConnector.connector>[] = [];
   let running = 0;
-  let fastestMs = Number.POSITIVE_INFINITY;
-  const start: buildConnector.connector = (target, callback) => {
+  /** The range of this burst's handshakes that did not wait, which includes the link's jitter. */
+  let [minMs, maxMs] = NO_RANGE;
+  const start = (hasWaited: boolean, ...[target, callback]: Parameters<buildConnector.connector>): void => {
     const startMs = clock.monotonicMs();
     const position = ++running;
     connect(target, (...result) => {
@@ -127,14 +129,15 @@ export function limitHandshakes(connect: buildConnector.connector, clock: Clock)
       const [error] = result;
       if (error !== null) for (const [, fail] of waiting.splice(0)) fail(error, null);
       const tookMs = clock.monotonicMs() - startMs;
-      if (error === null) fastestMs = Math.min(fastestMs, tookMs);
-      // Time beyond the fastest handshake was spent in the agent's queue.
-      const isQuick = tookMs < 2 * fastestMs && (tookMs / position) * (running + 2) < HANDSHAKE_TARGET_MS;
-      for (const next of waiting.splice(0, isQuick ? 2 : MIN_HANDSHAKES - running)) start(...next);
+      if (error === null && !hasWaited) [minMs, maxMs] = [Math.min(minMs, tookMs), Math.max(maxMs, tookMs)];
+      // A handshake that takes twice the middle of that range has waited in the agent's queue.
+      const isQuick = tookMs < minMs + maxMs && (tookMs / position) * (running + 2) < HANDSHAKE_TARGET_MS;
+      for (const next of waiting.splice(0, isQuick ? 2 : MIN_HANDSHAKES - running)) start(true, ...next);
+      if (running === 0) [minMs, maxMs] = NO_RANGE;
       callback(...result);
     });
   };
-  return (...attempt) => (running < MIN_HANDSHAKES ? start(...attempt) : void waiting.push(attempt));
+  return (...attempt) => (running < MIN_HANDSHAKES ? start(false, ...attempt) : void waiting.push(attempt));
 }
 
 function responds(client: Client): Promise<boolean> {
