@@ -31,17 +31,21 @@ const AUTHORIZE_MS = 1000;
 export async function removalUndecided(
   router: Router,
   { kind, id, request }: IdCall,
-  unasked: readonly PoolNode[],
+  { denying, unasked = [] }: OwnerResult,
 ): Promise<UpstreamResponse> {
   const names = await namesFor(router, request, unasked);
-  const text = `Could not determine the agent of ${kind} ${JSON.stringify(id)}, because these agents did not respond: ${names}. ${REMEDY}`;
+  // A 403 would be final, although the caller's own instance with this ID may be on the missing agent.
+  const denial = denying
+    ? 'Another agent has denied this token access to the ID, so check that it has service:write. '
+    : '';
+  const text = `Could not determine the agent of ${kind} ${JSON.stringify(id)}, because these agents did not respond: ${names}. ${denial}${REMEDY}`;
   return textResponse(503, text, RETRY_AFTER);
 }
 
 export async function warnOfUnasked(
   router: Router,
   call: IdCall,
-  { unasked = [] }: OwnerResult,
+  { unasked = [] }: Pick<OwnerResult, 'unasked'>,
 ): Promise<void> {
   if (unasked.length === 0) return;
   const names = await namesFor(router, call.request, unasked);

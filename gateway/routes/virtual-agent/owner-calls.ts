@@ -3,7 +3,7 @@
 import { errorText, type UpstreamResponse } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import { withWait } from '../../upstream/request.ts';
-import { agentHas } from './agents.ts';
+import { agentHas, unreachableAgents } from './agents.ts';
 import { guardSharedId } from './ambiguity.ts';
 import { assignedNodeOf } from './assigned-node.ts';
 import { warnOfUnasked } from './before-consul.ts';
@@ -48,14 +48,20 @@ export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamRe
   // A blocking query that follows its service to another agent still ends on time.
   const remaining = () =>
     endMs === undefined ? call : { ...call, request: withWait(request, endMs - router.clock.monotonicMs()) };
+  // Unlike heartbeats, these can afford to look for other holders.
+  const isRareWrite = !request.kind.isRead && !call.isRelayable;
   const attempt = async (deadlineMs: number): Promise<UpstreamResponse> => {
     const first = await sendToCached(router, remaining());
     const { response } = first;
-    if (response?.status === 200) return response;
+    if (response?.status === 200) {
+      if (isRareWrite && router.poller.isConsul())
+        await warnOfUnasked(router, call, { unasked: unreachableAgents(router.pool) });
+      return response;
+    }
     if (response !== undefined && (await isUnknownId(response))) router.owners.delete(kind, id);
     else if (response !== undefined && response.status !== 403) return response;
     const placedBy = serviceOfCheck(call) || id;
-    const isExhaustive = router.refusesAmbiguity && !request.kind.isRead && !call.isRelayable;
+    const isExhaustive = router.refusesAmbiguity && isRareWrite;
     const found = await router.find({
       kind,
       id,
@@ -70,7 +76,7 @@ export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamRe
       (await guardSharedId(router, call, found)) ??
       (await relayToAssigned(router, call, found, first)) ??
       (await sendToFound(router, remaining(), found, first));
-    if (!request.kind.isRead && !call.isRelayable) await warnOfUnasked(router, call, found);
+    if (isRareWrite) await warnOfUnasked(router, call, found);
     return outcome;
   };
   return retryOperation(router, request, ({ deadlineMs }) => attempt(deadlineMs), call.isRepeatable);

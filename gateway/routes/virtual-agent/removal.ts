@@ -76,7 +76,7 @@ async function unprovenAbsence(
 ): Promise<UpstreamResponse | undefined> {
   const { agents, hasHitLimit, unasked } = found;
   if (unasked === undefined || agents.length > 0) return undefined;
-  if (unasked.length > 0 && !hasHitLimit) return removalUndecided(router, call, unasked);
+  if (unasked.length > 0 && !hasHitLimit) return removalUndecided(router, call, found);
   // Without servers, a client agent hides its checks from a token that it has not cached.
   const mayBeHidden =
     call.kind === 'check' && router.poller.isOutage() && router.tokens.aclsEnabled() !== false;

@@ -90,7 +90,12 @@ describe.runIf(consul !== undefined)('in front of Consul', () => {
         const reply = await gateway.put(`agent/${path}${id('away')}`);
         expect([reply.status, reply.headers.get('retry-after')]).toEqual([503, '2']);
         expect(reply.text).toMatch(/client2 \(https:\/\/.*gone for good.*-nodes/s);
-        expect(reply.text).not.toMatch(/Unknown (service|check)|client1/);
+        expect(reply.text).not.toMatch(/Unknown (service|check)|client1|service:write/);
+      });
+
+      test('the 503 mentions that another agent has denied the token', async () => {
+        const reply = await gateway.put(`agent/service/deregister/${id('here')}`, '', { token: '' });
+        expect([reply.status, reply.text]).toEqual([503, expect.stringContaining('service:write')]);
       });
 
       test('a token without node:read does not learn the name or address', async () => {

@@ -10,7 +10,7 @@ import type { GatewayMember } from '../../../../launch/member.ts';
 import { eventually, eventuallyHolds } from '../../../../shared/testing/eventually.ts';
 import { request, requestText } from '../../../../shared/testing/request.ts';
 import { dig, hasTool } from '../../../e2e/tools.ts';
-import { addDnsGateway, consul, startConsulCluster } from './installation.ts';
+import { addDnsGateway, consul, startConsulCluster, warningsOf } from './installation.ts';
 
 describe.runIf(consul !== undefined && hasTool('dig'))('in front of Consul', () => {
   let cluster: LocalCluster;
@@ -81,6 +81,11 @@ describe.runIf(consul !== undefined && hasTool('dig'))('in front of Consul', () 
     test('heartbeats reach the client agent, which stays in the pool', async () => {
       await eventually(async () => (await metrics()).includes('pool_nodes{state="dead"} 1'));
       await expectHeartbeat();
+    });
+
+    test('a write to the cached owner warns that the server was not asked', async () => {
+      const reply = await send('agent/service/maintenance/web?enable=false', 'PUT');
+      expect([reply.status, warningsOf(reply)]).toEqual([200, expect.stringContaining('not asked')]);
     });
 
     test('an ID that the client agent lacks is not reported as unknown', async () => {
