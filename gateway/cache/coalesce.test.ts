@@ -389,7 +389,7 @@ describe("an agent's own limits", () => {
 test.each([
   [50, ['', '&wait=2m', '&wait=10m'], 50],
   [128, ['&wait=2m', '&wait=2m'], 128],
-  [20, ['', '&wait=2m', '&wait=10m'], 32],
+  [10, ['', '&wait=2m', '&wait=10m'], 16],
 ])('watchers of %i keys with the waits %j take %i of 128 blocking queries', async (keys, waits, expected) => {
   let open = 0;
   const { clock, read } = sharing(({ cancel }) => {

@@ -48,7 +48,7 @@ export interface Coalescer {
 /** Exceeds the time for which a response can be in transit before its connection counts as dead. */
 const MIN_SHARED_WAIT_MS = 30_000;
 /** Watchers with different waits get queries of their own only while less than this share of the capacity is in use. */
-const SPARE_SHARE = 1 / 4;
+const SPARE_SHARE = 1 / 8;
 
 /** Per-caller state, kept minimal because there may be tens of thousands. */
 interface Caller {
