@@ -3,8 +3,8 @@
 import { unsentByBinding } from '../http/binding-errors.ts';
 
 /**
- * No address of the registry responded. Like a failed `fetch`, it is a `TypeError` whose `cause` is the network
- * error. After a timeout its `name` is `TimeoutError`.
+ * No address of the registry responded, or accepted another connection. Like a failed `fetch`, it is a `TypeError`
+ * whose `cause` is the network error or the refusal. After a timeout its `name` is `TimeoutError`.
  *
  * @example
  * const limit = await client.kv.text('limit').catch((error) => {

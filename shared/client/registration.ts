@@ -80,9 +80,9 @@ export async function register(
   const { services } = createAgentClient(calls);
   const id = service.ID || `${Name}-${randomUuid(random)}`;
   const { onError = errorReporter(calls, `registration of ${id}`) } = options;
-  const fullWaitMs = Math.min(timeoutMs, FULL_PROXY_WAIT_MS);
+  const giveUpMs = clock.monotonicMs() + Math.min(timeoutMs, FULL_PROXY_WAIT_MS);
   const findAddress = () => defaultAddress(calls, registry.addresses, options.signal);
-  const Address = service.Address || (await retryIfProxyFull(clock, fullWaitMs, findAddress, options.signal));
+  const Address = service.Address || (await retryIfProxyFull(clock, giveUpMs, findAddress, options.signal));
   const check = {
     CheckID: `heartbeat:${id}`,
     Name: 'Heartbeat',
@@ -120,7 +120,7 @@ export async function register(
   }
 
   options.signal?.throwIfAborted();
-  await retryIfProxyFull(clock, fullWaitMs, create, options.signal);
+  await retryIfProxyFull(clock, giveUpMs, create, options.signal);
   const isHeld = watchesPort && (options.hold ?? hasSpareConnection(registry.fetch));
   const held = isHeld ? holdRequest(calls, id, registry, intervalMs) : undefined;
   const heartbeats = (async () => {
@@ -131,7 +131,7 @@ export async function register(
     closing.abort();
     try {
       await heartbeats;
-      await retryIfProxyFull(clock, RETRY_MS, () => services.deregister(id)).catch(
+      await retryIfProxyFull(clock, clock.monotonicMs() + RETRY_MS, () => services.deregister(id)).catch(
         (error: unknown) => isUnknown(error) || onError(error),
       );
     } finally {
@@ -150,14 +150,13 @@ export async function register(
   return { id, ...registration };
 }
 
-/** Repeats an idempotent request for up to `limitMs`, while a proxy or agent has no connection for it. */
+/** Repeats an idempotent request until the monotonic time `endMs`, while a proxy or agent has no connection for it. */
 async function retryIfProxyFull<T>(
   clock: Clock,
-  limitMs: number,
+  endMs: number,
   send: () => Promise<T>,
   signal?: AbortSignal,
 ): Promise<T> {
-  const endMs = clock.monotonicMs() + limitMs;
   for (let failures = 0; ; failures++) {
     try {
       return await send();

@@ -97,7 +97,7 @@ export interface RawResponse {
 }
 
 export interface Transport {
-  /** @throws RequestError for an error response, or RegistryUnavailableError if there is no response */
+  /** @throws RequestError for an error response, or RegistryUnavailableError for none or a refused connection */
   send(input: RequestInput): Promise<RawResponse>;
   /**
    * Sends a GET request and streams the body. The timeout applies only to the headers. Throws like `send`.

@@ -92,6 +92,12 @@ const DIFFERENCES = [
       method === 'register' && args[0] === INSTANCE && scenario === 'only ECONNRESET',
     omit: (all) => all.slice(0, 1),
   },
+  {
+    since: '0.9.0',
+    applies: ({ method, args, scenario }) =>
+      method === 'register' && args[0] === WEB && scenario === 'only ECONNRESET',
+    omit: (all) => all.slice(0, 1),
+  },
 ];
 
 function later(fault, endsStreams = false) {
