@@ -63,7 +63,8 @@ test('reports floating services that depend on their machine', async () => {
   const url = `${client.url}/v1/agent/service/register`;
   await putJson(url, { Name: 'pinned', Check });
   for (const service of [
-    { Name: 'bare' },
+    { Name: 'bare', Port: 80 },
+    { Name: 'blackbox-target' },
     { Name: 'probed', Address: '192.0.2.1', Check },
     { Name: 'fine', Address: '192.0.2.1' },
   ])
