@@ -224,8 +224,11 @@ async function alterRow(world: ReplicaWorld, node: string): Promise<void> {
   const stopped = random.next() < 0.5 ? leader : undefined;
   if (stopped !== undefined) cluster.kill(stopped);
   await cluster.restart(third);
-  await cluster.sleep(3000);
-  check(world.status(node).role !== 'leader', 'a diverged server leads');
+  // A diverged leader hands over within a heartbeat, so a single look would miss it.
+  for (let waitedMs = 0; waitedMs < 3000; waitedMs += 5) {
+    await cluster.sleep(5);
+    check(world.status(node).role !== 'leader', 'a diverged server leads');
+  }
 
   machine.restore = restore;
   await world.within(60_000, 'the altered row is not repaired', () => world.holdsLedger(node));
