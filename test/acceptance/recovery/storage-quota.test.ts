@@ -1,4 +1,10 @@
-/** Secured servers with a 256 MB heap and the default quota survive floods through the gateway. */
+/**
+ * Secured servers with a 256 MB heap and the default quota survive floods through the gateway. No request may fail, and
+ * beside other suites a server with a full heap stalls for long enough that the gateway gives up on it.
+ *
+ * @module-tag faults
+ * @module-tag nightly
+ */
 
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
