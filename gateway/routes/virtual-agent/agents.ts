@@ -2,7 +2,7 @@
 
 import { ConsulError } from '../../../shared/errors.ts';
 import { derivedHeaders } from '../../http/headers.ts';
-import { isRecord, jsonOf, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
+import { headerOf, isRecord, jsonOf, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
 import { kindOf } from '../../http/request-kind.ts';
 import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../../upstream/request.ts';
@@ -23,6 +23,13 @@ export type SendToAgent = (
 
 /** Agent-local reads come from memory, so a slower agent is unhealthy. */
 export const LOCAL_TIMEOUT_MS = 2000;
+
+/** Set by an agent when ACLs removed results. */
+export const FILTERED = 'X-Consul-Results-Filtered-By-Acls';
+
+export function isFiltered({ headers }: UpstreamResponse): boolean {
+  return headerOf(headers, FILTERED.toLowerCase()) !== undefined;
+}
 
 export function sendingTo(dispatch: Dispatch): SendToAgent {
   return ({ url }, request, limitMs) => {
@@ -102,9 +109,10 @@ export async function agentEntry(...args: Parameters<typeof askAgent>): Promise<
 
 /**
  * - `denied`: the agent has the ID and hides it from the caller, or rejects the token.
+ * - `filtered`: ACLs have removed a check from the agent's list. Unless `?filter` was applied first, it may be another one.
  * - `limit`: a limit on connections or subrequests kept the gateway from asking.
  */
-export type Answer = Entry | 'absent' | 'denied' | 'limit' | 'failed';
+export type Answer = Entry | 'absent' | 'denied' | 'filtered' | 'limit' | 'failed';
 type Entry = Readonly<Record<string, unknown>>;
 
 export function isConclusive(answer: Answer): boolean {
@@ -132,7 +140,8 @@ export async function askAgent(
     if (listed.status !== 200) return answerOf(listed);
     const checks = jsonOf(listed);
     const check = isRecord(checks) && Object.hasOwn(checks, id) ? checks[id] : null;
-    return isRecord(check) ? check : 'absent';
+    if (isRecord(check)) return check;
+    return isFiltered(listed) ? 'filtered' : 'absent';
   } catch (error) {
     if (error instanceof ConsulError) return error.code === 'rate-limited' ? 'limit' : 'failed';
     throw error;

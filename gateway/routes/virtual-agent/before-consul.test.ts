@@ -91,6 +91,19 @@ test('an agent at its connection limit is not proposed for removal', async () =>
   expect([status, text.includes('-nodes')]).toEqual([503, false]);
 });
 
+test.each([
+  [403, null],
+  [404, expect.stringMatching(/^Only the agents/)],
+])('the agent whose ACLs hid a check decides its deregistration, with %i', async (status, warning) => {
+  await open();
+  pool.override = ({ name }, { method, url = '' }, response) => {
+    if (name !== 's1' || !url.startsWith('/v1/agent/check')) return false;
+    if (method === 'PUT') return !!response.writeHead(status).end('from s1');
+    return !!response.writeHead(200, { 'X-Consul-Results-Filtered-By-ACLs': 'true' }).end('{}');
+  };
+  expect(await put('agent/check/deregister/a')).toEqual({ status, text: 'from s1', warning });
+});
+
 test('a long list of agents fits into the warning', async () => {
   const more = Array.from({ length: 20 }, (_, i) => `lost${i}`);
   for (const name of more) await pool.add(name, 'client');

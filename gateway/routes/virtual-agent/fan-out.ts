@@ -15,7 +15,7 @@ import { queryValue, splitTarget } from '../../http/target.ts';
 import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import { recentRefusal } from '../../upstream/refused-connection.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
-import { allAgents, liveAgents, nameOf, type SendToAgent } from './agents.ts';
+import { allAgents, FILTERED, isFiltered, liveAgents, nameOf, type SendToAgent } from './agents.ts';
 import { gather } from './gather.ts';
 import { joinMembers, type Member, splitMembers } from './json-members.ts';
 
@@ -31,10 +31,6 @@ export interface FanOut {
 
 /** Maximum permissions in one authorization request. */
 const MAX_NAMED = 64;
-/** Set by an agent when ACLs removed results. */
-const FILTERED = 'X-Consul-Results-Filtered-By-Acls';
-export const isFiltered = ({ headers }: UpstreamResponse): boolean =>
-  headerOf(headers, FILTERED.toLowerCase()) !== undefined;
 const NO_AGENT_REACHABLE =
   'No Consul agent could be reached through this gateway. Check that the agents run and that GATEWAY_NODES (-nodes) names at least one of them.';
 

@@ -18,13 +18,13 @@ import {
   askAgent,
   internalRequest,
   isConclusive,
+  isFiltered,
   liveAgents,
   nameOf,
   type OwnedKind,
   type SendToAgent,
   unreachableAgents,
 } from './agents.ts';
-import { isFiltered } from './fan-out.ts';
 
 export interface OwnerQuery {
   readonly kind: OwnedKind;
@@ -87,6 +87,8 @@ export interface OwnerResult {
   readonly hasHitLimit?: boolean;
   /** A Consul agent that refused to tell the caller. */
   readonly denying?: PoolNode | undefined;
+  /** A Consul agent that may have hidden the check from the caller. */
+  readonly hiding?: PoolNode | undefined;
 }
 
 export type FindOwner = (query: OwnerQuery) => Promise<OwnerResult>;
@@ -273,6 +275,7 @@ async function findOwnerInConsul(
     unasked: [...failed, ...unreachableAgents(pool).filter((node) => !answers.has(node))],
     hasHitLimit: having('limit').length > 0,
     denying: having('denied')[0],
+    hiding: having('filtered')[0],
   };
 }
 

@@ -4,6 +4,7 @@ import { floatingMistakes } from '../../../shared/instances/mistakes.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import type { UpstreamResponse } from '../../http/message.ts';
+import type { PoolNode } from '../../upstream/node-pool.ts';
 import { guardSharedId } from './ambiguity.ts';
 import { warnOfUnasked } from './before-consul.ts';
 import { relayed } from './relay.ts';
@@ -28,50 +29,69 @@ const withClaim = derivedHeaders((headers) => [...headers, CLAIM_HEADER, '1']);
  * @param Address the service's address, or '' if it has none. Undefined for a check
  */
 export function register(router: Router, call: IdCall, Address?: string): Promise<UpstreamResponse> {
-  const { dispatch, find, owners } = router;
   const { kind, id, request } = call;
   return retryOperation(router, request, async ({ isFirst, mayBeReplay }) => {
     const claimed = kind === 'service' && isFirst && !call.needs ? await claim(router, call) : undefined;
     if (claimed !== undefined) return claimed;
-    const known = ifUsable(router, owners.get(kind, id)?.node);
-    const found = await find({
-      kind,
-      id,
-      caller: request,
-      known,
-      needsLeader: true,
-      isExhaustive: router.refusesAmbiguity,
-    });
-    const refusal = await guardSharedId(router, call, found);
-    if (refusal !== undefined) return refusal;
-    const { agents, deadNodes } = found;
-    // Only the leader moves a service: other gateways may reach its agent, and would move it back.
-    const isRelayed = found.assignedAgentState === 'unusable';
-    const first = agents[0] ?? chooseSubstitute(router, call, found);
-    if (first === undefined) return dispatch(request);
-    const [node, response] = await sendToPermitted(
-      senderFor(router, kind, found),
-      first,
-      agents.slice(1),
-      isRelayed ? relayed(request, found.assigned) : request,
-    );
-    if (response.status !== 200) return response;
-    if (found.agentOutsidePool !== undefined)
-      call.warn(
-        `This is a second instance: agent ${JSON.stringify(found.agentOutsidePool)}, outside the gateway's pool, has the same ID.`,
-      );
-    // Proconsul's agents add this warning themselves. An update in place means its agent's address.
-    if (found.unasked && agents.length === 0 && Address !== undefined)
-      for (const { Text } of floatingMistakes({ Name: id, Address }, node.address)) call.warn(Text);
-    await warnOfUnasked(router, call, found);
-    // A replayed registration stays with the agent of the first attempt.
-    const isFloating = kind === 'service' && (agents.length === 0 || node === found.assigned);
-    const isShared = found.holders.length > 1;
-    if (!mayBeReplay && !isRelayed) owners.set(kind, id, { node, isFloating, isShared });
-    // A failed cleanup does not fail the registration; the next registration retries it.
-    if (deadNodes.length > 0) await removeFromDeadNodes(router, call, deadNodes).catch(() => undefined);
-    return response;
+    const known = ifUsable(router, router.owners.get(kind, id)?.node);
+    const response = await findAndRegister(router, call, { Address, known, mayBeReplay });
+    // The cached agent may have another team's instance with this ID, and Consul's other agents were not asked.
+    return response.status === 403 && known !== undefined && router.poller.isConsul()
+      ? findAndRegister(router, call, { Address, known: undefined, mayBeReplay })
+      : response;
   });
+}
+
+interface Attempt {
+  readonly Address: string | undefined;
+  readonly known: PoolNode | undefined;
+  readonly mayBeReplay: boolean;
+}
+
+async function findAndRegister(
+  router: Router,
+  call: IdCall,
+  { Address, known, mayBeReplay }: Attempt,
+): Promise<UpstreamResponse> {
+  const { dispatch, find, owners } = router;
+  const { kind, id, request } = call;
+  const found = await find({
+    kind,
+    id,
+    caller: request,
+    known,
+    needsLeader: true,
+    isExhaustive: router.refusesAmbiguity,
+  });
+  const refusal = await guardSharedId(router, call, found);
+  if (refusal !== undefined) return refusal;
+  const { agents, deadNodes } = found;
+  // Only the leader moves a service: other gateways may reach its agent, and would move it back.
+  const isRelayed = found.assignedAgentState === 'unusable';
+  const first = agents[0] ?? chooseSubstitute(router, call, found);
+  if (first === undefined) return dispatch(request);
+  const [node, response] = await sendToPermitted(
+    senderFor(router, kind, found),
+    first,
+    agents.slice(1),
+    isRelayed ? relayed(request, found.assigned) : request,
+  );
+  if (response.status !== 200) return response;
+  if (found.agentOutsidePool !== undefined)
+    call.warn(
+      `This is a second instance: agent ${JSON.stringify(found.agentOutsidePool)}, outside the gateway's pool, has the same ID.`,
+    );
+  // Proconsul's agents add this warning themselves. An update in place means its agent's address.
+  if (found.unasked && agents.length === 0 && Address !== undefined)
+    for (const { Text } of floatingMistakes({ Name: id, Address }, node.address)) call.warn(Text);
+  await warnOfUnasked(router, call, found);
+  // A replayed registration stays with the agent of the first attempt.
+  const isFloating = kind === 'service' && (agents.length === 0 || node === found.assigned);
+  const isShared = found.holders.length > 1;
+  if (!mayBeReplay && !isRelayed) owners.set(kind, id, { node, isFloating, isShared });
+  // A failed cleanup does not fail the registration; the next registration retries it.
+  if (deadNodes.length > 0) await removeFromDeadNodes(router, call, deadNodes).catch(() => undefined);
+  return response;
 }
 
 /**

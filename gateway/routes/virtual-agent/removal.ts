@@ -44,7 +44,9 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
     if (refusal !== undefined) return refusal;
     if (kind === 'check' && assignedAgentState === 'unusable') throw reassignmentPending(call);
     const other =
-      found.agents.length === 0 ? (found.denying ?? chooseSubstitute(router, call, found)) : undefined;
+      found.agents.length === 0
+        ? (found.denying ?? found.hiding ?? chooseSubstitute(router, call, found))
+        : undefined;
     const nodes = other === undefined ? found.agents : [other];
     const send = senderFor(router, kind, found);
     const responses = await inParallel(nodes, width, (node) => send(node, request));
@@ -58,7 +60,7 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
       throw reassignmentPending(call);
     const removed = await removeFromDeadNodes(router, call, found.deadNodes);
     owners.delete(kind, id);
-    if (found.unasked && other !== undefined && other !== found.denying) call.warn(ONLY_LISTED);
+    if (found.unasked && other !== undefined && responses[0]?.status !== 403) call.warn(ONLY_LISTED);
     await warnOfUnasked(router, call, found);
     const isOnlyInCatalog = other !== undefined && assignedAgentState === undefined && removed.length > 0;
     return (

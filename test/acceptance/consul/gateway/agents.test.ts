@@ -232,6 +232,35 @@ describe.runIf(consul !== undefined)('in front of Consul', () => {
     expect((await gateway.put('agent/service/deregister/db', '', { token: narrowToken })).status).toBe(403);
   });
 
+  test("a token that may not see the check gets its agent's refusal, if Consul says that it hid one", async () => {
+    await using gateway = await startGateway(cluster, STANDALONE);
+    await cluster.call(server, 'agent/service/register', { Name: 'queue', Check: { TTL: '1h' } });
+    const path = 'agent/check/deregister/service:queue';
+    const [agent, warning] =
+      consulMinorVersion(consul) >= 11 ? [server, ''] : [healthy, expect.stringMatching(/^Only the agents/)];
+    const { status, text } = await request(`${agent.url}/v1/${path}`, { method: 'PUT', token: narrowToken });
+    const reply = await gateway.put(path, '', { token: narrowToken });
+    expect([reply.status, reply.text, warningsOf(reply)]).toEqual([status, text, warning]);
+  });
+
+  test("another team's use of an ID does not keep its owner from updating it", async () => {
+    await using gateway = await startGateway(cluster, STANDALONE);
+    const rules = 'service_prefix "" { policy = "read" } service "mail" { policy = "write" }';
+    const token = await createToken(cluster, 'mail', rules);
+    await cluster.call(server, 'agent/service/register', { ID: 'taken', Name: 'mail' });
+    // This token cannot see the first instance, so the gateway chooses a client agent, and caches it.
+    expect(
+      (await gateway.put('agent/service/register', service('taken'), { token: narrowToken })).status,
+    ).toBe(200);
+    const updated = await gateway.put(
+      'agent/service/register',
+      { ID: 'taken', Name: 'mail', Port: 25 },
+      { token },
+    );
+    expect(updated.status).toBe(200);
+    expect(await cluster.call(server, 'agent/service/taken')).toMatchObject({ Service: 'mail', Port: 25 });
+  });
+
   test('an agent that was down when the gateway started is named by its URL', async () => {
     await failing.crash();
     onTestFinished(async () => {
