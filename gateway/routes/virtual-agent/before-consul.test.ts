@@ -91,17 +91,62 @@ test('an agent at its connection limit is not proposed for removal', async () =>
   expect([status, text.includes('-nodes')]).toEqual([503, false]);
 });
 
-test.each([
-  [403, null],
-  [404, expect.stringMatching(/^Only the agents/)],
-])('the agent whose ACLs hid a check decides its deregistration, with %i', async (status, warning) => {
-  await open();
-  pool.override = ({ name }, { method, url = '' }, response) => {
-    if (name !== 's1' || !url.startsWith('/v1/agent/check')) return false;
-    if (method === 'PUT') return !!response.writeHead(status).end('from s1');
-    return !!response.writeHead(200, { 'X-Consul-Results-Filtered-By-ACLs': 'true' }).end('{}');
+describe('a check that ACLs have hidden', () => {
+  const hideOn = (...names: string[]) => {
+    pool.override = ({ name }, { method, url = '' }, response) => {
+      if (!url.startsWith('/v1/agent/check')) return false;
+      if (method === 'PUT') return !!response.writeHead(403).end(name);
+      const headers = names.includes(name) ? { 'X-Consul-Results-Filtered-By-ACLs': 'true' } : {};
+      return !!response.writeHead(200, headers).end('{}');
+    };
   };
-  expect(await put('agent/check/deregister/a')).toEqual({ status, text: 'from s1', warning });
+  const agentFor = async (id: string) => (await put(`agent/check/deregister/${id}`)).text;
+
+  test('is deregistered at the agent that says so', async () => {
+    await open();
+    hideOn('s1');
+    expect(await agentFor('a')).toBe('s1');
+  });
+
+  test('is deregistered at the usual agent if all have hidden something', async () => {
+    await open();
+    hideOn();
+    const usual = await Promise.all([...'abcdef'].map(agentFor));
+    expect(new Set(usual).size).toBe(2);
+    hideOn('s1', 'c1', 'c2');
+    expect(await Promise.all([...'abcdef'].map(agentFor))).toEqual(usual);
+  });
+});
+
+describe('a registration that the cached agent denies', () => {
+  const register = () => put('agent/service/register', { ID: 'a', Name: 'web', Address: '10.0.0.5' });
+  const lookups = () =>
+    pool.nodes.flatMap(({ requests }) => requests).filter((line) => line === 'GET /v1/agent/service/a');
+
+  beforeEach(async () => {
+    await open();
+    give('s1', 'a');
+    await register();
+    for (const { requests } of pool.nodes) requests.length = 0;
+  });
+
+  test('creates no second instance if that agent fails next', async () => {
+    let hasDenied = false;
+    pool.override = ({ name }, { method, url = '' }, response) => {
+      if (name !== 's1' || !url.startsWith('/v1/agent/service/')) return false;
+      hasDenied ||= method === 'PUT';
+      return hasDenied && !!response.writeHead(method === 'PUT' ? 403 : 429).end();
+    };
+    expect((await register()).status).toBe(403);
+    expect(pool.nodes.map(({ services }) => services.size)).toEqual([1, 0, 0]);
+  });
+
+  test('asks no agent twice if the token is rejected', async () => {
+    pool.override = (_, { url = '' }, response) =>
+      url.startsWith('/v1/agent/service/') && !!response.writeHead(403).end();
+    expect((await register()).status).toBe(403);
+    expect(lookups()).toHaveLength(3);
+  });
 });
 
 test('a long list of agents fits into the warning', async () => {

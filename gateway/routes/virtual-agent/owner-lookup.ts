@@ -87,8 +87,8 @@ export interface OwnerResult {
   readonly hasHitLimit?: boolean;
   /** A Consul agent that refused to tell the caller. */
   readonly denying?: PoolNode | undefined;
-  /** A Consul agent that may have hidden the check from the caller. */
-  readonly hiding?: PoolNode | undefined;
+  /** The Consul agents that may have hidden the check from the caller. */
+  readonly hiding?: readonly PoolNode[];
 }
 
 export type FindOwner = (query: OwnerQuery) => Promise<OwnerResult>;
@@ -275,7 +275,7 @@ async function findOwnerInConsul(
     unasked: [...failed, ...unreachableAgents(pool).filter((node) => !answers.has(node))],
     hasHitLimit: having('limit').length > 0,
     denying: having('denied')[0],
-    hiding: having('filtered')[0],
+    hiding: having('filtered'),
   };
 }
 

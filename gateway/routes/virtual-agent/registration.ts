@@ -4,9 +4,9 @@ import { floatingMistakes } from '../../../shared/instances/mistakes.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import type { UpstreamResponse } from '../../http/message.ts';
-import type { PoolNode } from '../../upstream/node-pool.ts';
 import { guardSharedId } from './ambiguity.ts';
 import { warnOfUnasked } from './before-consul.ts';
+import type { OwnerResult } from './owner-lookup.ts';
 import { relayed } from './relay.ts';
 import { retryOperation } from './retry.ts';
 import {
@@ -34,35 +34,30 @@ export function register(router: Router, call: IdCall, Address?: string): Promis
     const claimed = kind === 'service' && isFirst && !call.needs ? await claim(router, call) : undefined;
     if (claimed !== undefined) return claimed;
     const known = ifUsable(router, router.owners.get(kind, id)?.node);
-    const response = await findAndRegister(router, call, { Address, known, mayBeReplay });
-    // The cached agent may have another team's instance with this ID, and Consul's other agents were not asked.
-    return response.status === 403 && known !== undefined && router.poller.isConsul()
-      ? findAndRegister(router, call, { Address, known: undefined, mayBeReplay })
-      : response;
+    const query = { kind, id, caller: request, needsLeader: true, isExhaustive: router.refusesAmbiguity };
+    const found = await router.find({ ...query, known });
+    const response = await registerWith(router, call, found, Address, mayBeReplay);
+    if (response.status !== 403 || known === undefined || !router.poller.isConsul()) return response;
+    const hasAskedAll = query.isExhaustive || found.isLimited || found.agents[0] !== known;
+    if (hasAskedAll) return response;
+    // The cached agent may have another team's instance with this ID.
+    const all = await router.find(query);
+    const agents = all.agents.filter((node) => node !== known);
+    return agents.length === 0
+      ? response
+      : registerWith(router, call, { ...all, agents }, Address, mayBeReplay);
   });
 }
 
-interface Attempt {
-  readonly Address: string | undefined;
-  readonly known: PoolNode | undefined;
-  readonly mayBeReplay: boolean;
-}
-
-async function findAndRegister(
+async function registerWith(
   router: Router,
   call: IdCall,
-  { Address, known, mayBeReplay }: Attempt,
+  found: OwnerResult,
+  Address: string | undefined,
+  mayBeReplay: boolean,
 ): Promise<UpstreamResponse> {
-  const { dispatch, find, owners } = router;
+  const { dispatch, owners } = router;
   const { kind, id, request } = call;
-  const found = await find({
-    kind,
-    id,
-    caller: request,
-    known,
-    needsLeader: true,
-    isExhaustive: router.refusesAmbiguity,
-  });
   const refusal = await guardSharedId(router, call, found);
   if (refusal !== undefined) return refusal;
   const { agents, deadNodes } = found;

@@ -3,6 +3,7 @@
 import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { isNomadId, unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { EMPTY, textResponse, type UpstreamResponse } from '../../http/message.ts';
+import type { PoolNode } from '../../upstream/node-pool.ts';
 import { guardSharedId } from './ambiguity.ts';
 import { ONLY_LISTED, removalUndecided, warnOfUnasked } from './before-consul.ts';
 import type { OwnerResult } from './owner-lookup.ts';
@@ -43,10 +44,7 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
     const refusal = await guardSharedId(router, call, found);
     if (refusal !== undefined) return refusal;
     if (kind === 'check' && assignedAgentState === 'unusable') throw reassignmentPending(call);
-    const other =
-      found.agents.length === 0
-        ? (found.denying ?? found.hiding ?? chooseSubstitute(router, call, found))
-        : undefined;
+    const other = found.agents.length === 0 ? likeliestOwner(router, call, found) : undefined;
     const nodes = other === undefined ? found.agents : [other];
     const send = senderFor(router, kind, found);
     const responses = await inParallel(nodes, width, (node) => send(node, request));
@@ -60,7 +58,7 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
       throw reassignmentPending(call);
     const removed = await removeFromDeadNodes(router, call, found.deadNodes);
     owners.delete(kind, id);
-    if (found.unasked && other !== undefined && responses[0]?.status !== 403) call.warn(ONLY_LISTED);
+    if (found.unasked && other !== undefined && other !== found.denying) call.warn(ONLY_LISTED);
     await warnOfUnasked(router, call, found);
     const isOnlyInCatalog = other !== undefined && assignedAgentState === undefined && removed.length > 0;
     return (
@@ -68,6 +66,14 @@ export function remove(router: Router, call: IdCall): Promise<UpstreamResponse> 
       dispatch(request)
     );
   });
+}
+
+/** The agent to respond if none has shown the ID to the caller. */
+function likeliestOwner(router: Router, call: IdCall, found: OwnerResult): PoolNode | undefined {
+  const { denying, hiding = [] } = found;
+  if (denying !== undefined) return denying;
+  const usual = chooseSubstitute(router, call, found);
+  return hiding.find((node) => node === usual) ?? hiding[0] ?? usual;
 }
 
 /** In front of Consul, the response if no agent has reported the ID, but one may have it. */

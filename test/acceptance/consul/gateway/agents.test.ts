@@ -236,11 +236,9 @@ describe.runIf(consul !== undefined)('in front of Consul', () => {
     await using gateway = await startGateway(cluster, STANDALONE);
     await cluster.call(server, 'agent/service/register', { Name: 'queue', Check: { TTL: '1h' } });
     const path = 'agent/check/deregister/service:queue';
-    const [agent, warning] =
-      consulMinorVersion(consul) >= 11 ? [server, ''] : [healthy, expect.stringMatching(/^Only the agents/)];
+    const agent = consulMinorVersion(consul) >= 11 ? server : healthy;
     const { status, text } = await request(`${agent.url}/v1/${path}`, { method: 'PUT', token: narrowToken });
-    const reply = await gateway.put(path, '', { token: narrowToken });
-    expect([reply.status, reply.text, warningsOf(reply)]).toEqual([status, text, warning]);
+    expect(await gateway.put(path, '', { token: narrowToken })).toMatchObject({ status, text });
   });
 
   test("another team's use of an ID does not keep its owner from updating it", async () => {
