@@ -31,6 +31,8 @@ const withInstallations = {
   testTimeout: 900_000,
   hookTimeout: 900_000,
 };
+// CI runs computations at the lowest priority, where they can take fifty times as long.
+const LOW_PRIORITY_TIMEOUT_MS = 3_600_000;
 const summaryFolder = process.env.PROCONSUL_TEST_SUMMARY;
 
 export default defineConfig({
@@ -55,7 +57,11 @@ export default defineConfig({
       reporter: ['text-summary', 'html', 'json'],
     },
     tags: [
-      { name: 'long', description: 'Simulates, fuzzes or fills memory for long; not in `npm test`.' },
+      {
+        name: 'long',
+        description: 'Simulates, fuzzes or fills memory for long; not in `npm test`.',
+        timeout: LOW_PRIORITY_TIMEOUT_MS,
+      },
       { name: 'default-tier', description: 'Adds an acceptance file to the default tier of `.ci/run`.' },
       { name: 'nightly', description: 'Removes a file from that tier.' },
       { name: 'starts-first', description: 'Would otherwise run alone at the end of its suite.' },
@@ -70,8 +76,8 @@ export default defineConfig({
       project('compute', {
         ...withInstallations,
         execArgv: SIMULATION_FLAGS,
-        testTimeout: 3_600_000,
-        hookTimeout: 3_600_000,
+        testTimeout: LOW_PRIORITY_TIMEOUT_MS,
+        hookTimeout: LOW_PRIORITY_TIMEOUT_MS,
       }),
       // These allow no failed request, and therefore run apart from all other tests.
       project('faults', { ...withInstallations, maxWorkers: 2, sequence: { groupOrder: 1 } }),

@@ -91,9 +91,6 @@ class World {
 
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, i) => from + i);
 
-/** Generous, to allow for a busy machine. */
-const TIMEOUT_MS = 120_000;
-
 it('an idle member wakes only to probe, and still spreads a broadcast within one gossip interval', async () => {
   const world = new World(1);
   await world.grow(3);
@@ -112,7 +109,7 @@ it('an idle member wakes only to probe, and still spreads a broadcast within one
   }
 });
 
-describe('a pool of 30 members', { timeout: TIMEOUT_MS }, () => {
+describe('a pool of 30 members', () => {
   it('converges on joins, failures and leaves', async () => {
     const world = new World(1);
     await world.grow(30);
@@ -172,7 +169,7 @@ describe('a pool of 30 members', { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-describe('single members', { timeout: TIMEOUT_MS }, () => {
+describe('single members', () => {
   it('a restart under the same name and address is alive again, with a higher incarnation', async () => {
     using steps = vi.spyOn(Swim.prototype, 'step');
     // The first core to take a step is member 0's.
