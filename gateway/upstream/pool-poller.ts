@@ -4,32 +4,32 @@
  */
 
 import { IGNORED, LOOKUP_HEADER } from '../../shared/consumers/header.ts';
-import { type Clock, type Random, randomUuid, repeat, type Timer } from '../../shared/env.ts';
-import type { Logger } from '../../shared/log.ts';
+import { type Random, randomUuid, repeat, type Timer } from '../../shared/env.ts';
 import { type Backend, UNKNOWN_BACKEND } from '../../shared/model/api/support.ts';
-import { credentials, type HeaderList, isUnknownToken, NO_BODY } from '../http/message.ts';
+import type { HeaderList } from '../http/message.ts';
+import {
+  getter,
+  HEDGE_AFTER_MS,
+  type PendingPolls,
+  type Polling,
+  type PollOptions,
+  pollAgents,
+  probe,
+  startPoll,
+  withTimeout,
+} from './agent-polls.ts';
 import type { AwaitedServices } from './awaited-services.ts';
-import { admits } from './circuit-breaker.ts';
-import type { ClusterChoice } from './cluster-choice.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
-import { type RestrictListing, restrictToConfigured } from './configured-agents.ts';
+import { restrictToConfigured } from './configured-agents.ts';
 import { fanOutWidth } from './connection-limits.ts';
 import { createConsulLister } from './consul-listing.ts';
-import {
-  abandonRequests,
-  CUT_OFF_MS,
-  isCutOff,
-  isUsable,
-  markDead,
-  type NodePool,
-  type PoolNode,
-} from './node-pool.ts';
-import { awaitsServers, createOutageDetector, type OutageDetector, type OutageState } from './outage.ts';
-import { type Get, listPool, type PoolListing } from './pool-listing.ts';
+import { abandonRequests, CUT_OFF_MS, isCutOff, isUsable, type PoolNode } from './node-pool.ts';
+import { createOutageDetector, type OutageState } from './outage.ts';
+import type { PoolListing } from './pool-listing.ts';
 import { Presence } from './presence.ts';
-import { connectionLimitText, isRefusedConnection } from './refused-connection.ts';
+import { connectionLimitText } from './refused-connection.ts';
 import { createSavedCluster, createSavedPool } from './saved-pool.ts';
-import { isOverLimit, type PoolStore, type Transport, UpstreamError } from './transport.ts';
+import { isOverLimit, type PoolStore, type Transport } from './transport.ts';
 
 export interface PoolPoller extends OutageState {
   /** Polls now. Concurrent calls are coalesced, except on Workers. Never rejects. */
@@ -67,15 +67,8 @@ export interface PoolPoller extends OutageState {
   stop(): void;
 }
 
-export interface PoolPollerOptions {
-  readonly pool: NodePool;
-  readonly transport: Transport;
-  readonly seeds: readonly string[];
-  /** False restricts the pool to the seeds. Default: true. */
-  readonly discovery?: boolean;
+export interface PoolPollerOptions extends PollOptions {
   readonly pollMs: number;
-  /** Without it, a listing of any cluster is used. */
-  readonly cluster?: ClusterChoice;
   /** Also reaches other clusters. Without permission to list the pool, a survey needs it to find their leaders. */
   readonly unfenced?: Transport;
   readonly awaited?: AwaitedServices;
@@ -85,25 +78,14 @@ export interface PoolPollerOptions {
   readonly name?: string | undefined;
   /** Another process of this gateway logs what concerns all of them. */
   readonly isSecondaryProcess?: boolean | undefined;
-  /** The gateway's own token; '' for none. */
-  readonly token: string;
-  /** False where a request may not wait for another request's work (Workers). */
-  readonly isLongRunning: boolean;
-  readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
 }
 
-const POLL_TIMEOUT_MS = 2000;
-/** Delay before also polling another agent. Not used on Workers. */
-const HEDGE_AFTER_MS = 400;
 /** Poll interval while the leader is unresponsive or has stepped down, used for at most `ELECTION_MS`. */
 const SILENCE_POLL_MS = 150;
 const ELECTION_MS = 10_000;
 /** A request that the leader holds for this long casts doubt on its leadership. */
 const HELD_MS = 200;
-/** Client agents ask a server for the leader, so more of them would not find one either. */
-const MAX_POLLED_CLIENTS = 3;
 /** The longest that a request waits for the first listing. */
 const FIRST_LISTING_MS = 10_000;
 /** Minimum interval between refreshes. */
@@ -117,21 +99,6 @@ const HIDDEN =
 
 export const TOKEN_REJECTED = "the agents that respond reject this gateway's token (GATEWAY_TOKEN)";
 
-/** In-flight polls, at most one per agent. */
-type PendingPolls = Map<PoolNode, Promise<PoolListing | undefined>>;
-
-interface Polling extends PoolPollerOptions {
-  readonly restrict: RestrictListing;
-  readonly listConsul: (get: Get) => Promise<PoolListing>;
-  readonly isStopped: () => boolean;
-  readonly onTokenRejected: () => void;
-  readonly onRefused: (url: string) => void;
-  readonly outage: OutageDetector;
-  readonly survey: ClusterSurvey | undefined;
-  /** Undefined on Workers, which do not poll in the background. */
-  readonly presence: Presence | undefined;
-}
-
 export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   const saved =
     given.store && given.discovery !== false
@@ -139,7 +106,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       : undefined;
   const savedCluster = given.store && createSavedCluster(given.store, given.seeds, given.clock);
   const getAnywhere = getter({ ...given, transport: given.unfenced ?? given.transport }, NOT_A_POLL);
-  const options: Polling = {
+  const options: PoolPollerOptions & Polling = {
     ...given,
     survey: given.cluster && new ClusterSurvey({ ...given, cluster: given.cluster, get: getAnywhere }),
     isStopped: () => isStopped,
@@ -387,132 +354,6 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       timer?.cancel();
     },
   };
-}
-
-/**
- * Polls the leader, then the other agents, until a listing shows a leader. A partitioned agent sees none and
- * must not override the majority's view. Slow agents are awaited only if no other agent responds.
- *
- * @returns the first listing with a leader, otherwise the first listing, if any
- */
-async function pollAgents(options: Polling, open: PendingPolls): Promise<PoolListing | undefined> {
-  const { pool, clock } = options;
-  let fallback: PoolListing | undefined;
-  const tried = new Set<PoolNode>();
-  let clients = 0;
-  for (;;) {
-    const node = pool.pick({ kind: 'leader' }, tried, clock.monotonicMs(), Number.POSITIVE_INFINITY);
-    if (node === undefined) break;
-    tried.add(node);
-    if (open.has(node)) continue;
-    const polled = startPoll(node, options, open);
-    const listing = await (options.isLongRunning ? withTimeout(polled, HEDGE_AFTER_MS, clock) : polled);
-    if (listing?.hasLeader) return listing;
-    options.outage.suspect();
-    if (listing !== undefined && (fallback?.isHidden ?? true)) fallback = listing;
-    if (listing !== undefined && node.role === 'client' && ++clients >= MAX_POLLED_CLIENTS) break;
-  }
-  for (const polled of fallback === undefined ? [...open.values()] : []) {
-    const listing = await polled;
-    if (listing?.hasLeader) return listing;
-    fallback ??= listing;
-  }
-  return fallback;
-}
-
-function startPoll(node: PoolNode, options: Polling, open: PendingPolls): Promise<PoolListing | undefined> {
-  const polled = pollAgent(node, options).finally(() => open.delete(node));
-  open.set(node, polled);
-  return polled;
-}
-
-/** @returns undefined on timeout */
-function withTimeout<T>(work: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const limit = clock.setTimer(limitMs, () => resolve(undefined));
-    work.then(resolve, reject).finally(() => limit.cancel());
-  });
-}
-
-async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing | undefined> {
-  const { pool, seeds, clock, cluster, logger } = options;
-  const startMs = clock.monotonicMs();
-  if (admits(node.circuit, startMs) === 'trial') pool.note(node, 'trial', startMs);
-  try {
-    const send = getter(options, options.presence?.report(startMs));
-    const get: Get = async (url, target) => {
-      const response = await send(url, target);
-      if (options.token !== '' && isUnknownToken(response)) options.onTokenRejected();
-      if (isRefusedConnection(response)) options.onRefused(url);
-      return response;
-    };
-    const listing = await listPool(node.url, seeds, get, fanOutWidth(options.transport), options.listConsul);
-    pool.note(node, 'answered', clock.monotonicMs());
-    node.pollError = '';
-    if (typeof listing?.cluster === 'object' && cluster?.known === undefined)
-      await options.survey?.chooseFirst(node.url, listing);
-    if (listing !== undefined && cluster?.accepts(node.url, listing) === false) {
-      // A client agent may only be ahead of or behind this gateway in following a successor.
-      if (node.role === 'server') markDead(node);
-      return undefined;
-    }
-    if (listing === undefined || listing.isPlain) return listing;
-    const agents = listing.agents.map((agent) =>
-      agent.url !== '' && options.transport.canReach?.(agent.url) === false ? { ...agent, url: '' } : agent,
-    );
-    // Behind a TLS tunnel, agents that serve plain HTTP advertise no usable address.
-    const isDiscoverable = options.discovery !== false && agents.some(({ url }) => url !== '');
-    return isDiscoverable ? { ...listing, agents } : await options.restrict(listing, node.url);
-  } catch (error) {
-    if (!(error instanceof UpstreamError)) throw error;
-    if (options.isStopped() || awaitsServers(node, error, options.outage)) return undefined;
-    node.pollError = error.message;
-    if (error.kind === 'connection-limit') return undefined;
-    const wasHealthy = node.circuit.state === 'closed';
-    pool.note(node, 'broken', clock.monotonicMs());
-    node.isLeader = false;
-    // If only this gateway's link has failed, no election will move these requests, but another agent can forward them.
-    if (pool.usable(clock.monotonicMs()).length > 0) abandonRequests(node, 'missed poll');
-    // Log only the first failure.
-    if (wasHealthy) logger.warn('agent is not responding', { url: node.url, error: error.message });
-    return undefined;
-  }
-}
-
-/** Sends the cheapest request available. Any response counts as success. */
-async function probe(node: PoolNode, options: PoolPollerOptions): Promise<void> {
-  const { pool, clock } = options;
-  pool.note(node, 'trial', clock.monotonicMs());
-  try {
-    await getter(options)(node.url, '/v1/status/leader');
-    pool.note(node, 'answered', clock.monotonicMs());
-  } catch (error) {
-    if (!(error instanceof UpstreamError)) throw error;
-    pool.note(node, 'broken', clock.monotonicMs());
-  }
-}
-
-/** Sends the gateway's own short requests. */
-export function getter(
-  { token, transport }: Pick<PoolPollerOptions, 'token' | 'transport'>,
-  more: HeaderList = [],
-): Get {
-  const headers = [...credentials(token), ...more];
-  return (url, target) =>
-    transport
-      .send(url, {
-        method: 'GET',
-        target,
-        headers,
-        body: NO_BODY,
-        delivery: 'whole',
-        isBlockingQuery: false,
-        timeoutMs: POLL_TIMEOUT_MS,
-      })
-      .catch((cause: unknown) => {
-        // As an `UpstreamError`, it would count against the agent.
-        throw isOverLimit(cause) ? new Error('the pool cannot be polled', { cause }) : cause;
-      });
 }
 
 /** An invocation without subrequests left has learned nothing about the pool. The next one polls again. */

@@ -4,10 +4,10 @@
  */
 
 import { type RateLimit, TokenBucket } from '../../shared/async/token-bucket.ts';
+import { getter } from './agent-polls.ts';
 import type { Upstream } from './attempt.ts';
 import { LEADER_PROBE_TARGET } from './leader-contact.ts';
 import type { PoolNode } from './node-pool.ts';
-import { getter } from './pool-poller.ts';
 
 export const RETRY_BUDGET: RateLimit = { burst: 500, perSecond: 50 };
 

@@ -7,13 +7,14 @@ import { type Env, randomUuid, type Timer } from '../../shared/env.ts';
 import { withGroup } from '../../shared/floating/gateway-route.ts';
 import type { Logger } from '../../shared/log.ts';
 import { createCounters } from '../counters.ts';
+import { getter } from './agent-polls.ts';
 import type { Upstream } from './attempt.ts';
 import { AwaitedServices } from './awaited-services.ts';
 import { ClusterChoice } from './cluster-choice.ts';
 import { RecentLatencies } from './latencies.ts';
 import { startLeaderProbes } from './leader-contact.ts';
 import { NodePool } from './node-pool.ts';
-import { createPoolPoller, getter } from './pool-poller.ts';
+import { createPoolPoller } from './pool-poller.ts';
 import { RETRY_BUDGET } from './resumptions.ts';
 import { type PoolStore, type Transport, withLookupMark } from './transport.ts';
 

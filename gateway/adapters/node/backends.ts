@@ -5,7 +5,7 @@ import type { Clock } from '../../../shared/env.ts';
 import { createEmbeddedState } from '../../cache/redis.ts';
 import type { SharedState } from '../../cache/store.ts';
 import type { GatewaySettings } from '../../settings.ts';
-import { getter } from '../../upstream/pool-poller.ts';
+import { getter } from '../../upstream/agent-polls.ts';
 import type { Transport } from '../../upstream/transport.ts';
 import { createUndiciTransport } from '../../upstream/undici-transport.ts';
 import { createWireTransport } from '../../upstream/wire-transport.ts';

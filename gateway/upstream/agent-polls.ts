@@ -1,0 +1,183 @@
+/** Requests the pool's listing from agents, and records in the pool whether they responded. */
+
+import type { Clock } from '../../shared/env.ts';
+import type { Logger } from '../../shared/log.ts';
+import { credentials, type HeaderList, isUnknownToken, NO_BODY } from '../http/message.ts';
+import { admits } from './circuit-breaker.ts';
+import type { ClusterChoice } from './cluster-choice.ts';
+import type { ClusterSurvey } from './cluster-survey.ts';
+import type { RestrictListing } from './configured-agents.ts';
+import { fanOutWidth } from './connection-limits.ts';
+import { abandonRequests, markDead, type NodePool, type PoolNode } from './node-pool.ts';
+import { awaitsServers, type OutageDetector } from './outage.ts';
+import { type Get, listPool, type PoolListing } from './pool-listing.ts';
+import type { Presence } from './presence.ts';
+import { isRefusedConnection } from './refused-connection.ts';
+import { isOverLimit, type Transport, UpstreamError } from './transport.ts';
+
+export interface PollOptions {
+  readonly pool: NodePool;
+  readonly transport: Transport;
+  readonly seeds: readonly string[];
+  /** False restricts the pool to the seeds. Default: true. */
+  readonly discovery?: boolean;
+  /** Without it, a listing of any cluster is used. */
+  readonly cluster?: ClusterChoice;
+  /** The gateway's own token; '' for none. */
+  readonly token: string;
+  /** False where a request may not wait for another request's work (Workers). */
+  readonly isLongRunning: boolean;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** In-flight polls, at most one per agent. */
+export type PendingPolls = Map<PoolNode, Promise<PoolListing | undefined>>;
+
+export interface Polling extends PollOptions {
+  readonly restrict: RestrictListing;
+  readonly listConsul: (get: Get) => Promise<PoolListing>;
+  readonly isStopped: () => boolean;
+  readonly onTokenRejected: () => void;
+  readonly onRefused: (url: string) => void;
+  readonly outage: OutageDetector;
+  readonly survey: ClusterSurvey | undefined;
+  /** Undefined on Workers, which do not poll in the background. */
+  readonly presence: Presence | undefined;
+}
+
+const POLL_TIMEOUT_MS = 2000;
+/** Delay before also polling another agent. Not used on Workers. */
+export const HEDGE_AFTER_MS = 400;
+/** Client agents ask a server for the leader, so more of them would not find one either. */
+const MAX_POLLED_CLIENTS = 3;
+
+/**
+ * Polls the leader, then the other agents, until a listing shows a leader. A partitioned agent sees none and
+ * must not override the majority's view. Slow agents are awaited only if no other agent responds.
+ *
+ * @returns the first listing with a leader, otherwise the first listing, if any
+ */
+export async function pollAgents(options: Polling, open: PendingPolls): Promise<PoolListing | undefined> {
+  const { pool, clock } = options;
+  let fallback: PoolListing | undefined;
+  const tried = new Set<PoolNode>();
+  let clients = 0;
+  for (;;) {
+    const node = pool.pick({ kind: 'leader' }, tried, clock.monotonicMs(), Number.POSITIVE_INFINITY);
+    if (node === undefined) break;
+    tried.add(node);
+    if (open.has(node)) continue;
+    const polled = startPoll(node, options, open);
+    const listing = await (options.isLongRunning ? withTimeout(polled, HEDGE_AFTER_MS, clock) : polled);
+    if (listing?.hasLeader) return listing;
+    options.outage.suspect();
+    if (listing !== undefined && (fallback?.isHidden ?? true)) fallback = listing;
+    if (listing !== undefined && node.role === 'client' && ++clients >= MAX_POLLED_CLIENTS) break;
+  }
+  for (const polled of fallback === undefined ? [...open.values()] : []) {
+    const listing = await polled;
+    if (listing?.hasLeader) return listing;
+    fallback ??= listing;
+  }
+  return fallback;
+}
+
+export function startPoll(
+  node: PoolNode,
+  options: Polling,
+  open: PendingPolls,
+): Promise<PoolListing | undefined> {
+  const polled = pollAgent(node, options).finally(() => open.delete(node));
+  open.set(node, polled);
+  return polled;
+}
+
+/** @returns undefined on timeout */
+export function withTimeout<T>(work: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const limit = clock.setTimer(limitMs, () => resolve(undefined));
+    work.then(resolve, reject).finally(() => limit.cancel());
+  });
+}
+
+async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing | undefined> {
+  const { pool, seeds, clock, cluster, logger } = options;
+  const startMs = clock.monotonicMs();
+  if (admits(node.circuit, startMs) === 'trial') pool.note(node, 'trial', startMs);
+  try {
+    const send = getter(options, options.presence?.report(startMs));
+    const get: Get = async (url, target) => {
+      const response = await send(url, target);
+      if (options.token !== '' && isUnknownToken(response)) options.onTokenRejected();
+      if (isRefusedConnection(response)) options.onRefused(url);
+      return response;
+    };
+    const listing = await listPool(node.url, seeds, get, fanOutWidth(options.transport), options.listConsul);
+    pool.note(node, 'answered', clock.monotonicMs());
+    node.pollError = '';
+    if (typeof listing?.cluster === 'object' && cluster?.known === undefined)
+      await options.survey?.chooseFirst(node.url, listing);
+    if (listing !== undefined && cluster?.accepts(node.url, listing) === false) {
+      // A client agent may only be ahead of or behind this gateway in following a successor.
+      if (node.role === 'server') markDead(node);
+      return undefined;
+    }
+    if (listing === undefined || listing.isPlain) return listing;
+    const agents = listing.agents.map((agent) =>
+      agent.url !== '' && options.transport.canReach?.(agent.url) === false ? { ...agent, url: '' } : agent,
+    );
+    // Behind a TLS tunnel, agents that serve plain HTTP advertise no usable address.
+    const isDiscoverable = options.discovery !== false && agents.some(({ url }) => url !== '');
+    return isDiscoverable ? { ...listing, agents } : await options.restrict(listing, node.url);
+  } catch (error) {
+    if (!(error instanceof UpstreamError)) throw error;
+    if (options.isStopped() || awaitsServers(node, error, options.outage)) return undefined;
+    node.pollError = error.message;
+    if (error.kind === 'connection-limit') return undefined;
+    const wasHealthy = node.circuit.state === 'closed';
+    pool.note(node, 'broken', clock.monotonicMs());
+    node.isLeader = false;
+    // If only this gateway's link has failed, no election will move these requests, but another agent can forward them.
+    if (pool.usable(clock.monotonicMs()).length > 0) abandonRequests(node, 'missed poll');
+    // Log only the first failure.
+    if (wasHealthy) logger.warn('agent is not responding', { url: node.url, error: error.message });
+    return undefined;
+  }
+}
+
+/** Sends the cheapest request available. Any response counts as success. */
+export async function probe(node: PoolNode, options: PollOptions): Promise<void> {
+  const { pool, clock } = options;
+  pool.note(node, 'trial', clock.monotonicMs());
+  try {
+    await getter(options)(node.url, '/v1/status/leader');
+    pool.note(node, 'answered', clock.monotonicMs());
+  } catch (error) {
+    if (!(error instanceof UpstreamError)) throw error;
+    pool.note(node, 'broken', clock.monotonicMs());
+  }
+}
+
+/** Sends the gateway's own short requests. */
+export function getter(
+  { token, transport }: Pick<PollOptions, 'token' | 'transport'>,
+  more: HeaderList = [],
+): Get {
+  const headers = [...credentials(token), ...more];
+  return (url, target) =>
+    transport
+      .send(url, {
+        method: 'GET',
+        target,
+        headers,
+        body: NO_BODY,
+        delivery: 'whole',
+        isBlockingQuery: false,
+        timeoutMs: POLL_TIMEOUT_MS,
+      })
+      .catch((cause: unknown) => {
+        // As an `UpstreamError`, it would count against the agent.
+        throw isOverLimit(cause) ? new Error('the pool cannot be polled', { cause }) : cause;
+      });
+}
