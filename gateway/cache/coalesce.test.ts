@@ -433,6 +433,27 @@ test.each([
   },
 );
 
+test('of two late watchers, only the one whose wait is over shares a timed-out response', async () => {
+  const sentMs: number[] = [];
+  const { clock, read } = sharing(
+    ({ kind }) => {
+      sentMs.push(clock.monotonicMs());
+      return new Promise((resolve) => clock.setTimer(1.03 * kind.blocking.waitMs, () => resolve(at(SEEN))));
+    },
+    { authorizesAtEnd: () => true, blockingCapacity: () => 1 },
+  );
+  const watch = (wait: string) =>
+    read(internalRead(`/v1/kv/k?index=5&stale&wait=${wait}`, [])).then(() => clock.monotonicMs());
+  const first = watch('120s');
+  await clock.advanceAsync(2000);
+  const joinedMs = clock.monotonicMs();
+  const [elapsed, longer] = [watch('121s'), watch('300s')];
+  await clock.advanceAsync(400_000);
+  expect(await elapsed).toBe(await first);
+  expect(await longer).toBeGreaterThanOrEqual(joinedMs + 300_000);
+  expect(sentMs.slice(1)).toEqual([await first]);
+});
+
 describe('the maximum upstream wait', () => {
   /** Each upstream request advances the simulated clock and returns the next scripted response. */
   function scripted(
