@@ -225,38 +225,50 @@ describe.runIf(consul !== undefined)('in front of Consul', () => {
     }
   });
 
-  test("a token that may not see the instance gets its agent's refusal", async () => {
-    await using gateway = await startGateway(cluster, STANDALONE);
-    // The gateway would choose a client agent for an unknown ID.
-    await cluster.call(server, 'agent/service/register', { Name: 'db' });
-    expect((await gateway.put('agent/service/deregister/db', '', { token: narrowToken })).status).toBe(403);
-  });
+  describe.each([STANDALONE, WORKER])('$name, with restricted tokens', (runtime) => {
+    const id = (name: string) => `${name}-${runtime === WORKER ? 'worker' : 'node'}`;
 
-  test("a token that may not see the check gets its agent's refusal, if Consul says that it hid one", async () => {
-    await using gateway = await startGateway(cluster, STANDALONE);
-    await cluster.call(server, 'agent/service/register', { Name: 'queue', Check: { TTL: '1h' } });
-    const path = 'agent/check/deregister/service:queue';
-    const agent = consulMinorVersion(consul) >= 11 ? server : healthy;
-    const { status, text } = await request(`${agent.url}/v1/${path}`, { method: 'PUT', token: narrowToken });
-    expect(await gateway.put(path, '', { token: narrowToken })).toMatchObject({ status, text });
-  });
+    test("a token that may not see the instance gets its agent's refusal", async () => {
+      await using gateway = await startGateway(cluster, runtime);
+      // The gateway would choose a client agent for an unknown ID.
+      await cluster.call(server, 'agent/service/register', { Name: id('db') });
+      expect(
+        (await gateway.put(`agent/service/deregister/${id('db')}`, '', { token: narrowToken })).status,
+      ).toBe(403);
+    });
 
-  test("another team's use of an ID does not keep its owner from updating it", async () => {
-    await using gateway = await startGateway(cluster, STANDALONE);
-    const rules = 'service_prefix "" { policy = "read" } service "mail" { policy = "write" }';
-    const token = await createToken(cluster, 'mail', rules);
-    await cluster.call(server, 'agent/service/register', { ID: 'taken', Name: 'mail' });
-    // This token cannot see the first instance, so the gateway chooses a client agent, and caches it.
-    expect(
-      (await gateway.put('agent/service/register', service('taken'), { token: narrowToken })).status,
-    ).toBe(200);
-    const updated = await gateway.put(
-      'agent/service/register',
-      { ID: 'taken', Name: 'mail', Port: 25 },
-      { token },
-    );
-    expect(updated.status).toBe(200);
-    expect(await cluster.call(server, 'agent/service/taken')).toMatchObject({ Service: 'mail', Port: 25 });
+    test("a token that may not see the check gets its agent's refusal, if Consul says that it hid one", async () => {
+      await using gateway = await startGateway(cluster, runtime);
+      await cluster.call(server, 'agent/service/register', { Name: id('queue'), Check: { TTL: '1h' } });
+      const path = `agent/check/deregister/service:${id('queue')}`;
+      const agent = consulMinorVersion(consul) >= 11 ? server : healthy;
+      const { status, text } = await request(`${agent.url}/v1/${path}`, {
+        method: 'PUT',
+        token: narrowToken,
+      });
+      expect(await gateway.put(path, '', { token: narrowToken })).toMatchObject({ status, text });
+    });
+
+    test("another team's use of an ID does not keep its owner from updating it", async () => {
+      await using gateway = await startGateway(cluster, runtime);
+      const rules = 'service_prefix "" { policy = "read" } service "mail" { policy = "write" }';
+      const token = await createToken(cluster, id('mail'), rules);
+      await cluster.call(server, 'agent/service/register', { ID: id('taken'), Name: 'mail' });
+      // This token cannot see the first instance, so the gateway chooses a client agent, and caches it.
+      expect(
+        (await gateway.put('agent/service/register', service(id('taken')), { token: narrowToken })).status,
+      ).toBe(200);
+      const updated = await gateway.put(
+        'agent/service/register',
+        { ID: id('taken'), Name: 'mail', Port: 25 },
+        { token },
+      );
+      expect(updated.status).toBe(200);
+      expect(await cluster.call(server, `agent/service/${id('taken')}`)).toMatchObject({
+        Service: 'mail',
+        Port: 25,
+      });
+    });
   });
 
   test('an agent that was down when the gateway started is named by its URL', async () => {
