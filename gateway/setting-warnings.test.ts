@@ -34,6 +34,7 @@ test.each<[Deployment, Variables, string[]]>([
   ['worker', {}, []],
   ['standalone', { GATEWAY_NODES_CA: 'ca.pem' }, ['GATEWAY_NODES_CA']],
   ['standalone', { GATEWAY_NODES_CA: 'ca.pem', GATEWAY_NODES: 'https://a' }, []],
+  ['standalone', { GATEWAY_LIMIT_HANDSHAKES: 'false' }, ['GATEWAY_LIMIT_HANDSHAKES']],
   ['standalone', { GATEWAY_DNS_TOKEN: 't' }, ['GATEWAY_DNS_TOKEN']],
   ['standalone', { GATEWAY_DNS_TOKEN: 't', ...DNS }, []],
   ['standalone', { GATEWAY_ACCESS_LOG_FILE: 'log' }, ['GATEWAY_ACCESS_LOG_FILE']],

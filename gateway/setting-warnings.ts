@@ -27,6 +27,7 @@ const OBSTACLES: { readonly [Key in keyof GatewaySettings]?: Obstacle } = {
   nodesCertPath: needsHttps,
   nodesKeyPath: needsHttps,
   nodesTlsNames: needsHttps,
+  limitsHandshakes: needsHttps,
   nodesAutoEncrypt: (settings, deployment) =>
     needsHttps(settings, deployment) || (!settings.discovery && 'GATEWAY_DISCOVERY is off'),
   telemetryEndpoint: (_, deployment) =>

@@ -241,6 +241,12 @@ const SETTINGS = {
     default: '128',
     alias: 'GATEWAY_MAX_WAITS',
   }),
+  limitsHandshakes: setting('GATEWAY_LIMIT_HANDSHAKES', {
+    help: 'Limit concurrent TLS handshakes with each agent without multiplexing. With false, a burst of connections opens sooner on a long link, but can time out at a busy agent.',
+    type: flag,
+    default: 'true',
+    scope: 'node',
+  }),
   processes: setting('GATEWAY_PROCESSES', {
     help: 'Number of serving processes; 0 starts one per core, and auto at most eight of those.',
     type: orAuto(integer(0, 64)),

@@ -10,6 +10,8 @@ export interface AgentPoolsOptions {
   readonly maxConnections: number;
   /** Connections per agent for blocking queries and streams, ≥ 1. */
   readonly maxBlockingQueries: number;
+  /** False starts all TLS handshakes at once. Default: true. */
+  readonly limitsHandshakes?: boolean;
   /** Maximum size of the response headers. */
   readonly maxHeaderBytes: number;
   readonly connect: buildConnector.connector;
@@ -56,11 +58,12 @@ export class AgentPools {
       allowH2: false,
       connect,
     };
+    const isLimited = baseUrl.startsWith('https:') && options.limitsHandshakes !== false;
     const poolOf = (connections: number) =>
       new Pool(baseUrl, {
         ...settings,
         connections,
-        connect: baseUrl.startsWith('https:') ? limitHandshakes(connect, options.clock) : connect,
+        connect: isLimited ? limitHandshakes(connect, options.clock) : connect,
       });
     this.short = poolOf(options.maxConnections);
     this.waits = poolOf(options.maxBlockingQueries);
