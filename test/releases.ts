@@ -14,6 +14,7 @@ export const RELEASES = {
   '0.6.0': '3d94c0f9',
   '0.7.0': 'f37290b9',
   '0.8.0': '7deba4e0',
+  '0.9.0': 'f975ff2c',
 } as const;
 
 /** The releases whose behaviour is compared with the current build's. */
