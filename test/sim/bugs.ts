@@ -103,6 +103,29 @@ export const BUGS: readonly Bug[] = [
     ],
   },
   {
+    name: 'lease-despite-late-transfer',
+    simulator: 'raft',
+    what: 'the lease returns after an aborted transfer, although its TimeoutNow may still arrive',
+    caughtBy: /lease: two servers/,
+    within: 50,
+    edits: [
+      {
+        file: 'node/raft/core/transfer.ts',
+        find: ' || leadership.transferFences.size > 0;',
+        replace: ';',
+      },
+    ],
+  },
+  {
+    name: 'lease-waits-for-removed-server',
+    simulator: 'raft',
+    what: 'the lease stays suspended after the target of an aborted transfer is removed',
+    caughtBy: /no lease after a removal/,
+    from: 2,
+    within: 50,
+    edits: [{ file: 'node/raft/core/transfer.ts', find: 'if (isRemoved || ', replace: 'if (' }],
+  },
+  {
     name: 'lease-without-clock-bound',
     simulator: 'world',
     what: 'the leader lease outlasts the period in which followers withhold their votes',

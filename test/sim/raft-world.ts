@@ -1,6 +1,6 @@
 /** Simulates a Raft cluster under random faults. The seed determines the history. */
 
-import { Cluster, coreOf, type Server } from '../../node/raft/testing/cluster.ts';
+import { Cluster, coreOf, type Server, TEST_TIMING } from '../../node/raft/testing/cluster.ts';
 import { type NetworkFaults, NO_FAULTS } from '../../node/raft/testing/simulated-network.ts';
 import type { RaftEvent, RaftPeer } from '../../node/raft/types.ts';
 import { randomInt } from '../../shared/env.ts';
@@ -379,6 +379,7 @@ class World {
     this.#isQuiet = true;
     await this.#await('not all have caught up', () => this.#isRecovered());
     for (const server of this.#members()) this.#invariants.checkDurability(server, server.recorder.journal);
+    await this.#delayTransfer();
   }
 
   /** During the faults, a crash would soon end a leader that waits forever for its successor. */
@@ -390,6 +391,44 @@ class World {
     network.faults = NO_FAULTS;
     const before = this.#commands;
     await this.#await('no write is acknowledged after a transfer', () => this.#lastAcknowledged > before);
+  }
+
+  /**
+   * Isolates a transfer's target from the leader while its TimeoutNow is under way. Either the message arrives after the
+   * leader has given up, and the lease must not overlap with the target's. Or it is lost and the target is removed,
+   * with or without a reply in between, and the lease must return.
+   */
+  async #delayTransfer(): Promise<void> {
+    const { network } = this.#cluster;
+    const leader = this.#cluster.leader();
+    const voters = leader?.node?.status().peers.filter(({ isVoter }) => isVoter) ?? [];
+    const target = this.#some(voters.filter(({ id }) => id !== leader?.peer.id));
+    if (leader?.node === undefined || target === undefined || voters.length < 3) return;
+    const { node, peer } = leader;
+    const outcome = this.#pick(['arrives late', 'is lost', 'is lost, and the link heals']);
+    this.#trace(`transfer to ${target.id}, whose TimeoutNow ${outcome}`);
+    const { electionMs, heartbeatMs } = TEST_TIMING;
+    const note = (error: unknown) => this.#trace(String(error));
+    node.transferLeadership(target.id).catch(note);
+    if (outcome === 'arrives late') {
+      network.pause(target.address, this.#now() + electionMs + heartbeatMs);
+      await this.#advance(2 * NO_FAULTS.maxDelayMs);
+    }
+    network.cut(peer.address, target.address);
+    network.cut(target.address, peer.address);
+    await this.#advance(2 * electionMs);
+    if (outcome === 'is lost, and the link heals') {
+      network.heal();
+      await this.#advance(2 * electionMs);
+    }
+    if (this.#cluster.leader() !== leader) return;
+    node.changeMembership({ kind: 'remove', id: target.id }).catch(note);
+    // The leader tracks a removed peer for four election timeouts.
+    await this.#advance(5 * electionMs);
+    await this.#await(
+      'no lease after a removal',
+      () => (this.#cluster.leader()?.node?.leaseLeftMs() ?? 0) > 0,
+    );
   }
 
   /** Leaves the leader with uncommitted entries beyond its successor's next snapshot, which random faults rarely do. */

@@ -13,6 +13,7 @@ import {
   abortTransfer,
   bestSuccessor,
   isTransferOverdue,
+  liftFences,
   sendTimeoutNow,
   transferIfCaughtUp,
 } from './transfer.ts';
@@ -21,7 +22,7 @@ export function onAppendReply(state: CoreState, from: NodeId, reply: AppendReply
   const { leadership } = state;
   const progress = leadership?.progress.get(from);
   if (leadership === undefined || progress === undefined || reply.index > state.log.lastIndex) return;
-  acknowledge(state, progress, reply.stamp);
+  acknowledge(state, leadership, progress, reply.stamp);
   if (reply.accepted) onAccepted(state, leadership, from, progress, reply);
   else onRejected(state, from, progress, reply);
 }
@@ -74,7 +75,7 @@ export function onHeartbeatReply(state: CoreState, from: NodeId, reply: Heartbea
   const { leadership } = state;
   const progress = leadership?.progress.get(from);
   if (leadership === undefined || progress === undefined) return;
-  acknowledge(state, progress, reply.stamp);
+  acknowledge(state, leadership, progress, reply.stamp);
   progress.isProbeInFlight = false;
   const isOverdue = state.nowMs - progress.lastProgressAtMs >= state.options.timing.heartbeatMs;
   if (progress.state === 'replicate' && progress.inflightCount > 0 && isOverdue) progress.isCheckDue = true;
@@ -97,11 +98,12 @@ export function onSnapshotSent(state: CoreState, to: NodeId, ok: boolean): void 
   progress.isProbeInFlight = true;
 }
 
-function acknowledge(state: CoreState, progress: Progress, stamp: Stamp): void {
+function acknowledge(state: CoreState, leadership: Leadership, progress: Progress, stamp: Stamp): void {
   progress.lastReplyAtMs = state.nowMs;
   if (stamp.round === 0) return;
   progress.ackedRound = Math.max(progress.ackedRound, stamp.round);
   progress.ackedSentAtMs = Math.max(progress.ackedSentAtMs, Math.min(stamp.sentAtMs, state.nowMs));
+  liftFences(state, leadership);
 }
 
 /** Stops tracking a removed peer once it knows of its removal or the deadline has passed. */
@@ -125,6 +127,7 @@ export function advanceLeaderCommit(state: CoreState): void {
   for (const entry of log.between(Math.max(state.commitIndex + 1, leadership.firstIndex), reached))
     leadership.uncommittedBytes -= entryBytes(entry);
   state.commitIndex = asIndex(reached);
+  liftFences(state, leadership);
   stepDownIfRemoved(state, leadership);
 }
 

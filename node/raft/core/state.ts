@@ -68,7 +68,7 @@ export interface Leadership {
       }
     | undefined;
   /**
-   * After aborted transfers, suspends the lease until each target acknowledges its round (see transfer.ts).
+   * After aborted transfers, the round that each target has yet to acknowledge. Any entry suspends the lease.
    */
   readonly transferFences: Map<NodeId, number>;
 }

@@ -68,7 +68,7 @@ export function isTransferOverdue({ nowMs, options }: CoreState, leadership: Lea
 /**
  * Aborts the transfer. A TimeoutNow may still be in flight, and its election bypasses the vote hold. The
  * lease therefore stays suspended until the target acknowledges a later round, after which it ignores the
- * message.
+ * message, or is removed.
  */
 export function abortTransfer(state: CoreState, leadership: Leadership): void {
   const { transfer } = leadership;
@@ -87,10 +87,21 @@ export function abortTransfer(state: CoreState, leadership: Leadership): void {
 
 /** Whether a TimeoutNow message may be in flight. */
 export function isTransferPossible(leadership: Leadership): boolean {
-  if (leadership.transfer !== undefined) return true;
-  for (const [id, round] of leadership.transferFences)
-    if ((leadership.progress.get(id)?.ackedRound ?? 0) < round) return true;
-  return false;
+  return leadership.transfer !== undefined || leadership.transferFences.size > 0;
+}
+
+/**
+ * Lifts the fences of targets that can no longer win with a late TimeoutNow. Such a target has acknowledged a later
+ * round, or its removal from the voters has committed: if it has that entry, it has seen a later round, and without it,
+ * no quorum votes for it.
+ */
+export function liftFences(state: CoreState, { progress, transferFences }: Leadership): void {
+  if (transferFences.size === 0) return;
+  const { index, peers } = state.configurations.current;
+  for (const [id, round] of transferFences) {
+    const isRemoved = index <= state.commitIndex && !isVoterIn(peers, id);
+    if (isRemoved || (progress.get(id)?.ackedRound ?? 0) >= round) transferFences.delete(id);
+  }
 }
 
 /** Returns the other voter with the highest match index. */
