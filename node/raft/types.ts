@@ -99,7 +99,7 @@ export interface RaftStatus {
   /** Entries committed but not yet applied. */
   readonly fsmPending: number;
   /** Why the log cannot be written. `stalled`: a write has been pending for two election timeouts. */
-  readonly disk: 'ok' | 'full' | 'stalled';
+  readonly disk: 'ok' | 'full' | 'no-descriptors' | 'stalled';
   readonly peers: readonly RaftPeer[];
   readonly configurationIndex: LogIndex;
   /** Time since the last leader contact: 0 on the leader, undefined if there has been none. */

@@ -13,6 +13,12 @@ export function systemCodeOf(error: unknown): string | undefined {
   return undefined;
 }
 
+/** Whether the process or the system has no free file descriptor. */
+export function isOutOfDescriptors(error: unknown): boolean {
+  const code = systemCodeOf(error);
+  return code === 'EMFILE' || code === 'ENFILE';
+}
+
 export interface RetryOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;

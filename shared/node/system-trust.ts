@@ -2,7 +2,7 @@
 
 import { closeSync, openSync } from 'node:fs';
 import { loadTls } from './builtin-tls.ts';
-import { systemCodeOf } from './system-errors.ts';
+import { isOutOfDescriptors } from './system-errors.ts';
 
 let isDone = false;
 
@@ -27,6 +27,6 @@ function requireDescriptor(): void {
     closeSync(openSync(process.execPath, 'r'));
   } catch (error) {
     // Other errors concern only this file.
-    if (['EMFILE', 'ENFILE'].includes(systemCodeOf(error) ?? '')) throw error;
+    if (isOutOfDescriptors(error)) throw error;
   }
 }

@@ -6,6 +6,7 @@ import type { WireMessage } from '../transport/codec.ts';
 import type { NodeId } from '../types.ts';
 import { Applier } from './applier.ts';
 import { DiskWatch } from './disk-watch.ts';
+import { logShortage } from './log-lines.ts';
 import { entrySizes, LogWriter } from './log-writer.ts';
 import type { OpenedStorage } from './open.ts';
 import { coreLimits, type ResolvedOptions } from './options.ts';
@@ -57,9 +58,8 @@ export function assemble(
         entryBytes: entrySizes(items),
         isLeader: core.state.role === 'leader',
       }),
-    onDiskFull: (isFull) => {
-      if (isFull) log.error('disk is full: writes are not logged or acknowledged until space is freed');
-      else log.info('disk space is available again');
+    onShortage: (shortage, before) => {
+      logShortage(log, shortage, before);
       driver.checkStorage();
     },
     onFailure: driver.fail,

@@ -1,4 +1,4 @@
-/** Decides whether the log's disk is slow, hung or full. */
+/** Decides whether the log's disk is slow, hung or full, or no file can be opened on it. */
 
 import type { StorageCondition } from '../core/state.ts';
 import type { RaftStatus } from '../types.ts';
@@ -21,7 +21,8 @@ export class DiskWatch {
   }
 
   get condition(): RaftStatus['disk'] {
-    if (this.#writer.isFull) return 'full';
+    const { shortage } = this.#writer;
+    if (shortage !== undefined) return shortage === 'space' ? 'full' : 'no-descriptors';
     return this.#writer.behindMs() >= this.#lateMs ? 'stalled' : 'ok';
   }
 
@@ -31,7 +32,7 @@ export class DiskWatch {
    */
   check(): StorageCondition {
     const { condition } = this;
-    if (condition === 'full') return 'stuck';
+    if (this.#writer.shortage !== undefined) return 'stuck';
     const isLateStill = condition === 'stalled' && this.#lateBatch === this.#writer.batch;
     this.#lateBatch = condition === 'stalled' ? this.#writer.batch : undefined;
     if (!isLateStill) return 'ok';

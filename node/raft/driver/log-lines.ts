@@ -4,6 +4,7 @@ import type { Logger } from '../../../shared/log.ts';
 import type { Configuration } from '../core/configuration.ts';
 import type { Notice } from '../core/outbox.ts';
 import type { LogIndex, NodeId, RaftPeer, ReplicaCondition } from '../types.ts';
+import type { Shortage } from '../wal/disk.ts';
 
 /** `[{Suffrage:Voter ID:… Address:…} …]`, as Consul prints a configuration in logs and in `info`. */
 export function formatServers(peers: readonly RaftPeer[]): string {
@@ -27,6 +28,15 @@ export function logFollower(log: Logger, address: string, leader: string): void 
 export function logCondition(log: Logger, condition: ReplicaCondition, applied: LogIndex): void {
   if (condition === 'ok') log.info('serving stale reads again', { applied });
   else log.warn(`this server's state is ${condition}, forwarding stale reads to the leader`, { applied });
+}
+
+export function logShortage(log: Logger, shortage: Shortage | undefined, before: Shortage | undefined): void {
+  if (shortage === 'space')
+    log.error('disk is full: writes are not logged or acknowledged until space is freed');
+  else if (shortage === 'descriptors')
+    log.error('out of file descriptors: writes are not logged or acknowledged until some are free');
+  else
+    log.info(before === 'space' ? 'disk space is available again' : 'file descriptors are available again');
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../../shared/env.ts';
 import type { Write } from '../core/outbox.ts';
-import { isDiskFull } from '../wal/disk.ts';
+import { type Shortage, shortageOf } from '../wal/disk.ts';
 import type { LogStorage } from '../wal/log-storage.ts';
 import type { WalItem } from '../wal/record.ts';
 
@@ -13,14 +13,15 @@ export interface LogWriterOptions {
   readonly onPersisted: (sequence: number) => void;
   /** Called with the duration of each successful write and fsync. */
   readonly onStored?: ((elapsedMs: number, items: readonly WalItem[]) => void) | undefined;
-  /** Called when the disk fills up or has space again. The batch is retried until it succeeds. */
-  readonly onDiskFull: (isFull: boolean) => void;
+  /** Called when a shortage begins or ends. The batch is retried until it succeeds. */
+  readonly onShortage: (shortage: Shortage | undefined, before: Shortage | undefined) => void;
   /** The log cannot be used any more. */
   readonly onFailure: (error: Error) => void;
 }
 
-/** Retry interval on a full disk. */
-const FULL_RETRY_MS = 500;
+const SHORTAGE_RETRY_MS = 500;
+/** Descriptors are usually free again within moments, which should not cost a leader its leadership. */
+const BRIEF_SHORTAGE = { retries: 10, retryMs: 50 };
 
 /**
  * Invariant: at most one storage `append` is in flight, and items are written in arrival order. `#sequence`
@@ -36,7 +37,7 @@ export class LogWriter {
   #batch = 0;
   #idle: (() => void)[] = [];
   #hasFailed = false;
-  #isFull = false;
+  #shortage: Shortage | undefined;
   #isClosed = false;
   /** Start times of the oldest unpersisted batch and of the one after it. */
   #busySinceMs = 0;
@@ -72,8 +73,8 @@ export class LogWriter {
     return this.#batch;
   }
 
-  get isFull(): boolean {
-    return this.#isFull;
+  get shortage(): Shortage | undefined {
+    return this.#shortage;
   }
 
   /** Age of the oldest unpersisted write, or 0 if there is none. */
@@ -87,7 +88,7 @@ export class LogWriter {
     return this.#isRunning ? new Promise((resolve) => this.#idle.push(resolve)) : Promise.resolve();
   }
 
-  /** Like `drain`, but abandons pending writes if the disk is full. */
+  /** Like `drain`, but abandons pending writes during a shortage. */
   close(): Promise<void> {
     this.#isClosed = true;
     return this.drain();
@@ -125,32 +126,35 @@ export class LogWriter {
     }
   }
 
-  /** @returns true once the items are durable, or false if the writer closes while the disk is full */
+  /** @returns true once the items are durable, or false if the writer closes during a shortage */
   async #append(items: readonly WalItem[]): Promise<boolean> {
     this.#batch++;
-    for (;;) {
+    for (let retries = 0; ; retries++) {
+      let delayMs = SHORTAGE_RETRY_MS;
       try {
         this.#isAppending = true;
         const startMs = this.#options.clock.monotonicMs();
         await this.#options.storage.append(items);
         this.#options.onStored?.(this.#options.clock.monotonicMs() - startMs, items);
         this.#isAppending = false;
-        this.#setFull(false);
+        this.#setShortage(undefined);
         return true;
       } catch (error) {
-        if (!isDiskFull(error)) throw error;
-        this.#setFull(true);
+        const shortage = shortageOf(error);
+        if (shortage === undefined) throw error;
+        if (shortage === 'descriptors' && retries < BRIEF_SHORTAGE.retries) delayMs = BRIEF_SHORTAGE.retryMs;
+        else this.#setShortage(shortage);
         if (this.#isClosed) return false;
       }
-      await new Promise<void>((resolve) => this.#options.clock.setTimer(FULL_RETRY_MS, resolve));
+      await new Promise<void>((resolve) => this.#options.clock.setTimer(delayMs, resolve));
       if (this.#isClosed) return false;
     }
   }
 
-  #setFull(isFull: boolean): void {
-    if (this.#isFull === isFull) return;
-    this.#isFull = isFull;
-    this.#options.onDiskFull(isFull);
+  #setShortage(shortage: Shortage | undefined): void {
+    const before = this.#shortage;
+    this.#shortage = shortage;
+    if (shortage !== before) this.#options.onShortage(shortage, before);
   }
 }
 

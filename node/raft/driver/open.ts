@@ -2,6 +2,7 @@
 
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { isOutOfDescriptors } from '../../../shared/node/system-errors.ts';
 import { unreadableEntryAdvice } from '../bad-entry.ts';
 import { asIndex } from '../core/entry.ts';
 import { deletePeersFile, findPeersFile, PeersFileError, parsePeersFile } from '../recovery.ts';
@@ -114,7 +115,7 @@ async function restoreNewest(
       log.info('restored from snapshot', { id: snapshot.path.split('/').at(-1) });
       return snapshot;
     } catch (error) {
-      if (error instanceof LogGapError) throw error;
+      if (error instanceof LogGapError || isOutOfDescriptors(error)) throw error;
       const text = messageOf(error);
       log.error('failed to restore snapshot', { id: snapshot.path.split('/').at(-1), error: text });
     }

@@ -20,7 +20,7 @@ import type {
 import type { LogEndMarker } from '../wal/log-end.ts';
 import { assemble, type Running } from './components.ts';
 import { CoreObserver } from './core-observer.ts';
-import { leadershipLost, notLeader, shuttingDown, tooLarge } from './errors.ts';
+import { leadershipLost, notLeader, overloaded, shuttingDown, tooLarge } from './errors.ts';
 import type { FirstCatchUp } from './first-catch-up.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
 import { Freshness } from './freshness.ts';
@@ -125,6 +125,9 @@ export class RaftDriver implements RaftNode {
     if (running === undefined || this.#isEnded) return Promise.reject(shuttingDown());
     if (running.core.state.role !== 'leader') return Promise.reject(notLeader());
     if (data.length > MAX_COMMAND_BYTES) return Promise.reject(tooLarge(data.length, MAX_COMMAND_BYTES));
+    // The core would blame the disk. During a transfer, it refers the caller to the next leader instead.
+    if (running.writer.shortage === 'descriptors' && running.core.state.leadership?.transfer === undefined)
+      return Promise.reject(overloaded('raft log cannot be written: too many open files'));
     this.#turns.schedule();
     return this.#requests.propose(data);
   }

@@ -2,6 +2,7 @@
 
 import type { Timer } from '../../../shared/env.ts';
 import { messageOf, refused } from '../../../shared/errors.ts';
+import { isOutOfDescriptors } from '../../../shared/node/system-errors.ts';
 import type { RaftCore } from '../core/core.ts';
 import { asIndex, type SnapshotMeta } from '../core/entry.ts';
 import type { Input } from '../core/input.ts';
@@ -235,7 +236,7 @@ export class SnapshotCoordinator {
     } catch (error) {
       options.log.error('failed to restore snapshot', { error: messageOf(error) });
       // The file may be damaged, so the next transfer starts over.
-      this.#receiver.abort();
+      if (!isOutOfDescriptors(error)) this.#receiver.abort();
       const retryAtMs = options.env.clock.monotonicMs() + RETRY_AFTER_FAILURE_MS;
       this.#failedInstall = { index: meta.index, retryAtMs };
       step({ kind: 'snapshot-failed' });

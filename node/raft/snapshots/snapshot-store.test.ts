@@ -130,3 +130,16 @@ it('prefers the later of two snapshots of one index, which may replace a damaged
   const [damaged, replacement] = [await save(store, 7, 'old'), await save(store, 7, 'new')];
   expect(await store.list()).toEqual([replacement, damaged]);
 });
+
+it('removes what a lack of descriptors left behind before it writes the next snapshot', async () => {
+  const disk = new SimulatedDisk(simulatedEnv(1));
+  const store = createSnapshotStore({ disk: disk.connect(), directory: 'snapshots', nowMs: () => 1 });
+  const sink = await store.create(meta(1));
+  await sink.write(new Uint8Array(10));
+  disk.runOutOfDescriptorsAfter(0);
+  await expect(sink.finish()).rejects.toThrow('EMFILE');
+  await sink.abort();
+  disk.freeDescriptors();
+  const { path } = await save(store, 2, 'state');
+  expect(disk.paths()).toEqual([`${path}/meta.json`, `${path}/state.bin`]);
+});

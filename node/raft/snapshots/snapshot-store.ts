@@ -98,6 +98,21 @@ export function createSnapshotStore(options: SnapshotStoreOptions): SnapshotStor
     for (const old of all.slice(retain)) if (!held.has(old.path)) await disk.remove(old.path);
   };
 
+  /** Removing a directory needs a descriptor too, so the next snapshot first removes what is left of failed ones. */
+  const abandoned = new Set<string>();
+  const removeAbandoned = async () => {
+    for (const path of [...abandoned])
+      await disk.remove(path).then(
+        () => abandoned.delete(path),
+        // It only wastes space, and the next start removes it at the latest.
+        () => undefined,
+      );
+  };
+  const abandon = (path: string) => {
+    abandoned.add(path);
+    return removeAbandoned();
+  };
+
   return {
     async cleanUp() {
       for (const name of await disk.list(directory))
@@ -107,8 +122,12 @@ export function createSnapshotStore(options: SnapshotStoreOptions): SnapshotStor
     async create(meta) {
       const path = `${directory}/${meta.term}-${meta.index}-${unusedMs(await disk.list(directory))}`;
       const temporary = path + TEMPORARY_SUFFIX;
+      await removeAbandoned();
       await disk.makeDirectory(temporary);
-      const file = await disk.create(`${temporary}/state.bin`);
+      const file = await disk.create(`${temporary}/state.bin`).catch(async (error: unknown) => {
+        await abandon(temporary);
+        throw error;
+      });
       return openSink(file, {
         finish: async (size, checksum) => {
           await writeFile(disk, `${temporary}/meta.json`, encodeMeta(meta, size, checksum));
@@ -118,7 +137,7 @@ export function createSnapshotStore(options: SnapshotStoreOptions): SnapshotStor
           await dropOld();
           return { path, meta, size, checksum };
         },
-        abort: () => disk.remove(temporary),
+        abort: () => abandon(temporary),
       });
     },
     async *read(snapshot) {

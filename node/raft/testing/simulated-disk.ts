@@ -42,6 +42,8 @@ export class SimulatedDisk {
   /** How many syncs succeed before one fails; undefined: all do. */
   #syncsUntilFailure: number | undefined;
   #limitBytes: number | undefined;
+  /** How many opens succeed before all fail; undefined: all do. */
+  #opensLeft: number | undefined;
   #isStuck = false;
   readonly #stuck: (() => void)[] = [];
   #syncDelayMs: readonly [number, number] | undefined;
@@ -63,6 +65,15 @@ export class SimulatedDisk {
   /** Removes the space limit. */
   freeSpace(): void {
     this.#limitBytes = undefined;
+  }
+
+  /** After the next `count`, every call that needs a file descriptor fails, until `freeDescriptors` or a crash. */
+  runOutOfDescriptorsAfter(count: number): void {
+    this.#opensLeft = count;
+  }
+
+  freeDescriptors(): void {
+    this.#opensLeft = undefined;
   }
 
   /** Syncs do not return, until `unstick` or a crash. */
@@ -114,6 +125,7 @@ export class SimulatedDisk {
     this.#epoch++;
     this.#syncsUntilFailure = undefined;
     this.#limitBytes = undefined;
+    this.#opensLeft = undefined;
     this.#isStuck = false;
     this.#stuck.length = 0;
     // Directories are journaled, so a prefix of their changes survives.
@@ -130,22 +142,31 @@ export class SimulatedDisk {
   connect(): Disk {
     const epoch = this.#epoch;
     const call = <T>(action: () => T | Promise<T>): Promise<T> => this.#call(epoch, action);
+    const opening = <T>(path: string, action: () => T): Promise<T> =>
+      call(() => {
+        this.#countOpen(path);
+        return action();
+      });
     return {
-      list: (directory) => call(() => this.#list(directory)),
+      list: (directory) => opening(directory, () => this.#list(directory)),
       makeDirectory: () => call(() => {}),
-      read: (path) => call(() => this.#names.get(path)?.current.slice()),
+      read: (path) => opening(path, () => this.#names.get(path)?.current.slice()),
       readAt: (path, offset, length) =>
-        call(() => this.#existing(path).current.slice(offset, offset + length)),
-      create: (path) => call(() => this.#create(path, epoch)),
-      open: (path) => call(() => this.#appendFile(path, this.#existing(path), epoch)),
+        opening(path, () => this.#existing(path).current.slice(offset, offset + length)),
+      create: (path) => opening(path, () => this.#create(path, epoch)),
+      open: (path) => opening(path, () => this.#appendFile(path, this.#existing(path), epoch)),
       truncate: (path, size) =>
-        call(() => {
+        opening(path, () => {
           const file = this.#existing(path);
           file.current = file.current.slice(0, size);
           file.durable = file.current;
         }),
       rename: (from, to) => call(() => this.#change((names) => renameIn(names, from, to))),
-      remove: (path) => call(() => this.#change((names) => removeIn(names, path))),
+      remove: (path) =>
+        call(() => {
+          if (this.#list(path).length > 0) this.#countOpen(path);
+          this.#change((names) => removeIn(names, path));
+        }),
       syncDirectory: (directory) => this.#sync(epoch, () => this.#syncDirectory(directory)),
     };
   }
@@ -225,6 +246,12 @@ export class SimulatedDisk {
     };
   }
 
+  #countOpen(path: string): void {
+    if (this.#opensLeft === undefined) return;
+    if (this.#opensLeft === 0) throw tooManyOpenFiles(path);
+    this.#opensLeft--;
+  }
+
   #countSync(path: string): void {
     if (this.#syncsUntilFailure === undefined) return;
     if (this.#syncsUntilFailure === 0) throw new Error(`EIO: i/o error, fdatasync '${path}'`);
@@ -237,7 +264,8 @@ export class SimulatedDisk {
   }
 
   /** Journaled: making one directory durable makes all earlier changes durable. */
-  #syncDirectory(_directory: string): void {
+  #syncDirectory(directory: string): void {
+    this.#countOpen(directory);
     for (const change of this.#changes) change(this.#durableNames);
     this.#changes = [];
   }
@@ -251,6 +279,11 @@ export class SimulatedDisk {
 
 function diskFull(path: string): Error {
   return Object.assign(new Error(`ENOSPC: no space left on device, write '${path}'`), { code: 'ENOSPC' });
+}
+
+function tooManyOpenFiles(path: string): Error {
+  const error = new Error(`EMFILE: too many open files, open '${path}'`);
+  return Object.assign(error, { code: 'EMFILE', syscall: 'open' });
 }
 
 /** Returns the synced bytes plus a random prefix of the unsynced ones, possibly with one zeroed sector. */

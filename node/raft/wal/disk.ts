@@ -4,6 +4,7 @@
  */
 
 import { constants } from 'node:os';
+import { isOutOfDescriptors } from '../../../shared/node/system-errors.ts';
 
 /** A file open for appending. Calls must not overlap. */
 export interface AppendFile {
@@ -50,9 +51,14 @@ export async function writeFile(disk: Disk, path: string, bytes: Uint8Array): Pr
   }
 }
 
-/** Whether the error is a full disk or an exceeded quota, neither of which damages the file. */
-export function isDiskFull(error: unknown): boolean {
-  const code = error instanceof Error && 'code' in error ? error.code : undefined;
+/** A lack of disk space, which includes an exceeded quota, or of file descriptors. Neither damages a file. */
+export type Shortage = 'space' | 'descriptors';
+
+/** @returns undefined for any other error */
+export function shortageOf(error: unknown): Shortage | undefined {
+  const { code, errno, syscall } = Object(error);
   // libuv has no name for an exceeded quota.
-  return code === 'ENOSPC' || code === 'EDQUOT' || Object(error).errno === -constants.errno.EDQUOT;
+  if (code === 'ENOSPC' || code === 'EDQUOT' || errno === -constants.errno.EDQUOT) return 'space';
+  // A network file system can also fail a write with this code, and the file's contents are then unknown.
+  return syscall === 'open' && isOutOfDescriptors(error) ? 'descriptors' : undefined;
 }

@@ -23,7 +23,7 @@ export interface LogStorage {
   load(): Promise<StoredLog>;
   /**
    * Resolves when the items are durable. Calls must not overlap. After a rejection the log is unusable,
-   * unless the error satisfies `isDiskFull`: then nothing was appended and the call can be retried.
+   * unless the error is a `Shortage`: then nothing was appended and the call can be retried.
    */
   append(items: readonly WalItem[]): Promise<void>;
   /** Entries up to `index` are no longer needed. */

@@ -229,6 +229,58 @@ describe('failures', () => {
     expect((await load(disk, 60)).terms).toEqual(['1/1', '2/1']);
   });
 
+  it.each([0, 1, 2])('of open %i in a rotation can be retried, also after a crash', async (opens) => {
+    for (const crashes of [false, true]) {
+      const disk = newDisk();
+      let { wal } = await load(disk, 60);
+      await wal.append([vote(1, 'a'), entries(entry(1, 1, 'x'.repeat(60)))]);
+      disk.runOutOfDescriptorsAfter(opens);
+      const items = [vote(2, 'b'), entries(entry(2, 2))];
+      await expect(wal.append(items)).rejects.toThrow('EMFILE');
+      await expect(wal.append(items)).rejects.toThrow('EMFILE');
+      disk.freeDescriptors();
+      if (crashes) {
+        disk.crash();
+        const loaded = await load(disk, 60);
+        expect([loaded.stored.hardState, loaded.terms]).toEqual([{ term: 1, vote: 'a' }, ['1/1']]);
+        ({ wal } = loaded);
+      }
+      await wal.append(items);
+      disk.crash();
+      const { stored, terms } = await load(disk, 60);
+      expect([stored.hardState, terms]).toEqual([{ term: 2, vote: 'b' }, ['1/1', '2/2']]);
+    }
+  });
+
+  it('from a full disk are undone once a descriptor is free', async () => {
+    const disk = newDisk();
+    const { wal } = await load(disk);
+    await wal.append([vote(1, 'a')]);
+    disk.fillUpAfter(100);
+    disk.runOutOfDescriptorsAfter(0);
+    const items = [entries(entry(1, 1, 'x'.repeat(200)))];
+    await expect(wal.append(items)).rejects.toThrow('EMFILE');
+    disk.freeSpace();
+    await expect(wal.append(items)).rejects.toThrow('EMFILE');
+    disk.freeDescriptors();
+    await wal.append(items);
+    expect((await load(disk)).terms).toEqual(['1/1']);
+  });
+
+  it('of a write are final, even with the code of a lack of descriptors', async () => {
+    const disk = newDisk().connect();
+    const error = Object.assign(new Error('EMFILE'), { code: 'EMFILE', syscall: 'write' });
+    let failures = 1;
+    const open = async (path: string) => ({
+      ...(await disk.open(path)),
+      appendDurably: async () => (failures-- > 0 ? Promise.reject(error) : undefined),
+    });
+    const wal = new Wal({ ...disk, open }, 'raft', 1000);
+    await wal.load();
+    await expect(wal.append([vote(1)])).rejects.toBe(error);
+    await expect(wal.append([vote(1)])).rejects.toBe(error);
+  });
+
   it('lose nothing that was synced, over many crashes', async () => {
     const { clock, random } = simulatedEnv(3);
     const disk = new SimulatedDisk({ clock, random });

@@ -6,7 +6,7 @@
 import { messageOf } from '../../../shared/errors.ts';
 import { asIndex, type HardState, ZERO_INDEX } from '../core/entry.ts';
 import type { LogIndex } from '../types.ts';
-import { type AppendFile, type Disk, isDiskFull, writeFile } from './disk.ts';
+import { type AppendFile, type Disk, shortageOf, writeFile } from './disk.ts';
 import type { LogStorage, StoredLog } from './log-storage.ts';
 import { encodeFrame, encodeSegmentHeader, SEGMENT_HEADER_BYTES, type WalItem } from './record.ts';
 import { Replay } from './replay.ts';
@@ -46,6 +46,8 @@ export class Wal implements LogStorage {
   #size = 0;
   #hardState: HardState | undefined;
   #failure: Error | undefined;
+  /** The error of a partial write that follows `#size`. Nothing may be appended before it is truncated. */
+  #partialWrite: unknown;
 
   /** @param segmentBytes size at which a segment is rotated; compaction frees only whole segments */
   constructor(disk: Disk, directory: string, segmentBytes: number) {
@@ -67,6 +69,8 @@ export class Wal implements LogStorage {
     for (const file of files) await this.#loadSegment(file, file === files.at(-1), replay);
     const newest = this.#segments[this.#segments.length - 1];
     if (newest !== undefined) this.#file = await this.#disk.open(newest.path);
+    // The previous process may have created the segment, and ended before it could sync the directory.
+    if (this.#size === SEGMENT_HEADER_BYTES) await this.#disk.syncDirectory(this.#directory);
     const stored = replay.finish();
     this.#hardState = stored.hardState;
     return stored;
@@ -74,17 +78,15 @@ export class Wal implements LogStorage {
 
   async append(items: readonly WalItem[]): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
+    if (this.#partialWrite !== undefined) await this.#undo(this.#partialWrite);
     try {
       await this.#append(items);
     } catch (error) {
-      // A full disk is recoverable: truncating the partial write restores the log.
-      if (isDiskFull(error) && (await this.#undo())) throw error;
-      // Callers would retry a full disk forever.
-      if (isDiskFull(error))
-        this.#failure = new Error(`a partial write could not be undone: ${messageOf(error)}`, {
-          cause: error,
-        });
-      else this.#failure = error instanceof Error ? error : new Error(String(error));
+      const shortage = shortageOf(error);
+      // Truncating the partial write restores the log. A failed open has written no frame.
+      if (shortage === 'space') await this.#undo(error);
+      if (shortage !== undefined) throw error;
+      this.#failure = error instanceof Error ? error : new Error(String(error));
       throw this.#failure;
     }
   }
@@ -155,23 +157,29 @@ export class Wal implements LogStorage {
   }
 
   /**
-   * Truncates the remains of a failed append.
+   * Truncates the remains of an append that failed with `cause`.
    *
-   * @returns whether that succeeded
+   * @throws a lack of descriptors, after which the next append tries again, or the log's failure
    */
-  async #undo(): Promise<boolean> {
+  async #undo(cause: unknown): Promise<void> {
     const segment = this.#segments[this.#segments.length - 1];
-    if (segment === undefined || this.#file === undefined) return true;
+    if (segment === undefined || this.#file === undefined) return;
+    this.#partialWrite = cause;
     try {
       await this.#disk.truncate(segment.path, this.#size);
-      return true;
-    } catch {
-      // The caller reports the root cause, the full disk.
-      return false;
+      this.#partialWrite = undefined;
+    } catch (error) {
+      if (shortageOf(error) === 'descriptors') throw error;
+      // Callers would retry a full disk forever.
+      this.#failure = new Error(`a partial write could not be undone: ${messageOf(cause)}`, { cause });
+      throw this.#failure;
     }
   }
 
-  /** The header is durable before the first frame is written, so that only an empty segment can be torn there. */
+  /**
+   * The header is durable before the first frame is written, so that only an empty segment can be torn there. After a
+   * failed open, the next attempt overwrites the file.
+   */
   async #startSegment(): Promise<void> {
     const sequence = this.sequence + 1;
     const path = segmentPath(this.#directory, sequence);
@@ -179,7 +187,7 @@ export class Wal implements LogStorage {
       await writeFile(this.#disk, path, encodeSegmentHeader(sequence));
       await this.#disk.syncDirectory(this.#directory);
     } catch (error) {
-      if (isDiskFull(error)) await this.#disk.remove(path);
+      if (shortageOf(error) === 'space') await this.#disk.remove(path);
       throw error;
     }
     const before = this.#file;
