@@ -5,6 +5,7 @@ import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { missingUi, type UiFiles } from '../../shared/http/ui-bundle.ts';
 import type { Logger } from '../../shared/log.ts';
+import { isOutOfDescriptors } from '../../shared/node/system-errors.ts';
 import { readUiFiles } from '../../shared/node/ui-files.ts';
 import type { UiAsset } from '../http/options.ts';
 
@@ -54,6 +55,7 @@ const HEADERS: readonly string[] = ['X-Content-Type-Options', 'nosniff', 'Cache-
  * Returns a lookup of the files under `folder`. A directory resolves to its `index.html`.
  *
  * @param folder may be relative to the working directory
+ * @returns a function that throws while the process has no free file descriptor
  */
 export function uiFolder(folder: string): (path: string) => UiAsset | undefined {
   return (path) => {
@@ -69,7 +71,8 @@ function fileAt(file: string): UiAsset | undefined {
     const etag = `"${found.size.toString(36)}-${Math.round(found.mtimeMs).toString(36)}"`;
     const contentType = TYPES[extname(file).toLowerCase()] ?? 'application/octet-stream';
     return { body: readFileSync(file), contentType, etag, headers: HEADERS };
-  } catch {
+  } catch (error) {
+    if (isOutOfDescriptors(error)) throw error;
     // Treat an unreadable file as missing.
     return undefined;
   }

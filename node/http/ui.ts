@@ -3,7 +3,7 @@
 import { notFound } from '../../shared/errors.ts';
 import { isUnchanged, UI_HEADERS, withRelativeBase } from '../../shared/http/ui-bundle.ts';
 import { findHeader, type Incoming } from './message.ts';
-import type { HttpConfig } from './options.ts';
+import type { HttpConfig, UiAsset } from './options.ts';
 import { errorReply, type Reply, textReply } from './reply.ts';
 import { redirectReply } from './respond.ts';
 
@@ -39,7 +39,12 @@ function assetReply(
   config: HttpConfig,
   incoming: Incoming,
 ): Reply {
-  const asset = config.uiAssets?.(name) ?? (fallback === undefined ? undefined : config.uiAssets?.(fallback));
+  let asset: UiAsset | undefined;
+  try {
+    asset = config.uiAssets?.(name) ?? (fallback === undefined ? undefined : config.uiAssets?.(fallback));
+  } catch (error) {
+    return errorReply(error);
+  }
   if (asset === undefined) return errorReply(notFound('404 page not found'));
   const { contentType, etag } = asset;
   // The files of a custom UI have their own headers, and are served unchanged.

@@ -8,6 +8,7 @@ import { type Env, randomUuid } from '../../shared/env.ts';
 import { ConsulError, permissionDenied, refused } from '../../shared/errors.ts';
 import type { Logger } from '../../shared/log.ts';
 import { type AclToken, MANAGEMENT_POLICY } from '../../shared/model/acl.ts';
+import { isOutOfDescriptors } from '../../shared/node/system-errors.ts';
 import { decodeText } from '../../shared/node/text-file.ts';
 import { newToken } from '../acl/new-token.ts';
 import {
@@ -86,7 +87,8 @@ async function indexInFile(dataDir: string | undefined): Promise<number> {
   try {
     const index = Number(decodeText(await readFile(join(dataDir, RESET_FILE)), RESET_FILE).trim());
     return Number.isSafeInteger(index) && index > 0 ? index : 0;
-  } catch {
+  } catch (error) {
+    if (isOutOfDescriptors(error)) throw error;
     return 0;
   }
 }

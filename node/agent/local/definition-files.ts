@@ -2,6 +2,7 @@
 
 import { mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { isOutOfDescriptors } from '../../../shared/node/system-errors.ts';
 import { syncDirectory } from '../../raft/wal/node-disk.ts';
 import type { Label } from '../manifest/format.ts';
 import type { Manifest } from '../manifest/manifest.ts';
@@ -23,6 +24,8 @@ export class DefinitionFiles {
   readonly #active = new Set<string>();
   readonly #folders = new Set<string>();
   readonly #running = new Map<string, PendingOperation>();
+  /** Files whose removal may not be durable, because the directory could not be synced. */
+  readonly #unsynced = new Set<string>();
   readonly #folderSyncs = new FolderSyncs();
   readonly #manifest: Manifest | undefined;
 
@@ -122,10 +125,12 @@ export class DefinitionFiles {
     try {
       await unlink(path);
     } catch (error) {
-      if (isNotFound(error)) return;
-      throw error;
+      if (!isNotFound(error)) throw error;
+      if (!this.#unsynced.has(path)) return;
     }
+    this.#unsynced.add(path);
     await this.#folderSyncs.sync(dirname(path));
+    this.#unsynced.delete(path);
   }
 }
 
@@ -202,6 +207,8 @@ async function readStored(path: string): Promise<StoredFile> {
   try {
     return { path, content: await readFile(path, 'utf8') };
   } catch (error) {
+    // That says nothing about the file, which would count as damaged.
+    if (isOutOfDescriptors(error)) throw error;
     return { path, content: error instanceof Error ? error : new Error(String(error)) };
   }
 }

@@ -13,6 +13,7 @@ import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Env } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { retrySystemErrors } from '../../../shared/node/system-errors.ts';
 import type { Hello } from '../../../shared/wire/hello.ts';
 import type { ServerGuard } from '../connection-pool.ts';
 import { CLUSTER_TAG, type PoolMember, serverMember } from '../server-members.ts';
@@ -76,6 +77,8 @@ export abstract class OwnCluster implements ServerGuard {
   #record: IdentityRecord | undefined;
   #tag: string | undefined;
   #saved: Promise<void> = Promise.resolve();
+  /** Ends the retries of the latest save. */
+  #saving = new AbortController();
   #refusal: Refusal | undefined;
 
   constructor(options: OwnClusterOptions) {
@@ -123,6 +126,7 @@ export abstract class OwnCluster implements ServerGuard {
 
   /** Resolves once nothing is being written. */
   close(): Promise<void> {
+    this.#saving.abort();
     return this.#saved;
   }
 
@@ -213,15 +217,16 @@ export abstract class OwnCluster implements ServerGuard {
 
   /** Saves in the background. An agent learns a lost identity again from its peers or its log. */
   protected update(record: IdentityRecord | undefined, change: IdentityChange = 'updated'): void {
-    const { log, store } = this.options;
+    const { env, log, store } = this.options;
     if ((record && encodeRecord(record)) === (this.#record && encodeRecord(this.#record))) return;
     const before = this.#tag;
     this.#set(record);
-    this.#saved = store
-      .save(record)
-      .catch((error: unknown) =>
-        log.error('failed to save the cluster identity', { error: messageOf(error) }),
-      );
+    const report = (error: unknown): void =>
+      log.error('failed to save the cluster identity', { error: messageOf(error) });
+    this.#saving.abort();
+    this.#saving = new AbortController();
+    const retries = { clock: env.clock, signal: this.#saving.signal, onRetry: report };
+    this.#saved = retrySystemErrors(() => store.save(record), retries).catch(report);
     if (this.#tag === before) return;
     this.#refusal = undefined;
     if (this.identity !== undefined) log.info(`this agent belongs to ${describeCluster(this.identity)}`);
