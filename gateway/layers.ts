@@ -75,7 +75,7 @@ function coalescerOf(upstream: Upstream): Coalescer {
   const { settings, counters, isLongRunning, poller, clock } = upstream;
   const options: CoalescerOptions = {
     isOn: settings.coalesce,
-    authorizesAtEnd: poller.isProconsul,
+    authorizesAtEnd: () => poller.backend().kind === 'proconsul',
     blockingCapacity: () => blockingCapacity(upstream),
     maxUpstreamWaitMs: settings.maxUpstreamWaitMs,
     clock,

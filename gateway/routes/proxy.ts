@@ -120,7 +120,9 @@ function poolRequests(trustedProxies: AddressBlocks): (exchange: ClientRequest) 
 function callServers({ cached, poller }: Dependencies, request: PoolRequest): Promise<UpstreamResponse> {
   const pending = cached(request);
   if (request.kind.prefer.kind !== 'client') return pending;
-  return pending.then((response) => (poller.isConsul() ? withSessionWarning(request, response) : response));
+  return pending.then((response) =>
+    poller.backend().kind === 'consul' ? withSessionWarning(request, response) : response,
+  );
 }
 
 function callAgent(
@@ -129,7 +131,7 @@ function callAgent(
   name: string | undefined,
 ): Promise<UpstreamResponse> {
   if (name === undefined || assignedNodeOf(request) !== undefined) return virtualAgent(request);
-  const unreachable = poller.isConsul() ? namedAgentUnreachable(pool, name) : undefined;
+  const unreachable = poller.backend().kind === 'consul' ? namedAgentUnreachable(pool, name) : undefined;
   if (unreachable !== undefined) return Promise.resolve(unreachable);
   const node = pool.byName(name);
   if (node !== undefined) return sendTo(node, request);

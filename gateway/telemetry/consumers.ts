@@ -11,6 +11,7 @@ import { type AddressBlocks, addressOf, tokenOf } from '../http/caller.ts';
 import type { Exchange } from '../http/exchange.ts';
 import { type HeaderList, headerOf, isRecord, jsonOf, textOf } from '../http/message.ts';
 import type { Upstream } from '../upstream/attempt.ts';
+import { lacksPoolEndpoint } from '../upstream/backend.ts';
 import type { Dispatch } from '../upstream/request.ts';
 import type { MemberReporter } from './member-reports.ts';
 
@@ -41,7 +42,8 @@ export function reportConsumers(
 ): Timer {
   const { lookups, settings, poller } = upstream;
   const requireAgents = () => {
-    if (poller.isPlainConsul()) throw new Error('the agents run Consul, or hide the pool from GATEWAY_TOKEN');
+    if (lacksPoolEndpoint(poller.backend()))
+      throw new Error('the agents run Consul, or hide the pool from GATEWAY_TOKEN');
   };
   return startReporting(lookups, {
     intervalMs: settings.consumerReportIntervalMs,

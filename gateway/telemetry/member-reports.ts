@@ -16,6 +16,7 @@ import {
 import { credentials, textOf } from '../http/message.ts';
 import { kindOf } from '../http/request-kind.ts';
 import type { Upstream } from '../upstream/attempt.ts';
+import { lacksPoolEndpoint } from '../upstream/backend.ts';
 import { type Dispatch, internalRead } from '../upstream/request.ts';
 
 const STEP_MS = 500;
@@ -46,7 +47,7 @@ export class MemberReporter {
     const { clock, mode, poller } = this.#upstream;
     let dueMs = Number.NEGATIVE_INFINITY;
     this.#timer ??= repeat(clock, STEP_MS, () => {
-      if (clock.monotonicMs() < dueMs || !poller.hasLeader() || !poller.isProconsul()) return;
+      if (clock.monotonicMs() < dueMs || !poller.hasLeader() || poller.backend().kind !== 'proconsul') return;
       dueMs = clock.monotonicMs() + STATUS_INTERVAL_MS;
       const wallMs = Math.floor(clock.nowMs());
       this.#latest = this.#sendPresence(
@@ -62,7 +63,7 @@ export class MemberReporter {
     const lastMs = this.#eventTimesMs.get(kind) ?? Number.NEGATIVE_INFINITY;
     if (clock.monotonicMs() - lastMs < STATUS_INTERVAL_MS) return undefined;
     this.#eventTimesMs.set(kind, clock.monotonicMs());
-    if (poller.isPlainConsul()) return Promise.resolve();
+    if (lacksPoolEndpoint(poller.backend())) return Promise.resolve();
     const sent = this.#send({ conditions: [{ kind }] }, (request) =>
       this.#live({ ...request, ...EVENT_LIMITS }),
     );

@@ -137,6 +137,7 @@ function listingOf(reports: readonly Report[]): PoolListing {
     })),
     hasLeader,
     isPlain: true,
+    source: 'configured-agents',
     backend: backendWithoutPool(reports.find(({ leader }) => leader !== undefined)?.leader),
     members: Math.max(0, ...reports.map(({ identity, isAlive }) => (isAlive && identity?.members) || 0)),
     commonHeaders: reports.find(({ commonHeaders }) => commonHeaders)?.commonHeaders,

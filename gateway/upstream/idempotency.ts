@@ -158,7 +158,7 @@ export function registrationKeys(dispatch: Dispatch, upstream: Upstream): Layer 
     resendsIfEvicted: true,
   });
   return (next) => (request) =>
-    request.kind.idempotency === 'floating-key' && upstream.poller.isProconsul()
+    request.kind.idempotency === 'floating-key' && upstream.poller.backend().kind === 'proconsul'
       ? keys(next)({ ...request, kind: { ...request.kind, replay: 'once' } })
       : next(request);
 }

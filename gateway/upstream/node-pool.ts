@@ -29,7 +29,6 @@ export interface PoolNode {
   deaths: number;
   /** See `ListedAgent`. */
   isDraining: boolean;
-  isProconsul: boolean;
   /** Its protocol level; 0 for Consul and before the first listing. */
   level: number;
   circuit: Circuit;
@@ -258,7 +257,6 @@ export class NodePool {
     node.address = agent.address ?? '';
     // Services that it took would not reach the catalog.
     node.isDraining = agent.isDraining === true || agent.isCutOff === true;
-    node.isProconsul = agent.isProconsul === true;
     node.level = agent.level ?? 0;
     node.isLeader = agent.isLeader && agent.isAlive;
     if (!agent.isAlive) markDead(node);
@@ -285,6 +283,11 @@ export function isMovable(prefer: Preference): boolean {
  */
 export function canOwn(node: PoolNode, nowMs: number): boolean {
   return isUsable(node, nowMs) || (node.isAlive && node.circuit.state === 'half-open');
+}
+
+/** Whether the agent is known to relay heartbeats and to honour `CLAIM_HEADER`, unlike Consul. */
+export function hostsFloating({ level }: PoolNode): boolean {
+  return level > 0;
 }
 
 function isFull(
@@ -337,7 +340,6 @@ function newNode(url: string): PoolNode {
     pollError: '',
     refusedAtMs: Number.NEGATIVE_INFINITY,
     isDraining: false,
-    isProconsul: false,
     level: 0,
     circuit: CLOSED,
     cutOffUntilMs: Number.NEGATIVE_INFINITY,

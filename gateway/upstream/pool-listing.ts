@@ -17,8 +17,6 @@ export interface ListedAgent {
   readonly isLeader: boolean;
   /** It takes no new floating services. */
   readonly isDraining?: boolean;
-  /** It relays heartbeats and honours `CLAIM_HEADER`, unlike Consul. */
-  readonly isProconsul?: boolean;
   /** The protocol level of its release. Undefined for Consul. */
   readonly level?: ProtocolLevel;
   /** The address that a Consul agent advertises; '' if it is not known. */
@@ -41,8 +39,7 @@ export interface PoolListing {
   readonly isPlain: boolean;
   /** The gateway's token cannot read the pool, so it is treated like Consul. */
   readonly isHidden?: boolean;
-  /** It comes from the pool endpoint. */
-  readonly isProconsul?: boolean;
+  readonly source: 'pool-endpoint' | 'configured-agents';
   /** Undefined if the responses do not show what the agents run. */
   readonly backend?: Backend | undefined;
   /** The size of a Consul cluster, including agents that are not configured; 0 if it is not known. */
@@ -117,7 +114,6 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
       ...(typeof entry.cluster === 'string' && { cluster: entry.cluster }),
       ...(typeof entry.orphans === 'string' && { orphans: entry.orphans }),
       ...(entry.isDraining === true && { isDraining: true }),
-      isProconsul: true,
       level: levelOfRelease(String(entry.version ?? '')),
     };
     return [{ name: node, role, url, isAlive: status === 'alive', isLeader: isLeader === true, ...traits }];
@@ -129,7 +125,7 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
     agents,
     hasLeader,
     isPlain: false,
-    isProconsul: true,
+    source: 'pool-endpoint',
     selfName: typeof self === 'string' ? self : undefined,
     selfId: typeof selfId === 'string' ? selfId : undefined,
   };
@@ -165,6 +161,7 @@ async function listConfigured(seeds: readonly string[], get: Get, width: number)
     })),
     hasLeader: described.some(({ leaderHost }) => leaderHost !== ''),
     isPlain: true,
+    source: 'configured-agents',
     commonHeaders,
   };
 }

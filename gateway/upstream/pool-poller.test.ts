@@ -211,13 +211,19 @@ test('only a conclusive listing changes what the agents are known to run', async
   let respond: (target: string) => UpstreamResponse | undefined;
   const { clock, poller } = setUp((_, target) => respond(target));
   for (const [next, expected] of [
-    [() => status(404), { product: 'unknown' }],
-    [(target: string) => (target === POOL_PATH ? json([]) : json('a:8300')), { product: 'proconsul' }],
-    [consul, { product: 'consul' }],
-    [() => status(403), { product: 'consul' }],
-    [() => json([entry('a', { isLeader: true, version: '0.5.1' })]), { product: 'proconsul', level: 5 }],
-    [() => status(404), { product: 'proconsul', level: 5 }],
-    [() => undefined, { product: 'proconsul', level: 5 }],
+    [() => status(404), { kind: 'consul', product: 'unknown' }],
+    [
+      (target: string) => (target === POOL_PATH ? json([]) : json('a:8300')),
+      { kind: 'hidden-pool', product: 'proconsul' },
+    ],
+    [consul, { kind: 'consul', product: 'consul' }],
+    [() => status(403), { kind: 'consul', product: 'consul' }],
+    [
+      () => json([entry('a', { isLeader: true, version: '0.5.1' })]),
+      { kind: 'proconsul', product: 'proconsul', level: 5 },
+    ],
+    [() => status(404), { kind: 'hidden-pool', product: 'proconsul', level: 5 }],
+    [() => undefined, { kind: 'hidden-pool', product: 'proconsul', level: 5 }],
   ]) {
     respond = next;
     await clock.advanceAsync(60_000);

@@ -5,7 +5,7 @@
 
 import { IGNORED, LOOKUP_HEADER } from '../../shared/consumers/header.ts';
 import { type Random, randomUuid, repeat, type Timer } from '../../shared/env.ts';
-import { type Backend, UNKNOWN_BACKEND } from '../../shared/model/api/support.ts';
+import { UNKNOWN_BACKEND } from '../../shared/model/api/support.ts';
 import type { HeaderList } from '../http/message.ts';
 import {
   getter,
@@ -19,6 +19,7 @@ import {
   withTimeout,
 } from './agent-polls.ts';
 import type { AwaitedServices } from './awaited-services.ts';
+import { backendOf, type PoolBackend } from './backend.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
 import { restrictToConfigured } from './configured-agents.ts';
 import { fanOutWidth } from './connection-limits.ts';
@@ -53,14 +54,7 @@ export interface PoolPoller extends OutageState {
   isTokenRejected(): boolean;
   /** The error text if the last poll found no leader, and an agent refused it at its connection limit. */
   connectionLimitError(): string | undefined;
-  /** The agents' product and protocol level, from the last conclusive listing. */
-  backend(): Backend;
-  /** Whether the pool is only the configured agents: they run Consul, or hide the listing from the gateway's token. */
-  isPlainConsul(): boolean;
-  /** Like `isPlainConsul`, unless the agents are known to run Proconsul. It also holds for a Consul without servers. */
-  isConsul(): boolean;
-  /** Whether the agents are known to run Proconsul. Before the first listing, neither this nor `isPlainConsul` holds. */
-  isProconsul(): boolean;
+  backend(): PoolBackend;
   /** Adds this gateway's name to a heartbeat's headers, so that its check does not expire while the gateway is down. */
   named(headers: HeaderList): HeaderList;
   start(): void;
@@ -137,7 +131,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
   /** Stopping closes the transport, which fails a poll in flight. On Workers, the poller is never started. */
   let isStopped = false;
   let latest: PoolListing | undefined;
-  let backend = UNKNOWN_BACKEND;
+  let backend: PoolBackend = { ...UNKNOWN_BACKEND, kind: 'unknown' };
   let startedAtMs = Number.NEGATIVE_INFINITY;
   let wasReachable = true;
   let unreachable: ReadonlySet<PoolNode> = new Set();
@@ -196,7 +190,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     }
     if (!wasReachable) logger.info('the pool is reachable again');
     wasReachable = true;
-    backend = listing.backend ?? backend;
+    backend = { ...(listing.backend ?? backend), kind: backend.kind };
     hasLeader = listing.hasLeader;
     if (hasLeader) outage.clear();
     savedCluster?.save(cluster?.known);
@@ -208,6 +202,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     // A client agent that cannot resolve the gateway's token for lack of servers also lists nothing.
     if (listing.isHidden && hasListed) return;
     latest = listing;
+    backend = backendOf(listing, backend);
     pool.excluded = listing.excluded;
     hasListed = !listing.isPlain;
     if (hasLeader && hasListed) saved?.save(listing.agents);
@@ -231,8 +226,6 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     void hasMoved?.then((isDue) => isDue && nudge());
     return false;
   };
-  const isPlainConsul = () => !hasListed && latest?.isPlain === true;
-  const isConsul = () => isPlainConsul() && backend.product !== 'proconsul';
   const noteConsul = ({ agents, members }: PoolListing): void => {
     const nowMs = clock.monotonicMs();
     for (const node of agents.flatMap((agent) => (agent.isCutOff && pool.byName(agent.name)) || [])) {
@@ -241,12 +234,12 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       if (isNew) abandonRequests(node, 'cut off');
     }
     if (!hasLeader) return;
-    if (isConsul() && !hasLoggedConsul && !given.isSecondaryProcess) {
+    if (backend.kind === 'consul' && !hasLoggedConsul && !given.isSecondaryProcess) {
       const used = new Set(agents.map(({ name, url }) => name || url)).size;
       const total = members !== undefined && members >= used ? ` of ${members}` : '';
       logger.info(`using ${used}${total} Consul agents: those in GATEWAY_NODES (-nodes)`);
     }
-    hasLoggedConsul = isConsul();
+    hasLoggedConsul = backend.kind === 'consul';
   };
   const noteUnreachable = (now: ReadonlySet<PoolNode>): void => {
     for (const { name, url } of now.difference(unreachable))
@@ -292,6 +285,8 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     const unknown = agents.filter(({ name }) => !hasListed || pool.byName(name) === undefined);
     pool.apply(unknown, clock.monotonicMs(), false);
     hasListed = true;
+    // The saved pool outranks a listing of the configured agents.
+    if (backend.kind !== 'proconsul') backend = { ...backend, kind: 'unknown' };
     outage.suspect();
     outage.inherit(outageUntilMs);
   };
@@ -338,9 +333,6 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     isDegraded: () => outage.isDegraded() || !hasLeader || isElecting(),
     waitFor: outage.waitFor,
     backend: () => backend,
-    isConsul,
-    isPlainConsul,
-    isProconsul: () => latest?.isProconsul === true,
     named: (headers) => presence?.named(headers) ?? headers,
     start: () => {
       isStarted = true;

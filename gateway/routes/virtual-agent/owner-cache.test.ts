@@ -15,7 +15,11 @@ function setUp() {
     logger: silentLogger,
     ...env,
     pool,
-    poller: { hasLeader: () => true, isDegraded: () => cluster.isDegraded, isPlainConsul: () => false },
+    poller: {
+      hasLeader: () => true,
+      isDegraded: () => cluster.isDegraded,
+      backend: () => ({ kind: 'proconsul' }),
+    },
     transport: {},
     retryDeadlineMs: 1000,
     find: async () => {

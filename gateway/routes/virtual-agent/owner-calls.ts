@@ -1,7 +1,8 @@
 /** Sends a request about an existing service or check to the agent that has it. */
 
 import { errorText, type UpstreamResponse } from '../../http/message.ts';
-import type { PoolNode } from '../../upstream/node-pool.ts';
+import { lacksPoolEndpoint } from '../../upstream/backend.ts';
+import { hostsFloating, type PoolNode } from '../../upstream/node-pool.ts';
 import { withWait } from '../../upstream/request.ts';
 import { agentHas, unreachableAgents } from './agents.ts';
 import { guardSharedId } from './ambiguity.ts';
@@ -54,7 +55,7 @@ export function sendToOwner(router: Router, call: OwnerCall): Promise<UpstreamRe
     const first = await sendToCached(router, remaining());
     const { response } = first;
     if (response?.status === 200) {
-      if (isRareWrite && router.poller.isConsul())
+      if (isRareWrite && router.poller.backend().kind === 'consul')
         await warnOfUnasked(router, call, { unasked: unreachableAgents(router.pool) });
       return response;
     }
@@ -89,7 +90,7 @@ async function sendToCached(router: Router, call: OwnerCall): Promise<FirstTry> 
   const known = ifUsable(router, cached?.node);
   if (cached === undefined || isOutdated(router, cached) || mayBeAmbiguous(router, call, cached))
     return { known, relayedTo: undefined, response: undefined };
-  const relayedTo = isRelayable && cached.isFloating && cached.node.isProconsul ? cached.node : undefined;
+  const relayedTo = isRelayable && cached.isFloating && hostsFloating(cached.node) ? cached.node : undefined;
   const response = await (relayedTo
     ? deliverHeartbeat(router, relayedTo, request)
     : known && sendKeyed(known, request));
@@ -98,7 +99,7 @@ async function sendToCached(router: Router, call: OwnerCall): Promise<FirstTry> 
 
 /** Only a leader moves a service, and Consul never does. */
 function isOutdated({ clock, poller }: Router, { expiresMs }: CachedOwner): boolean {
-  return clock.monotonicMs() >= expiresMs && !poller.isDegraded() && !poller.isPlainConsul();
+  return clock.monotonicMs() >= expiresMs && !poller.isDegraded() && !lacksPoolEndpoint(poller.backend());
 }
 
 /** Another agent may have got the ID since it was cached. Heartbeats are too frequent to look that up each time. */
@@ -118,7 +119,7 @@ async function relayToAssigned(
   { assigned, assignedAgentState, holders }: OwnerResult,
   first: FirstTry,
 ): Promise<UpstreamResponse | undefined> {
-  if (!call.isRelayable || !assigned?.isAlive || !assigned.isProconsul) return undefined;
+  if (!call.isRelayable || !assigned?.isAlive || !hostsFloating(assigned)) return undefined;
   const response =
     assigned === first.relayedTo ? first.response : await deliverHeartbeat(router, assigned, call.request);
   if (response === undefined) throw reassignmentPending(call);

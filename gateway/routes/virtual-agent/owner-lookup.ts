@@ -119,9 +119,12 @@ export function createOwnerLookup(
   const width = fanOutWidth(transport);
   const viaServers = findOwnerViaServers(pool, dispatch, nowMs);
   const findOnce = async (query: OwnerQuery): Promise<OwnerResult & { readonly isStalled?: boolean }> => {
-    if (poller.isConsul())
+    const { kind } = poller.backend();
+    if (kind === 'consul')
       return findOwnerInConsul(pool, nowMs(), (nodes) => askAgents(nodes, sendTo, width, query), query.id);
-    if (poller.isPlainConsul()) return findOwnerViaAgents(liveAgents(pool, nowMs()), sendTo, width, query);
+    // The servers report owners by name.
+    if (kind === 'hidden-pool' || (kind === 'proconsul' && pool.nodes().every(({ name }) => name === '')))
+      return findOwnerViaAgents(liveAgents(pool, nowMs()), sendTo, width, query);
     const lookup = poller.isOutage() ? undefined : viaServers(query);
     const isSettled = lookup !== undefined && (await settlesWithin(lookup, MAX_LOOKUP_MS, poller));
     const found = isSettled ? await lookup : undefined;

@@ -4,6 +4,7 @@ import { floatingMistakes } from '../../../shared/instances/mistakes.ts';
 import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
 import { derivedHeaders } from '../../http/headers.ts';
 import type { UpstreamResponse } from '../../http/message.ts';
+import { hostsFloating } from '../../upstream/node-pool.ts';
 import { guardSharedId } from './ambiguity.ts';
 import { warnOfUnasked } from './before-consul.ts';
 import type { OwnerResult } from './owner-lookup.ts';
@@ -37,7 +38,8 @@ export function register(router: Router, call: IdCall, Address?: string): Promis
     const query = { kind, id, caller: request, needsLeader: true, isExhaustive: router.refusesAmbiguity };
     const found = await router.find({ ...query, known });
     const response = await registerWith(router, call, found, Address, mayBeReplay);
-    if (response.status !== 403 || known === undefined || !router.poller.isConsul()) return response;
+    if (response.status !== 403 || known === undefined || router.poller.backend().kind !== 'consul')
+      return response;
     const hasAskedAll = query.isExhaustive || found.isLimited || found.agents[0] !== known;
     if (hasAskedAll) return response;
     // The cached agent may have another team's instance with this ID.
@@ -99,7 +101,7 @@ async function claim(router: Router, { id, request }: IdCall): Promise<UpstreamR
   const { owners, poller, sendKeyed, unlessSilent } = router;
   const mayBeNew = owners.get('service', id) === undefined && request.requestId !== undefined;
   const node = mayBeNew && !poller.isDegraded() ? ifUsable(router, chooseOwner(router, id)) : undefined;
-  if (!node?.isProconsul) return undefined;
+  if (node === undefined || !hostsFloating(node)) return undefined;
   const response = await unlessSilent(
     node,
     sendKeyed(node, { ...request, headers: withClaim(request.headers) }),

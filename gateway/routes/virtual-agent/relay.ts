@@ -4,7 +4,7 @@ import { type Clock, until } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { RELAY_TIMEOUT_MS } from '../../../shared/floating/floating-timing.ts';
 import { errorText, headerOf, type UpstreamResponse } from '../../http/message.ts';
-import { canOwn, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
+import { canOwn, hostsFloating, type NodePool, type PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolPoller } from '../../upstream/pool-poller.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
 import type { SendToAgent } from './agents.ts';
@@ -87,7 +87,7 @@ async function relay(
 function relaysFor(owner: PoolNode, pool: NodePool, nowMs: number): PoolNode[] {
   const rank = ({ circuit, isLeader }: PoolNode) =>
     (circuit.state === 'closed' && circuit.timeouts === 0 ? 0 : 2) + (isLeader ? 0 : 1);
-  const able = pool.nodes().filter((node) => node !== owner && node.isProconsul && canOwn(node, nowMs));
+  const able = pool.nodes().filter((node) => node !== owner && hostsFloating(node) && canOwn(node, nowMs));
   const ranked = able.sort((a, b) => rank(a) - rank(b));
   const client = ranked.filter(({ role }) => role === 'client').slice(0, 1);
   return [...new Set([...ranked.slice(0, 1), ...client, ...ranked])].slice(0, MAX_RELAYS);

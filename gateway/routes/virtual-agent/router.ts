@@ -23,17 +23,7 @@ import { recorded } from './write-effects.ts';
 
 export interface VirtualAgentOptions extends RelayOptions {
   readonly transport: Pick<Transport, 'maxConcurrency'>;
-  readonly poller: Pick<
-    PoolPoller,
-    | 'backend'
-    | 'hasLeader'
-    | 'isConsul'
-    | 'isDegraded'
-    | 'isOutage'
-    | 'isPlainConsul'
-    | 'isProconsul'
-    | 'named'
-  >;
+  readonly poller: Pick<PoolPoller, 'backend' | 'hasLeader' | 'isDegraded' | 'isOutage' | 'named'>;
   readonly find: FindOwner;
   /** Handles requests that any agent can serve. */
   readonly dispatch: Dispatch;

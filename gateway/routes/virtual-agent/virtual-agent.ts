@@ -98,7 +98,7 @@ function strategiesOf(router: Router): Readonly<Record<Routing, Strategy>> {
     tokens,
     () => clock.monotonicMs(),
     width,
-    () => (poller.isConsul() ? unreachableAgents(pool) : []),
+    () => (poller.backend().kind === 'consul' ? unreachableAgents(pool) : []),
   );
   const nextHeartbeatId = heartbeatIds(router.random);
   return {
@@ -112,7 +112,8 @@ function strategiesOf(router: Router): Readonly<Record<Routing, Strategy>> {
       remove(router, { kind: 'check', id, request: floating(request), warn }),
     // One key cannot cover all attempts, because it would replay the refusal of an agent that the service has left.
     'service-owner': (call, id) => {
-      const isRepeatable = call.request.kind.idempotency === 'floating-key' && poller.isProconsul();
+      const isRepeatable =
+        call.request.kind.idempotency === 'floating-key' && poller.backend().kind === 'proconsul';
       return sendToOwner(router, { kind: 'service', id, ...call, isRepeatable });
     },
     recheck: (call, id) => sendToOwner(router, { kind: 'service', id, ...call, isRelayable: true }),

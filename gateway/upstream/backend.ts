@@ -1,0 +1,28 @@
+/** What a gateway stands in front of. */
+
+import type { Backend } from '../../shared/model/api/support.ts';
+import type { PoolListing } from './pool-listing.ts';
+
+/**
+ * - `unknown`: no agent has listed the pool yet.
+ * - `proconsul`: the agents list their pool.
+ * - `hidden-pool`: Proconsul's agents hide it from the gateway's token, so the pool is the configured agents.
+ * - `consul`: the agents have no pool endpoint, so the pool is the configured agents.
+ */
+export type BackendKind = 'unknown' | 'proconsul' | 'hidden-pool' | 'consul';
+
+/** The gateway acts on `kind`. `lacks` needs the proof in `product`, which a Consul without servers cannot give. */
+export interface PoolBackend extends Backend {
+  readonly kind: BackendKind;
+}
+
+/** @param proven from the last conclusive listing */
+export function backendOf({ source }: PoolListing, proven: Backend): PoolBackend {
+  if (source === 'pool-endpoint') return { ...proven, kind: 'proconsul' };
+  return { ...proven, kind: proven.product === 'proconsul' ? 'hidden-pool' : 'consul' };
+}
+
+/** Whether the pool endpoint is known to be missing or closed to this gateway, and with it Proconsul's other extensions. */
+export function lacksPoolEndpoint({ kind }: PoolBackend): boolean {
+  return kind === 'consul' || kind === 'hidden-pool';
+}
