@@ -5,6 +5,7 @@
 
 import type { ServerOptions } from 'node:http2';
 import { requestMemory } from '../http/request-memory.ts';
+import { withDefaultWindows } from './http2-windows.ts';
 
 /** The limit of Go's server. */
 export const MIN_STREAMS = 250;
@@ -25,7 +26,7 @@ export function http2Limits(maxHeaderBytes: number, maxStreams = MAX_STREAMS): S
     (SESSION_MB.maxShare * requestMemory.limitBytes) / 1e6,
   );
   return {
-    settings: { maxConcurrentStreams: streams, maxHeaderListSize: maxHeaderBytes },
+    ...withDefaultWindows({ maxConcurrentStreams: streams, maxHeaderListSize: maxHeaderBytes }),
     maxHeaderListPairs: MAX_FIELDS,
     maxSessionMemory: Math.ceil(Math.max(SESSION_MB.min, sessionMb)),
     // More such resets in a row close the connection.

@@ -58,6 +58,19 @@ async function setUp(limits = {}) {
 }
 
 describe('upload windows', () => {
+  test("start at the protocol's default, whatever that of Node.js is", async () => {
+    const larger = { settings: { initialWindowSize: 4 * MIB }, connectionWindowSize: 32 * MIB };
+    const server = createServer({ ...larger, ...http2Limits(65_536) }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const client = connect(`http://127.0.0.1:${server.address().port}`);
+    onTestFinished(() => void server.close(client.destroy()));
+    await once(client, 'localSettings');
+    expect(http2Limits(65_536).settings.initialWindowSize).toBe(65_535);
+    expect([client.remoteSettings.initialWindowSize, client.state.remoteWindowSize]).toEqual([
+      65_535, 65_535,
+    ]);
+  });
+
   test('grow for a large upload, are counted, and shrink when idle', async () => {
     const { clock, open, untilWindow, usedBytes } = await setUp();
     await open();

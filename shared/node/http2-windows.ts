@@ -6,7 +6,7 @@
  * That window is a setting of the whole connection.
  */
 
-import type { Http2Session, Http2Stream, IncomingHttpHeaders } from 'node:http2';
+import type { Http2Session, Http2Stream, IncomingHttpHeaders, Settings } from 'node:http2';
 import type { Clock, Timer } from '../env.ts';
 import { requestMemory } from '../http/request-memory.ts';
 
@@ -26,6 +26,14 @@ const MAX_UPLOAD_BYTES = 16 * 1024 * 1024;
 export const IDLE_MS = 10_000;
 
 let reservedBytes = 0;
+
+/** The options of a server or client with the protocol's default windows, which Node.js 27 would enlarge to 4 and 32 MiB. */
+export function withDefaultWindows(settings: Settings = {}) {
+  return {
+    settings: { ...settings, initialWindowSize: DEFAULT_WINDOW_BYTES },
+    connectionWindowSize: DEFAULT_WINDOW_BYTES,
+  };
+}
 
 /** Allocates nothing until the session's first large upload. */
 export function enlargeWindows(session: Http2Session, clock: Clock): void {

@@ -2,6 +2,7 @@
 
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
+import { withDefaultWindows } from '../../../shared/node/http2-windows.ts';
 import { loadHttp2, STATUS_CODES } from '../../lib/builtin-http.ts';
 import { addressOf } from './check-url.ts';
 import { type DialSettings, dial } from './dial.ts';
@@ -126,7 +127,7 @@ function sendHttp1(
 function http2Session(socket: Socket, finish: Finish): ClientHttp2Session {
   const options = {
     createConnection: () => socket,
-    settings: { enablePush: false, maxHeaderListSize: MAX_HEAD_BYTES },
+    ...withDefaultWindows({ enablePush: false, maxHeaderListSize: MAX_HEAD_BYTES }),
     maxHeaderListPairs: MAX_HTTP2_FIELDS,
     strictFieldWhitespaceValidation: false,
   };

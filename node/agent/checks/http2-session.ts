@@ -2,6 +2,7 @@
 
 import type { ClientHttp2Session } from 'node:http2';
 import { dialError, isDialError, joinHostPort, transportError } from '../../../shared/formats/go-errors.ts';
+import { withDefaultWindows } from '../../../shared/node/http2-windows.ts';
 import { loadHttp2 } from '../../lib/builtin-http.ts';
 import { type DialTarget, dial } from './dial.ts';
 import { EofError } from './interruption.ts';
@@ -24,7 +25,10 @@ export async function openSession(target: DialTarget, signal: AbortSignal): Prom
     );
   });
   return new Promise((resolve, reject) => {
-    const session = loadHttp2().connect(authority, { createConnection: () => socket });
+    const session = loadHttp2().connect(authority, {
+      ...withDefaultWindows(),
+      createConnection: () => socket,
+    });
     const onAbort = () => session.destroy(new Error(DEADLINE_EXCEEDED));
     signal.addEventListener('abort', onAbort, { once: true });
     session.once('connect', () => resolve(session));
