@@ -1,0 +1,49 @@
+import { expect, test } from 'vitest';
+import { REQUESTS, resultLine, runCase } from './testing/run-case.ts';
+
+const FAILURES = ['refusing', 'silent', 'ejected', 'slow', 'dead', 'left', 'hidden', 'unlisted'];
+
+/** The holder's possible states for each kind of instance. */
+const HOLDERS = {
+  none: ['usable', 'dead'],
+  local: ['usable', ...FAILURES],
+  floating: ['usable', 'lagging', ...FAILURES.filter((state) => state !== 'left')],
+  nomad: ['usable', 'ejected', 'dead'],
+  external: ['usable'],
+  'two local': ['usable', 'refusing', 'silent', 'ejected', 'dead', 'hidden'],
+  'local and floating': ['usable', 'silent', 'ejected', 'dead'],
+};
+
+function* situations(backend) {
+  for (const [instance, holders] of Object.entries(HOLDERS)) {
+    if (backend === 'consul' && instance.includes('floating')) continue;
+    for (const holder of holders) {
+      yield { instance, holder, servers: 'up' };
+      if (instance === 'nomad' || instance === 'external') continue;
+      if (holder === 'dead' && backend === 'proconsul') yield { instance, holder, servers: 'write limit' };
+      if (instance !== 'local' && instance !== 'floating' && instance !== 'none') continue;
+      if (holder === 'usable' || holder === 'ejected')
+        for (const servers of ['no leader', 'down']) yield { instance, holder, servers };
+      if (instance !== 'none' && (holder === 'usable' || holder === 'refusing'))
+        yield { instance, holder, servers: 'up', isCached: true };
+    }
+  }
+}
+
+// `docs/gateway/virtual-agent.md` summarizes these tables. Update them with `-u`, and review every changed line.
+test.each(['proconsul', 'hidden-pool', 'consul'])(
+  'requests by ID: %s',
+  { tags: ['long'] },
+  async (backend) => {
+    const lines = ['instance, holder, servers: response [headers] | time | upstream requests'];
+    for (const request of Object.keys(REQUESTS)) {
+      lines.push('', `# ${request}`);
+      for (const situation of situations(backend)) {
+        const { instance, holder, servers, isCached } = situation;
+        const result = await runCase({ request, backend, ...situation });
+        lines.push(`${instance}${isCached ? ' (cached)' : ''}, ${holder}, ${servers}: ${resultLine(result)}`);
+      }
+    }
+    await expect(`${lines.join('\n')}\n`).toMatchFileSnapshot(`testing/behaviour-${backend}.txt`);
+  },
+);
