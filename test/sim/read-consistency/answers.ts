@@ -105,7 +105,10 @@ const DERIVED: Readonly<Record<string, (target: string, read: Get, clock: Clock)
   prometheusTargets: async (target, read) =>
     httpAnswer(await buffered(createServiceDiscovery(read)({ method: 'GET', target, headers: [] }))),
   prometheusHealth: async (target, read, clock) => {
-    const poller = { hasLeader: () => true, backend: () => ({ product: 'proconsul' }) as const };
+    const poller = {
+      hasLeader: () => true,
+      backend: () => ({ kind: 'proconsul', product: 'proconsul' }) as const,
+    };
     const route = createHealthMetrics({
       read,
       live: (request) => read(request.target),
