@@ -73,6 +73,13 @@ const COUNTERS = {
     'Requests and connections refused at the memory limit. They also count as 5xx responses.',
     ['refused'],
   ],
+  descriptors: [
+    'proconsul_gateway_descriptor_limit_total',
+    'event',
+    'connections',
+    'Idle connections closed, and new ones refused, because file descriptors were nearly used up.',
+    ['closed', 'refused'],
+  ],
   delayed: [
     'proconsul_gateway_callers_delayed_total',
     'event',

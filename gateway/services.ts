@@ -51,6 +51,7 @@ export interface Runtime extends UpstreamOptions {
   readonly sharedBuckets?: SharedBuckets | undefined;
   readonly heldElsewhere?: HeldElsewhere | undefined;
   readonly busy?: MetricSources['busy'];
+  readonly descriptors?: MetricSources['descriptors'];
   readonly totalMetrics?: TotalMetrics | undefined;
   /** Receives the lines of the access log. */
   readonly accessLines?: ((line: string) => void) | undefined;
@@ -92,7 +93,7 @@ const WATCH_LINGER_MS = 120_000;
 export function createServices(runtime: Runtime): Services {
   const upstream = createUpstream(runtime);
   const { isLongRunning, clock } = upstream;
-  const { busy, certificateLeftMs, heldElsewhere } = runtime;
+  const { busy, certificateLeftMs, descriptors, heldElsewhere } = runtime;
   const layers = createLayers(upstream, runtime);
   const { live, coalescer } = layers;
   const changes = changesOf(live, upstream, layers);
@@ -148,13 +149,13 @@ export function createServices(runtime: Runtime): Services {
     resolvers: createDnsResolvers(layers.discovery, upstream, runtime.logger.named('dns')),
     metrics: () =>
       metricFamilies(
-        { ...upstream, ...layers, changes, holds, inFlight, busy, certificateLeftMs },
+        { ...upstream, ...layers, changes, holds, inFlight, busy, certificateLeftMs, descriptors },
         runtime.redis,
         clock.monotonicMs(),
       ),
     start: () => {
       upstream.poller.start();
-      faultWatch ??= watchOwnFaults(live, upstream, layers.tokens, certificateLeftMs);
+      faultWatch ??= watchOwnFaults(live, upstream, layers.tokens, certificateLeftMs, descriptors);
       reporter.start(faultWatch.current);
       reports ??= reportConsumers(reporter, live, upstream, runtime.logger, callers);
     },

@@ -80,6 +80,19 @@ groups:
           summary: 'The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its quota.'
           description: Delete data, or give the servers more memory and a higher `limits.state_max_bytes`.
 
+      # Closing idle connections holds a process at 87.5 % or more.
+      - alert: ProconsulDescriptorsLow
+        expr: |
+          max by (instance) (
+            process_open_fds{job="proconsul-agents"} / process_max_fds
+            or proconsul_gateway_open_fds / proconsul_gateway_max_fds
+          ) >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors.'
+          description: Raise its limit on open files, or find the clients that hold connections. See docs/operate/request-under-load.md.
+
       - alert: ProconsulCallerOverload
         expr: sum by (instance) (rate(consul_callers_delayed[2m]) or rate(proconsul_gateway_callers_delayed_total[2m])) > 3
         for: 5m

@@ -1,7 +1,11 @@
 /** Finds the faults that only this gateway can see, for its member report. */
 
 import { repeat, type Timer } from '../../shared/env.ts';
-import { CERTIFICATE_WARNING_MS, type ConditionKind } from '../../shared/members/conditions.ts';
+import {
+  CERTIFICATE_WARNING_MS,
+  type ConditionKind,
+  DESCRIPTOR_WARNING_SHARE,
+} from '../../shared/members/conditions.ts';
 import type { GatewayWarning } from '../../shared/model/gateway-warnings.ts';
 import type { ReportedCondition } from '../../shared/model/member-report.ts';
 import { recentLosses } from '../../shared/telemetry/recent-losses.ts';
@@ -27,6 +31,7 @@ export function watchOwnFaults(
   { clock, counters, pool, settings }: Upstream,
   tokens: Pick<TokenValidator, 'aclsEnabled'>,
   certificateLeftMs = (): number => Number.POSITIVE_INFINITY,
+  descriptors?: () => { readonly open: number; readonly limit: number } | undefined,
 ): OwnFaults {
   const failures = new Map<ConditionKind, number>();
   const note = (kind: ConditionKind, isFailing: boolean): void => {
@@ -44,6 +49,8 @@ export function watchOwnFaults(
     const kinds = [...failures].flatMap(([kind, count]) => (count >= MIN_FAILURES ? kind : []));
     const leftMs = certificateLeftMs();
     if (leftMs < CERTIFICATE_WARNING_MS) kinds.push(leftMs > 0 ? 'certificate-ends' : 'certificate-ended');
+    const use = descriptors?.();
+    if (use !== undefined && use.open >= DESCRIPTOR_WARNING_SHARE * use.limit) kinds.push('descriptors-low');
     if (hasLostLines()) kinds.push('log-lines-lost');
     if (lacksOutageDiscovery(settings, tokens.aclsEnabled())) kinds.push('no-outage-discovery');
     return kinds.map((kind) => ({ kind }));

@@ -18,6 +18,10 @@ export interface MetricSources {
   readonly certificateLeftMs?: (() => number) | undefined;
   /** This process's number, and how long its event loop has been busy. */
   readonly busy?: (() => readonly [process: string, seconds: number]) | undefined;
+  /** This process's number and file descriptors, where they are measured. */
+  readonly descriptors?:
+    | (() => { readonly process: string; readonly open: number; readonly limit: number } | undefined)
+    | undefined;
   readonly holds: { size(): number };
   readonly changes: { size(): { readonly feeds: number; readonly streams: number; readonly bytes: number } };
 }
@@ -35,6 +39,7 @@ export function metricFamilies(
     changes,
     holds,
     busy,
+    descriptors,
     certificateLeftMs,
   }: MetricSources,
   redis: { isDegraded(): boolean } | undefined,
@@ -116,6 +121,17 @@ export function metricFamilies(
       label: 'process',
       values: [busy()],
     });
+  const use = descriptors?.();
+  if (use !== undefined)
+    for (const [name, help, value] of [
+      ['open_fds', 'Open file descriptors of each process of a standalone gateway (Linux).', use.open],
+      [
+        'max_fds',
+        'Limit on the file descriptors of each process of a standalone gateway (Linux).',
+        use.limit,
+      ],
+    ] as const)
+      families.push({ ...gauge(name, 'descriptors', help, { [use.process]: value }), label: 'process' });
   if (Number.isFinite(leftS))
     families.push({
       ...gauge(

@@ -35,7 +35,8 @@ export interface UpstreamRequest {
  * - `timeout`: the first-byte timeout elapsed; the request may have been applied.
  * - `abandoned`: the gateway aborted it, because the client disconnected or the agent was reported dead.
  * - `over-limit`: not sent, because the Workers invocation has used up its subrequests. No agent is at fault.
- * - `connection-limit`: the agent or a tunnel refused the connection at a limit, without reading the request.
+ * - `connection-limit`: the agent or a tunnel refused the connection at a limit, without reading the request, or the
+ *   gateway had no file descriptor for it.
  */
 export type UpstreamErrorKind =
   | 'not-sent'

@@ -3,11 +3,14 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { expect, onTestFinished, test } from 'vitest';
+import { realEnv } from '../../shared/env.ts';
 import { freePorts } from '../../shared/testing/ports.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { NO_BODY } from '../http/message.ts';
+import { getter } from './agent-polls.ts';
 import { PING, UpstreamError } from './transport.ts';
 import { createUndiciTransport } from './undici-transport.ts';
+import { createWireTransport } from './wire-transport.ts';
 
 async function open(respond) {
   const [port] = await freePorts(1);
@@ -75,4 +78,24 @@ test('a write that is abandoned in the queue never reaches the agent', async () 
   await expect(queued).rejects.toBe(reason);
   await Promise.all([first, send({ target: '/c' })]);
   expect(received).toEqual(['/a', '/c']);
+});
+
+test("the gateway's own lack of descriptors does not count as the agent's failure", async () => {
+  const error = Object.assign(new Error('connect EMFILE'), { code: 'EMFILE', syscall: 'connect' });
+  const options = {
+    connect: (_target, callback) => void setImmediate(callback, error, null),
+    clock: realEnv.clock,
+    connectTimeoutMs: 60_000,
+    maxConnections: 1,
+    maxBlockingQueries: 1,
+    maxHeaderBytes: 8192,
+  };
+  const fallback = createUndiciTransport(options);
+  const multiplexed = createWireTransport({ ...options, fallback });
+  for (const each of [fallback, multiplexed])
+    await expect(getter({ token: '', transport: each })('http://127.0.0.1:1', '/')).rejects.toMatchObject({
+      kind: 'connection-limit',
+      message: expect.stringContaining('The gateway has too many open files'),
+    });
+  await multiplexed.close();
 });

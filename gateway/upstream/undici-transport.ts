@@ -3,6 +3,7 @@
 import { Readable } from 'node:stream';
 import { buildConnector, type Dispatcher, type Pool } from 'undici';
 import { concatChunks } from '../../shared/http/body.ts';
+import { isOutOfDescriptors } from '../../shared/node/system-errors.ts';
 import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { AgentPools, type AgentPoolsOptions } from './agent-pools.ts';
 import { allHeaders, type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
@@ -206,10 +207,17 @@ function decodeHeaders(raw: Dispatcher.DispatchController['rawHeaders']): string
 
 function classify(error: Error, wasSent: boolean): UpstreamError {
   const code = 'code' in error ? error.code : undefined;
-  if (!wasSent) return new UpstreamError('not-sent', messageOf(error), error);
+  if (!wasSent) return notSent(messageOf(error), error);
   if (code === 'UND_ERR_HEADERS_TIMEOUT' || code === 'UND_ERR_BODY_TIMEOUT')
     return new UpstreamError('timeout', messageOf(error), error);
   return new UpstreamError('broken', messageOf(error), error);
+}
+
+/** The gateway's own lack of descriptors is no evidence against the agent. */
+export function notSent(message: string, error: Error): UpstreamError {
+  return isOutOfDescriptors(error)
+    ? new UpstreamError('connection-limit', `The gateway has too many open files (${message}).`, error)
+    : new UpstreamError('not-sent', message, error);
 }
 
 function messageOf(error: unknown): string {

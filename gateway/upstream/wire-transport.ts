@@ -23,6 +23,7 @@ import type { StreamListener } from '../../shared/wire/stream.ts';
 import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
 import { isRefusedConnection } from './refused-connection.ts';
 import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
+import { notSent } from './undici-transport.ts';
 
 export interface WireTransportOptions {
   /** Used for agents without multiplexing. */
@@ -328,6 +329,10 @@ let lastError: UpstreamError | undefined;
 
 /** All streams of a connection fail with the same error, which is converted once. */
 function upstreamError(error: WireError): UpstreamError {
-  if (lastError?.cause !== error) lastError = new UpstreamError(error.kind, error.message, error);
+  if (lastError?.cause !== error)
+    lastError =
+      error.kind === 'not-sent'
+        ? notSent(error.message, error)
+        : new UpstreamError(error.kind, error.message, error);
   return lastError;
 }

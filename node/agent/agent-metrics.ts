@@ -2,7 +2,9 @@
 
 import { hostname } from 'node:os';
 import { PerformanceObserver } from 'node:perf_hooks';
+import type { Logger } from '../../shared/log.ts';
 import { CONSUL_API_VERSION } from '../../shared/model/agent.ts';
+import { descriptorUse, watchDescriptors } from '../../shared/node/descriptor-use.ts';
 import { onLostLines } from '../../shared/node/log-output.ts';
 import { onUnhandledRejections } from '../../shared/node/unhandled-rejections.ts';
 import type { Config } from '../config/config.ts';
@@ -95,6 +97,34 @@ export function collectRuntime(metrics: Metrics): () => void {
     pauses.set(gcPauseNs);
   });
   return () => observer.disconnect();
+}
+
+const OPEN_FDS = gauge('runtime.open_fds', 'descriptors', 'Open file descriptors (Linux).');
+const MAX_FDS = gauge('runtime.max_fds', 'descriptors', 'Limit on open file descriptors (Linux).');
+const RESERVE_CLOSED = defineMetric(
+  'counter',
+  'api.descriptor_limit.closed',
+  'connections',
+  'Idle HTTP and DNS connections closed because file descriptors were nearly used up.',
+);
+const RESERVE_REFUSED = defineMetric(
+  'counter',
+  'api.descriptor_limit.refused',
+  'connections',
+  'HTTP and DNS connections refused because file descriptors were nearly used up and none was idle.',
+);
+
+/** Starts the reserve of file descriptors, and collects its metrics. */
+export function collectDescriptors(metrics: Metrics, log: Logger): void {
+  const counters = { closed: metrics.counter(RESERVE_CLOSED), refused: metrics.counter(RESERVE_REFUSED) };
+  const [open, limit] = [metrics.gauge(OPEN_FDS), metrics.gauge(MAX_FDS)];
+  metrics.onCollect(() => {
+    const use = descriptorUse();
+    if (use === undefined) return;
+    open.set(use.open);
+    limit.set(use.limit);
+  });
+  watchDescriptors(log, (event) => counters[event].add());
 }
 
 const members = (name: string, help: string) =>

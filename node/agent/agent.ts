@@ -23,6 +23,7 @@ import {
 import { AgentTls } from '../tls/agent-tls.ts';
 import { createAgentApi } from './agent-api.ts';
 import {
+  collectDescriptors,
   collectPool,
   collectPoolStats,
   collectRuntime,
@@ -216,6 +217,7 @@ export async function createAgent(options: AgentOptions): Promise<Agent> {
         throw startFailure(dataDir, error);
       }
       stops.push(collectRuntime(metrics), metrics.start(env.clock));
+      collectDescriptors(metrics, log);
       collectPoolStats(metrics, pools.lan);
       stops.push(watchLog(pools.lan, env.clock).cancel);
       if (config.acl.enabled) stops.push(watchTokens(tokens, core.callers, pools.lan, env.clock).cancel);

@@ -12,6 +12,7 @@ import { CONNECTION_LIMIT_SETTING } from '../../shared/http/connection-limit.ts'
 import { HOLD_PREFIX } from '../../shared/http/held-requests.ts';
 import { inOrder } from '../../shared/http/http-pipelining.ts';
 import { bindTcp, ignoreAcceptErrors } from '../../shared/node/bind-tcp.ts';
+import { descriptorReserve } from '../../shared/node/descriptor-reserve.ts';
 import { detachListeners } from '../../shared/node/detach-listeners.ts';
 import type { FastPath } from '../../shared/node/http1/fast-path.ts';
 import { rejectMalformedRequest } from '../../shared/node/http1/malformed-requests.ts';
@@ -102,13 +103,14 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
           dispatch,
         }),
       );
-    // As in Go, idle connections have no timeout. TCP keepalive detects dead ones and the limit bounds the
-    // rest.
+    // As in Go, idle connections have no timeout. TCP keepalive detects dead ones, and the limit and the
+    // reserve bound the rest.
     server.keepAliveTimeout = 0;
     // A refused connection must never reach a parser, which could serve its request.
     const accept = detachListeners(server);
     server.on('connection', (socket) => {
       countAcceptedConnection();
+      if (!descriptorReserve.admit(socket)) return;
       const address = plainAddress(socket.remoteAddress ?? '');
       if (connections.admit(socket, address)) accept(socket);
       else {

@@ -5,6 +5,8 @@ import { advice } from '../recommended-settings.ts';
 
 const HOUR_MS = 3_600_000;
 export const CERTIFICATE_WARNING_MS = 30 * 24 * HOUR_MS;
+/** Below the reserve, which keeps a crowded process at seven eighths of its limit or more. */
+export const DESCRIPTOR_WARNING_SHARE = 0.8;
 
 export interface Declaration {
   /** A warning concerns services or recommends a setting, and does not change the exit status of `doctor`. */
@@ -40,6 +42,12 @@ export const GATEWAY_FINDINGS = {
     when: 'An agent or gateway has lost log lines in the last five minutes.',
     remedy:
       "Free space on the log's disk, or fix the program that reads its output. Logging resumes by itself.",
+  },
+  'descriptors-low': {
+    severity: 'problem',
+    when: 'A server, a gateway or the agent that `doctor` asks uses 80 % of its limit on open files.',
+    remedy:
+      'Raise the limit: `LimitNOFILE` in systemd, `--ulimit nofile` in Docker, or `prlimit --pid PID --nofile=N` without a restart. If the connections are unexpected, `ss -tn` shows their clients. See docs/operate/request-under-load.md.',
   },
   'gateway-unreachable': {
     severity: 'problem',
@@ -107,6 +115,11 @@ export const GATEWAY_CONDITIONS = {
     text: 'a live agent has never responded to it',
   },
   'log-lines-lost': { ...STATE, finding: 'log-lines-lost', text: 'log lines were lost' },
+  'descriptors-low': {
+    ...STATE,
+    finding: 'descriptors-low',
+    text: 'its file descriptors are nearly used up',
+  },
   'no-outage-discovery': {
     ...STATE,
     finding: 'no-outage-discovery',

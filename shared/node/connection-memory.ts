@@ -4,6 +4,7 @@ import type { Http2Session, ServerHttp2Stream } from 'node:http2';
 import { Socket } from 'node:net';
 import { realEnv, type Timer } from '../env.ts';
 import { requestBytes, requestMemory } from '../http/request-memory.ts';
+import { descriptorReserve } from './descriptor-reserve.ts';
 import { admitResponse } from './http2-bodies.ts';
 import { enlargeWindows } from './http2-windows.ts';
 
@@ -56,6 +57,7 @@ type AdmitStream = (stream: ServerHttp2Stream, target: string, headers: readonly
 export function streamAdmission(session: Http2Session): AdmitStream {
   const { all, heap } = STREAM_BYTES;
   let open = 0;
+  let served = 0;
   let idle: Timer | undefined;
   const closeIfUnused = (): void => {
     if (open > 0 || idle !== undefined || !requestMemory.isShort) return;
@@ -65,7 +67,11 @@ export function streamAdmission(session: Http2Session): AdmitStream {
     });
   };
   requestMemory.addToTotal(SESSION_BYTES);
-  session.once('close', () => requestMemory.addToTotal(-SESSION_BYTES));
+  descriptorReserve.markIdle(session, 0);
+  session.once('close', () => {
+    requestMemory.addToTotal(-SESSION_BYTES);
+    descriptorReserve.unmarkIdle(session);
+  });
   closeIfUnused();
   enlargeWindows(session, realEnv.clock);
   return (stream, target, headers) => {
@@ -80,9 +86,11 @@ export function streamAdmission(session: Http2Session): AdmitStream {
       return false;
     }
     open++;
+    served++;
+    descriptorReserve.unmarkIdle(session);
     requestMemory.addToTotal(all, heap);
     stream.on('close', () => {
-      open--;
+      if (--open === 0 && !session.destroyed) descriptorReserve.markIdle(session, served);
       requestMemory.addToTotal(-all, -heap);
       requestMemory.release(bytes);
       closeIfUnused();

@@ -2,6 +2,7 @@
 
 import type { Socket } from 'node:net';
 import type { Clock } from '../env.ts';
+import { descriptorReserve } from './descriptor-reserve.ts';
 
 /** Above the first message of a handshake, also with post-quantum keys. */
 const MAX_PARKED_BYTES = 4096;
@@ -35,6 +36,7 @@ export function parkSocket(
     if (received.length > MAX_PARKED_BYTES) socket.pause();
     if (!isFirst) return;
     cancel();
+    descriptorReserve.unmarkIdle(socket);
     onFirstBytes(unpark, chunk);
   };
   const unpark = () => {

@@ -12,6 +12,7 @@ import {
   requestMemory,
 } from '../http/request-memory.ts';
 import type { Logger } from '../log.ts';
+import { descriptorReserve } from './descriptor-reserve.ts';
 import { rejectsMissingHost } from './http1/malformed-requests.ts';
 import { memoryLimit } from './memory-limit.ts';
 
@@ -89,6 +90,7 @@ interface Account {
   arriving: IncomingMessage | undefined;
   /** Bytes received beyond the parsed requests' heads and announced bodies: the start of the next head. */
   surplusBytes: number;
+  served: number;
   readonly close: () => void;
 }
 
@@ -112,17 +114,28 @@ export function openAccount(socket: Socket, maxHeaderBytes: number): void {
     const beforeBytes = unparsedBytes;
     unparsedBytes = account.arriving === undefined ? Math.min(maxHeaderBytes, account.surplusBytes) : 0;
     if (!requestMemory.resizeUnparsed(beforeBytes, unparsedBytes)) socket.destroy();
+    noteIdleness(socket);
   };
   const close = (): void => {
     socket.off('data', received).off('close', close);
     accounts.delete(socket);
+    descriptorReserve.unmarkIdle(socket);
     requestMemory.resizeUnparsed(unparsedBytes, 0);
     for (const bytes of account.requests.values()) requestMemory.release(bytes);
     account.requests.clear();
   };
-  const account: Account = { requests: new Map(), arriving: undefined, surplusBytes: 0, close };
+  const account: Account = { requests: new Map(), arriving: undefined, surplusBytes: 0, served: 0, close };
   accounts.set(socket, account);
   socket.on('data', received).on('close', close);
+}
+
+function noteIdleness(socket: Duplex): void {
+  const account = accounts.get(socket);
+  if (account === undefined) return;
+  const { arriving, requests, served, surplusBytes } = account;
+  const isIdle = requests.size === 0 && arriving === undefined && surplusBytes <= 0;
+  if (isIdle) descriptorReserve.markIdle(socket, served);
+  else descriptorReserve.unmarkIdle(socket);
 }
 
 /** For a connection that has been upgraded to another protocol. */
@@ -147,12 +160,16 @@ export function admitting(serve: RequestListener): RequestListener {
     if (account === undefined) return void socket.destroy();
     const bodyBytes = Number(incoming.headers['content-length']) || 0;
     account.arriving = incoming;
+    account.served++;
     account.surplusBytes -= headLength(incoming) + bodyBytes;
     const bytes = requestBytes(url, rawHeaders) + Math.min(bodyBytes, MAX_COUNTED_BODY_BYTES);
     if (requestMemory.admit(bytes, url)) {
       if (requestMemory.isShort && 'encrypted' in socket) response.shouldKeepAlive = false;
       account.requests.set(response, bytes);
-      response.once('close', () => account.requests.delete(response) && requestMemory.release(bytes));
+      response.once('close', () => {
+        if (account.requests.delete(response)) requestMemory.release(bytes);
+        noteIdleness(socket);
+      });
       return rejectsMissingHost(incoming, response) ? undefined : serve(incoming, response);
     }
     // Behind a blocking query, refused requests would pile up.

@@ -128,7 +128,12 @@ function gatewayFamilies() {
     changes: { size: () => nothing },
   };
   return metricFamilies(
-    { ...measured, certificateLeftMs: () => 0, busy: () => ['1', 0] },
+    {
+      ...measured,
+      certificateLeftMs: () => 0,
+      busy: () => ['1', 0],
+      descriptors: () => ({ process: '1', open: 0, limit: 0 }),
+    },
     { isDegraded: () => false },
     0,
   );

@@ -11,6 +11,7 @@ import { inOrder } from '../../../shared/http/http-pipelining.ts';
 import { ignoreAcceptErrors } from '../../../shared/node/bind-tcp.ts';
 import { admitTls, streamAdmission } from '../../../shared/node/connection-memory.ts';
 import { type AwaitConnection, ConnectionQueue } from '../../../shared/node/connection-queue.ts';
+import { descriptorReserve } from '../../../shared/node/descriptor-reserve.ts';
 import { detachListeners } from '../../../shared/node/detach-listeners.ts';
 import { LISTEN_BACKLOG } from '../../../shared/node/dual-stack.ts';
 import { createFastPath } from '../../../shared/node/http1/fast-path.ts';
@@ -114,9 +115,12 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     else fastPath.accept(socket);
   });
   const parked = isTls ? paceHandshakes(server, options) : [];
-  // Comes first, while the TCP socket still has the handle that TLS takes over.
-  server.prependListener('connection', (socket: Socket) => socket.setKeepAlive(true, ...TCP_KEEPALIVE));
-  server.on('connection', countAcceptedConnection);
+  const accept = detachListeners(server);
+  server.on('connection', (socket: Socket) => {
+    countAcceptedConnection();
+    // Keepalive comes first, while the TCP socket still has the handle that TLS takes over.
+    if (descriptorReserve.admit(socket)) accept(socket.setKeepAlive(true, ...TCP_KEEPALIVE));
+  });
   await listen(server, options.host, options.port);
   return {
     url: urlOf(server, isTls),

@@ -13,6 +13,7 @@ import {
   untilExpiryMs,
   watchCertificates,
 } from '../../../shared/node/certificate-expiry.ts';
+import { descriptorUse, watchDescriptors } from '../../../shared/node/descriptor-use.ts';
 import { onLostLines } from '../../../shared/node/log-output.ts';
 import { reportMemoryRefusals } from '../../../shared/node/request-admission.ts';
 import { startTelemetry } from '../../../shared/node/start-telemetry.ts';
@@ -77,6 +78,7 @@ export async function startGateway({
   const accessFile =
     settings.accessLog === 'off' ? undefined : openAccessFile(settings.accessLogPath, clock, logger);
   const siblings = cluster.worker && connectToPrimary(cluster.worker, () => services.metrics(), clock);
+  const processNumber = slot().replace(/\/.*/, '');
   const services: Services = createServices({
     settings,
     name: nameOf(settings),
@@ -86,7 +88,11 @@ export async function startGateway({
     totalMetrics: siblings?.total,
     heldElsewhere: siblings?.heldElsewhere,
     siblingState: siblings?.state,
-    busy: () => [slot().replace(/\/.*/, ''), Math.floor(performance.eventLoopUtilization().active) / 1000],
+    busy: () => [processNumber, Math.floor(performance.eventLoopUtilization().active) / 1000],
+    descriptors: () => {
+      const use = descriptorUse();
+      return use && { ...use, process: processNumber };
+    },
     ...store,
     ...(siblings && redisUrl === '' && { sharedState: withLocalCopy(siblings.state, store.sharedState) }),
     durableState: stateDir === '' ? undefined : openFileState({ folder: stateDir, clock, logger }),
@@ -104,6 +110,7 @@ export async function startGateway({
     services.counters.requests.add('5xx');
     services.counters.memory.add('refused');
   });
+  watchDescriptors(logger, (event) => services.counters.descriptors.add(event));
   const closers = [services.stop, accessFile?.close];
   const close = async () => void (await Promise.all(closers.map((each) => each?.())));
   let listener: Listener;

@@ -1,6 +1,7 @@
 /** The `process_*` metrics that Prometheus client libraries export. */
 
 import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { descriptorUse } from '../../../shared/node/descriptor-use.ts';
 
 /** Name, type, description and source. A source that throws, or gives NaN, is left out. */
 export const PROCESS_METRICS = [
@@ -29,7 +30,7 @@ export const PROCESS_METRICS = [
     'process_max_fds',
     'gauge',
     'Limit on open file descriptors (Linux).',
-    () => procField('limits', 'Max open files'),
+    () => descriptorUse()?.limit ?? procField('limits', 'Max open files'),
   ],
 ] as const;
 
@@ -51,9 +52,9 @@ function cpuSeconds(): number {
   return (system + user) / 1e6;
 }
 
-/** Since Linux 6.2 the directory's size is the count, which saves listing every connection. */
+/** Since Linux 6.2 the directory's size is the count, which saves listing every connection. Listing needs a descriptor. */
 function openFiles(): number {
-  return statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length;
+  return statSync('/proc/self/fd').size || (descriptorUse()?.open ?? readdirSync('/proc/self/fd').length);
 }
 
 function procField(file: string, label: string): number {

@@ -9,6 +9,7 @@ import { MessageChannel, type MessagePort, parentPort, workerData } from 'node:w
 import { realEnv, repeat } from '../../../shared/env.ts';
 import { type Body, concatChunks } from '../../../shared/http/body.ts';
 import { requestMemory } from '../../../shared/http/request-memory.ts';
+import { descriptorReserve } from '../../../shared/node/descriptor-reserve.ts';
 import { limitThreadMemory } from '../../../shared/node/request-admission.ts';
 import { keepTickShape } from '../../../shared/node/v8-tuning.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
@@ -28,6 +29,8 @@ import { sharedBodies } from './shared-bodies.ts';
 import { sharedCounts } from './shared-counts.ts';
 
 const REPORT_INTERVAL_MS = 1000;
+/** Other threads and RPC use up descriptors too, while this thread accepts nothing. */
+const TRIM_INTERVAL_MS = 250;
 const NO_BYTES = new Uint8Array(0);
 const BROKEN = '400 Bad Request';
 const BUSY = 'Too many requests at once, try again later.';
@@ -205,11 +208,14 @@ async function run(): Promise<void> {
       const requests = responseCache.takeServed();
       if (requests.length > 0) postToMain({ kind: 'served', requests });
     });
+  repeat(clock, TRIM_INTERVAL_MS, () => descriptorReserve.trimSoon());
   announceListening();
 }
 
 keepTickShape();
 limitThreadMemory(task.memory, task.thread);
 requestMemory.onRefusal = () => postToMain({ kind: 'refused' });
+descriptorReserve.join(task.reserve, task.thread);
+descriptorReserve.onEvent = (event) => postToMain({ kind: 'reserve', event });
 // A rejection terminates the worker, which the main thread detects.
 void run();

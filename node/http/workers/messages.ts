@@ -2,6 +2,7 @@
 
 import type { TlsOptions } from 'node:tls';
 import type { MessagePort } from 'node:worker_threads';
+import type { ReserveEvent } from '../../../shared/node/descriptor-reserve.ts';
 import type { ThreadMemory } from '../../../shared/node/request-admission.ts';
 import type { WorkerLifecycleMessage } from '../../threads.ts';
 import type { ListenersOptions } from '../listeners.ts';
@@ -20,7 +21,9 @@ export interface HttpWorkerData extends Pick<ListenersOptions, 'listen'> {
   >;
   readonly tls: TlsOptions | undefined;
   readonly memory: ThreadMemory;
-  /** This worker's index in `memory.usage`. */
+  /** The state of `descriptorReserve`. */
+  readonly reserve: Int32Array;
+  /** This worker's index in `memory.usage`, and its number in the reserve. */
   readonly thread: number;
   /** Connection counts per address, for all workers and for this one. See `shared-counts.ts`. */
   readonly counts: SharedArrayBuffer;
@@ -55,6 +58,7 @@ export type ToHttpWorker =
 export type FromHttpWorker =
   | WorkerLifecycleMessage
   | { readonly kind: 'refused' }
+  | { readonly kind: 'reserve'; readonly event: ReserveEvent }
   | { readonly kind: 'limited'; readonly address: string }
   | { readonly kind: 'served'; readonly requests: readonly CacheHits[] }
   /** Carries the `shared/wire` connection for forwarded requests. */

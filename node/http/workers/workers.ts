@@ -4,6 +4,7 @@ import { repeat } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { requestMemory } from '../../../shared/http/request-memory.ts';
 import type { Logger } from '../../../shared/log.ts';
+import { descriptorReserve } from '../../../shared/node/descriptor-reserve.ts';
 import { shareRequestMemory } from '../../../shared/node/request-admission.ts';
 import { Connection } from '../../../shared/wire/connection.ts';
 import type { CacheValidity } from '../../cache/cache-validity.ts';
@@ -51,6 +52,7 @@ export async function openWorkerListeners(
   const counts = new SharedArrayBuffer(COUNTS_BYTES);
   const published = { tls: tls(), maxConnectionsPerClient: settings.maxConnectionsPerClient };
   const memory = shareRequestMemory(threads);
+  const reserve = descriptorReserve.share(threads);
   const isRunning = [true, ...Array<boolean>(threads).fill(false)];
   const task = (): HttpWorkerData => ({
     listen: tried.addresses.map(({ host, port, url }) => ({
@@ -66,6 +68,7 @@ export async function openWorkerListeners(
     },
     tls: published.tls,
     memory,
+    reserve,
     thread: isRunning.indexOf(false),
     counts,
     ownCounts: new SharedArrayBuffer(COUNTS_BYTES),
@@ -79,6 +82,7 @@ export async function openWorkerListeners(
     worker.on('exit', () => {
       forgetCounts(counts, begun.ownCounts);
       memory.usage[begun.thread] = 0;
+      descriptorReserve.forget(begun.thread);
       isRunning[begun.thread] = false;
     });
     return worker;
@@ -87,6 +91,9 @@ export async function openWorkerListeners(
     switch (message.kind) {
       case 'refused':
         requestMemory.onRefusal?.();
+        break;
+      case 'reserve':
+        descriptorReserve.onEvent?.(message.event);
         break;
       case 'limited':
         options.onLimit(message.address);

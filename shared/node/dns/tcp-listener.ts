@@ -6,6 +6,7 @@ import type { Env, Timer } from '../../env.ts';
 import { plainAddress } from '../../formats/ip.ts';
 import type { Logger } from '../../log.ts';
 import { bindTcp } from '../bind-tcp.ts';
+import { descriptorReserve } from '../descriptor-reserve.ts';
 import { FrameReader, framePrefix } from './tcp-frames.ts';
 
 export interface TcpLimits {
@@ -33,6 +34,7 @@ export async function listenTcp(
 ): Promise<TcpListener> {
   const connections = new Set<net.Socket>();
   const server = net.createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
+    if (!descriptorReserve.admit(socket)) return;
     connections.add(socket);
     socket.on('close', () => connections.delete(socket));
     serveConnection(socket, resolver, limits, env, log);
@@ -69,6 +71,7 @@ function serveConnection(
   const clientPort = socket.remotePort;
   const frames = new FrameReader();
   let pending = 0;
+  let queries = 0;
   let hasEnded = false;
   let idle: Timer | undefined;
 
@@ -99,12 +102,15 @@ function serveConnection(
     while (pending < limits.maxPipelined && !socket.writableNeedDrain) {
       const query = frames.next();
       if (query === undefined) break;
+      queries++;
       restartIdle();
       const reply = resolver.answer(query, 'tcp', client, clientPort);
       if (reply instanceof Promise) void sendLater(reply);
       else send(reply);
     }
     socket.uncork();
+    if (pending === 0 && frames.held === 0) descriptorReserve.markIdle(socket, queries);
+    else descriptorReserve.unmarkIdle(socket);
     const isFull = pending >= limits.maxPipelined || socket.writableNeedDrain;
     if (isFull) socket.pause();
     else if (hasEnded && pending === 0) socket.end();

@@ -9,6 +9,7 @@ import type { Clock, Timer } from '../../env.ts';
 import { requestBytes, requestMemory } from '../../http/request-memory.ts';
 import { countLargeBuffer, SHORT_IDLE_MS, SMALL_READ_BYTES } from '../connection-memory.ts';
 import { ConnectionQueue } from '../connection-queue.ts';
+import { descriptorReserve } from '../descriptor-reserve.ts';
 import { REQUEST_TIMEOUT } from './malformed-requests.ts';
 import { type HeaderBlock, Http1Parser, type Http1Request } from './parser.ts';
 
@@ -133,7 +134,7 @@ class Http1Connection {
   #unread: Buffer | undefined;
   /** The headers of the last request, unless they were large. */
   #block: HeaderBlock | undefined;
-  #hasServed = false;
+  #requests = 0;
   #hasLargeBuffer = false;
   /** When the connection became idle, or the incomplete request began. */
   #sinceMs: number;
@@ -155,6 +156,7 @@ class Http1Connection {
     // A TLS connection was queued for its handshake.
     if ('encrypted' in socket) this.#start();
     else shared.queue.addPlain(this.#clientAddress, () => this.#start());
+    descriptorReserve.markIdle(socket, 0);
   }
 
   #start(): boolean {
@@ -163,6 +165,7 @@ class Http1Connection {
   }
 
   receive(chunk: Buffer): void {
+    descriptorReserve.unmarkIdle(this.#socket);
     if (chunk.length > SMALL_READ_BYTES && !this.#hasLargeBuffer && 'encrypted' in this.#socket) {
       this.#hasLargeBuffer = true;
       countLargeBuffer(this.#socket);
@@ -183,6 +186,7 @@ class Http1Connection {
   }
 
   closed(): void {
+    descriptorReserve.unmarkIdle(this.#socket);
     this.#shared.open.delete(this);
     this.#exchange?.abandon();
     this.#exchange = undefined;
@@ -206,7 +210,7 @@ class Http1Connection {
     }
     if (this.#exchange !== undefined) return;
     const { idleMs, receiveTimeoutMs } = this.#shared;
-    const limitMs = this.#unread === undefined && this.#hasServed ? idleMs : receiveTimeoutMs;
+    const limitMs = this.#unread === undefined && this.#requests > 0 ? idleMs : receiveTimeoutMs;
     const isDispensable = this.#unread === undefined && this.#shouldMakeRoom();
     if (nowMs - this.#sinceMs < (isDispensable ? SHORT_IDLE_MS : limitMs)) return;
     if (this.#unread !== undefined) this.#socket.write(REQUEST_TIMEOUT);
@@ -281,9 +285,9 @@ class Http1Connection {
       clientAddress: this.#clientAddress,
     });
     exchange.closesAfter =
-      request.block.isLast || this.#shared.isClosing || (!this.#hasServed && this.#shouldMakeRoom());
+      request.block.isLast || this.#shared.isClosing || (this.#requests === 0 && this.#shouldMakeRoom());
     this.#exchange = exchange;
-    this.#hasServed = true;
+    this.#requests++;
     this.#block = request.block.bytes.length > MAX_KEPT_HEADER_BYTES ? undefined : request.block;
     exchange.serve(() => this.#onResponseSent(exchange));
   }
@@ -303,7 +307,8 @@ class Http1Connection {
       this.#stop();
       return;
     }
-    if (this.#unread !== undefined) this.#next(this.#unread);
+    if (this.#unread === undefined) descriptorReserve.markIdle(socket, this.#requests);
+    else this.#next(this.#unread);
     this.#countMemory();
     if (socket.readableEnded) this.end();
     if (this.#exchange === undefined && socket.isPaused() && socket[CONNECTION] === this) socket.resume();

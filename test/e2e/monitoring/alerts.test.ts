@@ -20,6 +20,13 @@ const HEALTHY_SERIES: Readonly<Record<string, string>> = {
   'up{job="proconsul-gateways",instance="g1"}': '1x60',
   [`consul_state_bytes${agent}`]: '79x60',
   [`consul_state_max_bytes${agent}`]: '100x60',
+  'process_open_fds{job="proconsul-agents",instance="n1"}': '819x60',
+  'process_max_fds{job="proconsul-agents",instance="n1"}': '1024x60',
+  // Another program that the same Prometheus scrapes.
+  'process_open_fds{job="web",instance="w1"}': '1024x60',
+  'process_max_fds{job="web",instance="w1"}': '1024x60',
+  [`proconsul_gateway_open_fds{process="1",${gateway}}`]: '100x60',
+  [`proconsul_gateway_max_fds{process="1",${gateway}}`]: '1024x60',
   [`consul_raft_state_leader${agent}`]: '1x60',
   [`consul_raft_boltdb_storeLogs_sum${agent}`]: '0+100x60',
   [`consul_raft_boltdb_storeLogs_count${agent}`]: '0+20x60',
@@ -67,6 +74,10 @@ const CASES: Readonly<Record<string, readonly [Readonly<Record<string, string>>,
   ],
   ProconsulLeaderChanges: [{ [`consul_raft_failovers${agent}`]: '0x17 1x4 2x4 3x30' }, ''],
   ProconsulStorageQuota: [{ [`consul_state_bytes${agent}`]: '80x60' }, 'instance="n1"'],
+  ProconsulDescriptorsLow: [
+    { 'process_open_fds{job="proconsul-agents",instance="n1"}': '896x60' },
+    'instance="n1"',
+  ],
   ProconsulCallerOverload: [
     { [`proconsul_gateway_callers_delayed_total{event="waited",${gateway}}`]: '0+600x60' },
     gateway,
@@ -165,6 +176,15 @@ describe.runIf(prometheus !== undefined)('alerts', () => {
     check({ [`proconsul_gateway_tls_cert_expiry{${gateway}}`]: '864000-60x60' }, [
       `ALERTS{alertname="ProconsulCertificateEnds",alertstate="firing",severity="warning",${gateway}}`,
     ]));
+
+  test('one process of a gateway suffices for the alert about descriptors', () =>
+    check(
+      {
+        [`proconsul_gateway_open_fds{process="2",${gateway}}`]: '896x60',
+        [`proconsul_gateway_max_fds{process="2",${gateway}}`]: '1024x60',
+      },
+      [`ALERTS{alertname="ProconsulDescriptorsLow",alertstate="firing",severity="warning",${gateway}}`],
+    ));
 
   test('no alert fires in the fourth minute of a reboot, after those of four other servers', () =>
     check(

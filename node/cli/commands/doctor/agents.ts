@@ -1,8 +1,9 @@
 /** The findings about agents' membership, catalog records and versions. */
 
+import { DESCRIPTOR_WARNING_SHARE } from '../../../../shared/members/conditions.ts';
 import { printable } from '../../../cli-runtime/table.ts';
 import { FIRST_RELEASE_REMEDY } from '../../first-release.ts';
-import { FAILED } from './facts.ts';
+import { FAILED, gauge } from './facts.ts';
 import { capped, type FindingKind, perAgent, reported } from './finding.ts';
 
 export const INCOMPATIBLE_RELEASE: FindingKind = {
@@ -69,4 +70,13 @@ export const VERSIONS_DIFFER: FindingKind = {
 
 export const LOG_LINES_LOST = reported('log-lines-lost', ({ losingLogLines = [] }) =>
   capped(losingLogLines.map((node) => printable(`${node}: log lines were lost`))),
+);
+
+export const DESCRIPTORS_LOW = reported(
+  'descriptors-low',
+  perAgent((agent) => {
+    const [open = 0, limit = 0] = [gauge(agent, 'runtime.open_fds'), gauge(agent, 'runtime.max_fds')];
+    const isLow = limit > 0 && open >= DESCRIPTOR_WARNING_SHARE * limit;
+    return isLow && `${open} of its ${limit} file descriptors are in use`;
+  }),
 );

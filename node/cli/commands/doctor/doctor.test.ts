@@ -257,6 +257,11 @@ const CASES: readonly (readonly [Partial<ClusterFacts>, Readonly<Record<string, 
     { gatewayConditions: [{ Kind: 'missing', Gateway: 'g' }] },
     { 'gateway-missing': 'gateway "g": it has stopped reporting' },
   ],
+  [second({ gauges: { 'runtime.open_fds': 819, 'runtime.max_fds': 1024 } }), {}],
+  [
+    second({ gauges: { 'runtime.open_fds': 820, 'runtime.max_fds': 1024 } }),
+    { 'descriptors-low': 'n2: 820 of its 1024 file descriptors are in use' },
+  ],
   [{ losingLogLines: ['c1'] }, { 'log-lines-lost': 'c1: log lines were lost' }],
   [second({ settings: { ClusterRefusal: 'the reason' } }), { 'foreign-cluster': 'n2: the reason' }],
   [

@@ -1,0 +1,113 @@
+import { EventEmitter } from 'node:events';
+import { expect, test } from 'vitest';
+import { turns } from '../testing/eventually.ts';
+import { simulatedEnv } from '../testing/simulated-env.ts';
+import { CROWD, DescriptorReserve, MIN_IDLE_MS } from './descriptor-reserve.ts';
+
+class FakeSocket extends EventEmitter {
+  destroyed = false;
+
+  destroy() {
+    this.destroyed = true;
+    this.emit('close');
+  }
+}
+
+function start(limit = 1024, others = 96) {
+  const { clock } = simulatedEnv(1);
+  const reserve = new DescriptorReserve(clock);
+  const events = { closed: 0, refused: 0 };
+  reserve.onEvent = (event) => events[event]++;
+  reserve.resize(limit, others);
+  const open = (count, { isBusy = false, at = reserve } = {}) =>
+    Array.from({ length: count }, () => {
+      const socket = new FakeSocket();
+      if (at.admit(socket) && isBusy) at.unmarkIdle(socket);
+      return socket;
+    });
+  return { clock, events, open, reserve };
+}
+
+const closed = (sockets) => sockets.flatMap(({ destroyed }, index) => (destroyed ? index : []));
+
+test.each([
+  [128, 40, 72],
+  [1024, 96, 800],
+  [65_536, 60_000, 4512],
+])('with a limit of %i and %i other descriptors, %i connections stay open', async (limit, others, room) => {
+  const { clock, events, open, reserve } = start(limit, others);
+  const sockets = open(room);
+  clock.advance(3_600_000);
+  reserve.trimSoon();
+  await turns(2);
+  expect(events).toEqual({ closed: 0, refused: 0 });
+  open(1);
+  await turns(2);
+  expect(closed(sockets)).toEqual([0]);
+});
+
+test('closes the connection that has been idle longest, and none with bytes in either direction', async () => {
+  const { clock, open, reserve } = start();
+  const sockets = open(800);
+  reserve.markIdle(sockets[0], 5);
+  reserve.unmarkIdle(sockets[1]);
+  sockets[2].writableLength = 1;
+  sockets[3].readableLength = 1;
+  clock.advance(MIN_IDLE_MS);
+  open(2);
+  await turns(2);
+  expect(closed(sockets)).toEqual([4, 5]);
+});
+
+test('busy connections may borrow half of the reserve, and further ones are refused', () => {
+  const { events, open } = start();
+  expect(closed(open(866, { isBusy: true }))).toEqual([864, 865]);
+  expect(events).toEqual({ closed: 0, refused: 2 });
+});
+
+test('a client that keeps reusing its connection is not interrupted for a new one', () => {
+  const { clock, open, reserve } = start();
+  const sockets = open(864, { isBusy: true });
+  for (const socket of sockets) reserve.markIdle(socket, 2);
+  clock.advance(MIN_IDLE_MS - 1);
+  expect([closed(open(1)), closed(sockets)]).toEqual([[0], []]);
+  clock.advance(1);
+  expect([closed(open(1)), closed(sockets)]).toEqual([[], [0]]);
+});
+
+test('a flood of unused connections locks nobody out, but the last few get time for their request', () => {
+  const flooded = start();
+  flooded.open(5000);
+  expect(flooded.events).toEqual({ closed: 5000 - 864, refused: 0 });
+  const busy = start();
+  busy.open(864 - CROWD, { isBusy: true });
+  expect(closed(busy.open(CROWD + 1))).toEqual([CROWD]);
+});
+
+test('idle connections make room for other descriptors, down to a few', async () => {
+  const { clock, open, reserve } = start();
+  open(500);
+  clock.advance(MIN_IDLE_MS);
+  for (const [others, left] of [
+    [600, 296],
+    [1020, 8],
+  ]) {
+    reserve.resize(1024, others);
+    reserve.trimSoon();
+    await turns(2);
+    expect(reserve.connections).toBe(left);
+  }
+});
+
+test('threads share the count, each closes its own connections, and an ended thread leaves none', async () => {
+  const { clock, events, open, reserve } = start();
+  const worker = new DescriptorReserve(clock);
+  worker.join(reserve.share(2), 2);
+  const sockets = open(800, { at: worker });
+  open(3, { isBusy: true });
+  worker.trimSoon();
+  await turns(2);
+  expect([closed(sockets), events.refused, reserve.connections]).toEqual([[0, 1, 2], 0, 800]);
+  reserve.forget(2);
+  expect(reserve.connections).toBe(3);
+});

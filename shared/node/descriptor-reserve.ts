@@ -1,0 +1,147 @@
+/** Keeps HTTP and DNS connections out of the file descriptors that the log, snapshots, checks, gossip and RPC need. */
+
+import type { Socket } from 'node:net';
+import { type Clock, realEnv } from '../env.ts';
+
+/** An eighth of the limit, up to this number. Connections may borrow half of it while none can be closed. */
+const MAX_RESERVE = 1024;
+/** Admitted in any case, so that an operator and Prometheus can still see what has used up the descriptors. */
+const MIN_CONNECTIONS = 8;
+/** A client that has paused for less than this is at work, and a close would race with its next request. */
+export const MIN_IDLE_MS = 1000;
+/** Among this many idle connections, one that was never reused is closed at once, so that a flood locks nobody out. */
+export const CROWD = 32;
+
+/** Positions in the state that threads share. The number of connections of each thread follows. */
+const [MARK, CEILING, COUNTS] = [0, 1, 2];
+const UNLIMITED = 2 ** 31 - 1;
+
+/** A socket or an HTTP/2 session. */
+export interface IdleConnection {
+  readonly readableLength?: number;
+  readonly writableLength?: number;
+  destroy(): void;
+}
+
+export type ReserveEvent = 'closed' | 'refused';
+
+/**
+ * Above `MARK` connections in the process, each thread closes its idle ones. Above `CEILING`, it refuses a new one unless
+ * it can close another.
+ *
+ * Invariant: `#idle` is ordered by `sinceMs`.
+ */
+export class DescriptorReserve {
+  onEvent: ((event: ReserveEvent) => void) | undefined;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #idle = new Map<IdleConnection, { readonly sinceMs: number; readonly requests: number }>();
+  readonly #release: (this: IdleConnection) => void;
+  #state: Int32Array = Int32Array.of(UNLIMITED, UNLIMITED, 0);
+  #slot = COUNTS;
+  #isTrimDue = false;
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock;
+    const release = (socket: IdleConnection): void => {
+      this.#idle.delete(socket);
+      Atomics.sub(this.#state, this.#slot, 1);
+    };
+    // One listener serves all sockets.
+    this.#release = function () {
+      release(this);
+    };
+  }
+
+  /** The admitted connections of all threads. */
+  get connections(): number {
+    let sum = 0;
+    for (let slot = COUNTS; slot < this.#state.length; slot++) sum += Atomics.load(this.#state, slot);
+    return sum;
+  }
+
+  /** @param others the open descriptors that are not admitted connections */
+  resize(limit: number, others: number): void {
+    const reserve = Math.min(MAX_RESERVE, limit / 8);
+    const within = (connections: number) => Math.min(UNLIMITED, Math.max(MIN_CONNECTIONS, connections));
+    Atomics.store(this.#state, MARK, within(limit - others - reserve));
+    Atomics.store(this.#state, CEILING, within(limit - others - reserve / 2));
+  }
+
+  /** Counts a new connection, as an idle one, until it closes. @returns false if it has been refused and closed */
+  admit(socket: Socket): boolean {
+    const { connections } = this;
+    if (connections >= Atomics.load(this.#state, CEILING) && !this.#closeLongestIdle()) {
+      // A response would keep the descriptor until the client has read it.
+      socket.destroy();
+      this.onEvent?.('refused');
+      return false;
+    }
+    Atomics.add(this.#state, this.#slot, 1);
+    socket.on('close', this.#release);
+    this.markIdle(socket, 0);
+    if (connections >= Atomics.load(this.#state, MARK)) this.trimSoon();
+    return true;
+  }
+
+  /** The connection has no request, not even a part of one. @param requests how many it has served */
+  markIdle(connection: IdleConnection, requests: number): void {
+    this.#idle.delete(connection);
+    this.#idle.set(connection, { sinceMs: this.#clock.monotonicMs(), requests });
+  }
+
+  /** Also call it when the connection has closed. */
+  unmarkIdle(connection: IdleConnection): void {
+    this.#idle.delete(connection);
+  }
+
+  /** Closes idle connections until the reserve is free, once this turn has read the requests that have arrived. */
+  trimSoon(): void {
+    if (this.#isTrimDue || this.#excess() <= 0) return;
+    this.#isTrimDue = true;
+    setImmediate(() => {
+      this.#isTrimDue = false;
+      for (let excess = this.#excess(); excess > 0 && this.#closeLongestIdle(); ) excess--;
+    });
+  }
+
+  /** Call on the main thread. @returns the state for `join` */
+  share(threads: number): Int32Array {
+    const bytes = (COUNTS + 1 + threads) * Int32Array.BYTES_PER_ELEMENT;
+    const state = new Int32Array(new SharedArrayBuffer(bytes));
+    state.set(this.#state.subarray(0, COUNTS + 1));
+    this.#state = state;
+    return state;
+  }
+
+  /** Call on a worker thread, before it listens. @param thread from 1 */
+  join(state: Int32Array, thread: number): void {
+    this.#state = state;
+    this.#slot = COUNTS + thread;
+  }
+
+  /** Call on the main thread when a worker has ended, and its connections with it. */
+  forget(thread: number): void {
+    this.#state.fill(0, COUNTS + thread, COUNTS + thread + 1);
+  }
+
+  #excess(): number {
+    return this.connections - Atomics.load(this.#state, MARK);
+  }
+
+  #closeLongestIdle(): boolean {
+    for (const [connection, { requests, sinceMs }] of this.#idle) {
+      // Its request waits in our own queue, or the end of its response waits for a slow reader.
+      if (connection.readableLength || connection.writableLength) continue;
+      const isCrowding = requests <= 1 && this.#idle.size > CROWD;
+      if (!isCrowding && this.#clock.monotonicMs() - sinceMs < MIN_IDLE_MS) return false;
+      this.#idle.delete(connection);
+      connection.destroy();
+      this.onEvent?.('closed');
+      return true;
+    }
+    return false;
+  }
+}
+
+/** This thread's instance. It limits nothing before `watchDescriptors`. */
+export const descriptorReserve = new DescriptorReserve(realEnv.clock);
