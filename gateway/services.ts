@@ -26,8 +26,6 @@ import { CONCURRENCY, type PrometheusRoute, type ReadFromView } from './routes/p
 import { createServiceDiscovery } from './routes/prometheus/service-discovery.ts';
 import { type SendToAgent, sendingTo } from './routes/virtual-agent/agents.ts';
 import { ambiguityReporter } from './routes/virtual-agent/ambiguity-reports.ts';
-import { createOwnerLookup } from './routes/virtual-agent/owner-lookup.ts';
-import { detectSilentAgents } from './routes/virtual-agent/silent-agents.ts';
 import { createVirtualAgent } from './routes/virtual-agent/virtual-agent.ts';
 import { type Changes, createChanges } from './routes/watch/changes.ts';
 import { reportConsumers } from './telemetry/consumers.ts';
@@ -35,7 +33,6 @@ import { MemberReporter, type ReportEvent } from './telemetry/member-reports.ts'
 import { type MetricSources, metricFamilies } from './telemetry/metrics.ts';
 import type { Upstream } from './upstream/attempt.ts';
 import { withinInvocationLimit } from './upstream/connection-limits.ts';
-import { registrationKeys } from './upstream/idempotency.ts';
 import { batchReads } from './upstream/read-batches.ts';
 import { type Dispatch, internalRead, type PoolRequest } from './upstream/request.ts';
 import { createUpstream, type UpstreamOptions } from './upstream/upstream.ts';
@@ -220,18 +217,12 @@ function virtualAgentOf(
   reportEvent: ReportEvent,
   logger: Logger,
 ): Dispatch {
-  const sendTo = sendingTo(live);
   return createVirtualAgent({
     ...upstream,
-    sendTo,
-    withKey: registrationKeys(live, upstream),
-    unlessSilent: detectSilentAgents(upstream),
+    live,
     dispatch: withFallback,
-    find: createOwnerLookup(upstream, live, sendTo),
-    refusesAmbiguity: upstream.settings.ambiguousWrites === 'refuse',
     reportAmbiguity: ambiguityReporter(reportEvent, upstream, logger),
     logger,
-    retryDeadlineMs: upstream.settings.retryDeadlineMs,
     tokens,
   });
 }

@@ -13,8 +13,8 @@ import { clientOf } from '../telemetry/consumers.ts';
 import type { Upstream } from '../upstream/attempt.ts';
 import { type Dispatch, type PoolRequest, poolRequest, withWait } from '../upstream/request.ts';
 import type { SendToAgent } from './virtual-agent/agents.ts';
-import { assignedNodeOf } from './virtual-agent/assigned-node.ts';
 import { namedAgentUnreachable, withSessionWarning } from './virtual-agent/before-consul.ts';
+import { assignedNodeOf } from './virtual-agent/call.ts';
 import { FLOATING, NODE_HEADER } from './virtual-agent/virtual-agent.ts';
 
 export interface AgentCallDependencies extends Upstream {

@@ -12,7 +12,7 @@ import {
 import { type SimulatedEnv, simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { isBuffered, type UpstreamResponse } from '../http/message.ts';
 import { kindOf } from '../http/request-kind.ts';
-import { withTruthfulOutcome } from '../routes/virtual-agent/write-effects.ts';
+import { outcomeOf, truthfully, withEffects } from '../routes/virtual-agent/outcome.ts';
 import { idempotencyKeys } from './idempotency.ts';
 import { type Dispatch, internalRead, type PoolRequest } from './request.ts';
 
@@ -171,7 +171,14 @@ describe('a write', () => {
   });
 
   test('that is sent again after an eviction stays in doubt until it succeeds', async () => {
-    const write = withTruthfulOutcome(open(true, true));
+    const send = open(true, true);
+    const write = (given) => {
+      const request = withEffects(given);
+      return truthfully(
+        request,
+        send(request).then((response) => outcomeOf(request, response)),
+      );
+    };
     responses = [reply(409, EXPIRED_REQUEST_ID), reply(500, 'No cluster leader')];
     await expect(write(WRITE)).rejects.toMatchObject({ status: 502, applied: 'unknown' });
     responses = [reply(409, EXPIRED_REQUEST_ID)];

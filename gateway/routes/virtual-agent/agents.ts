@@ -2,7 +2,14 @@
 
 import { ConsulError } from '../../../shared/errors.ts';
 import { derivedHeaders } from '../../http/headers.ts';
-import { headerOf, isRecord, jsonOf, type UpstreamResponse, withoutHeaders } from '../../http/message.ts';
+import {
+  errorText,
+  headerOf,
+  isRecord,
+  jsonOf,
+  type UpstreamResponse,
+  withoutHeaders,
+} from '../../http/message.ts';
 import { kindOf } from '../../http/request-kind.ts';
 import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../../upstream/request.ts';
@@ -46,6 +53,12 @@ export function liveAgents(pool: NodePool, nowMs: number): readonly PoolNode[] {
   return usable.length > 0 ? byName(usable) : allAgents(pool);
 }
 
+/** The agents among which a new ID is placed. */
+export function ownersIn(pool: NodePool, nowMs: number): readonly PoolNode[] {
+  const owners = pool.owners(nowMs);
+  return owners.length > 0 ? owners : pool.nodes();
+}
+
 export function allAgents(pool: NodePool): readonly PoolNode[] {
   return byName(pool.nodes());
 }
@@ -72,9 +85,13 @@ const CONTENT_HEADERS: ReadonlySet<string> = new Set([
 ]);
 const withoutContent = derivedHeaders((headers) => withoutHeaders(headers, CONTENT_HEADERS));
 
+interface Caller {
+  readonly request: PoolRequest;
+}
+
 /** Builds a gateway-originated request that carries the caller's token and address. */
 export function internalRequest(
-  caller: PoolRequest,
+  { request: caller }: Caller,
   method: 'GET' | 'PUT',
   path: string,
   body?: unknown,
@@ -94,39 +111,29 @@ export function internalRequest(
   };
 }
 
-/** Whether the agent reports the service or check. Undefined if it is unreachable or fails. */
-export async function agentHas(...args: Parameters<typeof agentEntry>): Promise<boolean | undefined> {
-  const entry = await agentEntry(...args);
-  return entry === undefined ? undefined : entry !== null;
-}
-
 /** The service or check as the agent reports it. Null if it reports none; undefined if it is unreachable or fails. */
 export async function agentEntry(...args: Parameters<typeof askAgent>): Promise<Entry | null | undefined> {
   const answer = await askAgent(...args);
   if (typeof answer !== 'string') return answer;
-  return isConclusive(answer) ? null : undefined;
+  return answer === 'limit' || answer === 'failed' ? undefined : null;
 }
 
 /**
  * - `denied`: the agent has the ID and hides it from the caller, or rejects the token.
  * - `filtered`: ACLs have removed a check from the agent's list. Unless `?filter` was applied first, it may be another one.
+ * - `rejected`: the agent finds the request invalid.
  * - `limit`: a limit on connections or subrequests kept the gateway from asking.
  */
-export type Answer = Entry | 'absent' | 'denied' | 'filtered' | 'limit' | 'failed';
+export type Answer = Entry | 'absent' | 'denied' | 'filtered' | 'rejected' | 'limit' | 'failed';
 type Entry = Readonly<Record<string, unknown>>;
-
-export function isConclusive(answer: Answer): boolean {
-  return answer !== 'limit' && answer !== 'failed';
-}
 
 export async function askAgent(
   sendTo: SendToAgent,
   node: PoolNode,
-  kind: OwnedKind,
-  id: string,
-  caller: PoolRequest,
+  call: Caller & { readonly kind: OwnedKind; readonly id: string },
 ): Promise<Answer> {
-  const dispatch = (path: string) => sendTo(node, internalRequest(caller, 'GET', path), LOCAL_TIMEOUT_MS);
+  const { kind, id } = call;
+  const dispatch = (path: string) => sendTo(node, internalRequest(call, 'GET', path), LOCAL_TIMEOUT_MS);
   try {
     if (kind === 'service') {
       const response = await dispatch(`/v1/agent/service/${encodeURIComponent(id)}`);
@@ -150,7 +157,16 @@ export async function askAgent(
 
 function answerOf({ status }: UpstreamResponse): Answer {
   if (status >= 429) return status === 429 ? 'limit' : 'failed';
-  return status === 403 ? 'denied' : 'absent';
+  if (status === 404) return 'absent';
+  return status === 403 ? 'denied' : 'rejected';
+}
+
+/** Whether the response reports an unknown service or check. Older versions of Consul use 500. */
+export async function isUnknownId(response: UpstreamResponse): Promise<boolean> {
+  if (response.status !== 500) return response.status === 404;
+  return /does not have associated TTL|Unknown (service|check)|^ServiceID .* does not exist/.test(
+    await errorText(response),
+  );
 }
 
 /** The filter language cannot escape quotes, so an ID that fits neither quoting style gets no filter. */

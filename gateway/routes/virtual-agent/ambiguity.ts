@@ -5,6 +5,7 @@
 
 import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { joinHostPort } from '../../../shared/formats/go-errors.ts';
+import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
 import {
   ambiguityText,
   type Explanation,
@@ -16,9 +17,9 @@ import { derivedHeaders } from '../../http/headers.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import type { Dispatch } from '../../upstream/request.ts';
 import { nameOf } from './agents.ts';
-import { described } from './holder-descriptions.ts';
-import type { Holder, OwnerResult } from './owner-lookup.ts';
-import type { Call, IdCall, Router } from './router.ts';
+import type { Call, Context, IdCall } from './call.ts';
+import { type Described, described, visibleHolders } from './holder-descriptions.ts';
+import { type Location, locate } from './lookup.ts';
 
 type Refusal = Promise<UpstreamResponse | undefined>;
 
@@ -30,7 +31,7 @@ export interface CheckClaim {
 
 interface Ambiguity extends Explanation {
   readonly kind: AmbiguityKind;
-  readonly candidates: readonly Holder[];
+  readonly candidates: readonly Described[];
 }
 
 const NAME_THE_AGENT = 'Name the agent in the header X-Proconsul-Node, or with -node in the CLI.';
@@ -44,13 +45,12 @@ const MAX_LOOKUPS_TO_WARN = 8;
 const withUniqueChecks = derivedHeaders((headers) => [...headers, UNIQUE_CHECKS_HEADER, '1']);
 
 /** Guards a write to an ID that different instances have on several agents. */
-export async function guardSharedId(router: Router, call: IdCall, found: OwnerResult): Refusal {
-  if (found.isLimited) return found.refusal;
-  if (call.request.kind.isRead || found.holders.length < 2) return undefined;
-  const candidates = await writable(router, call, await described(router, call, found));
+export async function guardSharedId(context: Context, call: IdCall, location: Location): Refusal {
+  if (call.request.kind.isRead || visibleHolders(location).length < 2) return undefined;
+  const candidates = await writable(context, call, await described(context, call, location));
   if (new Set(candidates.map(identityOf)).size < 2) return undefined;
   const hasDead = candidates.some(({ node }) => !node.isAlive);
-  return decide(router, call, {
+  return decide(context, call, {
     kind: 'shared-id',
     problem: `several agents have the ${call.kind} ID ${JSON.stringify(call.id)}`,
     remedy: hasDead ? `${NAME_THE_AGENT} ${REMOVE_FROM_CATALOG}` : NAME_THE_AGENT,
@@ -60,39 +60,39 @@ export async function guardSharedId(router: Router, call: IdCall, found: OwnerRe
 
 /** Sends a registration, unless it is refused because another service has one of its check IDs. */
 export async function claimCheckIds(
-  router: Router,
+  context: Context,
   call: Call,
   claims: readonly CheckClaim[],
   send: Dispatch,
 ): Promise<UpstreamResponse> {
   const { request } = call;
-  const refusal = claims.length > 0 ? await guardCheckIds(router, call, claims) : undefined;
+  const refusal = claims.length > 0 ? await guardCheckIds(context, call, claims) : undefined;
   if (refusal !== undefined) return refusal;
-  if (!router.refusesAmbiguity) return send(request);
+  if (!refuses(context)) return send(request);
   const response = await send({ ...request, headers: withUniqueChecks(request.headers) });
   // The servers refuse the loser of a race without listing the candidates.
-  return (response.status === 400 && (await guardCheckIds(router, call, claims))) || response;
+  return (response.status === 400 && (await guardCheckIds(context, call, claims))) || response;
 }
 
-async function guardCheckIds(router: Router, call: Call, claims: readonly CheckClaim[]): Refusal {
+async function guardCheckIds(context: Context, call: Call, claims: readonly CheckClaim[]): Refusal {
   // An ID of the default form contains its service's, and is not worth a lookup.
   const chosen = claims.filter(
     ({ id, serviceId }) => ![id, id.replace(/:\d+$/, '')].includes(`service:${serviceId}`),
   );
-  const guarded = router.refusesAmbiguity ? chosen : chosen.slice(0, MAX_LOOKUPS_TO_WARN);
-  const refusals = await inParallel(guarded, router.width, ({ id, serviceId }) =>
-    guardCheckId(router, { ...call, kind: 'check', id }, serviceId),
+  const guarded = refuses(context) ? chosen : chosen.slice(0, MAX_LOOKUPS_TO_WARN);
+  const refusals = await inParallel(guarded, context.width, ({ id, serviceId }) =>
+    guardCheckId(context, { ...call, action: 'register', kind: 'check', id }, serviceId),
   );
   return refusals.find((refusal) => refusal !== undefined);
 }
 
 /** Guards a write that affects every instance on a node. */
-export async function guardNodeWrite(router: Router, call: Call, subject: string): Refusal {
+export async function guardNodeWrite(context: Context, call: Call, subject: string): Refusal {
   // The pool may know one agent under two addresses, and keeps unlisted seeds as dead and nameless.
-  const nodes = router.pool.nodes().filter(({ isAlive, name }) => isAlive || name !== '');
+  const nodes = context.pool.nodes().filter(({ isAlive, name }) => isAlive || name !== '');
   const agents = new Map(nodes.map((node) => [nameOf(node), { node }]));
   if (agents.size < 2) return undefined;
-  return decide(router, call, {
+  return decide(context, call, {
     kind: 'unnamed-node',
     problem: `${subject} affects every instance on a node, and this gateway has several nodes`,
     remedy: NAME_THE_AGENT,
@@ -100,36 +100,33 @@ export async function guardNodeWrite(router: Router, call: Call, subject: string
   });
 }
 
-async function guardCheckId(router: Router, call: IdCall, serviceId: string): Refusal {
-  const { kind, id, request } = call;
-  const isExhaustive = router.refusesAmbiguity;
-  const found = await router.find({ kind, id, caller: request, needsLeader: true, isExhaustive });
-  const holders = await described(router, call, found);
+async function guardCheckId(context: Context, call: IdCall, serviceId: string): Refusal {
+  const holders = await described(context, call, await locate(context, call));
   // An undescribed check can be this service's only on a node that has the service.
   const own =
     serviceId === '' || holders.every(({ instance }) => instance)
       ? []
-      : (await router.find({ kind: 'service', id: serviceId, caller: request, needsLeader: true })).holders;
+      : visibleHolders(await locate(context, { ...call, kind: 'service', id: serviceId }));
   const candidates = holders.filter(({ instance, node }) =>
     instance
       ? instance.ID.toLowerCase() !== serviceId.toLowerCase()
       : !own.some((each) => each.node === node),
   );
   if (candidates.length === 0) return undefined;
-  router.owners.delete(kind, id);
-  return decide(router, call, {
+  context.owners.delete(call);
+  return decide(context, call, {
     kind: 'taken-check-id',
-    ...takenCheckId(id),
+    ...takenCheckId(call.id),
     candidates,
   });
 }
 
 /** Omits other teams' instances, which the write cannot affect. Keeps all if no permission could be confirmed. */
 async function writable(
-  { tokens }: Router,
+  { tokens }: Context,
   { request }: Call,
-  holders: readonly Holder[],
-): Promise<readonly Holder[]> {
+  holders: readonly Described[],
+): Promise<readonly Described[]> {
   const names = [...new Set(holders.flatMap(({ instance }) => instance?.Service || []))].slice(
     0,
     MAX_PERMISSIONS,
@@ -144,24 +141,32 @@ async function writable(
 }
 
 /** Equal for the copies of one instance. */
-function identityOf({ node, instance }: Holder): unknown {
+function identityOf({ node, instance }: Described): unknown {
   return instance?.Address ? `${instance.ID} ${instance.Address} ${instance.Port}`.toLowerCase() : node;
 }
 
-async function decide(router: Router, call: Call, { kind, problem, remedy, candidates }: Ambiguity): Refusal {
+function refuses({ settings }: Context): boolean {
+  return settings.ambiguousWrites === 'refuse';
+}
+
+async function decide(
+  context: Context,
+  call: Call,
+  { kind, problem, remedy, candidates }: Ambiguity,
+): Refusal {
   const text = ambiguityText({ problem, remedy });
-  if (router.refusesAmbiguity)
-    return textResponse(400, `${text} Nothing was changed.${await listing(router, call, candidates)}`);
+  if (refuses(context))
+    return textResponse(400, `${text} ${NOTHING_CHANGED}${await listing(context, call, candidates)}`);
   call.warn(text);
-  await router.reportAmbiguity(kind, problem, call.request);
+  await context.reportAmbiguity(kind, problem, call.request);
   return undefined;
 }
 
 /** One line for each candidate on a node that the caller may read. */
 async function listing(
-  { tokens }: Router,
+  { tokens }: Context,
   { request }: Call,
-  candidates: readonly Holder[],
+  candidates: readonly Described[],
 ): Promise<string> {
   const sorted = candidates
     .toSorted((a, b) => (nameOf(a.node) < nameOf(b.node) ? -1 : 1))
@@ -180,7 +185,7 @@ async function listing(
   );
 }
 
-function candidateLine({ node, instance }: Holder): string {
+function candidateLine({ node, instance }: Described): string {
   const agent = `${nameOf(node)}${node.isAlive ? '' : ' (dead)'}`;
   if (!instance?.ID) return agent;
   const { ID, Address, Port } = instance;

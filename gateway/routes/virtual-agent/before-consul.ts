@@ -6,50 +6,37 @@
 import { until } from '../../../shared/env.ts';
 import { NO_AGENT } from '../../../shared/http/placement-headers.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
+import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
 import { unreachableAgents } from './agents.ts';
+import type { Context, IdCall } from './call.ts';
 import { bodyValue, goField } from './json-members.ts';
-import type { OwnerResult } from './owner-lookup.ts';
-import type { IdCall, Router } from './router.ts';
 
 export const ONLY_LISTED =
   'Only the agents in GATEWAY_NODES (-nodes) were asked. If another agent has this ID, deregister it there.';
 const BOUND_SESSION =
   'The session depends on one Consul agent, which the gateway chose, and ends when that agent leaves or fails. Set Node to choose it.';
-const REMEDY =
-  'Retry later. If an agent is gone for good, remove it from GATEWAY_NODES (-nodes). Nothing was changed.';
+const REMEDY = `Retry later. If an agent is gone for good, remove it from GATEWAY_NODES (-nodes). ${NOTHING_CHANGED}`;
 /** Short, because shutdown hooks may honour it. */
-const RETRY_AFTER = ['Retry-After', '2'];
+export const RETRY_AFTER = ['Retry-After', '2'];
 /** They have to fit into a warning header. */
 const MAX_NAMED = 5;
 /** The names are masked rather than delay a response any longer. */
 const AUTHORIZE_MS = 1000;
 
-/** The response to a deregistration whose ID may be on an agent that was not asked. It is not retried. */
-export async function removalUndecided(
-  router: Router,
-  { kind, id, request }: IdCall,
-  { denying, unasked = [] }: OwnerResult,
-): Promise<UpstreamResponse> {
-  const names = await namesFor(router, request, unasked);
+/** For a request whose ID may be on one of the named agents. */
+export function undecidedText({ kind, id }: IdCall, names: string, isDenied: boolean): string {
   // A 403 would be final, although the caller's own instance with this ID may be on the missing agent.
-  const denial = denying
+  const denial = isDenied
     ? 'Another agent has denied this token access to the ID, so check that it has service:write. '
     : '';
-  const text = `Could not determine the agent of ${kind} ${JSON.stringify(id)}, because these agents did not respond: ${names}. ${denial}${REMEDY}`;
-  return textResponse(503, text, RETRY_AFTER);
+  return `Could not determine the agent of ${kind} ${JSON.stringify(id)}, because these agents did not respond: ${names}. ${denial}${REMEDY}`;
 }
 
-export async function warnOfUnasked(
-  router: Router,
-  call: IdCall,
-  { unasked = [] }: Pick<OwnerResult, 'unasked'>,
-): Promise<void> {
-  if (unasked.length === 0) return;
-  const names = await namesFor(router, call.request, unasked);
-  call.warn(`These agents were not asked, and may also have this ID: ${names}`);
+export function alsoUnasked(names: string): string {
+  return `These agents were not asked, and may also have this ID: ${names}`;
 }
 
 /** The response to a request for an agent that is down, or that may be one whose name the gateway has never learned. */
@@ -69,7 +56,7 @@ export function withSessionWarning({ body }: PoolRequest, response: UpstreamResp
 }
 
 /** Each agent with its URL, or `*` if the caller may not read its node. */
-async function namesFor({ clock, tokens }: Router, request: PoolRequest, nodes: readonly PoolNode[]) {
+export async function namesFor({ clock, tokens }: Context, request: PoolRequest, nodes: readonly PoolNode[]) {
   const named = nodes.slice(0, MAX_NAMED);
   const wanted = named.map(({ name }) => ({ Resource: 'node', Access: 'read', Segment: name }));
   let isReadable: readonly boolean[] = [];

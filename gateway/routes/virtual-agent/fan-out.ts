@@ -1,5 +1,6 @@
 /** Fans requests out to all agents: merges listings and broadcasts commands. */
 
+import { ConsulError } from '../../../shared/errors.ts';
 import { RESTART_HEADER } from '../../../shared/http/restart-header.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import {
@@ -7,7 +8,6 @@ import {
   isRecord,
   parseJson,
   textOf,
-  textResponse,
   type UpstreamResponse,
   withoutHeaders,
 } from '../../http/message.ts';
@@ -68,7 +68,8 @@ export function createFanOut(
     const { responses, behind, superseded } = await gather(sendTo, width, nodes, request);
     const given = responses.filter((response) => response !== undefined);
     const [first] = given;
-    if (first === undefined) return textResponse(503, recentRefusal(pool, nowMs()) ?? NO_AGENT_REACHABLE);
+    if (first === undefined)
+      throw new ConsulError('no-servers', 503, recentRefusal(pool, nowMs()) ?? NO_AGENT_REACHABLE);
     const chosen = choose(given, superseded.filter(({ status }) => status !== 404).map(textOf)) ?? first;
     const headers = [...chosen.headers];
     const missing = [

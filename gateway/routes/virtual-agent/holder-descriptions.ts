@@ -4,27 +4,32 @@ import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { isRecord, jsonOf } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
-import { agentEntry, internalRequest, LOCAL_TIMEOUT_MS, type OwnedKind } from './agents.ts';
-import { type Holder, instanceOf, type OwnerResult } from './owner-lookup.ts';
-import type { IdCall, Router } from './router.ts';
+import { agentEntry, internalRequest, LOCAL_TIMEOUT_MS, nameOf, type OwnedKind } from './agents.ts';
+import type { Context, IdCall } from './call.ts';
+import { type Holder, instanceOf, type Location } from './lookup.ts';
 
 type Entry = Readonly<Record<string, unknown>>;
 
+export type Described = Pick<Holder, 'node' | 'instance'>;
+
+/** Omits the instances that are known to be hidden from the caller. */
+export function visibleHolders(location: Location): Holder[] {
+  return location.kind === 'found' ? location.holders.filter(({ isHidden }) => !isHidden) : [];
+}
+
 /** Asks each agent, or the catalog about a silent one. An instance that neither reports stays undescribed. */
-export async function described(
-  router: Router,
-  call: IdCall,
-  { assigned, holders }: OwnerResult,
-): Promise<Holder[]> {
-  const lists = await inParallel(holders, router.width, async (holder) => {
+export async function described(context: Context, call: IdCall, location: Location): Promise<Described[]> {
+  const assigned = location.kind === 'found' ? location.placement?.holder : undefined;
+  const holders = visibleHolders(location).sort((a, b) => (nameOf(a.node) < nameOf(b.node) ? -1 : 1));
+  const lists = await inParallel(holders, context.width, async (holder): Promise<Described[]> => {
     if (holder.instance !== undefined) return [holder];
     const { node } = holder;
     let service = node.isAlive
-      ? await serviceOf(call, (kind, id) => agentEntry(router.sendTo, node, kind, id, call.request))
+      ? await serviceOf(call, (kind, id) => agentEntry(context.sendTo, node, { ...call, kind, id }))
       : undefined;
     // The assigned agent may not have learned of the placement yet.
-    if (service === null && node !== assigned) return [];
-    service ??= await serviceOf(call, (kind, id) => catalogEntry(router, node, { ...call, kind, id }));
+    if (service === null && holder !== assigned) return [];
+    service ??= await serviceOf(call, (kind, id) => catalogEntry(context, node, { ...call, kind, id }));
     return [{ node, instance: service ? instanceOf(service) : undefined }];
   });
   return lists.flat();
@@ -41,13 +46,10 @@ async function serviceOf(
 }
 
 /** Undefined if the entry is missing or hidden from the caller, or if the servers are unavailable. */
-async function catalogEntry(
-  { dispatch }: Router,
-  node: PoolNode,
-  { kind, id, request }: IdCall,
-): Promise<Entry | undefined> {
+async function catalogEntry({ dispatch }: Context, node: PoolNode, call: IdCall): Promise<Entry | undefined> {
+  const { kind, id } = call;
   const [path, field] = kind === 'check' ? ['health/node', 'CheckID'] : ['catalog/node-services', 'ID'];
-  const read = internalRequest(request, 'GET', `/v1/${path}/${encodeURIComponent(node.name)}`);
+  const read = internalRequest(call, 'GET', `/v1/${path}/${encodeURIComponent(node.name)}`);
   try {
     const response = await dispatch({ ...read, retryForMs: LOCAL_TIMEOUT_MS, limitMs: LOCAL_TIMEOUT_MS });
     const body = response.status === 200 ? jsonOf(response) : undefined;

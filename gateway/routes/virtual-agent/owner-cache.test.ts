@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { silentLogger } from '../../../shared/log.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { textResponse } from '../../http/message.ts';
+import { fakeOutage } from '../../testing/fake-outage.ts';
 import { NodePool } from '../../upstream/node-pool.ts';
 import { internalRead } from '../../upstream/request.ts';
 import { createVirtualAgent } from './virtual-agent.ts';
@@ -10,35 +11,34 @@ import { createVirtualAgent } from './virtual-agent.ts';
 function setUp() {
   const env = simulatedEnv(1);
   const pool = new NodePool(['former', 'new'], env.random);
-  const cluster = { owner: pool.nodes()[0], isDegraded: false, lookups: 0 };
+  pool.apply(
+    ['former', 'new'].map((name) => ({ name, url: name, role: 'client', isAlive: true })),
+    0,
+  );
+  const cluster = { owner: 'former', isDegraded: false, lookups: 0 };
   const agent = createVirtualAgent({
     logger: silentLogger,
     ...env,
     pool,
     poller: {
-      hasLeader: () => true,
+      ...fakeOutage(env.clock),
       isDegraded: () => cluster.isDegraded,
       backend: () => ({ kind: 'proconsul' }),
     },
+    awaited: { holders: () => [] },
     transport: {},
-    retryDeadlineMs: 1000,
-    find: async () => {
+    settings: { retryDeadlineMs: 1000 },
+    live: async ({ kind: { prefer } }) => {
+      if (prefer.kind === 'only') return textResponse(200, '', ['Agent', prefer.url]);
       cluster.lookups++;
-      return {
-        agents: [cluster.owner],
-        holders: [],
-        deadNodes: [],
-        assignedAgentState: 'usable',
-        assigned: cluster.owner,
-      };
+      return textResponse(200, JSON.stringify({ Nodes: [cluster.owner], Carrier: cluster.owner }));
     },
-    sendTo: async ({ url }) => textResponse(200, '', ['Agent', url]),
   });
   const ownerAfter = async (ms: number) => {
     await env.clock.advanceAsync(ms);
     return (await agent(internalRead('/v1/agent/service/web', []))).headers.at(-1);
   };
-  return { cluster, ownerAfter, move: () => Object.assign(cluster, { owner: pool.nodes()[1] }) };
+  return { cluster, ownerAfter, move: () => Object.assign(cluster, { owner: 'new' }) };
 }
 
 test('an owner is looked up again after a minute, however often it is used', async () => {

@@ -9,13 +9,21 @@ const MAX_CACHED_OWNERS = 50_000;
 /** An agent that has missed a service's move still accepts its updates, so only the servers can tell. */
 const MAX_AGE_MS = 60_000;
 
-export interface CachedOwner {
+export interface Owner {
   readonly node: PoolNode;
   readonly isFloating: boolean;
   /** Other agents have the ID too. */
   readonly isShared: boolean;
+}
+
+export interface CachedOwner extends Owner {
   /** Monotonic time after which the owner has to be looked up again. */
   readonly expiresMs: number;
+}
+
+interface Key {
+  readonly kind: OwnedKind;
+  readonly id: string;
 }
 
 interface Entry extends CachedOwner {
@@ -33,12 +41,12 @@ export class OwnerCache {
   }
 
   /** An agent that has been reported dead may still accept updates for services that have moved away. */
-  get(kind: OwnedKind, id: string): CachedOwner | undefined {
+  get({ kind, id }: Key): CachedOwner | undefined {
     const owner = this.#owners[kind].get(id);
     return owner?.node.isAlive && owner.deaths === owner.node.deaths ? owner : undefined;
   }
 
-  set(kind: OwnedKind, id: string, { node, isFloating, isShared }: Omit<CachedOwner, 'expiresMs'>): void {
+  set({ kind, id }: Key, { node, isFloating, isShared }: Owner): void {
     const expiresMs = this.#clock.monotonicMs() + MAX_AGE_MS;
     // Copies the ID, because a substring would retain its whole request.
     this.#owners[kind].set(structuredClone(id), {
@@ -50,7 +58,7 @@ export class OwnerCache {
     });
   }
 
-  delete(kind: OwnedKind, id: string): void {
+  delete({ kind, id }: Key): void {
     this.#owners[kind].delete(id);
   }
 }

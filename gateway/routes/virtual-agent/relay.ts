@@ -9,7 +9,7 @@ import type { PoolPoller } from '../../upstream/pool-poller.ts';
 import type { PoolRequest } from '../../upstream/request.ts';
 import type { SendToAgent } from './agents.ts';
 
-export interface RelayOptions {
+interface RelayOptions {
   readonly pool: NodePool;
   readonly poller: Pick<PoolPoller, 'hasLeader'>;
   readonly sendTo: SendToAgent;

@@ -4,20 +4,26 @@ import type { Random } from '../../../shared/env.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import type { Routing } from '../../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
+import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { CLIENT_ADDRESS_HEADER, derivedHeaders } from '../../http/headers.ts';
 import { headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
+import type { Upstream } from '../../upstream/attempt.ts';
+import { fanOutWidth } from '../../upstream/connection-limits.ts';
+import { registrationKeys } from '../../upstream/idempotency.ts';
 import type { Dispatch, PoolRequest } from '../../upstream/request.ts';
-import { unreachableAgents } from './agents.ts';
+import { type SendToAgent, sendingTo, unreachableAgents } from './agents.ts';
 import { claimCheckIds, guardNodeWrite } from './ambiguity.ts';
+import type { Call, Context } from './call.ts';
+import { drive } from './driver.ts';
 import { createFanOut } from './fan-out.ts';
 import { bodyValue, goField } from './json-members.ts';
-import { sendToOwner } from './owner-calls.ts';
-import { patch } from './patch.ts';
-import { register } from './registration.ts';
-import { remove } from './removal.ts';
-import { type Call, createRouter, type Router, type VirtualAgentOptions } from './router.ts';
-import { withTruthfulOutcome } from './write-effects.ts';
+import { outcomeOf, recorded, truthfully, withEffects } from './outcome.ts';
+import { OwnerCache } from './owner-cache.ts';
+import { detectSilentAgents } from './silent-agents.ts';
+
+export type VirtualAgentOptions = Upstream &
+  Pick<Context, 'live' | 'dispatch' | 'tokens' | 'reportAmbiguity' | 'logger'>;
 
 /** Directs a request to the named agent, overriding routing. */
 export const NODE_HEADER = 'x-proconsul-node';
@@ -40,8 +46,8 @@ const TOO_LARGE = textResponse(
 type Strategy = (call: Call, id: string) => Promise<UpstreamResponse>;
 
 export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
-  const strategies = strategiesOf(createRouter(options));
-  return withTruthfulOutcome((request) => {
+  const strategies = strategiesOf(contextOf(options));
+  return (request) => {
     const [routing, id] = routingOf(request.method, splitTarget(request.target).path ?? '');
     if (request.body.kind === 'stream' && routing !== 'any-agent') return Promise.resolve(TOO_LARGE);
     let warnings: Set<string> | undefined;
@@ -59,7 +65,26 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
         ? { ...response, headers: [...response.headers, ...warningHeaders(warnings)] }
         : response;
     });
-  });
+  };
+}
+
+function contextOf(options: VirtualAgentOptions): Context {
+  const send = sendingTo(options.live);
+  const withKey = registrationKeys(options.live, options);
+  const sendTo: SendToAgent = (node, request, limitMs) => recorded(request, send(node, request, limitMs));
+  return {
+    ...options,
+    dispatch: (request) => recorded(request, options.dispatch(request)),
+    sendTo,
+    sendKeyed: (node, request) =>
+      request.kind.replay === 'if-not-applied' && request.requestId === undefined
+        ? withKey((keyed) => sendTo(node, keyed))(request)
+        : sendTo(node, request),
+    withKey,
+    owners: new OwnerCache(options.clock),
+    unlessSilent: detectSilentAgents(options),
+    width: fanOutWidth(options.transport),
+  };
 }
 
 /** The gateway's own recheck, which follows the deregistration in an orderly shutdown. */
@@ -90,8 +115,8 @@ export function routingOf(method: string, path: string): readonly [routing: Rout
   return ['any-agent', ''];
 }
 
-function strategiesOf(router: Router): Readonly<Record<Routing, Strategy>> {
-  const { clock, dispatch, poller, pool, sendTo, tokens, width, withKey } = router;
+function strategiesOf(context: Context): Readonly<Record<Routing, Strategy>> {
+  const { clock, dispatch, poller, pool, sendTo, tokens, width } = context;
   const fanOut = createFanOut(
     pool,
     sendTo,
@@ -100,32 +125,41 @@ function strategiesOf(router: Router): Readonly<Record<Routing, Strategy>> {
     width,
     () => (poller.backend().kind === 'consul' ? unreachableAgents(pool) : []),
   );
-  const nextHeartbeatId = heartbeatIds(router.random);
+  const nextHeartbeatId = heartbeatIds(context.random);
+  const broadcast = (given: PoolRequest) => {
+    const request = withEffects(given);
+    const outcome = fanOut.broadcast(request).then((response) => outcomeOf(request, response));
+    return truthfully(request, outcome, true);
+  };
   return {
-    'register-service': (call) => registerService(router, call),
-    'register-check': (call) => registerCheck(router, call),
-    'patch-service': ({ request: given, warn }, id) =>
-      withKey((request) => patch(router, { kind: 'service', id, request, warn }))(given),
-    'remove-service': ({ request: given, warn }, id) =>
-      withKey((request) => remove(router, { kind: 'service', id, request, warn }))(floating(given)),
-    'remove-check': ({ request, warn }, id) =>
-      remove(router, { kind: 'check', id, request: floating(request), warn }),
-    // One key cannot cover all attempts, because it would replay the refusal of an agent that the service has left.
+    'register-service': (call) => registerService(context, call),
+    'register-check': (call) => registerCheck(context, call),
+    'patch-service': (call, id) => drive(context, { ...call, action: 'patch', kind: 'service', id }),
+    'remove-service': (call, id) =>
+      drive(context, { ...call, action: 'remove', kind: 'service', id, request: floating(call.request) }),
+    'remove-check': (call, id) =>
+      drive(context, { ...call, action: 'remove', kind: 'check', id, request: floating(call.request) }),
     'service-owner': (call, id) => {
-      const isRepeatable =
-        call.request.kind.idempotency === 'floating-key' && poller.backend().kind === 'proconsul';
-      return sendToOwner(router, { kind: 'service', id, ...call, isRepeatable });
+      const { isRead, idempotency } = call.request.kind;
+      const isRepeatable = idempotency === 'floating-key' && poller.backend().kind === 'proconsul';
+      return drive(context, {
+        ...call,
+        action: isRead ? 'read' : 'change',
+        kind: 'service',
+        id,
+        isRepeatable,
+      });
     },
-    recheck: (call, id) => sendToOwner(router, { kind: 'service', id, ...call, isRelayable: true }),
+    recheck: (call, id) => drive(context, { ...call, action: 'heartbeat', kind: 'service', id }),
     heartbeat: ({ request: given, warn }, id) => {
       const request = { ...given, requestId: nextHeartbeatId(), headers: poller.named(given.headers) };
-      return sendToOwner(router, { kind: 'check', id, request, warn, isRelayable: true });
+      return drive(context, { action: 'heartbeat', kind: 'check', id, request, warn });
     },
     'merge-lists': ({ request }) => fanOut.mergeLists(floating(request)),
     'merge-health': ({ request }) => fanOut.mergeHealth(request),
-    'every-agent': ({ request }) => fanOut.broadcast(request),
+    'every-agent': ({ request }) => broadcast(request),
     'node-maintenance': async (call) =>
-      (await guardNodeWrite(router, call, 'node maintenance')) ?? fanOut.broadcast(call.request),
+      (await guardNodeWrite(context, call, 'node maintenance')) ?? broadcast(call.request),
     'named-agent': async () => textResponse(403, LEAVE_REFUSED),
     'any-agent': ({ request }) => dispatch(request),
   };
@@ -142,41 +176,43 @@ function heartbeatIds(random: Random): () => string {
   };
 }
 
-function registerService(router: Router, call: Call): Promise<UpstreamResponse> {
-  const { request: given, warn } = call;
-  const body = bodyOf(given);
+function registerService(context: Context, call: Call): Promise<UpstreamResponse> {
+  const body = bodyOf(call.request);
   const id = fieldOf(body, 'ID', 'Name');
-  if (id === '') return router.dispatch(given);
+  if (id === '') return context.dispatch(call.request);
   const checks = checksIn(body, id);
-  const needsLevel7 = checks.some(({ check }) => goField(check, 'PassingStatusCodes') !== undefined);
   const claims = checks
     .map(({ check, serviceId }) => ({ id: fieldOf(check, 'CheckID'), serviceId }))
     .filter((claim) => claim.id !== '');
-  const send = router.withKey((request) =>
-    register(
-      router,
-      { kind: 'service', id, request, warn, needs: needsLevel7 ? 7 : undefined },
-      fieldOf(body, 'Address'),
-    ),
-  );
-  return claimCheckIds(router, call, claims, (request) =>
-    send(floating({ ...request, headers: router.poller.named(request.headers) })),
-  );
+  const definition: ServiceDefinition = {
+    Name: id,
+    Address: fieldOf(body, 'Address'),
+    Checks: checks.map(({ check }) => outlineOf(check)),
+  };
+  return claimCheckIds(context, call, claims, (given) => {
+    const request = floating({ ...given, headers: context.poller.named(given.headers) });
+    return drive(context, { ...call, action: 'register', kind: 'service', id, request, definition });
+  });
+}
+
+/** The fields of a check that the plan depends on. The agent validates them. */
+function outlineOf(check: unknown): CheckDefinition {
+  return goField(check, 'PassingStatusCodes') === undefined ? {} : { PassingStatusCodes: [] };
 }
 
 /** A service's check goes to that service's agent. A node check goes to its current owner, or is placed by its ID. */
-async function registerCheck(router: Router, call: Call): Promise<UpstreamResponse> {
+async function registerCheck(context: Context, call: Call): Promise<UpstreamResponse> {
   const body = bodyOf(call.request);
   const serviceId = fieldOf(body, 'ServiceID', 'service_id');
   const id = fieldOf(body, 'ID', 'Name');
-  if (id === '' && serviceId === '') return router.dispatch(call.request);
+  if (id === '' && serviceId === '') return context.dispatch(call.request);
   const refusal =
-    serviceId === '' ? await guardNodeWrite(router, call, 'a check without ServiceID') : undefined;
+    serviceId === '' ? await guardNodeWrite(context, call, 'a check without ServiceID') : undefined;
   if (refusal !== undefined) return refusal;
-  return claimCheckIds(router, call, id === '' ? [] : [{ id, serviceId }], (request) =>
+  return claimCheckIds(context, call, id === '' ? [] : [{ id, serviceId }], (request) =>
     serviceId === ''
-      ? register(router, { ...call, kind: 'check', id, request })
-      : sendToOwner(router, { ...call, kind: 'service', id: serviceId, request }),
+      ? drive(context, { ...call, action: 'register', kind: 'check', id, request })
+      : drive(context, { ...call, action: 'change', kind: 'service', id: serviceId, request }),
   );
 }
 

@@ -23,7 +23,7 @@ const PATHS = `${LEADER}/gateway-paths.ts`;
 const FAILOVER = 'node/server/leader/floating/failover.ts';
 const SYNC = 'node/agent/anti-entropy/messages.ts';
 const RELAY = 'gateway/routes/virtual-agent/relay.ts';
-const GATEWAY = 'gateway/routes/virtual-agent/registration.ts';
+const GATEWAY = 'gateway/routes/virtual-agent/driver.ts';
 const ASSIGN =
   'for (const id of await this.#options.state.write(floatingAssign, { moves: batch })) moved.add(id);';
 
@@ -86,8 +86,8 @@ export const BUGS: readonly ReachabilityBug[] = [
     1,
     /moved without a reason/,
     GATEWAY,
-    'isRelayed ? relayed(request, found.assigned) : request',
-    'request',
+    'relayed(given.request, plan.inPlaceOf.node)',
+    'given.request',
   ),
   bug(
     'expiry-without-grace',

@@ -6,29 +6,35 @@ import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { textResponse } from '../../http/message.ts';
 import { internalRead } from '../../upstream/request.ts';
 import { internalRequest } from './agents.ts';
-import { retryOperation } from './retry.ts';
+import { retrying } from './driver.ts';
+import { outcomeOf } from './outcome.ts';
+
+const retryOperation = (env, request, attempt) =>
+  retrying({ ...env, settings: { retryDeadlineMs: 1000 } }, { request }, async () =>
+    outcomeOf(request, await attempt()),
+  );
 
 test('a write is repeated if its service moved before the commit', async () => {
   const env = simulatedEnv(1);
-  const request = internalRequest(internalRead('/', []), 'PUT', '/v1/agent/check/register', {});
+  const request = internalRequest({ request: internalRead('/', []) }, 'PUT', '/v1/agent/check/register', {});
   const responses = [
     textResponse(500, `rpc error making call: ${NOT_PLACED}: "web" on n1`),
     textResponse(200, ''),
   ];
-  const outcome = retryOperation({ ...env, retryDeadlineMs: 1000 }, request, async () => responses.shift());
+  const outcome = retryOperation(env, request, async () => responses.shift());
   await env.clock.advanceAsync(1000);
-  expect((await outcome).status).toBe(200);
+  expect((await outcome).response.status).toBe(200);
 });
 
 test("a blocking query's wait does not use up its retries", async () => {
   const env = simulatedEnv(1);
   const request = internalRead('/v1/agent/service/web?hash=1&wait=70s', []);
   let attempts = 0;
-  const outcome = retryOperation({ ...env, retryDeadlineMs: 1000 }, request, async () => {
+  const outcome = retryOperation(env, request, async () => {
     if (++attempts > 2) return textResponse(200, '');
     await sleep(env.clock, 20_000);
     throw new ConsulError('timeout', 503, 'moving', { applied: 'no' });
   });
   await env.clock.advanceAsync(45_000);
-  expect((await outcome).status).toBe(200);
+  expect((await outcome).response.status).toBe(200);
 });

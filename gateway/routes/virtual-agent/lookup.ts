@@ -1,0 +1,370 @@
+/** Finds out where a service or check ID is. It reports facts, and `plans.ts` decides what follows from them. */
+
+import { inParallel } from '../../../shared/async/in-parallel.ts';
+import { sleep } from '../../../shared/env.ts';
+import { ConsulError } from '../../../shared/errors.ts';
+import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
+import type { HeldInstance } from '../../../shared/model/floating.ts';
+import { isRecord, jsonOf, type UpstreamResponse } from '../../http/message.ts';
+import { canOwn, type PoolNode } from '../../upstream/node-pool.ts';
+import { settlesWithin } from '../../upstream/outage.ts';
+import { recentRefusal } from '../../upstream/refused-connection.ts';
+import {
+  type Answer,
+  allAgents,
+  askAgent,
+  internalRequest,
+  isFiltered,
+  liveAgents,
+  nameOf,
+  unreachableAgents,
+} from './agents.ts';
+import { assignedNodeOf, type Context, type IdCall, placedIdOf } from './call.ts';
+
+export type Location = Found | Forbidden | OtherInstance | Absent | Unknown;
+
+/** Agents of the pool have the ID, or the cluster has it as a floating service. */
+export interface Found {
+  readonly kind: 'found';
+  /** Those that the request is meant for: a floating service's agent, then the others by rendezvous hash. */
+  readonly holders: readonly Holder[];
+  /** Those that the caller has ruled out with `X-Proconsul-Assigned-Node`. */
+  readonly namesakes: readonly Holder[];
+  /** Undefined unless the servers report it as floating. */
+  readonly placement: Placement | undefined;
+  /** Only the `catalog` knows placements. After a `first-agent` had the ID, the others were not asked. */
+  readonly source: 'catalog' | 'agents' | 'first-agent';
+  /** Agents that did not tell whether they have it too. */
+  readonly unasked: readonly PoolNode[];
+}
+
+export interface Holder {
+  readonly node: PoolNode;
+  /** Gossip still reports an `unreachable` agent alive. */
+  readonly state: 'usable' | 'unreachable' | 'dead';
+  /** Undefined unless the servers have described it. */
+  readonly instance?: Instance | undefined;
+  /** The caller may not read the instance. */
+  readonly isHidden: boolean;
+}
+
+export interface Instance extends HeldInstance {
+  readonly Service: string;
+}
+
+export interface Placement {
+  /** Undefined if the assigned agent is outside the pool. */
+  readonly holder: Holder | undefined;
+  /** The catalog ignores case and agents do not, so that agent will never know this ID. */
+  readonly isOtherCase: boolean;
+}
+
+/** The servers reject the token, or only services that it may not read have the ID. */
+export interface Forbidden {
+  readonly kind: 'forbidden';
+  /** The servers' own response. */
+  readonly response?: UpstreamResponse;
+  /** The part that the token may see. */
+  readonly visible?: Found | undefined;
+}
+
+/** The instance that `X-Proconsul-Assigned-Node` selects was not found, but another with its ID was. */
+export interface OtherInstance {
+  readonly kind: 'other-instance';
+  /** Why it may exist nevertheless. */
+  readonly doubt: Unknown | undefined;
+}
+
+/** No agent of the pool has the ID. */
+export interface Absent {
+  readonly kind: 'absent';
+  /** Who said so. Consul's `configured-agents` may be only a part of its cluster. */
+  readonly evidence: 'catalog' | 'live-agents' | 'configured-agents';
+  /** A live agent outside the pool that has it. */
+  readonly outsider?: string | undefined;
+}
+
+/** No holder was found, but there may be one. */
+export type Unknown = { readonly kind: 'unknown'; readonly unasked: readonly PoolNode[] } & (
+  | /** Servers or agents failed, or were at the limit that `limitError` names. */
+  { readonly reason: 'unavailable'; readonly limitError: string | undefined }
+  /** One of `unasked` has just failed, or all were known to be down. Another agent may have denied the token. */
+  | { readonly reason: 'agent-failed' | 'agent-down'; readonly isDenied: boolean }
+  /** Without servers, a client agent hides its checks from a token that it has not cached. */
+  | { readonly reason: 'token-unresolved' }
+  /** These agents gave the `Answer` of this name. */
+  | { readonly reason: 'denied' | 'filtered' | 'rejected'; readonly agents: readonly PoolNode[] }
+);
+
+export interface LookupOptions {
+  /** The agent to ask first, if agents have to be asked. */
+  readonly known?: PoolNode | undefined;
+  /** The monotonic time until which to retry, if no server responds and no agent has the ID. Default: no retry. */
+  readonly deadlineMs?: number;
+}
+
+/** One source's result. `ifNone` is what it proves if nothing was found. */
+interface Findings extends Omit<Found, 'kind' | 'namesakes'> {
+  readonly ifNone: Absent | Unknown;
+  readonly forbidden?: Forbidden | undefined;
+}
+
+type Answers = ReadonlyMap<PoolNode, Answer>;
+
+/** How long to wait for a leader before falling back to a stale read. */
+const RETRY_FOR_MS = 2000;
+/** An outage that is detected meanwhile ends the wait sooner. */
+const MAX_LOOKUP_MS = 30_000;
+/** While no server responds, each retry queries every agent. */
+const ASK_AGENTS_MS = 5000;
+const RECHECK_MS = 100;
+const NOTHING = { holders: [], placement: undefined, source: 'catalog', unasked: [] } as const;
+
+export async function locate(context: Context, call: IdCall, options: LookupOptions = {}): Promise<Location> {
+  const { ifNone, forbidden, ...findings } = await consult(context, call, options);
+  const isFound = findings.holders.length > 0 || findings.placement !== undefined;
+  const found = isFound ? selected(call, { ...findings, kind: 'found', namesakes: [] }, ifNone) : undefined;
+  if (forbidden === undefined) return found ?? ifNone;
+  return { ...forbidden, visible: found?.kind === 'found' ? found : undefined };
+}
+
+/** Applies `X-Proconsul-Assigned-Node`: the floating service's current agent, or the named one if no placement is known. */
+function selected({ request }: IdCall, found: Found, ifNone: Absent | Unknown): Location {
+  const name = assignedNodeOf(request);
+  if (name === undefined) return found;
+  const { placement } = found;
+  const holders = found.holders.filter((holder) =>
+    placement
+      ? holder === placement.holder
+      : encodeURIComponent(holder.node.name.toWellFormed()).toLowerCase() === name,
+  );
+  if (placement || holders.length > 0)
+    return { ...found, holders, namesakes: found.holders.filter((each) => !holders.includes(each)) };
+  if (!found.holders.some(({ state }) => state === 'usable')) return ifNone;
+  return { kind: 'other-instance', doubt: ifNone.kind === 'unknown' ? ifNone : undefined };
+}
+
+function consult(context: Context, call: IdCall, options: LookupOptions): Promise<Findings> {
+  const { kind } = context.poller.backend();
+  if (kind === 'consul') return askConsul(context, call, options.known);
+  // The servers report holders by name.
+  const lacksNames = kind === 'proconsul' && context.pool.nodes().every(({ name }) => name === '');
+  if (kind === 'hidden-pool' || lacksNames) return askHiddenPool(context, call, options.known);
+  return askCluster(context, call, options);
+}
+
+/** Takes one read of the servers, for any pool size. Asks the agents while the servers cannot tell. */
+async function askCluster(context: Context, call: IdCall, options: LookupOptions): Promise<Findings> {
+  const { clock, poller, settings } = context;
+  const { known, deadlineMs = Number.NEGATIVE_INFINITY } = options;
+  const pending = poller.isOutage() ? undefined : askServers(context, call);
+  const isSettled = pending !== undefined && (await settlesWithin(pending, MAX_LOOKUP_MS, poller));
+  const catalog = isSettled ? await pending : undefined;
+  if (catalog !== undefined) return withOrphans(context, call, catalog, known);
+
+  const findings = await askWithoutServers(context, call, known);
+  // An outage that has outlasted a whole deadline is no stall.
+  const mayWait = () =>
+    clock.monotonicMs() < deadlineMs &&
+    !call.request.cancel.isCancelled &&
+    !poller.isOutage(settings.retryDeadlineMs);
+  if (isSettled || findings.holders.length > 0 || !mayWait()) return findings;
+  const nextMs = clock.monotonicMs() + ASK_AGENTS_MS;
+  do await sleep(clock, RECHECK_MS);
+  while (poller.isOutage() && clock.monotonicMs() < nextMs && mayWait());
+  return consult(context, call, options);
+}
+
+/** Uses a stale read where that suffices, and the leader otherwise. Undefined if neither settles it. */
+async function askServers(context: Context, call: IdCall): Promise<Findings | undefined> {
+  const path = `/v1/internal/proconsul/holders/${call.kind}/${encodeURIComponent(call.id)}`;
+  const isCurrent = needsLeader(call);
+  for (const target of isCurrent ? [path, `${path}?stale`] : [`${path}?stale`, path]) {
+    try {
+      const response = await context.live({
+        ...internalRequest(call, 'GET', target),
+        retryForMs: RETRY_FOR_MS,
+        // A heartbeat that waited for a silent server would miss its TTL.
+        isUrgent: !isCurrent,
+      });
+      if (response.status === 400 || response.status === 403) return rejection(response);
+      const findings = catalogFindings(context, call, response);
+      const isLocated = findings !== undefined && !findings.forbidden && canBeServed(findings);
+      if (findings !== undefined && (isCurrent || isLocated || target === path)) return findings;
+    } catch (error) {
+      if (!(error instanceof ConsulError)) throw error;
+    }
+  }
+  return undefined;
+}
+
+/** For the others, a stale result is good enough if it names an agent, which then confirms it. */
+function needsLeader({ action, request }: IdCall): boolean {
+  return ['register', 'patch', 'remove'].includes(action) || assignedNodeOf(request) !== undefined;
+}
+
+function canBeServed({ holders, placement }: Findings): boolean {
+  return placement !== undefined || holders.some(({ state }) => state === 'usable');
+}
+
+function rejection(response: UpstreamResponse): Findings {
+  const ifNone: Unknown = { kind: 'unknown', reason: 'rejected', agents: [], unasked: [] };
+  return {
+    ...NOTHING,
+    ifNone,
+    forbidden: response.status === 403 ? { kind: 'forbidden', response } : undefined,
+  };
+}
+
+/** Omits external nodes, which no agent call can reach. Undefined if the response lists no holders. */
+function catalogFindings(context: Context, call: IdCall, response: UpstreamResponse): Findings | undefined {
+  const { clock, pool } = context;
+  const body = response.status === 200 ? jsonOf(response) : undefined;
+  if (!isRecord(body) || !Array.isArray(body.Nodes)) return undefined;
+  const names = body.Nodes.map(String);
+  const services: unknown[] = Array.isArray(body.Services) ? body.Services : [];
+  const entries: unknown[] = Array.isArray(body.Instances) ? body.Instances : [];
+  const carrier = typeof body.Carrier === 'string' ? body.Carrier : undefined;
+  const listed = names.flatMap((name, i): Holder | [] => {
+    const [node, entry] = [pool.byName(name), entries[i]];
+    if (node === undefined) return [];
+    const state = canOwn(node, clock.monotonicMs()) ? 'usable' : node.isAlive ? 'unreachable' : 'dead';
+    const instance = isRecord(entry) ? instanceOf({ ...entry, Service: services[i] }) : undefined;
+    return { node, state, instance, isHidden: entry === null };
+  });
+  const assignedNode = carrier === undefined ? undefined : pool.byName(carrier);
+  const assigned = listed.find(({ node }) => node === assignedNode);
+  const others = listed.filter((holder) => holder !== assigned);
+  // An empty service name stands for a hidden service, or for a node's check, which never floats.
+  const mayBeNodeCheck =
+    call.kind === 'check' && !call.id.startsWith('service:') && names.some((name) => name !== carrier);
+  const isHidden = isFiltered(response) && !mayBeNodeCheck && !services.some(Boolean);
+  const outsider = names.find((name) => pool.excluded?.has(name.toLowerCase()));
+  return {
+    ...NOTHING,
+    holders: [...(assigned ? [assigned] : []), ...ranked(call, others)],
+    placement:
+      carrier === undefined ? undefined : { holder: assigned, isOtherCase: body.IsOtherCase === true },
+    ifNone: { kind: 'absent', evidence: 'catalog', outsider },
+    forbidden: isHidden ? { kind: 'forbidden' } : undefined,
+  };
+}
+
+export function instanceOf({
+  ID = '',
+  Service = '',
+  Address = '',
+  Port = 0,
+}: Readonly<Record<string, unknown>>): Instance {
+  return { ID: String(ID), Service: String(Service), Address: String(Address), Port: Number(Port) };
+}
+
+/** The servers do not know the services that agents keep from a lost cluster. */
+async function withOrphans(
+  context: Context,
+  call: IdCall,
+  catalog: Findings,
+  known: PoolNode | undefined,
+): Promise<Findings> {
+  const keepers = context.awaited.holders().flatMap((name) => context.pool.byName(name) ?? []);
+  const isSettled = catalog.ifNone.kind !== 'absent' || catalog.forbidden || canBeServed(catalog);
+  if (keepers.length === 0 || isSettled) return catalog;
+  const answers = await askAgents(context, call, keepers, known);
+  const holders = holdersAmong(call, answers);
+  if (holders.length === 0 && hasFailure(answers)) return { ...NOTHING, ifNone: unavailable(context) };
+  const listed = catalog.holders.filter(({ node }) => typeof answers.get(node) !== 'object');
+  return { ...catalog, holders: [...holders, ...listed] };
+}
+
+async function askWithoutServers(
+  context: Context,
+  call: IdCall,
+  known: PoolNode | undefined,
+): Promise<Findings> {
+  // A client agent may have been ejected only because it was waiting for the servers.
+  const nodes = context.pool
+    .nodes()
+    .filter((node) => node.isAlive && (node.role === 'client' || node.circuit.state === 'closed'));
+  const clients = nodes.filter(({ role }) => role === 'client');
+  const placedId = ['register', 'remove'].includes(call.action) ? call.id : placedIdOf(call);
+  const answers = await askAgents(context, call, nodes, known ?? byRendezvous(placedId, clients, nameOf)[0]);
+  return { ...NOTHING, source: 'agents', holders: holdersAmong(call, answers), ifNone: unavailable(context) };
+}
+
+async function askHiddenPool(context: Context, call: IdCall, known: PoolNode | undefined): Promise<Findings> {
+  const answers = await askAgents(
+    context,
+    call,
+    liveAgents(context.pool, context.clock.monotonicMs()),
+    known,
+  );
+  const ifNone = hasFailure(answers)
+    ? unavailable(context)
+    : ({ kind: 'absent', evidence: 'live-agents' } as const);
+  return { ...NOTHING, source: 'agents', holders: holdersAmong(call, answers), ifNone };
+}
+
+/** Consul cannot be asked for holders, and its catalog may lag behind the agents. Waits for no agent that is known to be down. */
+async function askConsul(context: Context, call: IdCall, known: PoolNode | undefined): Promise<Findings> {
+  const { clock, poller, pool, tokens } = context;
+  // An agent that was ejected as slow still responds.
+  const alive = allAgents(pool).filter(({ isAlive }) => isAlive);
+  const nodes = alive.length > 0 ? alive : allAgents(pool);
+  const usable = liveAgents(pool, clock.monotonicMs());
+  const answers = await askAgents(context, call, nodes, known);
+  const giving = (...wanted: Answer[]) =>
+    [...answers].flatMap(([node, answer]) => (wanted.includes(answer) ? node : []));
+  const unasked = [
+    ...giving('failed', 'limit'),
+    ...unreachableAgents(pool).filter((node) => !answers.has(node)),
+  ];
+  const verdict = (): Absent | Unknown => {
+    const unknown = { kind: 'unknown', unasked } as const;
+    if (giving('limit').length > 0) return { ...unavailable(context), unasked };
+    const reason = giving('failed').some((node) => usable.includes(node)) ? 'agent-failed' : 'agent-down';
+    if (unasked.length > 0) return { ...unknown, reason, isDenied: giving('denied').length > 0 };
+    if (call.kind === 'check' && poller.isOutage() && tokens.aclsEnabled() !== false)
+      return { ...unknown, reason: 'token-unresolved' };
+    for (const reason of ['denied', 'filtered', 'rejected'] as const)
+      if (giving(reason).length > 0) return { ...unknown, reason, agents: giving(reason) };
+    return { kind: 'absent', evidence: 'configured-agents' };
+  };
+  const source = answers.size < nodes.length ? 'first-agent' : 'agents';
+  return { ...NOTHING, source, holders: holdersAmong(call, answers), unasked, ifNone: verdict() };
+}
+
+/** Asks every agent, unless `first` has the ID and other holders are of no interest. */
+async function askAgents(
+  { sendTo, settings, width }: Context,
+  call: IdCall,
+  nodes: readonly PoolNode[],
+  first: PoolNode | undefined,
+): Promise<Answers> {
+  const ask = async (node: PoolNode) => [node, await askAgent(sendTo, node, call)] as const;
+  const isGuarded = settings.ambiguousWrites === 'refuse' && !['heartbeat', 'read'].includes(call.action);
+  const needsAll = isGuarded || assignedNodeOf(call.request) !== undefined;
+  const asked = first && (await ask(first));
+  if (typeof asked?.[1] === 'object' && !needsAll) return new Map([asked]);
+  return new Map(await inParallel(nodes, width, async (node) => (node === asked?.[0] ? asked : ask(node))));
+}
+
+function holdersAmong(call: IdCall, answers: Answers): Holder[] {
+  const nodes = [...answers].flatMap(([node, answer]) => (typeof answer === 'object' ? node : []));
+  return ranked(
+    call,
+    nodes.map((node) => ({ node, state: 'usable', isHidden: false })),
+  );
+}
+
+function ranked({ id }: IdCall, holders: readonly Holder[]): Holder[] {
+  return byRendezvous(id, holders, ({ node }) => nameOf(node));
+}
+
+function hasFailure(answers: Answers): boolean {
+  return [...answers.values()].some((answer) => answer === 'failed' || answer === 'limit');
+}
+
+function unavailable({ clock, pool }: Context): Unknown {
+  const limitError = recentRefusal(pool, clock.monotonicMs());
+  return { kind: 'unknown', reason: 'unavailable', limitError, unasked: [] };
+}

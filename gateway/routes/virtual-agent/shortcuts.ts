@@ -1,0 +1,96 @@
+/** Serves the frequent requests without a lookup: by the cached owner, or by claiming an ID that is probably new. */
+
+import { CLAIM_HEADER, CLAIM_REFUSED } from '../../../shared/model/floating.ts';
+import { derivedHeaders } from '../../http/headers.ts';
+import type { UpstreamResponse } from '../../http/message.ts';
+import { lacksPoolEndpoint } from '../../upstream/backend.ts';
+import { canOwn, hostsFloating, type PoolNode } from '../../upstream/node-pool.ts';
+import { isUnknownId, ownersIn, unreachableAgents } from './agents.ts';
+import { alsoUnasked, namesFor } from './before-consul.ts';
+import { assignedNodeOf, type Context, type IdCall, placedIdOf } from './call.ts';
+import type { CachedOwner } from './owner-cache.ts';
+import { chooseOwner, levelNeededBy } from './plans.ts';
+import { deliverHeartbeat } from './relay.ts';
+
+export interface Guess {
+  /** Undefined if nothing was changed, and the ID has to be looked up. */
+  readonly response?: UpstreamResponse | undefined;
+  /** The cached owner, if it is usable. */
+  readonly known?: PoolNode | undefined;
+  /** The heartbeat has been sent to this agent, and need not be relayed again. */
+  readonly heartbeat?:
+    | { readonly node: PoolNode; readonly response: UpstreamResponse | undefined }
+    | undefined;
+}
+
+const withClaim = derivedHeaders((headers) => [...headers, CLAIM_HEADER, '1']);
+
+export function tryShortcut(context: Context, call: IdCall, isFirst: boolean): Guess | Promise<Guess> {
+  if (call.action === 'remove' || call.action === 'patch') return {};
+  if (call.action !== 'register') return sendToCached(context, call);
+  const cached = context.owners.get(call);
+  if (cached !== undefined) return { known: ifUsable(context, cached.node) };
+  return isFirst ? claim(context, call) : {};
+}
+
+/** The servers refuse a claim for an ID that exists. The idempotency key makes it safe to give up on a silent agent. */
+async function claim(context: Context, call: IdCall): Promise<Guess> {
+  const { clock, owners, poller, pool } = context;
+  const { request } = call;
+  if (request.requestId === undefined || levelNeededBy(call) > 0 || poller.isDegraded()) return {};
+  const node = ifUsable(context, chooseOwner(call, { owners: ownersIn(pool, clock.monotonicMs()) }));
+  if (node === undefined || !hostsFloating(node)) return {};
+  const response = await context.unlessSilent(
+    node,
+    context.sendKeyed(node, { ...request, headers: withClaim(request.headers) }),
+  );
+  if (response.status === 200) owners.set(call, { node, isFloating: true, isShared: false });
+  // The owner may allow what this agent denies.
+  return response.status === CLAIM_REFUSED.status || response.status === 403 ? {} : { response };
+}
+
+async function sendToCached(context: Context, call: IdCall): Promise<Guess> {
+  const { owners, poller, pool } = context;
+  const { action, request } = call;
+  const cached = owners.get(call) ?? serviceOwnerOf(context, call);
+  const known = ifUsable(context, cached?.node);
+  if (cached === undefined || isOutdated(context, cached) || mayBeAmbiguous(context, call, cached))
+    return { known };
+  const { node } = cached;
+  const isRelayable = action === 'heartbeat' && cached.isFloating && hostsFloating(node);
+  const response = await (isRelayable
+    ? deliverHeartbeat(context, node, request)
+    : known && context.sendKeyed(known, request));
+  if (response?.status === 200) {
+    const unasked = action === 'change' && poller.backend().kind === 'consul' ? unreachableAgents(pool) : [];
+    if (unasked.length > 0) call.warn(alsoUnasked(await namesFor(context, request, unasked)));
+    return { response };
+  }
+  if (response !== undefined && (await isUnknownId(response))) owners.delete(call);
+  else if (response !== undefined && response.status !== 403) return { response };
+  return { known, heartbeat: isRelayable ? { node, response } : undefined };
+}
+
+function serviceOwnerOf({ owners }: Context, call: IdCall): CachedOwner | undefined {
+  const id = placedIdOf(call);
+  return id === call.id ? undefined : owners.get({ ...call, kind: 'service', id });
+}
+
+/** Only a leader moves a service, and Consul never does. */
+function isOutdated({ clock, poller }: Context, { expiresMs }: CachedOwner): boolean {
+  return clock.monotonicMs() >= expiresMs && !poller.isDegraded() && !lacksPoolEndpoint(poller.backend());
+}
+
+/** Another agent may have got the ID since it was cached. Heartbeats are too frequent to look that up each time. */
+function mayBeAmbiguous(
+  { poller }: Context,
+  { action, request }: IdCall,
+  { isShared }: CachedOwner,
+): boolean {
+  if (action === 'heartbeat') return isShared;
+  return assignedNodeOf(request) !== undefined || (action === 'change' && (isShared || !poller.isDegraded()));
+}
+
+function ifUsable({ clock }: Context, node: PoolNode | undefined): PoolNode | undefined {
+  return node && canOwn(node, clock.monotonicMs()) ? node : undefined;
+}
