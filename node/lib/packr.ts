@@ -1,14 +1,20 @@
 /**
- * msgpackr, without its two changes to users' text. It renames the map key `__proto__`. Without its optional native addon it
- * also drops a leading U+FEFF from long strings, so a server would write another key than the one that was authorized.
+ * msgpackr, limited to the types that we write, and without its two changes to users' text. It renames the map key `__proto__`.
+ * Without its optional native addon it also drops a leading U+FEFF from long strings, so a server would write another key than
+ * the one that was authorized.
  */
 
 import { isNativeAccelerationEnabled, type Options, Packr } from 'msgpackr';
+import { objectOf } from '../../shared/collections/sparse-object.ts';
+import { surveyMsgpack } from './msgpack-survey.ts';
 
 export interface Codec {
   /** @returns a view of a larger buffer */
   pack(value: unknown): Buffer;
-  /** @param keepsProtoKey false decodes `__proto__` as `__proto_`, as servers below protocol level 5 do */
+  /**
+   * @param keepsProtoKey false decodes `__proto__` as `__proto_`, as servers below protocol level 5 do
+   * @throws Error if the bytes are malformed, or have an extension type that `pack` does not write
+   */
   unpack(bytes: Uint8Array, keepsProtoKey?: boolean): unknown;
 }
 
@@ -19,17 +25,23 @@ export const AUTO_INT64: object = { int64AsType: 'auto' };
 const PROTO_KEY = Buffer.from('\xa9__proto__', 'latin1');
 const BYTE_ORDER_MARK = Buffer.from('\uFEFF');
 const preservingDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
+/** Each can take 12 kB in an ordinary object. */
+const MAX_DENSE_KEYS = 16;
 
 export function createPackr(given: Options = {}): Codec {
-  const options = { useRecords: false, ...given };
+  const options = { ...given, useRecords: false, structuredClone: false, moreTypes: false };
   const packr = new Packr(options);
   const withMaps = new Packr({ ...options, mapsAsObjects: false });
   return {
     pack: (value) => packr.pack(value),
-    unpack: (bytes, keepsProtoKey = true) =>
-      keepsProtoKey && includes(bytes, PROTO_KEY)
-        ? withObjects(unpack(withMaps, bytes))
-        : unpack(packr, bytes),
+    unpack(bytes, keepsProtoKey = true) {
+      const { foreignExtension, indexKeys } = surveyMsgpack(bytes);
+      if (foreignExtension !== undefined)
+        throw new Error(`unsupported MessagePack extension ${foreignExtension}`);
+      return indexKeys > MAX_DENSE_KEYS || (keepsProtoKey && includes(bytes, PROTO_KEY))
+        ? withObjects(unpack(withMaps, bytes), keepsProtoKey)
+        : unpack(packr, bytes);
+    },
   };
 }
 
@@ -43,11 +55,19 @@ function includes(bytes: Uint8Array, part: Buffer): boolean {
   return buffer.includes(part);
 }
 
-/** `Object.fromEntries` defines `__proto__` as an ordinary property. */
-function withObjects(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(withObjects);
+function withObjects(value: unknown, keepsProtoKey: boolean): unknown {
+  if (Array.isArray(value)) return value.map((item) => withObjects(item, keepsProtoKey));
   if (!(value instanceof Map)) return value;
-  return Object.fromEntries([...value].map(([key, item]) => [key, withObjects(item)]));
+  const entries = [...value].map(([key, item]): [string, unknown] => {
+    // As in msgpackr's own objects. Converting nested lists to text would take quadratic time.
+    if (typeof key === 'object' && key !== null)
+      throw new Error('a MessagePack map has a key that is no scalar');
+    return [
+      key === '__proto__' && !keepsProtoKey ? '__proto_' : String(key),
+      withObjects(item, keepsProtoKey),
+    ];
+  });
+  return objectOf(entries);
 }
 
 /**

@@ -5,6 +5,7 @@
 
 import { badRequest, ConsulError, ERROR_CODES } from '../../shared/errors.ts';
 import type { Stream } from '../../shared/wire/stream.ts';
+import { surveyMsgpack } from '../lib/msgpack-survey.ts';
 import { createPackr } from '../lib/packr.ts';
 import type { CallOptions, Consistency, JsonReply, ReadMeta, ReadOptions, ReadReply } from './backend.ts';
 import { chunksOf, type JsonBody } from './chunked-body.ts';
@@ -81,7 +82,7 @@ export const MAX_REQUEST_BYTES = 4 * 1024 * 1024;
 /** Bounds decoding, which blocks the event loop. A request with 2,000 checks has about 60,000 values. */
 const MAX_VALUES = 100_000;
 
-const packr = createPackr({ moreTypes: false });
+const packr = createPackr();
 
 const KINDS: readonly CallKind[] = ['read', 'json', 'write'];
 const CONSISTENCIES: readonly Consistency[] = ['default', 'stale', 'consistent'];
@@ -114,7 +115,7 @@ export function packRequest(request: RpcRequest): Buffer {
 
 /** @throws ConsulError 400 if the request is malformed */
 export function unpackRequest(bytes: Uint8Array): RpcRequest {
-  if (bytes.length > MAX_VALUES && hasMoreValues(MAX_VALUES, bytes))
+  if (bytes.length > MAX_VALUES && surveyMsgpack(bytes, MAX_VALUES).values > MAX_VALUES)
     throw badRequest(`more than ${MAX_VALUES} values`);
   const fields = unpack(bytes);
   if (!Array.isArray(fields)) throw malformed();
@@ -142,34 +143,6 @@ export function unpackRequest(bytes: Uint8Array): RpcRequest {
     writer: fields[12] === undefined ? undefined : { id: amount(fields[12]), epoch: amount(fields[13]) },
     clientAddress: typeof fields[14] === 'string' ? fields[14] : undefined,
   };
-}
-
-/**
- * The bytes following each msgpack type code from 0xc0 on. A negative value −n means an n-byte length and
- * that much content.
- */
-const FOLLOWING = [
-  0, 0, 0, 0, -1, -2, -4, -1, -2, -4, 4, 8, 1, 2, 4, 8, 1, 2, 4, 8, 2, 3, 5, 9, 17, -1, -2, -4, 2, 4, 2, 4,
-] as const;
-/** Extensions have a type byte between length and content. */
-const [FIRST_EXTENSION, LAST_EXTENSION] = [0xc7, 0xc9];
-
-/** Counts values, including map keys. A container's items follow its header, so a flat scan suffices. */
-function hasMoreValues(limit: number, bytes: Uint8Array): boolean {
-  let count = 0;
-  for (let at = 0; at < bytes.length; ) {
-    if (++count > limit) return true;
-    const code = bytes[at++] as number;
-    if (code >= 0xa0 && code < 0xc0) at += code & 0x1f;
-    const following = code >= 0xc0 && code < 0xe0 ? (FOLLOWING[code - 0xc0] as number) : 0;
-    if (following >= 0) at += following;
-    else {
-      let length = 0;
-      for (let i = 0; i < -following; i++) length = length * 256 + (bytes[at++] ?? 0);
-      at += length + (code >= FIRST_EXTENSION && code <= LAST_EXTENSION ? 1 : 0);
-    }
-  }
-  return false;
 }
 
 export function sendReply(stream: Stream, reply: RpcReply): void {

@@ -3,6 +3,7 @@
  * maps, strings with escapes, heredocs, numbers, booleans, and `#`, `//` and block comments.
  */
 
+import { INDEX_KEY, objectOf, sparseObject } from '../collections/sparse-object.ts';
 import type { Tree, TreeValue } from './tree.ts';
 
 /** An HCL syntax error. */
@@ -143,6 +144,7 @@ class Reader {
   #item(items: Tree, depth: number): void {
     const start = this.#at;
     const key = this.#key();
+    if (INDEX_KEY.test(key)) sparseObject(items);
     const before = Object.hasOwn(items, key) ? items[key] : undefined;
     const next = this.#peek();
     const isAssignment = next === '=' || (this.#isJson && next === ':');
@@ -163,7 +165,7 @@ class Reader {
     this.#at++;
     let block: Tree = this.body('}', depth + 1);
     for (const [label, offset] of labels.reverse()) {
-      block = { [label]: block };
+      block = objectOf([[label, block]]);
       this.#note(block, label, offset);
     }
     if (before === undefined) {

@@ -1,14 +1,14 @@
 /** The gossip encoding of a user event: a msgpack map with the same short keys as Consul's. */
 
-import { Packr } from 'msgpackr';
 import type { UserEvent } from '../../../shared/model/user-event.ts';
 import { MsgpackReader, tryDecode } from '../../gossip/codec/msgpack-reader.ts';
 import { bytes, record, text, uint } from '../../gossip/codec/record.ts';
+import { createPackr } from '../../lib/packr.ts';
 
 export const EVENT_VERSION = 1;
 
 /** Uses the current msgpack spec (str8 and bin types), as Consul does for this payload. */
-const packr = new Packr({ useRecords: false, variableMapSize: true });
+const packr = createPackr({ variableMapSize: true });
 
 /** Empty fields are left out. */
 export function encodeUserEvent(event: Omit<UserEvent, 'lTime'>): Uint8Array {

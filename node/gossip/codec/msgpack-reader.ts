@@ -2,6 +2,8 @@
  * Decodes legacy msgpack from untrusted input. Every length is checked against the input before allocating.
  */
 
+import { objectOf } from '../../../shared/collections/sparse-object.ts';
+
 /** Malformed input. Internal to the codec: the `decode…` functions return undefined instead. */
 export class DecodeError extends Error {
   override readonly name: string = 'DecodeError';
@@ -166,9 +168,7 @@ export class MsgpackReader {
     if ((code & 0xf0) === 0x90 || code === 0xdc || code === 0xdd)
       return Array.from({ length: this.array() }, () => this.any(depth + 1));
     if ((code & 0xf0) === 0x80 || code === 0xde || code === 0xdf)
-      return Object.fromEntries(
-        Array.from({ length: this.map() }, () => [this.string(), this.any(depth + 1)]),
-      );
+      return objectOf(Array.from({ length: this.map() }, () => [this.string(), this.any(depth + 1)]));
     if (code > 0x7f && code < 0xe0 && (code < 0xcc || code > 0xd3)) return this.bytes();
     const value = this.#integer();
     return Number.isSafeInteger(Number(value)) ? Number(value) : value;
