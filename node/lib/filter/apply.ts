@@ -8,7 +8,8 @@ import type { Sliceable } from '../lazy-list.ts';
 import { parseBool } from '../parse-bool.ts';
 import { mapInChunks, runToCompletion, type Steps } from '../steps.ts';
 import { type Expression, FilterSyntaxError, type Match, type Operator, parseFilter } from './parser.ts';
-import { compilePattern, PatternError } from './pattern.ts';
+import { compilePattern, MAX_PATTERN_COST, PatternError } from './pattern.ts';
+import { patternCost } from './pattern-cost.ts';
 
 type Predicate = (value: unknown) => boolean;
 
@@ -61,7 +62,9 @@ export function applyFilter<T>(schema: Schema<T>, expression: string, items: T[]
 export function compileFilter(schema: Schema, expression: string, selectorPrefix = PREFIX): Predicate {
   if (expression === '') return () => true;
   try {
-    return compiled(parseFilter(expression), schema);
+    const parsed = parseFilter(expression);
+    refuseCostlyPatterns(parsed, MAX_PATTERN_COST + expression.length);
+    return compiled(parsed, schema);
   } catch (thrown) {
     if (!(thrown instanceof FilterSyntaxError || thrown instanceof InvalidExpression)) throw thrown;
     throw refused((thrown.message.startsWith('Selector ') ? selectorPrefix : PREFIX) + thrown.message);
@@ -71,6 +74,21 @@ export function compileFilter(schema: Schema, expression: string, selectorPrefix
 /** The expression is well-formed but invalid for the schema. */
 class InvalidExpression extends Error {
   override readonly name = 'UnfitExpression';
+}
+
+/** Limits the patterns together. One that is too large by itself gets its own error when it is compiled. */
+function refuseCostlyPatterns(expression: Expression, maxCost: number): void {
+  let total = 0;
+  const pending = [expression];
+  for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
+    if (next.kind === 'not') pending.push(next.of);
+    else if (next.kind !== 'match') pending.push(next.left, next.right);
+    else if (next.operator === 'Matches' || next.operator === 'Not Matches') {
+      const cost = patternCost(next.value);
+      if (cost <= MAX_PATTERN_COST) total += cost;
+    }
+  }
+  if (total > maxCost) throw new InvalidExpression('the regular expressions are too large together');
 }
 
 function compiled(expression: Expression, schema: Schema): Predicate {

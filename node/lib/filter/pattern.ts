@@ -4,6 +4,7 @@
  */
 
 import { RE2JS, RE2JSSyntaxException } from 're2js';
+import { patternCost } from './pattern-cost.ts';
 
 /** `message` is Go's: ``error parsing regexp: missing closing ]: `[` ``. */
 export class PatternError extends Error {
@@ -17,6 +18,8 @@ export class PatternError extends Error {
 const MAX_SOURCE_LENGTH = 16_384;
 const MAX_INSTRUCTIONS = 5000;
 const MAX_GROUPS = 32;
+/** About 0.1 s. It is far above `MAX_INSTRUCTIONS`, so that an inexact estimate refuses no real pattern. */
+export const MAX_PATTERN_COST = 40_000;
 /** Capture groups are only applied to names, so longer inputs never match. */
 const MAX_GROUPED_LENGTH = 1024;
 
@@ -25,11 +28,19 @@ const MAX_GROUPED_LENGTH = 1024;
  * @throws PatternError
  */
 export function compilePattern(source: string): (text: string) => boolean {
+  refuseCostlyPattern(source);
   const pattern = compiled(source);
   return (text) => pattern.test(text);
 }
 
+/** @throws PatternError if compiling the pattern would take too long */
+export function refuseCostlyPattern(source: string): void {
+  if (source.length > MAX_SOURCE_LENGTH || patternCost(source) > MAX_PATTERN_COST) throw tooLarge(source);
+}
+
 /**
+ * Compiles every pattern that any release has stored. Pass a new one to `refuseCostlyPattern` first.
+ *
  * @returns a function that returns the whole match followed by each group ('' for unmatched groups)
  * @throws PatternError
  */

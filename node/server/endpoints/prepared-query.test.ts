@@ -90,6 +90,16 @@ describe('a prepared query', () => {
     expect(harness.index).toBe(index);
   });
 
+  it('is not logged if its pattern would take long to compile', () => {
+    const { index } = harness;
+    const refusalOf = (count) =>
+      refusal(preparedQuery('q', { Template: { ...TEMPLATE, Regexp: 'a{1000}'.repeat(count) } }));
+    const early = refusalOf(100);
+    expect(harness.index).toBe(index);
+    // Apply refuses this one.
+    expect(refusalOf(10)).toBe(early);
+  });
+
   it('can be updated only if it exists', () => {
     const update = (ID: string) =>
       harness.refusal(preparedQueryApply, { op: 'update', query: preparedQuery('q', { ID }) });

@@ -4,6 +4,7 @@ import { metadataProblem } from '../../../shared/catalog/metadata.ts';
 import { INDEX_IS_STALE, notFound, refused } from '../../../shared/errors.ts';
 import { DurationSyntaxError, parseDurationNs } from '../../../shared/formats/durations.ts';
 import type { PreparedQuery, PreparedQueryDefinition } from '../../../shared/model/prepared-query.ts';
+import { PatternError, refuseCostlyPattern } from '../../lib/filter/pattern.ts';
 import {
   preparedQueryApply,
   preparedQueryExecute,
@@ -102,12 +103,23 @@ function applyCommand(args: QueryApplyArgs, context: HandlerContext, tables: Tab
   // Apply checks this again. Checking here keeps requests that need no permission from growing the log.
   const ofSession = sessionProblem(tables, query.Session);
   if (ofSession !== undefined) throw refused(`raft apply failed: ${ofSession}`);
+  refuseCostlyTemplate(query);
   if (op === 'update') return querySet({ query, ...(cas !== undefined && { cas }) });
   // An ID takes precedence over an equal name.
   const isTaken = (id: string) =>
     (findQuery(tables, id) ?? tables.preparedQueriesByName.get(id.toLowerCase())) !== undefined;
   const ID = freeId(query.ID, 'Prepared Query: ID', isTaken, context.env.random);
   return querySet({ query: { ...query, ID } });
+}
+
+/** Every server would compile the pattern when it applies the entry. The error is the one that apply gives a large pattern. */
+function refuseCostlyTemplate({ Template: template }: PreparedQueryDefinition): void {
+  try {
+    if (template.Type !== '') refuseCostlyPattern(template.Regexp);
+  } catch (thrown) {
+    if (!(thrown instanceof PatternError)) throw thrown;
+    throw refused(`raft apply failed: failed compiling template: Bad Regexp: ${thrown.message}`);
+  }
 }
 
 function refuseUnknown(tables: Tables, id: string): void {
