@@ -36,7 +36,11 @@ export interface Division {
 
 export const SKIPPED_ON_REQUEST = 'as requested';
 
-type OpenSection = Section & { readonly rows: TableRow[] };
+/** It keeps what every row is compared with, so that a row's cost does not depend on the length of the titles. */
+interface OpenSection extends Section {
+  readonly rows: TableRow[];
+  readonly titleKeys: ReadonlySet<string>;
+}
 
 /** A row as a possible header. */
 interface Candidate {
@@ -62,7 +66,7 @@ export function divide(table: Table, options: TableOptions): Division {
   const headerRow = options.headerRow ?? header?.number ?? 0;
   const titles = header ? titlesOf(header) : [];
   const isHeaderGuessed = header !== undefined && known === undefined && !titles.some(suggestsIp);
-  const first: OpenSection = { headerRow, titles, isHeaderGuessed, rows: [] };
+  const first = openSection(headerRow, titles, isHeaderGuessed);
   const sections = new Map([[signatureOf(titles), first]]);
   let current = first;
   const body = rows.filter(({ number }) => number > headerRow);
@@ -80,12 +84,7 @@ export function divide(table: Table, options: TableOptions): Division {
     if (repeated || isNew) {
       for (const { number } of takeTitles(current)) skipped.set(number, 'title');
       skipped.set(row.number, repeated ? 'repeated header' : 'header');
-      current = repeated ?? {
-        headerRow: row.number,
-        titles: titlesOf(row),
-        isHeaderGuessed: false,
-        rows: [],
-      };
+      current = repeated ?? openSection(row.number, titlesOf(row), false);
       sections.set(signature, current);
     } else if (isEntry(row, current)) current.rows.push(row);
     else skipped.set(row.number, 'comment');
@@ -97,6 +96,10 @@ export function divide(table: Table, options: TableOptions): Division {
     skipped.set(row.number, isComment(row) ? 'comment' : 'above the header');
   const filled = [...sections.values()].filter((section) => section.rows.length > 0);
   return { sections: filled.length === 0 && header ? [first] : filled, skipped, strays };
+}
+
+function openSection(headerRow: number, titles: readonly string[], isHeaderGuessed: boolean): OpenSection {
+  return { headerRow, titles, isHeaderGuessed, rows: [], titleKeys: keysOf(titles) };
 }
 
 function candidateRater({ columns = {} }: TableOptions): (row: TableRow) => Candidate {
@@ -138,7 +141,12 @@ function knownHeader(rows: readonly TableRow[], rate: (row: TableRow) => Candida
       titles.some((title) => /^\d+$/.test(title)) ||
       (isComment(row) && score < titles.filter(Boolean).length);
     if (!isData && score >= (isWeak ? 2 : 1) && fields.some(isKeyField)) {
-      if (best && row.number > best.row.number + 1 && !best.row.isMarked && sharesTitle(titles, best.titles))
+      if (
+        best &&
+        row.number > best.row.number + 1 &&
+        !best.row.isMarked &&
+        sharesTitle(titles, keysOf(best.titles))
+      )
         break;
       if (score > (best?.score ?? 0)) best = candidate;
     } else if (isComment(row)) continue;
@@ -164,11 +172,11 @@ function isExportedRow({ cells }: TableRow, { titles }: Section, { registered }:
 }
 
 /** Needs more evidence than the first header, because a service may be called `app` and a host `server`. */
-function isLaterHeader(candidate: Candidate, current: Section, next: TableRow | undefined): boolean {
+function isLaterHeader(candidate: Candidate, current: OpenSection, next: TableRow | undefined): boolean {
   const { row, titles, fields, score } = candidate;
   if (hasAddress(candidate)) return false;
   const last = current.rows.at(-1);
-  const isRelated = sharesTitle(titles, current.titles);
+  const isRelated = sharesTitle(titles, current.titleKeys);
   const isApart = last === undefined || last.number < row.number - 1 || isTitle(last);
   const isAllKnown = score === titles.filter(Boolean).length && fields.some(isKeyField);
   if (isComment(row)) return isAllKnown && score > 1;
@@ -202,8 +210,9 @@ function addressPositions(row: TableRow | undefined): number[] {
   return row?.cells.flatMap((cell, at) => (looksLikeAddress(cell) ? at : [])) ?? [];
 }
 
-function sharesTitle(titles: readonly string[], others: readonly string[]): boolean {
-  const keys = new Set(others.map(columnKey));
+const keysOf = (titles: readonly string[]): ReadonlySet<string> => new Set(titles.map(columnKey));
+
+function sharesTitle(titles: readonly string[], keys: ReadonlySet<string>): boolean {
   return titles.some((title) => title !== '' && keys.has(columnKey(title)));
 }
 
