@@ -1,13 +1,18 @@
 /** The fuzzer from the command line: `npm run fuzz -- --help`. */
 
 import { parseArgs } from 'node:util';
+import { BINARY_DECODERS } from './decoders/binary-decoders.ts';
+import { findCostlyInputs } from './decoders/proportion.ts';
+import { TEXT_DECODERS } from './decoders/text-decoders.ts';
 import { fuzz, PROTOCOLS } from './fuzz.ts';
 import { startTarget } from './target.ts';
 
 const HELP = `Sends random HTTP requests, RPCs, gossip messages and DNS queries to a server, a client agent and a gateway.
 
   npm run fuzz -- [--seed S] [--batches N] [--first B] [--only ${PROTOCOLS.join('|')}]
+  npm run fuzz -- --decoders [--seed S] [--batches N]
 
+With --decoders, it gives N inputs to each decoder in this process, and checks that their cost is in proportion to their size.
 The seed is random by default. Each problem is reported with the --seed and --first values that reproduce it.
 `;
 
@@ -17,12 +22,20 @@ const { values } = parseArgs({
     batches: { type: 'string', default: '1000' },
     first: { type: 'string', default: '0' },
     only: { type: 'string' },
+    decoders: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
 });
 
 if (values.help) console.log(HELP);
-else {
+else if (values.decoders) {
+  console.log(`seed ${values.seed}`);
+  for (const decoder of [...BINARY_DECODERS, ...TEXT_DECODERS]) {
+    const problems = await findCostlyInputs(decoder, Number(values.seed), Number(values.batches));
+    console.log(problems.length === 0 ? `${decoder.name}: in proportion` : problems.join('\n'));
+    if (problems.length > 0) process.exitCode = 1;
+  }
+} else {
   console.log(`seed ${values.seed}`);
   const target = await startTarget();
   try {

@@ -20,6 +20,7 @@ import type { Stream } from '../../shared/wire/stream.ts';
 import { deadline, destroyAtDeadline } from '../timing.ts';
 import type { Dice } from './dice.ts';
 import type { Input } from './input.ts';
+import { inRequest, MSGPACK_SHAPES } from './msgpack-inputs.ts';
 import { randomJson, randomText, randomValue } from './values.ts';
 
 export const ENDPOINTS = Object.values<unknown>(declared).filter(isEndpoint);
@@ -99,6 +100,11 @@ export function rpcInputs({
     return rpcInput(dice, `msgpack ${bytes.toString('hex').slice(0, 200)}`, bytes);
   };
 
+  const extensions = (dice: Dice): Input => {
+    const bytes = inRequest(dice.one(MSGPACK_SHAPES)(dice, dice.one([300, 3000, 30_000])));
+    return rpcInput(dice, `msgpack ${bytes.toString('hex').slice(0, 200)}`, bytes);
+  };
+
   const snapshot = (dice: Dice): Input => {
     const kind = dice.one(['save', 'restore', 'restore', randomText(dice)]);
     const head = new URLSearchParams({ kind, dc: '', token, stale: 'true', forwarded: 'true' }).toString();
@@ -169,7 +175,7 @@ export function rpcInputs({
   };
 
   return (dice, turn) =>
-    turn % 2 === 0 ? call(dice, turn / 2) : dice.one([claim, snapshot, broken, raft])(dice);
+    turn % 2 === 0 ? call(dice, turn / 2) : dice.one([claim, extensions, snapshot, broken, raft])(dice);
 }
 
 /** A network that authenticates with the gossip key, like a cluster member. */
