@@ -56,3 +56,8 @@ test('the survey tells keys from values at any depth', () => {
   const value = { a: '1000', 1000: [1000, { b: {}, 2000: [] }, '3000'], c: new Map([[7, 8]]), 999: 0 };
   expect(surveyMsgpack(packr.pack(value))).toEqual({ values: 18, indexKeys: 4, foreignExtension: undefined });
 });
+
+test('encodes a map whose keys are the names of methods', () => {
+  const meta = { constructor: 'a', toJSON: 'b', hasOwnProperty: 'c' };
+  expect(Object.entries(packr.unpack(packr.pack(meta)))).toEqual(Object.entries(meta));
+});

@@ -29,7 +29,8 @@ const preservingDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const MAX_DENSE_KEYS = 16;
 
 export function createPackr(given: Options = {}): Codec {
-  const options = { ...given, useRecords: false, structuredClone: false, moreTypes: false };
+  // `toJSON` can be a key of users' metadata.
+  const options = { ...given, useRecords: false, structuredClone: false, moreTypes: false, useToJSON: false };
   const packr = new Packr(options);
   const withMaps = new Packr({ ...options, mapsAsObjects: false });
   return {
