@@ -12,6 +12,8 @@ const HOLDERS = {
   external: ['usable'],
   'two local': ['usable', 'refusing', 'silent', 'ejected', 'dead', 'hidden'],
   'local and floating': ['usable', 'silent', 'ejected', 'dead'],
+  'floating and local': ['ejected'],
+  'other case': ['ejected'],
 };
 
 function* situations(backend) {

@@ -18,6 +18,8 @@ const INSTANCES = {
   external: { nodes: ['database'] },
   'two local': { nodes: ['c1', 'c2'] },
   'local and floating': { nodes: ['c1', 'c2'], assigned: 'c2' },
+  'floating and local': { nodes: ['c1', 'c2'], assigned: 'c1' },
+  'other case': { nodes: ['c1'] },
 } as const;
 
 export interface Situation {
@@ -167,7 +169,8 @@ export class ModelCluster implements Transport {
   }
 
   #instanceOn(name: string) {
-    return { ID: this.id, Service: 'web', Address: `${name}.example.com`, Port: 80 };
+    const ID = this.#given.instance === 'other case' ? this.id.toUpperCase() : this.id;
+    return { ID, Service: 'web', Address: `${name}.example.com`, Port: 80 };
   }
 
   /** The token may read every node. */
@@ -180,7 +183,9 @@ export class ModelCluster implements Transport {
 
   #serveAgent(name: string, path: string, { method, headers }: UpstreamRequest): UpstreamResponse {
     const isRelayed = headerOf(headers, 'x-proconsul-relay') !== undefined;
-    const has = this.#holders.has(name) && !(name === 'c1' && this.#now.holder === 'lagging');
+    const isUnaware =
+      this.#given.instance === 'other case' || (name === 'c1' && this.#now.holder === 'lagging');
+    const has = this.#holders.has(name) && !isUnaware;
     const checkId = `service:${this.id}`;
     const unknown = textResponse(404, `Unknown ${path.startsWith('check') ? 'check' : 'service'} ID`);
     if (path === 'checks') {
