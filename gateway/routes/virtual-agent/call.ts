@@ -10,7 +10,7 @@ import type { Dispatch, Layer, PoolRequest } from '../../upstream/request.ts';
 import type { OwnedKind, SendToAgent } from './agents.ts';
 import type { ReportAmbiguity } from './ambiguity-reports.ts';
 import type { OwnerCache } from './owner-cache.ts';
-import type { UnlessSilent } from './silent-agents.ts';
+import type { SilenceDetector } from './silent-agents.ts';
 
 export interface Call {
   readonly request: PoolRequest;
@@ -45,7 +45,7 @@ export interface Context extends Upstream {
   /** Gives a write an idempotency key, if it has none and all agents honour them for registrations. */
   readonly withKey: Layer;
   readonly owners: OwnerCache;
-  readonly unlessSilent: UnlessSilent;
+  readonly silence: SilenceDetector;
   readonly tokens: Pick<TokenValidator, 'aclsEnabled' | 'has'>;
   readonly reportAmbiguity: ReportAmbiguity;
   readonly logger: Logger;

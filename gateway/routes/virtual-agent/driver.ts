@@ -3,13 +3,14 @@
 import { type Backoff, backoffMs } from '../../../shared/async/backoff.ts';
 import { inParallel } from '../../../shared/async/in-parallel.ts';
 import { sleep } from '../../../shared/env.ts';
-import { ConsulError } from '../../../shared/errors.ts';
+import { type Applied, ConsulError } from '../../../shared/errors.ts';
+import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
 import { EMPTY, errorText, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { canOwn, type PoolNode } from '../../upstream/node-pool.ts';
 import { longestWaitMs, type PoolRequest, withWait } from '../../upstream/request.ts';
 import { askAgent, internalRequest, isUnknownId, ownersIn } from './agents.ts';
 import { guardSharedId } from './ambiguity.ts';
-import { namesFor } from './before-consul.ts';
+import { namesFor, RETRY_AFTER } from './before-consul.ts';
 import type { Context, IdCall } from './call.ts';
 import { type Found, type Location, locate } from './lookup.ts';
 import { type Outcome, outcomeOf, refusal, truthfully, withEffects } from './outcome.ts';
@@ -33,6 +34,12 @@ interface RetryState {
   readonly mayBeReplay: boolean;
   /** The monotonic time at which retries end. */
   readonly deadlineMs: number;
+}
+
+/** An agent with an agent-local instance that has not responded. */
+interface Missed {
+  readonly node: PoolNode;
+  readonly applied: Applied;
 }
 
 const BACKOFF: Backoff = { initialMs: 100, maxMs: 800, jitter: [0.5, 1.5] };
@@ -150,19 +157,32 @@ async function step(context: Context, call: IdCall, plan: Plan, guess: Guess): P
   }
 }
 
-async function remove(context: Context, call: IdCall, plan: Remove): Promise<Outcome> {
-  const responses = await inParallel(plan.targets, context.width, (target) => deliver(context, call, target));
-  if (plan.targets.some(({ mayLag }, i) => mayLag && responses[i]?.status === 404))
-    throw reassignmentPending(call);
-  const removed = await removeFromCatalog(context, call, plan.deadNodes);
+async function remove(context: Context, call: IdCall, { targets, deadNodes }: Remove): Promise<Outcome> {
+  const earlier = call.request.effects?.isPartial ? [REMOVED] : [];
+  const results = await inParallel(targets, context.width, async (target) => {
+    const result = await deliver(context, call, target);
+    if (target.mayLag && isResponse(result) && result.status === 404) throw reassignmentPending(call);
+    return result;
+  });
+  const missed = results.filter((result): result is Missed => !isResponse(result));
+  const responses = [...results.filter(isResponse), ...earlier];
+  if (missed.length > 0 && responses.every(lacksCallersInstance)) return unreachable(call, missed);
+
+  const removed = await removeFromCatalog(context, call, deadNodes);
   context.owners.delete(call);
   // A failure outweighs success, and success outweighs agents that lack the ID or have it for another team.
   const rank = ({ status }: UpstreamResponse) => [200, 403, 404].indexOf(status);
-  const all = [...(plan.isOnlyInCatalog ? [] : responses), ...removed];
-  return outcomeOf(
-    call.request,
-    all.reduce((worst, each) => (rank(each) < rank(worst) ? each : worst)),
+  const response = [...responses, ...removed].reduce((worst, each) =>
+    rank(each) < rank(worst) ? each : worst,
   );
+  if (response.status === 200) {
+    warnOfMissed(call, missed);
+    warnOfDead(
+      call,
+      deadNodes.filter((_, i) => removed[i] === REMOVED),
+    );
+  }
+  return outcomeOf(call.request, response);
 }
 
 function removeFromCatalog({ dispatch, width }: Context, call: IdCall, nodes: readonly PoolNode[]) {
@@ -175,16 +195,25 @@ function removeFromCatalog({ dispatch, width }: Context, call: IdCall, nodes: re
 
 async function send(context: Context, given: IdCall, plan: Send, guess: Guess): Promise<Outcome> {
   const call = plan.inPlaceOf ? { ...given, request: relayed(given.request, plan.inPlaceOf.node) } : given;
-  let denial: UpstreamResponse | undefined;
+  const missed = new Map(
+    plan.unavailable?.map((node): [PoolNode, Missed] => [node, { node, applied: 'no' }]),
+  );
+  let response: UpstreamResponse | undefined;
   for (const target of plan.targets) {
-    const response = await deliver(context, call, target);
-    if (response.status !== 403)
-      return outcomeOf(call.request, await conclude(context, call, plan, target, response));
-    denial = response;
+    const result = await deliver(context, call, target);
+    if (!isResponse(result)) {
+      missed.set(target.node, result);
+      continue;
+    }
+    missed.delete(target.node);
+    response = result.status === 403 ? result : await conclude(context, call, plan, target, result);
+    if (result.status !== 403) break;
   }
-  if (plan.ifDenied) return step(context, call, plan.ifDenied, guess);
-  if (denial === undefined) throw new Error('a plan has no target');
-  return refusal(denial);
+  if (response === undefined || (missed.size > 0 && lacksCallersInstance(response)))
+    return unreachable(call, [...missed.values()]);
+  if (response.status === 403 && plan.ifDenied) return step(context, call, plan.ifDenied, guess);
+  if (response.status === 200 && call.action !== 'read') warnOfMissed(call, [...missed.values()]);
+  return outcomeOf(call.request, response);
 }
 
 /** Acts on the response of the agent that has accepted the caller. */
@@ -209,7 +238,7 @@ async function conclude(
   // Resend if the agent has caught up, but not with a used-up wait.
   if (call.request.kind.blocking || typeof (await askAgent(context.sendTo, node, call)) === 'string')
     throw reassignmentPending(call);
-  return deliver(context, call, target);
+  return context.sendKeyed(node, call.request);
 }
 
 async function relay(
@@ -229,11 +258,63 @@ async function relay(
   return outcomeOf(call.request, response);
 }
 
-function deliver(context: Context, call: IdCall, { node, ifSilent }: Target): Promise<UpstreamResponse> {
-  const pending = context.sendKeyed(node, call.request);
-  // Only a key makes it safe to give up.
-  const mayGiveUp = ifSilent === 'retry' && call.request.requestId !== undefined;
-  return mayGiveUp ? context.unlessSilent(node, pending) : pending;
+async function deliver(
+  context: Context,
+  { request }: IdCall,
+  { node, ifSilent }: Target,
+): Promise<UpstreamResponse | Missed> {
+  const { isLongRunning, sendKeyed, silence } = context;
+  if (ifSilent !== 'report') {
+    // Only a key makes it safe to give up and retry, and Workers have no subrequests to spare for it.
+    const mayGiveUp = ifSilent === 'retry' && request.requestId !== undefined && isLongRunning;
+    return mayGiveUp ? silence.unlessSilent(node, sendKeyed(node, request)) : sendKeyed(node, request);
+  }
+  // An ejected agent may only be slow, or be back. Unlike the write, a lost ping leaves nothing in doubt.
+  if (node.circuit.state !== 'closed' && !(await silence.responds(node))) return { node, applied: 'no' };
+  try {
+    return await silence.unlessSilent(node, sendKeyed(node, request));
+  } catch (error) {
+    if (!(error instanceof ConsulError) || error.code === 'rate-limited') throw error;
+    return { node, applied: error.applied };
+  }
+}
+
+function isResponse(result: UpstreamResponse | Missed): result is UpstreamResponse {
+  return 'status' in result;
+}
+
+/** The agent lacks the ID, or has it for another team. */
+function lacksCallersInstance({ status }: UpstreamResponse): boolean {
+  return status === 403 || status === 404;
+}
+
+/** It is not retried, because shutdown hooks cannot wait. */
+function unreachable(call: IdCall, missed: readonly Missed[]): Outcome {
+  const isInDoubt = missed.some(({ applied }) => applied !== 'no') || Boolean(call.request.effects?.inDoubt);
+  const state = isInDoubt ? 'The change may or may not have been made.' : NOTHING_CHANGED;
+  const problem = `The agent of ${subjectOf(call)} is unreachable: ${namesOf(missed.map(({ node }) => node))}.`;
+  const text = `${problem} ${state} Retry later. If this persists, call that agent directly, and run "proconsul doctor".`;
+  return { ...refusal(textResponse(503, text, RETRY_AFTER)), applied: isInDoubt ? 'unknown' : 'no' };
+}
+
+function warnOfMissed(call: IdCall, missed: readonly Missed[]): void {
+  if (missed.length === 0) return;
+  const names = namesOf(missed.map(({ node }) => node));
+  call.warn(
+    `These agents also have this ID, but are unreachable and have not confirmed the change: ${names}`,
+  );
+}
+
+function warnOfDead(call: IdCall, nodes: readonly PoolNode[]): void {
+  if (nodes.length === 0) return;
+  call.warn(
+    `Removed only from the catalog. These dead agents may restore the ${call.kind} if they return, so deregister it again then: ${namesOf(nodes)}`,
+  );
+}
+
+/** Needs no permission: the caller's token has shown it these holders. */
+function namesOf(nodes: readonly PoolNode[]): string {
+  return nodes.map(({ name }) => name || '*').join(', ');
 }
 
 async function warn(context: Context, call: IdCall, texts: readonly Text[] = []): Promise<void> {

@@ -1,6 +1,7 @@
 /** Finds out where a service or check ID is. It reports facts, and `plans.ts` decides what follows from them. */
 
 import { inParallel } from '../../../shared/async/in-parallel.ts';
+import { isNomadId } from '../../../shared/catalog/nomad.ts';
 import { sleep } from '../../../shared/env.ts';
 import { ConsulError } from '../../../shared/errors.ts';
 import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
@@ -46,6 +47,11 @@ export interface Holder {
   readonly instance?: Instance | undefined;
   /** The caller may not read the instance. */
   readonly isHidden: boolean;
+  /**
+   * The agent has exactly this ID, as an instance that the caller can see and change through a gateway. Without that agent,
+   * neither "done" nor "unknown ID" is the whole truth.
+   */
+  readonly isCertain: boolean;
 }
 
 export interface Instance extends HeldInstance {
@@ -78,8 +84,8 @@ export interface OtherInstance {
 /** No agent of the pool has the ID. */
 export interface Absent {
   readonly kind: 'absent';
-  /** Who said so. Consul's `configured-agents` may be only a part of its cluster. */
-  readonly evidence: 'catalog' | 'live-agents' | 'configured-agents';
+  /** The catalog lists it on none, or each agent that could have it has said so. */
+  readonly evidence: 'catalog' | 'agents';
   /** A live agent outside the pool that has it. */
   readonly outsider?: string | undefined;
 }
@@ -107,6 +113,8 @@ export interface LookupOptions {
 interface Findings extends Omit<Found, 'kind' | 'namesakes'> {
   readonly ifNone: Absent | Unknown;
   readonly forbidden?: Forbidden | undefined;
+  /** The catalog's entries that would be certain holders, including those on nodes outside the pool. */
+  readonly listed?: number;
 }
 
 type Answers = ReadonlyMap<PoolNode, Answer>;
@@ -121,7 +129,7 @@ const RECHECK_MS = 100;
 const NOTHING = { holders: [], placement: undefined, source: 'catalog', unasked: [] } as const;
 
 export async function locate(context: Context, call: IdCall, options: LookupOptions = {}): Promise<Location> {
-  const { ifNone, forbidden, ...findings } = await consult(context, call, options);
+  const { ifNone, forbidden, listed: _, ...findings } = await consult(context, call, options);
   const isFound = findings.holders.length > 0 || findings.placement !== undefined;
   const found = isFound ? selected(call, { ...findings, kind: 'found', namesakes: [] }, ifNone) : undefined;
   if (forbidden === undefined) return found ?? ifNone;
@@ -225,12 +233,23 @@ function catalogFindings(context: Context, call: IdCall, response: UpstreamRespo
   const services: unknown[] = Array.isArray(body.Services) ? body.Services : [];
   const entries: unknown[] = Array.isArray(body.Instances) ? body.Instances : [];
   const carrier = typeof body.Carrier === 'string' ? body.Carrier : undefined;
-  const listed = names.flatMap((name, i): Holder | [] => {
-    const [node, entry] = [pool.byName(name), entries[i]];
+  const described = names.map((name, i) => {
+    const entry = entries[i];
+    const instance = isRecord(entry) ? instanceOf({ ...entry, Service: services[i] }) : undefined;
+    // The catalog ignores case. It does not report how a check's ID is spelled.
+    const isSameId = call.kind === 'check' || instance === undefined || instance.ID === call.id;
+    return {
+      name,
+      instance,
+      isHidden: entry === null,
+      isCertain: entry !== null && isSameId && !isReserved(call),
+    };
+  });
+  const listed = described.flatMap(({ name, ...holder }): Holder | [] => {
+    const node = pool.byName(name);
     if (node === undefined) return [];
     const state = canOwn(node, clock.monotonicMs()) ? 'usable' : node.isAlive ? 'unreachable' : 'dead';
-    const instance = isRecord(entry) ? instanceOf({ ...entry, Service: services[i] }) : undefined;
-    return { node, state, instance, isHidden: entry === null };
+    return { ...holder, node, state };
   });
   const assignedNode = carrier === undefined ? undefined : pool.byName(carrier);
   const assigned = listed.find(({ node }) => node === assignedNode);
@@ -247,6 +266,7 @@ function catalogFindings(context: Context, call: IdCall, response: UpstreamRespo
       carrier === undefined ? undefined : { holder: assigned, isOtherCase: body.IsOtherCase === true },
     ifNone: { kind: 'absent', evidence: 'catalog', outsider },
     forbidden: isHidden ? { kind: 'forbidden' } : undefined,
+    listed: described.filter(({ isCertain }) => isCertain).length,
   };
 }
 
@@ -286,22 +306,43 @@ async function askWithoutServers(
     .nodes()
     .filter((node) => node.isAlive && (node.role === 'client' || node.circuit.state === 'closed'));
   const clients = nodes.filter(({ role }) => role === 'client');
-  const placedId = ['register', 'remove'].includes(call.action) ? call.id : placedIdOf(call);
-  const answers = await askAgents(context, call, nodes, known ?? byRendezvous(placedId, clients, nameOf)[0]);
-  return { ...NOTHING, source: 'agents', holders: holdersAmong(call, answers), ifNone: unavailable(context) };
-}
-
-async function askHiddenPool(context: Context, call: IdCall, known: PoolNode | undefined): Promise<Findings> {
   const answers = await askAgents(
     context,
     call,
-    liveAgents(context.pool, context.clock.monotonicMs()),
-    known,
+    nodes,
+    known ?? byRendezvous(placedIdOf(call), clients, nameOf)[0],
   );
-  const ifNone = hasFailure(answers)
-    ? unavailable(context)
-    : ({ kind: 'absent', evidence: 'live-agents' } as const);
-  return { ...NOTHING, source: 'agents', holders: holdersAmong(call, answers), ifNone };
+  return { ...NOTHING, source: 'agents', holders: holdersAmong(call, answers), ifNone: unavailable(context) };
+}
+
+/** The gateway cannot tell which node an agent is, but the catalog tells whether one that was missed matters. */
+async function askHiddenPool(context: Context, call: IdCall, known: PoolNode | undefined): Promise<Findings> {
+  const { clock, poller, pool } = context;
+  const answers = await askAgents(context, call, liveAgents(pool, clock.monotonicMs()), known);
+  const holders = holdersAmong(call, answers);
+  const ifNone = hasFailure(answers) ? unavailable(context) : verdictOf(answers);
+  const findings = { ...NOTHING, source: 'agents', holders, ifNone } as const;
+  const missed = allAgents(pool).filter((node) => !answers.has(node) || answers.get(node) === 'failed');
+  if (missed.length === 0) return findings;
+  // These go ahead regardless.
+  if (call.action === 'heartbeat' || call.action === 'register') {
+    const doubt = { kind: 'unknown', reason: 'agent-down', isDenied: false, unasked: [] } as const;
+    return { ...findings, ifNone: hasFailure(answers) ? ifNone : doubt };
+  }
+  // With a holder, the catalog can only add a warning.
+  if (holders.length > 0 && !(['remove', 'change'].includes(call.action) && poller.hasLeader()))
+    return findings;
+  const catalog = poller.isOutage() ? undefined : await askServers(context, call);
+  if (catalog === undefined) return { ...findings, ifNone: unavailable(context) };
+  if (catalog.placement && holders.length === 0 && !catalog.forbidden)
+    return { ...findings, placement: { ...catalog.placement, holder: undefined } };
+  if ((catalog.listed ?? 0) <= holders.length) return findings;
+  const isDenied = giving(answers, 'denied').length > 0;
+  return {
+    ...findings,
+    unasked: missed,
+    ifNone: { kind: 'unknown', reason: 'agent-failed', isDenied, unasked: missed },
+  };
 }
 
 /** Consul cannot be asked for holders, and its catalog may lag behind the agents. Waits for no agent that is known to be down. */
@@ -312,22 +353,18 @@ async function askConsul(context: Context, call: IdCall, known: PoolNode | undef
   const nodes = alive.length > 0 ? alive : allAgents(pool);
   const usable = liveAgents(pool, clock.monotonicMs());
   const answers = await askAgents(context, call, nodes, known);
-  const giving = (...wanted: Answer[]) =>
-    [...answers].flatMap(([node, answer]) => (wanted.includes(answer) ? node : []));
-  const unasked = [
-    ...giving('failed', 'limit'),
-    ...unreachableAgents(pool).filter((node) => !answers.has(node)),
-  ];
+  const down = unreachableAgents(pool).filter((node) => !answers.has(node));
+  const unasked = [...giving(answers, 'failed', 'limit'), ...down];
   const verdict = (): Absent | Unknown => {
-    const unknown = { kind: 'unknown', unasked } as const;
-    if (giving('limit').length > 0) return { ...unavailable(context), unasked };
-    const reason = giving('failed').some((node) => usable.includes(node)) ? 'agent-failed' : 'agent-down';
-    if (unasked.length > 0) return { ...unknown, reason, isDenied: giving('denied').length > 0 };
+    if (giving(answers, 'limit').length > 0) return { ...unavailable(context), unasked };
+    const reason = giving(answers, 'failed').some((node) => usable.includes(node))
+      ? 'agent-failed'
+      : 'agent-down';
+    const isDenied = giving(answers, 'denied').length > 0;
+    if (unasked.length > 0) return { kind: 'unknown', reason, isDenied, unasked };
     if (call.kind === 'check' && poller.isOutage() && tokens.aclsEnabled() !== false)
-      return { ...unknown, reason: 'token-unresolved' };
-    for (const reason of ['denied', 'filtered', 'rejected'] as const)
-      if (giving(reason).length > 0) return { ...unknown, reason, agents: giving(reason) };
-    return { kind: 'absent', evidence: 'configured-agents' };
+      return { kind: 'unknown', reason: 'token-unresolved', unasked };
+    return verdictOf(answers);
   };
   const source = answers.size < nodes.length ? 'first-agent' : 'agents';
   return { ...NOTHING, source, holders: holdersAmong(call, answers), unasked, ifNone: verdict() };
@@ -352,16 +389,34 @@ function holdersAmong(call: IdCall, answers: Answers): Holder[] {
   const nodes = [...answers].flatMap(([node, answer]) => (typeof answer === 'object' ? node : []));
   return ranked(
     call,
-    nodes.map((node) => ({ node, state: 'usable', isHidden: false })),
+    nodes.map((node) => ({ node, state: 'usable', isHidden: false, isCertain: !isReserved(call) })),
   );
+}
+
+/** Nomad's IDs are hidden from a gateway's callers. The leader, not the agent, maintains the other two. */
+function isReserved(call: IdCall): boolean {
+  return isNomadId(placedIdOf(call)) || call.id === (call.kind === 'service' ? 'consul' : 'serfHealth');
 }
 
 function ranked({ id }: IdCall, holders: readonly Holder[]): Holder[] {
   return byRendezvous(id, holders, ({ node }) => nameOf(node));
 }
 
+/** What follows if every agent has responded, and none has shown the ID. */
+function verdictOf(answers: Answers): Absent | Unknown {
+  for (const reason of ['denied', 'filtered', 'rejected'] as const) {
+    const agents = giving(answers, reason);
+    if (agents.length > 0) return { kind: 'unknown', reason, agents, unasked: [] };
+  }
+  return { kind: 'absent', evidence: 'agents' };
+}
+
 function hasFailure(answers: Answers): boolean {
-  return [...answers.values()].some((answer) => answer === 'failed' || answer === 'limit');
+  return giving(answers, 'failed', 'limit').length > 0;
+}
+
+function giving(answers: Answers, ...wanted: readonly Answer[]): PoolNode[] {
+  return [...answers].flatMap(([node, answer]) => (wanted.includes(answer) ? node : []));
 }
 
 function unavailable({ clock, pool }: Context): Unknown {

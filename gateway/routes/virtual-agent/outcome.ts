@@ -77,7 +77,7 @@ export async function truthfully(
     throw isDenial && (effects.inDoubt > 0 || effects.isPartial) ? incomplete(request, error.message) : error;
   });
   if (applied !== 'no' || settlesEarlierAttempts(response)) return response;
-  const hidesChange = effects.isPartial && (isTransient || (!mayBePartial && response.status === 503));
+  const hidesChange = effects.isPartial && (isTransient || !mayBePartial);
   if (effects.inDoubt > 0 || hidesChange) throw incomplete(request, await unwrappedError(response));
   return response;
 }

@@ -14,7 +14,7 @@ import type { PoolBackend } from '../../upstream/backend.ts';
 import { hostsFloating, type PoolNode } from '../../upstream/node-pool.ts';
 import { nameOf } from './agents.ts';
 import { alsoUnasked, ONLY_LISTED, RETRY_AFTER, undecidedText } from './before-consul.ts';
-import { type Action, assignedNodeOf, type IdCall, placedIdOf } from './call.ts';
+import { type Action, type IdCall, placedIdOf } from './call.ts';
 import type { Found, Holder, Location, Unknown } from './lookup.ts';
 import type { Owner } from './owner-cache.ts';
 
@@ -36,14 +36,14 @@ export interface Remove {
   readonly kind: 'remove';
   readonly targets: readonly Target[];
   readonly deadNodes: readonly PoolNode[];
-  /** The target only gets the request in case it has just got the ID, so the catalog's response counts. */
-  readonly isOnlyInCatalog: boolean;
 }
 
 /** Send to one target after another, until one does not deny it. Two teams may use an ID on different agents. */
 export interface Send {
   readonly kind: 'send';
   readonly targets: readonly Target[];
+  /** Agents that have an agent-local instance, and are unreachable or dead. */
+  readonly unavailable?: readonly PoolNode[];
   /** Replaces the last target's 403. */
   readonly ifDenied?: Refuse | undefined;
   /** The target acts on the floating service where it is, instead of taking it over from this agent. */
@@ -62,8 +62,11 @@ export interface Relay {
 
 export interface Target {
   readonly node: PoolNode;
-  /** If the agent stops responding: `wait` for the timeout, or `retry` because another agent can do the work. */
-  readonly ifSilent: 'wait' | 'retry';
+  /**
+   * If the agent stops responding: `retry`, because another agent can do the work; `report` it, because none can and a
+   * shutdown hook cannot wait; or `wait` for the timeout.
+   */
+  readonly ifSilent: 'retry' | 'report' | 'wait';
   /** It may not have learned of a placement yet, so its "unknown ID" is not final. */
   readonly mayLag?: boolean;
   /** The cache entry, if the agent turns out to have the ID. */
@@ -117,21 +120,25 @@ function planRemoval(call: IdCall, location: Location, view: View): Plan {
   const found = foundIn(location);
   // Any agent can remove a floating service, but only its own can remove one of its checks.
   if (call.kind === 'check' && isUnserved(found)) return RETRY;
-  const deadNodes = deadNodesOf(call, found);
-  const lagging = call.kind === 'check' && !found?.placement?.isOtherCase && found?.placement?.holder;
-  const targets = usableIn(found).map((holder) => ({
-    ...targetOf(found, holder),
-    mayLag: holder === lagging,
-  }));
-  if (targets.length > 0) return { kind: 'remove', targets, deadNodes, isOnlyInCatalog: false, warnings };
+  const deadNodes = deadNodesOf(found);
+  const mayLag = call.kind === 'check' && found?.placement?.isOtherCase === false;
+  const targets = (found?.holders ?? []).flatMap((holder): Target | [] => {
+    const { node, state, isCertain } = holder;
+    if (holder === found?.placement?.holder)
+      return state === 'usable' ? { node, ifSilent: 'retry', mayLag } : [];
+    if (isCertain && state !== 'dead') return { node, ifSilent: 'report' };
+    return state === 'usable' ? { node, ifSilent: 'wait' } : [];
+  });
+  const plan = { kind: 'remove', targets, deadNodes, warnings } as const;
+  if (targets.length + deadNodes.length > 0 && !isUnserved(found)) return plan;
 
+  // Another agent removes the floating service, or gives its own response for an unknown ID.
   const usual = chooseSubstitute(call, found, view);
   const suspects = location.kind === 'unknown' && 'agents' in location ? location.agents : [];
   const node = suspects.find((each) => each === usual) ?? suspects[0] ?? usual;
   if (node === undefined) return RETRY;
-  const isOnlyInCatalog = deadNodes.length > 0 && !found?.placement;
-  if (mayBeOnUnlistedAgent(location)) warnings.push(ONLY_LISTED);
-  return { kind: 'remove', targets: [{ node, ifSilent: 'retry' }], deadNodes, isOnlyInCatalog, warnings };
+  if (view.backend.kind === 'consul' && mayBeOnUnlistedAgent(location)) warnings.push(ONLY_LISTED);
+  return { ...plan, targets: [{ node, ifSilent: 'retry' }, ...targets] };
 }
 
 /** Updates the ID where it is, and otherwise places it, even if the lookup failed. IDs are unique, so dead agents' entries go. */
@@ -168,7 +175,7 @@ function planRegistration(call: IdCall, location: Location, view: View): Plan {
     kind: 'send',
     targets: targets.map((target) => ({ ...target, owner: isPlacedHere ? ownerAt(target.node) : undefined })),
     inPlaceOf,
-    created: { warnings: [...warnings, ...unaskedWarnings(location)], deadNodes: deadNodesOf(call, found) },
+    created: { warnings: [...warnings, ...unaskedWarnings(location)], deadNodes: deadNodesOf(found) },
   };
 }
 
@@ -215,14 +222,23 @@ function planOwnerCall(call: IdCall, location: Location, view: View): Plan {
     ...(call.action === 'change' ? unaskedWarnings(location) : []),
   ];
   const refusal = refusalOf(call, location);
-  if (refusal !== undefined) return { ...refusal, warnings };
+  if (refusal !== undefined) return refusal;
   const found = foundIn(location);
   if (isUnserved(found)) return RETRY;
   const mayLag = found?.placement?.isOtherCase === false;
-  const targets = usableIn(found).map(
-    ({ node }): Target => ({ node, ifSilent: 'wait', mayLag, owner: ownerOf(found, node) }),
-  );
-  if (targets.length > 0) return { kind: 'send', targets, warnings };
+  const isLocal = (holder: Holder) => holder.isCertain && holder !== found?.placement?.holder;
+  // Heartbeats keep their 404, on which clients register again.
+  const missed =
+    found?.holders.filter(
+      (each) => call.action !== 'heartbeat' && isLocal(each) && each.state !== 'usable',
+    ) ?? [];
+  const doubtful = missed.filter(({ state }) => call.action === 'change' && state === 'unreachable');
+  const targets = [...usableIn(found), ...doubtful].map((holder): Target => {
+    const ifSilent = call.action === 'change' && isLocal(holder) ? 'report' : 'wait';
+    return { node: holder.node, ifSilent, mayLag, owner: ownerOf(found, holder.node) };
+  });
+  if (targets.length + missed.length > 0)
+    return { kind: 'send', targets, unavailable: missed.map(({ node }) => node), warnings };
   // The agent gives its own response for an unknown ID.
   const node = (found?.namesakes.length ? undefined : view.known) ?? chooseSubstitute(call, found, view);
   return node ? { kind: 'send', targets: [{ node, ifSilent: 'wait' }], warnings } : RETRY;
@@ -250,7 +266,6 @@ function refusalOf(call: IdCall, location: Location): Refuse | undefined {
 }
 
 function refusalIfUnknown(call: IdCall, location: Unknown): Refuse | undefined {
-  const isRemoval = call.action === 'remove';
   const cause = `Could not determine the agent of ${subjectOf(call)}, because servers or agents are unavailable.`;
   const unavailable = refuse(503, `${cause} ${NOTHING_CHANGED}`);
   switch (location.reason) {
@@ -260,12 +275,13 @@ function refusalIfUnknown(call: IdCall, location: Unknown): Refuse | undefined {
     case 'agent-down': {
       const render = (names: string) =>
         textResponse(503, undecidedText(call, names, location.isDenied), RETRY_AFTER);
-      if (isRemoval) return { kind: 'refuse', response: { agents: location.unasked, render } };
+      if (call.action === 'remove' || (call.action === 'change' && !isNomadId(call.id)))
+        return { kind: 'refuse', response: { agents: location.unasked, render } };
       // Heartbeats need their 404 once an agent is known to be down, because clients register again on it.
       return location.reason === 'agent-failed' ? unavailable : undefined;
     }
     case 'token-unresolved':
-      return isRemoval ? unavailable : undefined;
+      return call.action === 'remove' ? unavailable : undefined;
     // An agent gives its own response.
     case 'denied':
     case 'filtered':
@@ -302,8 +318,7 @@ function usableIn(found: Found | undefined): Holder[] {
 }
 
 function mayBeOnUnlistedAgent(location: Location): boolean {
-  if (location.kind === 'absent') return location.evidence === 'configured-agents';
-  return location.kind === 'unknown' && location.reason === 'filtered';
+  return location.kind === 'absent' || (location.kind === 'unknown' && location.reason === 'filtered');
 }
 
 function isKnownNotToFloat(location: Location): boolean {
@@ -317,8 +332,8 @@ function isUnserved(found: Found | undefined): boolean {
 }
 
 /** A floating service's entry is removed by the leader or by its next registration. */
-function deadNodesOf({ request }: IdCall, found: Found | undefined): PoolNode[] {
-  if (found === undefined || assignedNodeOf(request) !== undefined) return [];
+function deadNodesOf(found: Found | undefined): PoolNode[] {
+  if (found === undefined) return [];
   const dead = found.holders.filter((each) => each.state === 'dead' && each !== found.placement?.holder);
   return dead.map(({ node }) => node);
 }
@@ -355,7 +370,9 @@ function chooseSubstitute(
   needs = 0,
 ): PoolNode | undefined {
   const { holders = [], namesakes = [] } = found ?? {};
-  const hasNamesakes = namesakes.some(({ isHidden }) => !isHidden);
+  const hasNamesakes =
+    namesakes.some(({ isHidden }) => !isHidden) ||
+    (call.action === 'remove' && holders.some(({ state }) => state === 'usable'));
   const usual = chooseOwner(call, view);
   if (!hasNamesakes && (usual?.level ?? 0) >= needs) return usual;
   const others = view.usable.filter((node) => ![...holders, ...namesakes].some((each) => each.node === node));

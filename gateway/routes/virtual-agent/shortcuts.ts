@@ -40,10 +40,8 @@ async function claim(context: Context, call: IdCall): Promise<Guess> {
   if (request.requestId === undefined || levelNeededBy(call) > 0 || poller.isDegraded()) return {};
   const node = ifUsable(context, chooseOwner(call, { owners: ownersIn(pool, clock.monotonicMs()) }));
   if (node === undefined || !hostsFloating(node)) return {};
-  const response = await context.unlessSilent(
-    node,
-    context.sendKeyed(node, { ...request, headers: withClaim(request.headers) }),
-  );
+  const pending = context.sendKeyed(node, { ...request, headers: withClaim(request.headers) });
+  const response = await (context.isLongRunning ? context.silence.unlessSilent(node, pending) : pending);
   if (response.status === 200) owners.set(call, { node, isFloating: true, isShared: false });
   // The owner may allow what this agent denies.
   return response.status === CLAIM_REFUSED.status || response.status === 403 ? {} : { response };

@@ -82,7 +82,7 @@ function contextOf(options: VirtualAgentOptions): Context {
         : sendTo(node, request),
     withKey,
     owners: new OwnerCache(options.clock),
-    unlessSilent: detectSilentAgents(options),
+    silence: detectSilentAgents(options),
     width: fanOutWidth(options.transport),
   };
 }
