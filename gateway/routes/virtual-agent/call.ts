@@ -29,8 +29,10 @@ export interface IdCall extends Call {
   readonly action: Action;
   readonly kind: OwnedKind;
   readonly id: string;
-  /** The service that it registers. */
+  /** The service that it registers, as far as warnings depend on it. */
   readonly definition?: ServiceDefinition;
+  /** Agents below this protocol level cannot serve the registration, so they are the last choice. */
+  readonly needs?: number | undefined;
   /** It may be sent again without an idempotency key, after an attempt whose outcome is unknown. */
   readonly isRepeatable?: boolean;
 }

@@ -1,48 +1,45 @@
-/** Handles a request about an ID: looks the ID up, has a plan made, and executes it. Each retry starts again at the lookup. */
+/** Handles a request about an ID: looks the ID up, has a plan made, and executes it. */
 
-import { type Backoff, backoffMs } from '../../../shared/async/backoff.ts';
 import { inParallel } from '../../../shared/async/in-parallel.ts';
-import { sleep } from '../../../shared/env.ts';
 import { type Applied, ConsulError } from '../../../shared/errors.ts';
-import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
 import { EMPTY, errorText, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { canOwn, type PoolNode } from '../../upstream/node-pool.ts';
-import { longestWaitMs, type PoolRequest, withWait } from '../../upstream/request.ts';
-import { askAgent, internalRequest, isUnknownId, ownersIn } from './agents.ts';
+import { type PoolRequest, withWait } from '../../upstream/request.ts';
+import { agentEntry, internalRequest, isUnknownId, ownersIn } from './agents.ts';
 import { guardSharedId } from './ambiguity.ts';
-import { namesFor, RETRY_AFTER } from './before-consul.ts';
 import type { Context, IdCall } from './call.ts';
-import { type Found, type Location, locate } from './lookup.ts';
+import { type Location, locate } from './lookup.ts';
+import * as messages from './messages.ts';
 import { type Outcome, outcomeOf, refusal, truthfully, withEffects } from './outcome.ts';
 import {
-  type Naming,
-  PLANNERS,
   type Plan,
+  planFor,
+  type Register,
   type Relay,
   type Remove,
   type Send,
-  subjectOf,
   type Target,
-  type Text,
+  type View,
 } from './plans.ts';
 import { deliverHeartbeat, relayed } from './relay.ts';
+import { type RetryState, retrying } from './retry.ts';
 import { type Guess, tryShortcut } from './shortcuts.ts';
 
-interface RetryState {
-  readonly isFirst: boolean;
-  /** An earlier attempt may have been applied. */
-  readonly mayBeReplay: boolean;
-  /** The monotonic time at which retries end. */
-  readonly deadlineMs: number;
+/** A target's response, or for an agent-local instance the lack of one. */
+type Delivery = Responded | Missed;
+
+interface Responded {
+  readonly kind: 'responded';
+  readonly target: Target;
+  readonly response: UpstreamResponse;
 }
 
-/** An agent with an agent-local instance that has not responded. */
 interface Missed {
+  readonly kind: 'missed';
   readonly node: PoolNode;
   readonly applied: Applied;
 }
 
-const BACKOFF: Backoff = { initialMs: 100, maxMs: 800, jitter: [0.5, 1.5] };
 /** What an agent returns after a deregistration, where the catalog returns `true`. */
 const REMOVED: UpstreamResponse = { status: 200, headers: ['Vary', 'Accept-Encoding'], body: EMPTY };
 
@@ -64,125 +61,190 @@ export function drive(context: Context, given: IdCall): Promise<UpstreamResponse
   return (hasOneKey && given.kind === 'service' ? context.withKey(run) : run)(withEffects(given.request));
 }
 
-/** Retries if the attempt was definitely not applied, or if the request is idempotent or has an idempotency key. */
-export async function retrying(
-  { clock, random, settings }: Pick<Context, 'clock' | 'random' | 'settings'>,
-  { request, isRepeatable }: Pick<IdCall, 'request' | 'isRepeatable'>,
-  tryOnce: (state: RetryState) => Promise<Outcome>,
-): Promise<Outcome> {
-  let deadlineMs = clock.monotonicMs() + settings.retryDeadlineMs;
-  const latestMs = deadlineMs + longestWaitMs(request.kind.blocking?.waitMs ?? 0);
-  const mayRepeat = request.requestId !== undefined || isRepeatable;
-  let mayBeReplay = false;
-  for (let retries = 0; ; retries++) {
-    const startMs = clock.monotonicMs();
-    const pending = tryOnce({ isFirst: retries === 0, mayBeReplay, deadlineMs });
-    let isInDoubt: boolean;
-    try {
-      const outcome = await pending;
-      if (!outcome.isTransient) return outcome;
-      isInDoubt = outcome.applied !== 'no';
-    } catch (error) {
-      if (!(error instanceof ConsulError)) throw error;
-      isInDoubt = error.applied !== 'no' && request.kind.replay !== 'always';
-    }
-    if (isInDoubt && !mayRepeat) return pending;
-    mayBeReplay ||= isInDoubt;
-    // The time that a blocking query has waited does not count.
-    deadlineMs = Math.min(latestMs, deadlineMs + clock.monotonicMs() - startMs);
-    if (clock.monotonicMs() >= deadlineMs || request.cancel.isCancelled) return pending;
-    await sleep(clock, backoffMs(BACKOFF, retries, random.next()));
-  }
-}
-
 async function attempt(context: Context, current: () => IdCall, state: RetryState): Promise<Outcome> {
-  const { clock, poller, pool } = context;
   const call = current();
   const guess = await tryShortcut(context, call, state.isFirst);
   if (guess.response !== undefined) return outcomeOf(call.request, guess.response);
-  const { known } = guess;
 
   const follow = async (location: Location): Promise<Outcome> => {
-    const nowMs = clock.monotonicMs();
-    const plan = PLANNERS[call.action](call, location, {
-      backend: poller.backend(),
-      owners: ownersIn(pool, nowMs),
-      usable: pool.nodes().filter((node) => canOwn(node, nowMs)),
-      known,
-      mayBeReplay: state.mayBeReplay,
-    });
-    const ambiguity = isFinalRefusal(plan) ? undefined : await guardSharedId(context, call, location);
+    const plan = planFor(call, location, await viewOf(context, call, location, guess, state));
+    // Choosing among the holders would not turn a 404 into anything else.
+    const isMoot = plan.kind === 'refuse' && plan.response.status === 404;
+    const ambiguity = isMoot ? undefined : await guardSharedId(context, call, location);
     return ambiguity ? refusal(ambiguity) : execute(context, current(), plan, guess);
   };
+  if (call.action !== 'register')
+    return follow(await locate(context, call, { deadlineMs: state.deadlineMs }));
 
   // A registration does not wait for the servers, and the agent that had its ID usually still has it.
-  const options = call.action === 'register' ? { known } : { deadlineMs: state.deadlineMs };
-  const location = await locate(context, call, options);
+  const location = await locate(context, call, { known: guess.known });
   const outcome = await follow(location);
-  if (outcome.response.status !== 403 || !isFound(location) || location.source !== 'first-agent')
+  if (outcome.response.status !== 403 || location.kind !== 'local' || location.source !== 'first-agent')
     return outcome;
   // That agent may have another team's instance with this ID.
   const all = await locate(context, call);
-  const holders = isFound(all) ? all.holders.filter(({ node }) => node !== known) : [];
-  return isFound(all) && holders.length > 0 ? follow({ ...all, holders }) : outcome;
+  if (all.kind !== 'local') return outcome;
+  const holders = all.holders.filter(({ node }) => node !== guess.known);
+  return holders.length > 0 ? follow({ ...all, holders }) : outcome;
 }
 
-function isFound(location: Location): location is Found {
-  return location.kind === 'found';
-}
-
-/** Choosing among the holders would not help. */
-function isFinalRefusal(plan: Plan): boolean {
-  return plan.kind === 'refuse' && 'status' in plan.response && plan.response.status === 404;
+async function viewOf(
+  context: Context,
+  call: IdCall,
+  location: Location,
+  { known }: Guess,
+  { mayBeReplay }: RetryState,
+): Promise<View> {
+  const { clock, poller, pool } = context;
+  // Naming them costs a request.
+  const isReported = call.action === 'register' || call.action === 'remove' || call.action === 'change';
+  const unasked = isReported && 'unasked' in location ? location.unasked : [];
+  const unaskedNames = unasked.length === 0 ? '' : await messages.maskedNames(context, call.request, unasked);
+  const nowMs = clock.monotonicMs();
+  const usable = pool.nodes().filter((node) => canOwn(node, nowMs));
+  return {
+    backend: poller.backend(),
+    owners: ownersIn(pool, nowMs),
+    usable,
+    known,
+    mayBeReplay,
+    unaskedNames,
+  };
 }
 
 async function execute(context: Context, call: IdCall, plan: Plan, guess: Guess): Promise<Outcome> {
-  const outcome = await step(context, call, plan, guess);
-  await warn(context, call, plan.warnings);
-  return outcome;
-}
-
-async function step(context: Context, call: IdCall, plan: Plan, guess: Guess): Promise<Outcome> {
   switch (plan.kind) {
     case 'refuse':
-      return refusal('render' in plan.response ? await named(context, call, plan.response) : plan.response);
+      plan.warnings?.forEach(call.warn);
+      return refusal(plan.response);
     case 'retry':
-      throw reassignmentPending(call);
+      throw messages.reassignmentPending(call);
     case 'remove':
       return remove(context, call, plan);
+    case 'register':
+      return register(context, call, plan);
     case 'send':
-      return send(context, call, plan, guess);
+      return send(context, call, plan);
     case 'relay':
       return relay(context, call, plan, guess);
   }
 }
 
-async function remove(context: Context, call: IdCall, { targets, deadNodes }: Remove): Promise<Outcome> {
-  const earlier = call.request.effects?.isPartial ? [REMOVED] : [];
-  const results = await inParallel(targets, context.width, async (target) => {
-    const result = await deliver(context, call, target);
-    if (target.mayLag && isResponse(result) && result.status === 404) throw reassignmentPending(call);
-    return result;
-  });
-  const missed = results.filter((result): result is Missed => !isResponse(result));
-  const responses = [...results.filter(isResponse), ...earlier];
-  if (missed.length > 0 && responses.every(lacksCallersInstance)) return unreachable(call, missed);
+async function remove(
+  context: Context,
+  call: IdCall,
+  { targets, deadNodes, warnings }: Remove,
+): Promise<Outcome> {
+  const ofEarlierAttempts = call.request.effects?.isPartial ? [REMOVED] : [];
+  const deliveries = await inParallel(targets, context.width, (target) => deliver(context, call, target));
+  const responded = deliveries.filter((each) => each.kind === 'responded');
+  const missed = deliveries.filter((each) => each.kind === 'missed');
+  if (responded.some(({ target, response }) => target.mayLag && response.status === 404))
+    throw messages.reassignmentPending(call);
+  const responses = [...responded.map(({ response }) => response), ...ofEarlierAttempts];
+  if (missed.length > 0 && responses.every(lacksCallersInstance)) return unreachable(context, call, missed);
 
-  const removed = await removeFromCatalog(context, call, deadNodes);
+  const removals = await removeFromCatalog(context, call, deadNodes);
   context.owners.delete(call);
   // A failure outweighs success, and success outweighs agents that lack the ID or have it for another team.
   const rank = ({ status }: UpstreamResponse) => [200, 403, 404].indexOf(status);
-  const response = [...responses, ...removed].reduce((worst, each) =>
-    rank(each) < rank(worst) ? each : worst,
-  );
-  if (response.status === 200) {
-    warnOfMissed(call, missed);
-    warnOfDead(
-      call,
-      deadNodes.filter((_, i) => removed[i] === REMOVED),
-    );
-  }
+  const response = [...responses, ...removals].reduce((a, b) => (rank(b) < rank(a) ? b : a));
+  const cleared = deadNodes.filter((_, i) => removals[i] === REMOVED);
+  if (response.status === 200) await warnOfMissed(context, call, missed);
+  if (cleared.length > 0)
+    call.warn(messages.mayBeRestored(call, await messages.holderNames(context, call, cleared)));
+  warnings.forEach(call.warn);
   return outcomeOf(call.request, response);
+}
+
+async function register(context: Context, call: IdCall, plan: Register): Promise<Outcome> {
+  const request = plan.inPlaceOf ? relayed(call.request, plan.inPlaceOf.node) : call.request;
+  const { last, missed } = await deliverUntilPermitted(context, { ...call, request }, plan.targets);
+  if (last === undefined) return unreachable(context, call, missed);
+  if (last.response.status === 200) {
+    if (last.target.owner) context.owners.set(call, last.target.owner);
+    plan.warnings.forEach(call.warn);
+    // A failed cleanup does not fail the registration; the next registration retries it.
+    await removeFromCatalog(context, call, plan.deadNodes).catch(() => undefined);
+  }
+  return outcomeOf(call.request, last.response);
+}
+
+async function send(context: Context, call: IdCall, plan: Send): Promise<Outcome> {
+  const { last, missed, tried } = await deliverUntilPermitted(context, call, plan.targets);
+  for (const node of plan.unavailable)
+    if (!tried.has(node)) missed.push({ kind: 'missed', node, applied: 'no' });
+  if (last === undefined || (missed.length > 0 && lacksCallersInstance(last.response)))
+    return unreachable(context, call, missed);
+  const response = await confirmed(context, call, last);
+  if (response.status === 200 && call.action !== 'read') await warnOfMissed(context, call, missed);
+  plan.warnings.forEach(call.warn);
+  return outcomeOf(call.request, response);
+}
+
+/** Caches the agent if it has the ID, and sends again to one that was only lagging. */
+async function confirmed(
+  context: Context,
+  call: IdCall,
+  { target, response }: Responded,
+): Promise<UpstreamResponse> {
+  const { node, owner, mayLag, ifUnsupported } = target;
+  if (ifUnsupported && response.status === 405)
+    return textResponse(405, `${await errorText(response)}: ${ifUnsupported}`);
+  const lacksId = await isUnknownId(response);
+  if (owner && !lacksId && response.status !== 403) context.owners.set(call, owner);
+  if (!lacksId || !mayLag) return response;
+  // A blocking query may have used up its wait.
+  if (call.request.kind.blocking || !(await agentEntry(context.sendTo, node, call)))
+    throw messages.reassignmentPending(call);
+  return context.sendKeyed(node, call.request);
+}
+
+async function relay(context: Context, call: IdCall, plan: Relay, guess: Guess): Promise<Outcome> {
+  const { node } = plan.owner;
+  const response =
+    guess.heartbeat?.node === node
+      ? guess.heartbeat.response
+      : await deliverHeartbeat(context, node, call.request);
+  if (response === undefined) throw messages.reassignmentPending(call);
+  if (response.status === 200) context.owners.set(call, plan.owner);
+  else if (plan.otherwise !== undefined) return execute(context, call, plan.otherwise, guess);
+  return outcomeOf(call.request, response);
+}
+
+async function deliverUntilPermitted(context: Context, call: IdCall, targets: readonly Target[]) {
+  const tried = new Set<PoolNode>();
+  const missed: Missed[] = [];
+  let last: Responded | undefined;
+  for (const target of targets) {
+    tried.add(target.node);
+    const delivery = await deliver(context, call, target);
+    if (delivery.kind === 'missed') missed.push(delivery);
+    else last = delivery;
+    if (last !== undefined && last.response.status !== 403) break;
+  }
+  return { last, missed, tried };
+}
+
+async function deliver(context: Context, { request }: IdCall, target: Target): Promise<Delivery> {
+  const { isLongRunning, sendKeyed, silence } = context;
+  const { node, ifSilent } = target;
+  // An ejected agent may only be slow, or be back. Unlike the write, a lost ping leaves nothing in doubt.
+  if (ifSilent === 'report' && node.circuit.state !== 'closed' && !(await silence.responds(node)))
+    return { kind: 'missed', node, applied: 'no' };
+  // Only a key makes it safe to give up and retry, and Workers have no subrequests to spare for that.
+  const mayRetry = ifSilent === 'retry' && request.requestId !== undefined && isLongRunning;
+  try {
+    const pending = sendKeyed(node, request);
+    const response = await (mayRetry || ifSilent === 'report'
+      ? silence.unlessSilent(node, pending)
+      : pending);
+    return { kind: 'responded', target, response };
+  } catch (error) {
+    if (ifSilent !== 'report' || !(error instanceof ConsulError) || error.code === 'rate-limited')
+      throw error;
+    return { kind: 'missed', node, applied: error.applied };
+  }
 }
 
 function removeFromCatalog({ dispatch, width }: Context, call: IdCall, nodes: readonly PoolNode[]) {
@@ -193,139 +255,24 @@ function removeFromCatalog({ dispatch, width }: Context, call: IdCall, nodes: re
   });
 }
 
-async function send(context: Context, given: IdCall, plan: Send, guess: Guess): Promise<Outcome> {
-  const call = plan.inPlaceOf ? { ...given, request: relayed(given.request, plan.inPlaceOf.node) } : given;
-  const missed = new Map(
-    plan.unavailable?.map((node): [PoolNode, Missed] => [node, { node, applied: 'no' }]),
-  );
-  let response: UpstreamResponse | undefined;
-  for (const target of plan.targets) {
-    const result = await deliver(context, call, target);
-    if (!isResponse(result)) {
-      missed.set(target.node, result);
-      continue;
-    }
-    missed.delete(target.node);
-    response = result.status === 403 ? result : await conclude(context, call, plan, target, result);
-    if (result.status !== 403) break;
-  }
-  if (response === undefined || (missed.size > 0 && lacksCallersInstance(response)))
-    return unreachable(call, [...missed.values()]);
-  if (response.status === 403 && plan.ifDenied) return step(context, call, plan.ifDenied, guess);
-  if (response.status === 200 && call.action !== 'read') warnOfMissed(call, [...missed.values()]);
-  return outcomeOf(call.request, response);
-}
-
-/** Acts on the response of the agent that has accepted the caller. */
-async function conclude(
-  context: Context,
-  call: IdCall,
-  { created }: Send,
-  target: Target,
-  response: UpstreamResponse,
-): Promise<UpstreamResponse> {
-  const { node, owner, mayLag, ifUnsupported } = target;
-  const lacksId = created ? response.status !== 200 : await isUnknownId(response);
-  if (owner && !lacksId) context.owners.set(call, owner);
-  if (created && !lacksId) {
-    await warn(context, call, created.warnings);
-    // A failed cleanup does not fail the registration; the next registration retries it.
-    await removeFromCatalog(context, call, created.deadNodes).catch(() => undefined);
-  }
-  if (ifUnsupported && response.status === 405)
-    return textResponse(405, `${await errorText(response)}: ${ifUnsupported}`);
-  if (!mayLag || !lacksId) return response;
-  // Resend if the agent has caught up, but not with a used-up wait.
-  if (call.request.kind.blocking || typeof (await askAgent(context.sendTo, node, call)) === 'string')
-    throw reassignmentPending(call);
-  return context.sendKeyed(node, call.request);
-}
-
-async function relay(
-  context: Context,
-  call: IdCall,
-  { owner, otherwise }: Relay,
-  guess: Guess,
-): Promise<Outcome> {
-  const { heartbeat } = guess;
-  const response =
-    heartbeat?.node === owner.node
-      ? heartbeat.response
-      : await deliverHeartbeat(context, owner.node, call.request);
-  if (response === undefined) throw reassignmentPending(call);
-  if (response.status === 200) context.owners.set(call, owner);
-  else if (otherwise !== undefined) return execute(context, call, otherwise, guess);
-  return outcomeOf(call.request, response);
-}
-
-async function deliver(
-  context: Context,
-  { request }: IdCall,
-  { node, ifSilent }: Target,
-): Promise<UpstreamResponse | Missed> {
-  const { isLongRunning, sendKeyed, silence } = context;
-  if (ifSilent !== 'report') {
-    // Only a key makes it safe to give up and retry, and Workers have no subrequests to spare for it.
-    const mayGiveUp = ifSilent === 'retry' && request.requestId !== undefined && isLongRunning;
-    return mayGiveUp ? silence.unlessSilent(node, sendKeyed(node, request)) : sendKeyed(node, request);
-  }
-  // An ejected agent may only be slow, or be back. Unlike the write, a lost ping leaves nothing in doubt.
-  if (node.circuit.state !== 'closed' && !(await silence.responds(node))) return { node, applied: 'no' };
-  try {
-    return await silence.unlessSilent(node, sendKeyed(node, request));
-  } catch (error) {
-    if (!(error instanceof ConsulError) || error.code === 'rate-limited') throw error;
-    return { node, applied: error.applied };
-  }
-}
-
-function isResponse(result: UpstreamResponse | Missed): result is UpstreamResponse {
-  return 'status' in result;
-}
-
 /** The agent lacks the ID, or has it for another team. */
 function lacksCallersInstance({ status }: UpstreamResponse): boolean {
   return status === 403 || status === 404;
 }
 
 /** It is not retried, because shutdown hooks cannot wait. */
-function unreachable(call: IdCall, missed: readonly Missed[]): Outcome {
+async function unreachable(context: Context, call: IdCall, missed: readonly Missed[]): Promise<Outcome> {
   const isInDoubt = missed.some(({ applied }) => applied !== 'no') || Boolean(call.request.effects?.inDoubt);
-  const state = isInDoubt ? 'The change may or may not have been made.' : NOTHING_CHANGED;
-  const problem = `The agent of ${subjectOf(call)} is unreachable: ${namesOf(missed.map(({ node }) => node))}.`;
-  const text = `${problem} ${state} Retry later. If this persists, call that agent directly, and run "proconsul doctor".`;
-  return { ...refusal(textResponse(503, text, RETRY_AFTER)), applied: isInDoubt ? 'unknown' : 'no' };
-}
-
-function warnOfMissed(call: IdCall, missed: readonly Missed[]): void {
-  if (missed.length === 0) return;
-  const names = namesOf(missed.map(({ node }) => node));
-  call.warn(
-    `These agents also have this ID, but are unreachable and have not confirmed the change: ${names}`,
+  const names = await messages.holderNames(
+    context,
+    call,
+    missed.map(({ node }) => node),
   );
+  const response = messages.unreachable(call, names, isInDoubt);
+  return { response, applied: isInDoubt ? 'unknown' : 'no', isTransient: false };
 }
 
-function warnOfDead(call: IdCall, nodes: readonly PoolNode[]): void {
-  if (nodes.length === 0) return;
-  call.warn(
-    `Removed only from the catalog. These dead agents may restore the ${call.kind} if they return, so deregister it again then: ${namesOf(nodes)}`,
-  );
-}
-
-/** Needs no permission: the caller's token has shown it these holders. */
-function namesOf(nodes: readonly PoolNode[]): string {
-  return nodes.map(({ name }) => name || '*').join(', ');
-}
-
-async function warn(context: Context, call: IdCall, texts: readonly Text[] = []): Promise<void> {
-  for (const text of texts) call.warn(typeof text === 'string' ? text : await named(context, call, text));
-}
-
-async function named<T>(context: Context, { request }: IdCall, { agents, render }: Naming<T>): Promise<T> {
-  return render(await namesFor(context, request, agents));
-}
-
-function reassignmentPending(call: IdCall): ConsulError {
-  const text = `The agent of ${subjectOf(call)} is unavailable, and no other has taken it over yet.`;
-  return new ConsulError('timeout', 503, text, { applied: 'no' });
+async function warnOfMissed(context: Context, call: IdCall, missed: readonly Missed[]): Promise<void> {
+  const nodes = missed.map(({ node }) => node);
+  if (nodes.length > 0) call.warn(messages.alsoUnreachable(await messages.holderNames(context, call, nodes)));
 }

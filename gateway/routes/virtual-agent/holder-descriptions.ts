@@ -6,7 +6,7 @@ import { isRecord, jsonOf } from '../../http/message.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import { agentEntry, internalRequest, LOCAL_TIMEOUT_MS, nameOf, type OwnedKind } from './agents.ts';
 import type { Context, IdCall } from './call.ts';
-import { type Holder, instanceOf, type Location } from './lookup.ts';
+import { type Holder, holdersOf, instanceOf, type Location } from './lookup.ts';
 
 type Entry = Readonly<Record<string, unknown>>;
 
@@ -14,12 +14,11 @@ export type Described = Pick<Holder, 'node' | 'instance'>;
 
 /** Omits the instances that are known to be hidden from the caller. */
 export function visibleHolders(location: Location): Holder[] {
-  return location.kind === 'found' ? location.holders.filter(({ isHidden }) => !isHidden) : [];
+  return holdersOf(location).filter(({ role }) => role !== 'hidden');
 }
 
 /** Asks each agent, or the catalog about a silent one. An instance that neither reports stays undescribed. */
 export async function described(context: Context, call: IdCall, location: Location): Promise<Described[]> {
-  const assigned = location.kind === 'found' ? location.placement?.holder : undefined;
   const holders = visibleHolders(location).sort((a, b) => (nameOf(a.node) < nameOf(b.node) ? -1 : 1));
   const lists = await inParallel(holders, context.width, async (holder): Promise<Described[]> => {
     if (holder.instance !== undefined) return [holder];
@@ -28,7 +27,7 @@ export async function described(context: Context, call: IdCall, location: Locati
       ? await serviceOf(call, (kind, id) => agentEntry(context.sendTo, node, { ...call, kind, id }))
       : undefined;
     // The assigned agent may not have learned of the placement yet.
-    if (service === null && holder !== assigned) return [];
+    if (service === null && holder.role !== 'assigned') return [];
     service ??= await serviceOf(call, (kind, id) => catalogEntry(context, node, { ...call, kind, id }));
     return [{ node, instance: service ? instanceOf(service) : undefined }];
   });

@@ -22,67 +22,52 @@ import {
 } from './agents.ts';
 import { assignedNodeOf, type Context, type IdCall, placedIdOf } from './call.ts';
 
-export type Location = Found | Forbidden | OtherInstance | Absent | Unknown;
+export type Location = Floating | Local | Absent | Unknown | Forbidden | OtherInstance;
 
-/** Agents of the pool have the ID, or the cluster has it as a floating service. */
-export interface Found {
-  readonly kind: 'found';
+interface Held {
   /** Those that the request is meant for: a floating service's agent, then the others by rendezvous hash. */
   readonly holders: readonly Holder[];
   /** Those that the caller has ruled out with `X-Proconsul-Assigned-Node`. */
   readonly namesakes: readonly Holder[];
-  /** Undefined unless the servers report it as floating. */
-  readonly placement: Placement | undefined;
-  /** Only the `catalog` knows placements. After a `first-agent` had the ID, the others were not asked. */
-  readonly source: 'catalog' | 'agents' | 'first-agent';
   /** Agents that did not tell whether they have it too. */
   readonly unasked: readonly PoolNode[];
+}
+
+/** The servers report it as floating. No holder is `assigned` if its agent is outside the pool. */
+interface Floating extends Held {
+  readonly kind: 'floating';
+  /** The catalog ignores case and agents do not, so the assigned agent will never know this ID. */
+  readonly isOtherCase: boolean;
+}
+
+/** At least one agent of the pool has it. */
+interface Local extends Held {
+  readonly kind: 'local';
+  /** Only the `catalog` can rule out that it floats. After a `first-agent` had it, the others were not asked. */
+  readonly source: 'catalog' | 'agents' | 'first-agent';
 }
 
 export interface Holder {
   readonly node: PoolNode;
   /** Gossip still reports an `unreachable` agent alive. */
   readonly state: 'usable' | 'unreachable' | 'dead';
+  /**
+   * - `assigned`: the floating service's agent.
+   * - `owner`: it has an agent-local instance. Without this agent, neither "done" nor "unknown ID" is the whole truth.
+   * - `hidden`: its instance is hidden from the caller.
+   * - `nominal`: it has the ID in another case, or a reserved one.
+   */
+  readonly role: 'assigned' | 'owner' | 'hidden' | 'nominal';
   /** Undefined unless the servers have described it. */
   readonly instance?: Instance | undefined;
-  /** The caller may not read the instance. */
-  readonly isHidden: boolean;
-  /**
-   * The agent has exactly this ID, as an instance that the caller can see and change through a gateway. Without that agent,
-   * neither "done" nor "unknown ID" is the whole truth.
-   */
-  readonly isCertain: boolean;
 }
 
 export interface Instance extends HeldInstance {
   readonly Service: string;
 }
 
-export interface Placement {
-  /** Undefined if the assigned agent is outside the pool. */
-  readonly holder: Holder | undefined;
-  /** The catalog ignores case and agents do not, so that agent will never know this ID. */
-  readonly isOtherCase: boolean;
-}
-
-/** The servers reject the token, or only services that it may not read have the ID. */
-export interface Forbidden {
-  readonly kind: 'forbidden';
-  /** The servers' own response. */
-  readonly response?: UpstreamResponse;
-  /** The part that the token may see. */
-  readonly visible?: Found | undefined;
-}
-
-/** The instance that `X-Proconsul-Assigned-Node` selects was not found, but another with its ID was. */
-export interface OtherInstance {
-  readonly kind: 'other-instance';
-  /** Why it may exist nevertheless. */
-  readonly doubt: Unknown | undefined;
-}
-
 /** No agent of the pool has the ID. */
-export interface Absent {
+interface Absent {
   readonly kind: 'absent';
   /** The catalog lists it on none, or each agent that could have it has said so. */
   readonly evidence: 'catalog' | 'agents';
@@ -102,18 +87,34 @@ export type Unknown = { readonly kind: 'unknown'; readonly unasked: readonly Poo
   | { readonly reason: 'denied' | 'filtered' | 'rejected'; readonly agents: readonly PoolNode[] }
 );
 
-export interface LookupOptions {
+/** The servers reject the token, or only services that it may not read have the ID. */
+interface Forbidden {
+  readonly kind: 'forbidden';
+  readonly response?: UpstreamResponse;
+}
+
+/** The instance that `X-Proconsul-Assigned-Node` selects was not found, but another with its ID was. */
+interface OtherInstance {
+  readonly kind: 'other-instance';
+  /** Every agent that could have the selected one has been heard. */
+  readonly isCertain: boolean;
+  readonly unasked: readonly PoolNode[];
+}
+
+interface LookupOptions {
   /** The agent to ask first, if agents have to be asked. */
   readonly known?: PoolNode | undefined;
   /** The monotonic time until which to retry, if no server responds and no agent has the ID. Default: no retry. */
   readonly deadlineMs?: number;
 }
 
-/** One source's result. `ifNone` is what it proves if nothing was found. */
-interface Findings extends Omit<Found, 'kind' | 'namesakes'> {
+/** One source's result. */
+interface Findings extends Pick<Local, 'holders' | 'unasked' | 'source'> {
+  readonly placement?: Pick<Floating, 'isOtherCase'> | undefined;
+  /** What the source proves if it has found nothing. */
   readonly ifNone: Absent | Unknown;
   readonly forbidden?: Forbidden | undefined;
-  /** The catalog's entries that would be certain holders, including those on nodes outside the pool. */
+  /** The catalog's instances with this ID that the caller could change, including those outside the pool. */
   readonly listed?: number;
 }
 
@@ -126,30 +127,40 @@ const MAX_LOOKUP_MS = 30_000;
 /** While no server responds, each retry queries every agent. */
 const ASK_AGENTS_MS = 5000;
 const RECHECK_MS = 100;
-const NOTHING = { holders: [], placement: undefined, source: 'catalog', unasked: [] } as const;
+const NOTHING = { holders: [], source: 'catalog', unasked: [] } as const;
 
 export async function locate(context: Context, call: IdCall, options: LookupOptions = {}): Promise<Location> {
-  const { ifNone, forbidden, listed: _, ...findings } = await consult(context, call, options);
-  const isFound = findings.holders.length > 0 || findings.placement !== undefined;
-  const found = isFound ? selected(call, { ...findings, kind: 'found', namesakes: [] }, ifNone) : undefined;
-  if (forbidden === undefined) return found ?? ifNone;
-  return { ...forbidden, visible: found?.kind === 'found' ? found : undefined };
+  const {
+    forbidden,
+    holders: all,
+    ifNone,
+    placement,
+    source,
+    unasked,
+  } = await consult(context, call, options);
+  // Whether a registration may use the ID is for the agent to decide.
+  if (forbidden !== undefined && call.action !== 'register') return forbidden;
+  const holders = all.filter((holder) => isSelected(call, holder, placement !== undefined));
+  const held = { holders, namesakes: all.filter((holder) => !holders.includes(holder)), unasked };
+  if (placement !== undefined) return { kind: 'floating', ...held, ...placement };
+  if (holders.length > 0) return { kind: 'local', ...held, source };
+  if (!all.some(({ state }) => state === 'usable')) return ifNone;
+  const isInDoubt =
+    ifNone.kind === 'unknown' && (ifNone.reason === 'unavailable' || ifNone.unasked.length > 0);
+  return { kind: 'other-instance', isCertain: !isInDoubt, unasked };
 }
 
-/** Applies `X-Proconsul-Assigned-Node`: the floating service's current agent, or the named one if no placement is known. */
-function selected({ request }: IdCall, found: Found, ifNone: Absent | Unknown): Location {
+export function holdersOf(location: Location): readonly Holder[] {
+  return 'holders' in location ? location.holders : [];
+}
+
+/** `X-Proconsul-Assigned-Node` selects the floating service's current agent, or the named one if no placement is known. */
+function isSelected({ request }: IdCall, { node, role }: Holder, isFloating: boolean): boolean {
   const name = assignedNodeOf(request);
-  if (name === undefined) return found;
-  const { placement } = found;
-  const holders = found.holders.filter((holder) =>
-    placement
-      ? holder === placement.holder
-      : encodeURIComponent(holder.node.name.toWellFormed()).toLowerCase() === name,
-  );
-  if (placement || holders.length > 0)
-    return { ...found, holders, namesakes: found.holders.filter((each) => !holders.includes(each)) };
-  if (!found.holders.some(({ state }) => state === 'usable')) return ifNone;
-  return { kind: 'other-instance', doubt: ifNone.kind === 'unknown' ? ifNone : undefined };
+  if (name === undefined) return true;
+  return isFloating
+    ? role === 'assigned'
+    : encodeURIComponent(node.name.toWellFormed()).toLowerCase() === name;
 }
 
 function consult(context: Context, call: IdCall, options: LookupOptions): Promise<Findings> {
@@ -236,24 +247,20 @@ function catalogFindings(context: Context, call: IdCall, response: UpstreamRespo
   const described = names.map((name, i) => {
     const entry = entries[i];
     const instance = isRecord(entry) ? instanceOf({ ...entry, Service: services[i] }) : undefined;
-    // The catalog ignores case. It does not report how a check's ID is spelled.
-    const isSameId = call.kind === 'check' || instance === undefined || instance.ID === call.id;
-    return {
-      name,
-      instance,
-      isHidden: entry === null,
-      isCertain: entry !== null && isSameId && !isReserved(call),
-    };
+    const role =
+      name.toLowerCase() === carrier?.toLowerCase()
+        ? 'assigned'
+        : entry === null
+          ? 'hidden'
+          : localRole(call, instance);
+    return { name, instance, role } as const;
   });
-  const listed = described.flatMap(({ name, ...holder }): Holder | [] => {
+  const holders = described.flatMap(({ name, ...holder }): Holder | [] => {
     const node = pool.byName(name);
     if (node === undefined) return [];
     const state = canOwn(node, clock.monotonicMs()) ? 'usable' : node.isAlive ? 'unreachable' : 'dead';
     return { ...holder, node, state };
   });
-  const assignedNode = carrier === undefined ? undefined : pool.byName(carrier);
-  const assigned = listed.find(({ node }) => node === assignedNode);
-  const others = listed.filter((holder) => holder !== assigned);
   // An empty service name stands for a hidden service, or for a node's check, which never floats.
   const mayBeNodeCheck =
     call.kind === 'check' && !call.id.startsWith('service:') && names.some((name) => name !== carrier);
@@ -261,12 +268,11 @@ function catalogFindings(context: Context, call: IdCall, response: UpstreamRespo
   const outsider = names.find((name) => pool.excluded?.has(name.toLowerCase()));
   return {
     ...NOTHING,
-    holders: [...(assigned ? [assigned] : []), ...ranked(call, others)],
-    placement:
-      carrier === undefined ? undefined : { holder: assigned, isOtherCase: body.IsOtherCase === true },
+    holders: ranked(call, holders),
+    placement: carrier === undefined ? undefined : { isOtherCase: body.IsOtherCase === true },
     ifNone: { kind: 'absent', evidence: 'catalog', outsider },
     forbidden: isHidden ? { kind: 'forbidden' } : undefined,
-    listed: described.filter(({ isCertain }) => isCertain).length,
+    listed: described.filter(({ role }) => role === 'owner' || role === 'assigned').length,
   };
 }
 
@@ -335,7 +341,7 @@ async function askHiddenPool(context: Context, call: IdCall, known: PoolNode | u
   const catalog = poller.isOutage() ? undefined : await askServers(context, call);
   if (catalog === undefined) return { ...findings, ifNone: unavailable(context) };
   if (catalog.placement && holders.length === 0 && !catalog.forbidden)
-    return { ...findings, placement: { ...catalog.placement, holder: undefined } };
+    return { ...findings, placement: catalog.placement };
   if ((catalog.listed ?? 0) <= holders.length) return findings;
   const isDenied = giving(answers, 'denied').length > 0;
   return {
@@ -389,17 +395,22 @@ function holdersAmong(call: IdCall, answers: Answers): Holder[] {
   const nodes = [...answers].flatMap(([node, answer]) => (typeof answer === 'object' ? node : []));
   return ranked(
     call,
-    nodes.map((node) => ({ node, state: 'usable', isHidden: false, isCertain: !isReserved(call) })),
+    nodes.map((node) => ({ node, state: 'usable', role: localRole(call) })),
   );
 }
 
-/** Nomad's IDs are hidden from a gateway's callers. The leader, not the agent, maintains the other two. */
-function isReserved(call: IdCall): boolean {
-  return isNomadId(placedIdOf(call)) || call.id === (call.kind === 'service' ? 'consul' : 'serfHealth');
+function localRole(call: IdCall, instance?: Instance): Holder['role'] {
+  const { kind, id } = call;
+  // Nomad's IDs are hidden from a gateway's callers. The leader, not the agent, maintains the other two.
+  const isReserved = isNomadId(placedIdOf(call)) || id === (kind === 'service' ? 'consul' : 'serfHealth');
+  // The catalog does not report how a check's ID is spelled.
+  const isOtherCase = kind === 'service' && instance !== undefined && instance.ID !== id;
+  return isReserved || isOtherCase ? 'nominal' : 'owner';
 }
 
 function ranked({ id }: IdCall, holders: readonly Holder[]): Holder[] {
-  return byRendezvous(id, holders, ({ node }) => nameOf(node));
+  const byHash = byRendezvous(id, holders, ({ node }) => nameOf(node));
+  return byHash.toSorted((a, b) => Number(b.role === 'assigned') - Number(a.role === 'assigned'));
 }
 
 /** What follows if every agent has responded, and none has shown the ID. */

@@ -2,28 +2,26 @@
 
 import { isNomadId, unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
-import { NOTHING_CHANGED } from '../../../shared/http/write-outcome.ts';
 import { floatingMistakes } from '../../../shared/instances/mistakes.ts';
 import { AGENT_OPERATIONS } from '../../../shared/model/api/agent-operations.ts';
-import { absenceText } from '../../../shared/model/api/support.ts';
-import { checksOf } from '../../../shared/model/definitions.ts';
-import { STATUS_CODES_LEVEL, upgradeAgentText } from '../../../shared/model/floating.ts';
-import { type HeaderList, textResponse, type UpstreamResponse } from '../../http/message.ts';
+import { upgradeAgentText } from '../../../shared/model/floating.ts';
+import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
 import type { PoolBackend } from '../../upstream/backend.ts';
 import { hostsFloating, type PoolNode } from '../../upstream/node-pool.ts';
 import { nameOf } from './agents.ts';
-import { alsoUnasked, ONLY_LISTED, RETRY_AFTER, undecidedText } from './before-consul.ts';
 import { type Action, type IdCall, placedIdOf } from './call.ts';
-import type { Found, Holder, Location, Unknown } from './lookup.ts';
+import { type Holder, holdersOf, type Location, type Unknown } from './lookup.ts';
+import * as messages from './messages.ts';
 import type { Owner } from './owner-cache.ts';
 
-export type Plan = (Refuse | Retry | Remove | Send | Relay) & { readonly warnings?: readonly Text[] };
+export type Plan = Refuse | Retry | Remove | Register | Send | Relay;
 
 /** Respond without sending anything. */
-export interface Refuse {
+interface Refuse {
   readonly kind: 'refuse';
-  readonly response: UpstreamResponse | Naming<UpstreamResponse>;
+  readonly response: UpstreamResponse;
+  readonly warnings?: readonly string[];
 }
 
 /** Look the ID up again later, because a floating service is between two agents. */
@@ -36,20 +34,23 @@ export interface Remove {
   readonly kind: 'remove';
   readonly targets: readonly Target[];
   readonly deadNodes: readonly PoolNode[];
+  readonly warnings: readonly string[];
 }
 
-/** Send to one target after another, until one does not deny it. Two teams may use an ID on different agents. */
+/** Send to the first target that permits it. If that succeeds, remove the entries of dead nodes, because IDs are unique. */
+export interface Register extends Omit<Remove, 'kind'> {
+  readonly kind: 'register';
+  /** The target updates the floating service where it is, instead of taking it over from this agent. */
+  readonly inPlaceOf: { readonly node: PoolNode | undefined } | undefined;
+}
+
+/** Send to the first target that permits it. Two teams may use one ID on different agents. */
 export interface Send {
   readonly kind: 'send';
   readonly targets: readonly Target[];
-  /** Agents that have an agent-local instance, and are unreachable or dead. */
-  readonly unavailable?: readonly PoolNode[];
-  /** Replaces the last target's 403. */
-  readonly ifDenied?: Refuse | undefined;
-  /** The target acts on the floating service where it is, instead of taking it over from this agent. */
-  readonly inPlaceOf?: { readonly node: PoolNode | undefined } | undefined;
-  /** What follows a successful registration. */
-  readonly created?: { readonly warnings: readonly Text[]; readonly deadNodes: readonly PoolNode[] };
+  /** The unreachable and dead agents with an agent-local instance. No other agent's "unknown ID" is final. */
+  readonly unavailable: readonly PoolNode[];
+  readonly warnings: readonly string[];
 }
 
 /** Deliver a heartbeat to a floating service's agent, through the leader if necessary. */
@@ -75,14 +76,6 @@ export interface Target {
   readonly ifUnsupported?: string | undefined;
 }
 
-export type Text = string | Naming<string>;
-
-/** Needs the names of these agents, which depend on the caller's permissions. */
-export interface Naming<T> {
-  readonly agents: readonly PoolNode[];
-  readonly render: (names: string) => T;
-}
-
 /** The gateway's own state when the lookup has ended. */
 export interface View {
   readonly backend: PoolBackend;
@@ -93,264 +86,188 @@ export interface View {
   readonly known: PoolNode | undefined;
   /** An earlier attempt may have been applied. */
   readonly mayBeReplay: boolean;
+  /** The agents that the lookup has missed, as the caller may see them. Empty if there are none to report. */
+  readonly unaskedNames: string;
 }
 
-type Planner = (call: IdCall, location: Location, view: View) => Plan;
-
-export const PLANNERS: Readonly<Record<Action, Planner>> = {
+const PLANNERS: Readonly<Record<Action, typeof planFor>> = {
   remove: planRemoval,
   register: planRegistration,
   patch: planPatch,
+  change: planChange,
+  read: planRead,
   heartbeat: planHeartbeat,
-  change: planOwnerCall,
-  read: planOwnerCall,
+};
+
+/** The actions that go ahead although the ID's location is unknown. All others get 503. */
+const PROCEEDING: Readonly<Record<Unknown['reason'], readonly Action[] | 'all'>> = {
+  unavailable: ['register'],
+  'agent-failed': ['register'],
+  // Clients register again on the 404 of a heartbeat or read, and an agent may be down for good.
+  'agent-down': ['register', 'heartbeat', 'read', 'patch'],
+  'token-unresolved': ['register', 'heartbeat', 'read', 'patch', 'change'],
+  // An agent gives its own response.
+  denied: 'all',
+  filtered: 'all',
+  rejected: 'all',
 };
 
 const RETRY: Retry = { kind: 'retry' };
 const PATCH = AGENT_OPERATIONS.agentServicePatch.origin;
 
-/** Removes the ID from every agent that has it, which also ends a placement, and from the catalog for dead agents. */
-function planRemoval(call: IdCall, location: Location, view: View): Plan {
-  const refusal = refusalOf(call, location);
-  if (refusal !== undefined) return refusal;
-  const warnings = [...outsiderWarnings(location), ...unaskedWarnings(location)];
-  // Agents enforce this too, but not for the entries of dead nodes.
-  if (isNomadId(placedIdOf(call)) && isKnownNotToFloat(location))
-    return { ...refuse(404, unknownNomadId(call.kind, call.id).message), warnings };
-  const found = foundIn(location);
-  // Any agent can remove a floating service, but only its own can remove one of its checks.
-  if (call.kind === 'check' && isUnserved(found)) return RETRY;
-  const deadNodes = deadNodesOf(found);
-  const mayLag = call.kind === 'check' && found?.placement?.isOtherCase === false;
-  const targets = (found?.holders ?? []).flatMap((holder): Target | [] => {
-    const { node, state, isCertain } = holder;
-    if (holder === found?.placement?.holder)
-      return state === 'usable' ? { node, ifSilent: 'retry', mayLag } : [];
-    if (isCertain && state !== 'dead') return { node, ifSilent: 'report' };
-    return state === 'usable' ? { node, ifSilent: 'wait' } : [];
-  });
-  const plan = { kind: 'remove', targets, deadNodes, warnings } as const;
-  if (targets.length + deadNodes.length > 0 && !isUnserved(found)) return plan;
-
-  // Another agent removes the floating service, or gives its own response for an unknown ID.
-  const usual = chooseSubstitute(call, found, view);
-  const suspects = location.kind === 'unknown' && 'agents' in location ? location.agents : [];
-  const node = suspects.find((each) => each === usual) ?? suspects[0] ?? usual;
-  if (node === undefined) return RETRY;
-  if (view.backend.kind === 'consul' && mayBeOnUnlistedAgent(location)) warnings.push(ONLY_LISTED);
-  return { ...plan, targets: [{ node, ifSilent: 'retry' }, ...targets] };
+export function planFor(call: IdCall, location: Location, view: View): Plan {
+  const response = refusalOf(call, location, view);
+  return response ? { kind: 'refuse', response } : PLANNERS[call.action](call, location, view);
 }
 
-/** Updates the ID where it is, and otherwise places it, even if the lookup failed. IDs are unique, so dead agents' entries go. */
-function planRegistration(call: IdCall, location: Location, view: View): Plan {
-  const refusal = location.kind === 'other-instance' ? refusalOf(call, location) : undefined;
-  if (refusal !== undefined) return refusal;
-  const found = foundIn(location);
-  const holders = usableIn(found);
-  const targets = holders.map((holder) => targetOf(found, holder));
-  const warnings: Text[] = [];
-  if (targets.length === 0) {
-    const node = chooseSubstitute(call, found, view, levelNeededBy(call));
-    if (node === undefined) return RETRY;
-    targets.push({ node, ifSilent: 'retry' });
-    if (location.kind === 'absent' && location.outsider !== undefined)
-      warnings.push(
-        `This is a second instance: agent ${JSON.stringify(location.outsider)}, outside the gateway's pool, has the same ID.`,
-      );
-    // Proconsul's agents add these themselves.
-    if (view.backend.kind === 'consul' && call.definition !== undefined) {
-      const { Name, Address = '' } = call.definition;
-      warnings.push(...floatingMistakes({ Name, Address }, node.address).map(({ Text }) => Text));
+function refusalOf(call: IdCall, location: Location, view: View): UpstreamResponse | undefined {
+  switch (location.kind) {
+    case 'floating':
+    case 'local':
+    case 'absent':
+      return undefined;
+    case 'forbidden':
+      return location.response ?? textResponse(403, 'Permission denied');
+    case 'other-instance':
+      if (location.isCertain) return messages.otherInstance(call);
+      return view.unaskedNames
+        ? messages.undecided(call, view.unaskedNames, false)
+        : messages.undetermined(call);
+    case 'unknown': {
+      const proceeding = PROCEEDING[location.reason];
+      if (proceeding === 'all' || proceeding.includes(call.action)) return undefined;
+      if (location.reason === 'agent-down' && call.action === 'change' && isNomadId(call.id))
+        return undefined;
+      if ('isDenied' in location && view.unaskedNames !== '')
+        return messages.undecided(call, view.unaskedNames, location.isDenied);
+      return messages.undetermined(call, 'limitError' in location ? location.limitError : undefined);
     }
   }
+}
+
+/** Removes the ID from every agent that has it, which also ends a placement, and from the catalog for dead agents. */
+function planRemoval(call: IdCall, location: Location, view: View): Plan {
+  const warnings = warningsOf(location, view);
+  // Agents enforce this too, but not for the entries of dead nodes.
+  if (isNomadId(placedIdOf(call)) && isKnownNotToFloat(location))
+    return {
+      kind: 'refuse',
+      response: textResponse(404, unknownNomadId(call.kind, call.id).message),
+      warnings,
+    };
+  // Any agent can remove a floating service, but only its own can remove one of its checks.
+  if (call.kind === 'check' && isUnserved(location)) return RETRY;
+
+  const deadNodes = deadNodesOf(location);
+  const targets = worthTrying(location).map(
+    ({ node, role }): Target =>
+      role === 'assigned'
+        ? { node, ifSilent: 'retry', mayLag: call.kind === 'check' && mayLag(location) }
+        : { node, ifSilent: role === 'owner' ? 'report' : 'wait' },
+  );
+  if (targets.length + deadNodes.length > 0 && !isUnserved(location))
+    return { kind: 'remove', targets, deadNodes, warnings };
+
+  // Another agent removes the floating service, or gives its own response for an unknown ID.
+  const usual = chooseSubstitute(call, location, view);
+  const suspects = 'agents' in location ? location.agents : [];
+  const node = suspects.find((each) => each === usual) ?? suspects[0] ?? usual;
+  if (node === undefined) return RETRY;
+  if (view.backend.kind === 'consul' && mayBeOnUnlistedAgent(location)) warnings.push(messages.ONLY_LISTED);
+  return { kind: 'remove', targets: [{ node, ifSilent: 'retry' }, ...targets], deadNodes, warnings };
+}
+
+/** Updates the ID where it is, and otherwise places it. */
+function planRegistration(call: IdCall, location: Location, view: View): Plan {
   // Only the leader moves a service: other gateways may reach its agent, and would move it back.
-  const inPlaceOf = isUnserved(found) ? { node: found?.placement?.holder?.node } : undefined;
+  const inPlaceOf = isUnserved(location) ? { node: assignedOf(location)?.node } : undefined;
   // A replayed registration stays with the agent of the first attempt.
-  const isPlacedHere = !view.mayBeReplay && inPlaceOf === undefined;
-  const ownerAt = (node: PoolNode): Owner =>
-    holders.length > 0
-      ? ownerOf(found, node)
-      : { ...ownerOf(found, node), isFloating: call.kind === 'service' };
-  return {
-    kind: 'send',
-    targets: targets.map((target) => ({ ...target, owner: isPlacedHere ? ownerAt(target.node) : undefined })),
-    inPlaceOf,
-    created: { warnings: [...warnings, ...unaskedWarnings(location)], deadNodes: deadNodesOf(found) },
-  };
+  const isCached = !view.mayBeReplay && inPlaceOf === undefined;
+  const plan = { kind: 'register', inPlaceOf, deadNodes: deadNodesOf(location) } as const;
+  const targets = usableIn(location).map((holder) => ({
+    ...replaceable(holder),
+    owner: isCached ? ownerOf(location, holder.node) : undefined,
+  }));
+  if (targets.length > 0) return { ...plan, targets, warnings: unaskedWarnings(view) };
+
+  const node = chooseSubstitute(call, location, view, call.needs);
+  if (node === undefined) return RETRY;
+  const owner = isCached ? { ...ownerOf(location, node), isFloating: call.kind === 'service' } : undefined;
+  // Proconsul's agents add these themselves.
+  const mistakes =
+    view.backend.kind === 'consul' && call.definition ? floatingMistakes(call.definition, node.address) : [];
+  const warnings = [
+    ...outsidersOf(location).map(messages.secondInstance),
+    ...mistakes.map(({ Text }) => Text),
+    ...unaskedWarnings(view),
+  ];
+  return { ...plan, targets: [{ node, ifSilent: 'retry', owner }], warnings };
 }
 
 /** Any agent can patch a floating service, which does not move. */
 function planPatch(call: IdCall, location: Location, view: View): Plan {
-  const refusal = refusalOf(call, location);
-  if (refusal !== undefined) return refusal;
-  const found = foundIn(location);
-  const [first, ...others] = usableIn(found).map((holder) => targetOf(found, holder));
-  if (first === undefined && found?.holders.some(({ isHidden }) => !isHidden) && !found.placement)
-    return refuse(503, `The agent of ${subjectOf(call)} is unavailable. ${NOTHING_CHANGED}`);
   const move = queryValue(splitTarget(call.request.target).query, 'move-checks') ?? '0';
   const needs = (!/^(?:0|f|false)$/i.test(move) && PATCH.parameters?.['move-checks']) || PATCH.level;
-  const canPatch = first && (first.node !== found?.placement?.holder?.node || first.node.level >= needs);
-  const node = canPatch ? first.node : chooseSubstitute(call, found, view, needs);
-  if (node === undefined) return RETRY;
-  const all: Target[] = [canPatch ? first : { node, ifSilent: 'retry' }, ...others];
+  const usable = usableIn(location);
+  if (
+    location.kind === 'local' &&
+    usable.length === 0 &&
+    location.holders.some(({ role }) => role !== 'hidden')
+  )
+    return { kind: 'refuse', response: messages.agentUnavailable(call) };
+  const able = usable.filter(({ node, role }) => role !== 'assigned' || node.level >= needs);
+  const all = able.map(replaceable);
+  if (able.length === 0 || able.length < usable.length) {
+    const node = chooseSubstitute(call, location, view, needs);
+    if (node === undefined) return RETRY;
+    all.unshift({ node, ifSilent: 'retry' });
+  }
   // A 0.7.0 agent would apply the patch and ignore the parameter.
-  const end = all.findIndex(({ node: { level } }) => level >= PATCH.level && level < needs);
-  const cannotMove = end === -1 ? undefined : refuse(400, upgradeAgentText('move-checks', '0.8.0'));
-  if (cannotMove && end === 0) return cannotMove;
-  const absence =
-    view.backend.product === 'consul'
-      ? `${absenceText(view.backend, PATCH)}. ${NOTHING_CHANGED}`
-      : upgradeAgentText('it');
-  const targets = all
-    .slice(0, cannotMove && end)
-    .map((target) => ({ ...target, ifUnsupported: target.node.level < PATCH.level ? absence : undefined }));
-  return { kind: 'send', targets, ifDenied: cannotMove, warnings: outsiderWarnings(location) };
+  const ignoring = all.findIndex(({ node: { level } }) => level >= PATCH.level && level < needs);
+  if (ignoring === 0)
+    return { kind: 'refuse', response: textResponse(400, upgradeAgentText('move-checks', '0.8.0')) };
+  const targets = (ignoring === -1 ? all : all.slice(0, ignoring)).map((target) => ({
+    ...target,
+    ifUnsupported: target.node.level < PATCH.level ? messages.lacksPatch(view.backend) : undefined,
+  }));
+  return { kind: 'send', targets, unavailable: [], warnings: warningsOf(location, view) };
 }
 
+function planChange(call: IdCall, location: Location, view: View): Plan {
+  const targets = worthTrying(location).map((holder): Target => {
+    return { ...confirming(location, holder), ifSilent: holder.role === 'owner' ? 'report' : 'wait' };
+  });
+  return planOwnerCall(call, location, view, targets, unavailableIn(location));
+}
+
+function planRead(call: IdCall, location: Location, view: View): Plan {
+  const targets = usableIn(location).map((holder) => confirming(location, holder));
+  return planOwnerCall(call, location, view, targets, unavailableIn(location));
+}
+
+/** A heartbeat for an unavailable agent keeps its 404, on which clients register again. */
 function planHeartbeat(call: IdCall, location: Location, view: View): Plan {
-  const direct = planOwnerCall(call, location, view);
-  if (location.kind !== 'found') return direct;
-  const node = location.placement?.holder?.node;
+  const targets = usableIn(location).map((holder) => confirming(location, holder));
+  const direct = planOwnerCall(call, location, view, targets, []);
+  const node = assignedOf(location)?.node;
   if (!node?.isAlive || !hostsFloating(node)) return direct;
   return { kind: 'relay', owner: ownerOf(location, node), otherwise: direct === RETRY ? undefined : direct };
 }
 
 /** Plans a request that only the ID's own agent can serve. */
-function planOwnerCall(call: IdCall, location: Location, view: View): Plan {
-  const warnings = [
-    ...outsiderWarnings(location),
-    ...(call.action === 'change' ? unaskedWarnings(location) : []),
-  ];
-  const refusal = refusalOf(call, location);
-  if (refusal !== undefined) return refusal;
-  const found = foundIn(location);
-  if (isUnserved(found)) return RETRY;
-  const mayLag = found?.placement?.isOtherCase === false;
-  const isLocal = (holder: Holder) => holder.isCertain && holder !== found?.placement?.holder;
-  // Heartbeats keep their 404, on which clients register again.
-  const missed =
-    found?.holders.filter(
-      (each) => call.action !== 'heartbeat' && isLocal(each) && each.state !== 'usable',
-    ) ?? [];
-  const doubtful = missed.filter(({ state }) => call.action === 'change' && state === 'unreachable');
-  const targets = [...usableIn(found), ...doubtful].map((holder): Target => {
-    const ifSilent = call.action === 'change' && isLocal(holder) ? 'report' : 'wait';
-    return { node: holder.node, ifSilent, mayLag, owner: ownerOf(found, holder.node) };
-  });
-  if (targets.length + missed.length > 0)
-    return { kind: 'send', targets, unavailable: missed.map(({ node }) => node), warnings };
-  // The agent gives its own response for an unknown ID.
-  const node = (found?.namesakes.length ? undefined : view.known) ?? chooseSubstitute(call, found, view);
-  return node ? { kind: 'send', targets: [{ node, ifSilent: 'wait' }], warnings } : RETRY;
-}
-
-/** The response if no agent should get the request. */
-function refusalOf(call: IdCall, location: Location): Refuse | undefined {
-  switch (location.kind) {
-    case 'found':
-    case 'absent':
-      return undefined;
-    case 'forbidden':
-      return { kind: 'refuse', response: location.response ?? textResponse(403, 'Permission denied') };
-    case 'other-instance':
-      return (
-        (location.doubt && refusalIfUnknown(call, location.doubt)) ??
-        refuse(
-          404,
-          `There is no floating ${subjectOf(call)}. Another instance has its ID, and was not changed.`,
-        )
-      );
-    case 'unknown':
-      return refusalIfUnknown(call, location);
-  }
-}
-
-function refusalIfUnknown(call: IdCall, location: Unknown): Refuse | undefined {
-  const cause = `Could not determine the agent of ${subjectOf(call)}, because servers or agents are unavailable.`;
-  const unavailable = refuse(503, `${cause} ${NOTHING_CHANGED}`);
-  switch (location.reason) {
-    case 'unavailable':
-      return refuse(503, `${location.limitError ?? cause} ${NOTHING_CHANGED}`);
-    case 'agent-failed':
-    case 'agent-down': {
-      const render = (names: string) =>
-        textResponse(503, undecidedText(call, names, location.isDenied), RETRY_AFTER);
-      if (call.action === 'remove' || (call.action === 'change' && !isNomadId(call.id)))
-        return { kind: 'refuse', response: { agents: location.unasked, render } };
-      // Heartbeats need their 404 once an agent is known to be down, because clients register again on it.
-      return location.reason === 'agent-failed' ? unavailable : undefined;
-    }
-    case 'token-unresolved':
-      return call.action === 'remove' ? unavailable : undefined;
-    // An agent gives its own response.
-    case 'denied':
-    case 'filtered':
-    case 'rejected':
-      return undefined;
-  }
-}
-
-function refuse(status: number, text: string, headers?: HeaderList): Refuse {
-  return { kind: 'refuse', response: textResponse(status, text, headers) };
-}
-
-export function subjectOf({ kind, id }: IdCall): string {
-  return `${kind} ${JSON.stringify(id)}`;
-}
-
-function outsiderWarnings(location: Location): Text[] {
-  if (location.kind !== 'absent' || location.outsider === undefined) return [];
-  return [`Agent ${JSON.stringify(location.outsider)}, outside the gateway's pool, has this ID.`];
-}
-
-function unaskedWarnings(location: Location): Text[] {
-  const agents = 'unasked' in location ? location.unasked : [];
-  return agents.length === 0 ? [] : [{ agents, render: alsoUnasked }];
-}
-
-function foundIn(location: Location): Found | undefined {
-  if (location.kind === 'forbidden') return location.visible;
-  return location.kind === 'found' ? location : undefined;
-}
-
-function usableIn(found: Found | undefined): Holder[] {
-  return found?.holders.filter(({ state }) => state === 'usable') ?? [];
-}
-
-function mayBeOnUnlistedAgent(location: Location): boolean {
-  return location.kind === 'absent' || (location.kind === 'unknown' && location.reason === 'filtered');
-}
-
-function isKnownNotToFloat(location: Location): boolean {
-  if (location.kind === 'absent') return location.evidence === 'catalog';
-  return location.kind === 'found' && location.source === 'catalog' && location.placement === undefined;
-}
-
-/** Whether it floats, and this gateway cannot use its agent. */
-function isUnserved(found: Found | undefined): boolean {
-  return found?.placement !== undefined && found.placement.holder?.state !== 'usable';
-}
-
-/** A floating service's entry is removed by the leader or by its next registration. */
-function deadNodesOf(found: Found | undefined): PoolNode[] {
-  if (found === undefined) return [];
-  const dead = found.holders.filter((each) => each.state === 'dead' && each !== found.placement?.holder);
-  return dead.map(({ node }) => node);
-}
-
-function targetOf(found: Found | undefined, holder: Holder): Target {
-  return { node: holder.node, ifSilent: holder === found?.placement?.holder ? 'retry' : 'wait' };
-}
-
-function ownerOf(found: Found | undefined, node: PoolNode): Owner {
-  const visible = found ? [...found.holders, ...found.namesakes].filter(({ isHidden }) => !isHidden) : [];
-  return { node, isFloating: node === found?.placement?.holder?.node, isShared: visible.length > 1 };
-}
-
-/** Agents below this protocol level cannot serve the registration. */
-export function levelNeededBy({ definition }: IdCall): number {
-  const namesCodes = definition && checksOf(definition).some((check) => 'PassingStatusCodes' in check);
-  return namesCodes ? STATUS_CODES_LEVEL : 0;
+function planOwnerCall(
+  call: IdCall,
+  location: Location,
+  view: View,
+  targets: readonly Target[],
+  unavailable: readonly PoolNode[],
+): Plan {
+  if (isUnserved(location)) return RETRY;
+  const plan = { kind: 'send', targets, unavailable, warnings: warningsOf(location, view) } as const;
+  if (targets.length + unavailable.length > 0) return plan;
+  // An agent gives its own response for an unknown ID.
+  const node = (namesakesOf(location).length === 0 && view.known) || chooseSubstitute(call, location, view);
+  return node ? { ...plan, targets: [{ node, ifSilent: 'wait' }] } : RETRY;
 }
 
 /** Chooses the agent for a new ID. */
@@ -359,24 +276,98 @@ export function chooseOwner({ id }: IdCall, { owners }: Pick<View, 'owners'>): P
 }
 
 /**
- * Chooses the agent that acts if no holder can. Undefined if all have a namesake, which they would change instead.
+ * Chooses the agent that acts if no holder can. Undefined if each has another instance with the ID, which it would change instead.
  *
  * @param needs agents below this protocol level are the last choice
  */
-function chooseSubstitute(
-  call: IdCall,
-  found: Found | undefined,
-  view: View,
-  needs = 0,
-): PoolNode | undefined {
-  const { holders = [], namesakes = [] } = found ?? {};
-  const hasNamesakes =
-    namesakes.some(({ isHidden }) => !isHidden) ||
-    (call.action === 'remove' && holders.some(({ state }) => state === 'usable'));
+function chooseSubstitute(call: IdCall, location: Location, view: View, needs = 0): PoolNode | undefined {
+  const namesakes = namesakesOf(location);
+  const isShared =
+    namesakes.some(({ role }) => role !== 'hidden') ||
+    (call.action === 'remove' && holdersOf(location).length > 1);
   const usual = chooseOwner(call, view);
-  if (!hasNamesakes && (usual?.level ?? 0) >= needs) return usual;
-  const others = view.usable.filter((node) => ![...holders, ...namesakes].some((each) => each.node === node));
+  if (!isShared && (usual?.level ?? 0) >= needs) return usual;
+  const taken = [...holdersOf(location), ...namesakes].map(({ node }) => node);
+  const others = view.usable.filter((node) => !taken.includes(node));
   const ranked = byRendezvous(call.id, others, nameOf);
   const capable = ranked.filter(({ level }) => needs > 0 && level >= needs);
-  return capable.find(({ isDraining }) => !isDraining) ?? capable[0] ?? (hasNamesakes ? ranked[0] : usual);
+  return capable.find(({ isDraining }) => !isDraining) ?? capable[0] ?? (isShared ? ranked[0] : usual);
+}
+
+function usableIn(location: Location): Holder[] {
+  return holdersOf(location).filter(({ state }) => state === 'usable');
+}
+
+/** An agent-local instance has no other agent, so an ejected one gets its chance too. */
+function worthTrying(location: Location): Holder[] {
+  const ejected = holdersOf(location).filter(
+    ({ role, state }) => role === 'owner' && state === 'unreachable',
+  );
+  return [...usableIn(location), ...ejected];
+}
+
+function unavailableIn(location: Location): PoolNode[] {
+  return holdersOf(location).flatMap(({ node, role, state }) =>
+    role === 'owner' && state !== 'usable' ? node : [],
+  );
+}
+
+/** A floating service's entry is removed by the leader or by its next registration. */
+function deadNodesOf(location: Location): PoolNode[] {
+  return holdersOf(location).flatMap(({ node, role, state }) =>
+    role !== 'assigned' && state === 'dead' ? node : [],
+  );
+}
+
+function assignedOf(location: Location): Holder | undefined {
+  return holdersOf(location).find(({ role }) => role === 'assigned');
+}
+
+function namesakesOf(location: Location): readonly Holder[] {
+  return 'namesakes' in location ? location.namesakes : [];
+}
+
+function outsidersOf(location: Location): readonly string[] {
+  return location.kind === 'absent' && location.outsider !== undefined ? [location.outsider] : [];
+}
+
+/** Whether it floats, and this gateway cannot use its agent. */
+function isUnserved(location: Location): boolean {
+  return location.kind === 'floating' && assignedOf(location)?.state !== 'usable';
+}
+
+function mayLag(location: Location): boolean {
+  return location.kind === 'floating' && !location.isOtherCase;
+}
+
+function isKnownNotToFloat(location: Location): boolean {
+  if (location.kind === 'absent') return location.evidence === 'catalog';
+  return location.kind === 'local' && location.source === 'catalog';
+}
+
+function mayBeOnUnlistedAgent(location: Location): boolean {
+  return location.kind === 'absent' || (location.kind === 'unknown' && location.reason === 'filtered');
+}
+
+/** For a write that any agent can make to a floating service. */
+function replaceable({ node, role }: Holder): Target {
+  return { node, ifSilent: role === 'assigned' ? 'retry' : 'wait' };
+}
+
+/** For a request whose response confirms that the agent has the ID. */
+function confirming(location: Location, { node }: Holder): Target {
+  return { node, ifSilent: 'wait', mayLag: mayLag(location), owner: ownerOf(location, node) };
+}
+
+function ownerOf(location: Location, node: PoolNode): Owner {
+  const visible = [...holdersOf(location), ...namesakesOf(location)].filter(({ role }) => role !== 'hidden');
+  return { node, isFloating: node === assignedOf(location)?.node, isShared: visible.length > 1 };
+}
+
+function warningsOf(location: Location, view: View): string[] {
+  return [...outsidersOf(location).map(messages.outsidePool), ...unaskedWarnings(view)];
+}
+
+function unaskedWarnings({ unaskedNames }: View): string[] {
+  return unaskedNames === '' ? [] : [messages.alsoUnasked(unaskedNames)];
 }

@@ -6,10 +6,10 @@ import type { UpstreamResponse } from '../../http/message.ts';
 import { lacksPoolEndpoint } from '../../upstream/backend.ts';
 import { canOwn, hostsFloating, type PoolNode } from '../../upstream/node-pool.ts';
 import { isUnknownId, ownersIn, unreachableAgents } from './agents.ts';
-import { alsoUnasked, namesFor } from './before-consul.ts';
 import { assignedNodeOf, type Context, type IdCall, placedIdOf } from './call.ts';
+import { alsoUnasked, maskedNames } from './messages.ts';
 import type { CachedOwner } from './owner-cache.ts';
-import { chooseOwner, levelNeededBy } from './plans.ts';
+import { chooseOwner } from './plans.ts';
 import { deliverHeartbeat } from './relay.ts';
 
 export interface Guess {
@@ -37,7 +37,7 @@ export function tryShortcut(context: Context, call: IdCall, isFirst: boolean): G
 async function claim(context: Context, call: IdCall): Promise<Guess> {
   const { clock, owners, poller, pool } = context;
   const { request } = call;
-  if (request.requestId === undefined || levelNeededBy(call) > 0 || poller.isDegraded()) return {};
+  if (request.requestId === undefined || call.needs || poller.isDegraded()) return {};
   const node = ifUsable(context, chooseOwner(call, { owners: ownersIn(pool, clock.monotonicMs()) }));
   if (node === undefined || !hostsFloating(node)) return {};
   const pending = context.sendKeyed(node, { ...request, headers: withClaim(request.headers) });
@@ -61,7 +61,7 @@ async function sendToCached(context: Context, call: IdCall): Promise<Guess> {
     : known && context.sendKeyed(known, request));
   if (response?.status === 200) {
     const unasked = action === 'change' && poller.backend().kind === 'consul' ? unreachableAgents(pool) : [];
-    if (unasked.length > 0) call.warn(alsoUnasked(await namesFor(context, request, unasked)));
+    if (unasked.length > 0) call.warn(alsoUnasked(await maskedNames(context, request, unasked)));
     return { response };
   }
   if (response !== undefined && (await isUnknownId(response))) owners.delete(call);

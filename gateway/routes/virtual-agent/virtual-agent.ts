@@ -4,7 +4,7 @@ import type { Random } from '../../../shared/env.ts';
 import { warningHeaders } from '../../../shared/http/warning-header.ts';
 import type { Routing } from '../../../shared/model/api/operation.ts';
 import { OPERATIONS } from '../../../shared/model/api/operations.ts';
-import type { CheckDefinition, ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { STATUS_CODES_LEVEL } from '../../../shared/model/floating.ts';
 import { CLIENT_ADDRESS_HEADER, derivedHeaders } from '../../http/headers.ts';
 import { headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
@@ -184,20 +184,13 @@ function registerService(context: Context, call: Call): Promise<UpstreamResponse
   const claims = checks
     .map(({ check, serviceId }) => ({ id: fieldOf(check, 'CheckID'), serviceId }))
     .filter((claim) => claim.id !== '');
-  const definition: ServiceDefinition = {
-    Name: id,
-    Address: fieldOf(body, 'Address'),
-    Checks: checks.map(({ check }) => outlineOf(check)),
-  };
+  const definition = { Name: id, Address: fieldOf(body, 'Address') };
+  const namesCodes = checks.some(({ check }) => goField(check, 'PassingStatusCodes') !== undefined);
+  const needs = namesCodes ? STATUS_CODES_LEVEL : undefined;
   return claimCheckIds(context, call, claims, (given) => {
     const request = floating({ ...given, headers: context.poller.named(given.headers) });
-    return drive(context, { ...call, action: 'register', kind: 'service', id, request, definition });
+    return drive(context, { ...call, action: 'register', kind: 'service', id, request, definition, needs });
   });
-}
-
-/** The fields of a check that the plan depends on. The agent validates them. */
-function outlineOf(check: unknown): CheckDefinition {
-  return goField(check, 'PassingStatusCodes') === undefined ? {} : { PassingStatusCodes: [] };
 }
 
 /** A service's check goes to that service's agent. A node check goes to its current owner, or is placed by its ID. */

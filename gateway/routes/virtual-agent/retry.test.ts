@@ -6,8 +6,8 @@ import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { textResponse } from '../../http/message.ts';
 import { internalRead } from '../../upstream/request.ts';
 import { internalRequest } from './agents.ts';
-import { retrying } from './driver.ts';
 import { outcomeOf } from './outcome.ts';
+import { retrying } from './retry.ts';
 
 const retryOperation = (env, request, attempt) =>
   retrying({ ...env, settings: { retryDeadlineMs: 1000 } }, { request }, async () =>
