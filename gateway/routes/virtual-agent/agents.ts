@@ -11,6 +11,7 @@ import {
   withoutHeaders,
 } from '../../http/message.ts';
 import { kindOf } from '../../http/request-kind.ts';
+import { type Tenancy, tenancyQuery } from '../../http/tenancy.ts';
 import type { NodePool, PoolNode } from '../../upstream/node-pool.ts';
 import { type Dispatch, internalRead, type PoolRequest } from '../../upstream/request.ts';
 
@@ -87,18 +88,20 @@ const withoutContent = derivedHeaders((headers) => withoutHeaders(headers, CONTE
 
 interface Caller {
   readonly request: PoolRequest;
+  readonly tenancy: Tenancy;
 }
 
-/** Builds a gateway-originated request that carries the caller's token and address. */
+/** Builds a gateway-originated request that carries the caller's token, address and tenancy. */
 export function internalRequest(
-  { request: caller }: Caller,
+  { request: caller, tenancy }: Caller,
   method: 'GET' | 'PUT',
   path: string,
   body?: unknown,
 ): PoolRequest {
   // Copy the token parameter verbatim.
   const token = /[?&](token=[^&]*)/.exec(caller.target)?.[1];
-  const target = token === undefined ? path : `${path}${path.includes('?') ? '&' : '?'}${token}`;
+  const added = [token, tenancyQuery(tenancy)].filter(Boolean).join('&');
+  const target = added === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${added}`;
   const query = internalRead(target, withoutContent(caller.headers));
   if (method === 'GET') return query;
   const bytes = new TextEncoder().encode(JSON.stringify(body));

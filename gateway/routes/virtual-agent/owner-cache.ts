@@ -2,6 +2,7 @@
 
 import { LruCache } from '../../../shared/collections/lru-cache.ts';
 import type { Clock } from '../../../shared/env.ts';
+import { type Tenancy, tenancyQuery } from '../../http/tenancy.ts';
 import type { PoolNode } from '../../upstream/node-pool.ts';
 import type { OwnedKind } from './agents.ts';
 
@@ -24,6 +25,7 @@ export interface CachedOwner extends Owner {
 interface Key {
   readonly kind: OwnedKind;
   readonly id: string;
+  readonly tenancy: Tenancy;
 }
 
 interface Entry extends CachedOwner {
@@ -41,15 +43,15 @@ export class OwnerCache {
   }
 
   /** An agent that has been reported dead may still accept updates for services that have moved away. */
-  get({ kind, id }: Key): CachedOwner | undefined {
-    const owner = this.#owners[kind].get(id);
+  get(key: Key): CachedOwner | undefined {
+    const owner = this.#owners[key.kind].get(textOf(key));
     return owner?.node.isAlive && owner.deaths === owner.node.deaths ? owner : undefined;
   }
 
-  set({ kind, id }: Key, { node, isFloating, isShared }: Owner): void {
+  set(key: Key, { node, isFloating, isShared }: Owner): void {
     const expiresMs = this.#clock.monotonicMs() + MAX_AGE_MS;
     // Copies the ID, because a substring would retain its whole request.
-    this.#owners[kind].set(structuredClone(id), {
+    this.#owners[key.kind].set(structuredClone(textOf(key)), {
       node,
       isFloating,
       isShared,
@@ -58,7 +60,12 @@ export class OwnerCache {
     });
   }
 
-  delete({ kind, id }: Key): void {
-    this.#owners[kind].delete(id);
+  delete(key: Key): void {
+    this.#owners[key.kind].delete(textOf(key));
   }
+}
+
+/** The query contains no space. */
+function textOf({ id, tenancy }: Key): string {
+  return `${tenancyQuery(tenancy)} ${id}`;
 }

@@ -4,6 +4,7 @@ import { ConsulError } from '../../../shared/errors.ts';
 import { NOT_PLACED } from '../../../shared/model/floating.ts';
 import { simulatedEnv } from '../../../shared/testing/simulated-env.ts';
 import { textResponse } from '../../http/message.ts';
+import { tenancyOf } from '../../http/tenancy.ts';
 import { internalRead } from '../../upstream/request.ts';
 import { internalRequest } from './agents.ts';
 import { outcomeOf } from './outcome.ts';
@@ -16,7 +17,12 @@ const retryOperation = (env, request, attempt) =>
 
 test('a write is repeated if its service moved before the commit', async () => {
   const env = simulatedEnv(1);
-  const request = internalRequest({ request: internalRead('/', []) }, 'PUT', '/v1/agent/check/register', {});
+  const request = internalRequest(
+    { request: internalRead('/', []), tenancy: tenancyOf('/', []) },
+    'PUT',
+    '/v1/agent/check/register',
+    {},
+  );
   const responses = [
     textResponse(500, `rpc error making call: ${NOT_PLACED}: "web" on n1`),
     textResponse(200, ''),

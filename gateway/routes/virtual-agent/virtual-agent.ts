@@ -8,6 +8,7 @@ import { STATUS_CODES_LEVEL } from '../../../shared/model/floating.ts';
 import { CLIENT_ADDRESS_HEADER, derivedHeaders } from '../../http/headers.ts';
 import { headerOf, textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
+import { tenancyOf } from '../../http/tenancy.ts';
 import type { Upstream } from '../../upstream/attempt.ts';
 import { fanOutWidth } from '../../upstream/connection-limits.ts';
 import { registrationKeys } from '../../upstream/idempotency.ts';
@@ -54,7 +55,8 @@ export function createVirtualAgent(options: VirtualAgentOptions): Dispatch {
     const warn = (text: string) => {
       warnings = (warnings ?? new Set<string>()).add(text);
     };
-    return strategies[routing]({ request, warn }, id).then((response) => {
+    const tenancy = tenancyOf(request.target, request.headers);
+    return strategies[routing]({ request, tenancy, warn }, id).then((response) => {
       // An agent cannot tell a wrong ID from that of a service that has moved.
       if (response.status === 404 && id !== '' && request.method !== 'GET' && !isEndOfHold(request))
         options.logger.warn('no agent has this service or check', {
@@ -151,9 +153,9 @@ function strategiesOf(context: Context): Readonly<Record<Routing, Strategy>> {
       });
     },
     recheck: (call, id) => drive(context, { ...call, action: 'heartbeat', kind: 'service', id }),
-    heartbeat: ({ request: given, warn }, id) => {
+    heartbeat: ({ request: given, tenancy, warn }, id) => {
       const request = { ...given, requestId: nextHeartbeatId(), headers: poller.named(given.headers) };
-      return drive(context, { action: 'heartbeat', kind: 'check', id, request, warn });
+      return drive(context, { action: 'heartbeat', kind: 'check', id, request, tenancy, warn });
     },
     'merge-lists': ({ request }) => fanOut.mergeLists(floating(request)),
     'merge-health': ({ request }) => fanOut.mergeHealth(request),
@@ -176,8 +178,9 @@ function heartbeatIds(random: Random): () => string {
   };
 }
 
-function registerService(context: Context, call: Call): Promise<UpstreamResponse> {
-  const body = bodyOf(call.request);
+function registerService(context: Context, given: Call): Promise<UpstreamResponse> {
+  const body = bodyOf(given.request);
+  const call = withTenancyOf(body, given);
   const id = fieldOf(body, 'ID', 'Name');
   if (id === '') return context.dispatch(call.request);
   const checks = checksIn(body, id);
@@ -187,15 +190,16 @@ function registerService(context: Context, call: Call): Promise<UpstreamResponse
   const definition = { Name: id, Address: fieldOf(body, 'Address') };
   const namesCodes = checks.some(({ check }) => goField(check, 'PassingStatusCodes') !== undefined);
   const needs = namesCodes ? STATUS_CODES_LEVEL : undefined;
-  return claimCheckIds(context, call, claims, (given) => {
-    const request = floating({ ...given, headers: context.poller.named(given.headers) });
+  return claimCheckIds(context, call, claims, (claimed) => {
+    const request = floating({ ...claimed, headers: context.poller.named(claimed.headers) });
     return drive(context, { ...call, action: 'register', kind: 'service', id, request, definition, needs });
   });
 }
 
 /** A service's check goes to that service's agent. A node check goes to its current owner, or is placed by its ID. */
-async function registerCheck(context: Context, call: Call): Promise<UpstreamResponse> {
-  const body = bodyOf(call.request);
+async function registerCheck(context: Context, given: Call): Promise<UpstreamResponse> {
+  const body = bodyOf(given.request);
+  const call = withTenancyOf(body, given);
   const serviceId = fieldOf(body, 'ServiceID', 'service_id');
   const id = fieldOf(body, 'ID', 'Name');
   if (id === '' && serviceId === '') return context.dispatch(call.request);
@@ -207,6 +211,12 @@ async function registerCheck(context: Context, call: Call): Promise<UpstreamResp
       ? drive(context, { ...call, action: 'register', kind: 'check', id, request })
       : drive(context, { ...call, action: 'change', kind: 'service', id: serviceId, request }),
   );
+}
+
+/** A registration's body overrides the query and the headers. */
+function withTenancyOf(body: unknown, call: Call): Call {
+  const namespace = fieldOf(body, 'Namespace') || call.tenancy.namespace;
+  return { ...call, tenancy: { namespace, partition: fieldOf(body, 'Partition') || call.tenancy.partition } };
 }
 
 function floating(request: PoolRequest): PoolRequest {
