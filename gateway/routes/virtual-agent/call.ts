@@ -2,7 +2,6 @@
 
 import { ASSIGNED_NODE_HEADER } from '../../../shared/http/placement-headers.ts';
 import type { Logger } from '../../../shared/log.ts';
-import type { ServiceDefinition } from '../../../shared/model/definitions.ts';
 import type { TokenValidator } from '../../cache/token-validator.ts';
 import { headerOf } from '../../http/message.ts';
 import type { Tenancy } from '../../http/tenancy.ts';
@@ -32,8 +31,8 @@ export interface IdCall extends Call {
   readonly action: Action;
   readonly kind: OwnedKind;
   readonly id: string;
-  /** The service that it registers, as far as warnings depend on it. */
-  readonly definition?: ServiceDefinition;
+  /** The parsed body of a service's registration. */
+  readonly body?: unknown;
   /** Agents below this protocol level cannot serve the registration, so they are the last choice. */
   readonly needs?: number | undefined;
   /** It may be sent again without an idempotency key, after an attempt whose outcome is unknown. */

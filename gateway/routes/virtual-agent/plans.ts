@@ -14,6 +14,7 @@ import { type Action, type IdCall, placedIdOf } from './call.ts';
 import { type Holder, holdersOf, type Location, type Unknown } from './lookup.ts';
 import * as messages from './messages.ts';
 import type { Owner } from './owner-cache.ts';
+import { outlineOf } from './registration-body.ts';
 
 export type Plan = Refuse | Retry | Remove | Register | Send | Relay;
 
@@ -195,7 +196,7 @@ function planRegistration(call: IdCall, location: Location, view: View): Plan {
   const owner = isCached ? { ...ownerOf(location, node), isFloating: call.kind === 'service' } : undefined;
   // Proconsul's agents add these themselves.
   const mistakes =
-    view.backend.kind === 'consul' && call.definition ? floatingMistakes(call.definition, node.address) : [];
+    view.backend.kind === 'consul' && call.body ? floatingMistakes(outlineOf(call.body), node.address) : [];
   const warnings = [
     ...outsidersOf(location).map(messages.secondInstance),
     ...mistakes.map(({ Text }) => Text),

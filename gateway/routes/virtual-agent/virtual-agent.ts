@@ -21,6 +21,7 @@ import { createFanOut } from './fan-out.ts';
 import { bodyValue, goField } from './json-members.ts';
 import { outcomeOf, recorded, truthfully, withEffects } from './outcome.ts';
 import { OwnerCache } from './owner-cache.ts';
+import { checksIn, fieldOf } from './registration-body.ts';
 import { detectSilentAgents } from './silent-agents.ts';
 
 export type VirtualAgentOptions = Upstream &
@@ -187,12 +188,11 @@ function registerService(context: Context, given: Call): Promise<UpstreamRespons
   const claims = checks
     .map(({ check, serviceId }) => ({ id: fieldOf(check, 'CheckID'), serviceId }))
     .filter((claim) => claim.id !== '');
-  const definition = { Name: id, Address: fieldOf(body, 'Address') };
   const namesCodes = checks.some(({ check }) => goField(check, 'PassingStatusCodes') !== undefined);
   const needs = namesCodes ? STATUS_CODES_LEVEL : undefined;
   return claimCheckIds(context, call, claims, (claimed) => {
     const request = floating({ ...claimed, headers: context.poller.named(claimed.headers) });
-    return drive(context, { ...call, action: 'register', kind: 'service', id, request, definition, needs });
+    return drive(context, { ...call, action: 'register', kind: 'service', id, request, body, needs });
   });
 }
 
@@ -225,21 +225,4 @@ function floating(request: PoolRequest): PoolRequest {
 
 function bodyOf({ body }: PoolRequest): unknown {
   return body.kind === 'bytes' ? bodyValue(body.bytes) : undefined;
-}
-
-/** The checks of a service definition and its sidecar. */
-function checksIn(service: unknown, id: string): { check: unknown; serviceId: string }[] {
-  const checksOf = (definition: unknown, serviceId: string) =>
-    [goField(definition, 'Check'), goField(definition, 'Checks')]
-      .flat()
-      .map((check) => ({ check, serviceId }));
-  const connect = goField(service, 'Connect');
-  const sidecar = goField(connect, 'SidecarService') ?? goField(connect, 'sidecar_service');
-  return [...checksOf(service, id), ...(sidecar ? checksOf(sidecar, `${id}-sidecar-proxy`) : [])];
-}
-
-/** Returns the first non-empty field of `names`, decoded as an agent would, or ''. */
-function fieldOf(parsed: unknown, ...names: readonly string[]): string {
-  const values = names.map((name) => goField(parsed, name));
-  return values.find((value) => typeof value === 'string' && value !== '')?.toString() ?? '';
 }

@@ -1,0 +1,43 @@
+/** Reads what routing needs from the body of a registration, which only the agent validates. */
+
+import { CheckDefinition, type ServiceDefinition } from '../../../shared/model/definitions.ts';
+import { validationError } from '../../../shared/model/schema.ts';
+import { goField } from './json-members.ts';
+
+/** Returns the first non-empty field of `names`, decoded as an agent would, or ''. */
+export function fieldOf(body: unknown, ...names: readonly string[]): string {
+  const values = names.map((name) => goField(body, name));
+  return values.find((value) => typeof value === 'string' && value !== '')?.toString() ?? '';
+}
+
+/** The checks of a service definition and its sidecar. */
+export function checksIn(body: unknown, id: string): { check: unknown; serviceId: string }[] {
+  const connect = goField(body, 'Connect');
+  const sidecar = goField(connect, 'SidecarService') ?? goField(connect, 'sidecar_service');
+  return [
+    ...ownChecks(body).map((check) => ({ check, serviceId: id })),
+    ...ownChecks(sidecar).map((check) => ({ check, serviceId: `${id}-sidecar-proxy` })),
+  ];
+}
+
+/** The service's address, and what its checks probe. */
+export function outlineOf(body: unknown): ServiceDefinition {
+  return {
+    Name: fieldOf(body, 'Name'),
+    Address: fieldOf(body, 'Address'),
+    Checks: ownChecks(body).map(checkOutline),
+  };
+}
+
+function ownChecks(definition: unknown): unknown[] {
+  return [goField(definition, 'Check'), goField(definition, 'Checks')].flat().filter(Boolean);
+}
+
+/** Omits the fields that are invalid or need conversion, such as durations. */
+function checkOutline(check: unknown): CheckDefinition {
+  const fields = Object.entries(CheckDefinition.fields).flatMap(([name, schema]) => {
+    const value = [name, ...(schema.notes.old ?? [])].map((key) => goField(check, key)).find(Boolean);
+    return value !== undefined && validationError(schema, value) === undefined ? [[name, value]] : [];
+  });
+  return Object.fromEntries(fields);
+}
