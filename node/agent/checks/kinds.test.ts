@@ -3,9 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { realEnv } from '../../../shared/env.ts';
+import { checkKind } from '../../../shared/instances/check-kinds.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { isPosix } from '../../../shared/testing/platform.ts';
-import { checkDefinitionProblem, checkKind, createProbe } from './kinds.ts';
+import { checkDefinitionProblem, createProbe } from './kinds.ts';
 
 const define = (fields: CheckDefinition): CheckDefinition => fields;
 

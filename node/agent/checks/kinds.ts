@@ -1,9 +1,10 @@
-/** Check kinds: how a definition selects one, how each is probed, and definition validation. */
+/** How each kind of check is probed, and definition validation. */
 
 import type { BlockList } from 'node:net';
 import type { Clock } from '../../../shared/env.ts';
 import { badRequest } from '../../../shared/errors.ts';
 import { NS_PER_MS } from '../../../shared/formats/durations.ts';
+import { type CheckKind, checkKind, isScript, matchingKinds } from '../../../shared/instances/check-kinds.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import type { TlsSettings } from './dial.ts';
 import { dockerCheck } from './docker-check.ts';
@@ -22,25 +23,20 @@ const DEFAULT_TIMEOUT_MS = 10_000;
 const DEFAULT_SCRIPT_TIMEOUT_MS = 30_000;
 
 interface Kind {
-  /** Truthy if the definition selects this kind. */
-  readonly matches: (definition: CheckDefinition) => unknown;
   /** Set for kinds that the agent runs at an interval. */
   readonly probe?: (definition: CheckDefinition, settings: RunSettings) => CheckProbe;
   /** Set for kinds whose connection can stay open after a request. */
   readonly connection?: (definition: CheckDefinition, settings: RunSettings) => CheckConnection;
 }
 
-/** In Consul's order; the first match wins. The key becomes the check's `Type`. */
-const KINDS = {
+const KINDS: Readonly<Record<CheckKind, Kind>> = {
   grpc: {
-    matches: ({ GRPC }) => GRPC,
     probe: ({ GRPC: target = '', GRPCUseTLS }, { tls, ...settings }) =>
       grpcCheck({ ...settings, target, tls: GRPCUseTLS ? tls : undefined }),
     connection: ({ GRPC: target = '', GRPCUseTLS }, { tls, ...settings }) =>
       grpcConnection({ ...settings, target, tls: GRPCUseTLS ? tls : undefined }),
   },
   http: {
-    matches: ({ HTTP }) => HTTP,
     probe: (
       { HTTP: url = '', Method = '', Header = {}, Body = '', DisableRedirects = false, PassingStatusCodes },
       settings,
@@ -59,42 +55,34 @@ const KINDS = {
       async (signal, responded) =>
         exchangeAndHold(firstRequest({ url, method, header, body }), settings, signal, responded),
   },
-  ttl: { matches: ({ TTL = 0 }) => TTL > 0 },
+  ttl: {},
   tcp: {
-    matches: ({ TCP }) => TCP,
     probe: ({ TCP: address = '', TCPUseTLS }, { tls, ...settings }) =>
       tcpCheck({ ...settings, address, tls: TCPUseTLS ? tls : undefined }),
   },
   udp: {
-    matches: ({ UDP }) => UDP,
     probe: ({ UDP: address = '' }, settings) => udpCheck({ ...settings, address }),
   },
   h2ping: {
-    matches: ({ H2PING }) => H2PING,
     probe: ({ H2PING: address = '', H2PingUseTLS = true }, { tls, ...settings }) =>
       h2pingCheck({ ...settings, address, tls: H2PingUseTLS ? tls : undefined }),
   },
-  alias: { matches: ({ AliasNode, AliasService }) => AliasNode || AliasService },
+  alias: {},
   docker: {
-    matches: (definition) => isScript(definition) && definition.DockerContainerID,
     probe: ({ DockerContainerID: container = '', ScriptArgs = [], Shell }, settings) => {
       const shell = Shell ? [Shell, '-c', '"$0" "$@"'] : [];
       return dockerCheck(container, { ...settings, args: [...shell, ...ScriptArgs] });
     },
   },
   script: {
-    matches: isScript,
     probe: ({ ScriptArgs: args = [] }, settings) => scriptCheck({ ...settings, args }),
   },
   os_service: {
-    matches: ({ OSService }) => OSService,
     // systemctl prints the state and exits with 0 if the unit is active, and above 1 if not.
     probe: ({ OSService: unit = '' }, settings) =>
       scriptCheck({ ...settings, args: ['systemctl', 'is-active', '--', unit] }),
   },
-} satisfies Record<string, Kind>;
-
-export type CheckKind = keyof typeof KINDS;
+};
 
 export interface ProbeSettings {
   readonly clock: Clock;
@@ -111,30 +99,15 @@ interface RunSettings extends Omit<ProbeSettings, 'tls'> {
   readonly tls: TlsSettings;
 }
 
-const KIND_NAMES = Object.keys(KINDS) as CheckKind[];
-
-/** Returns undefined if the definition selects no kind. */
-export function checkKind(definition: CheckDefinition): CheckKind | undefined {
-  return KIND_NAMES.find((name) => KINDS[name].matches(definition));
-}
-
 /** Whether the agent runs the check at an interval. */
 export function isProbed(definition: CheckDefinition): boolean {
   const kind = checkKind(definition);
   return kind !== undefined && 'probe' in KINDS[kind];
 }
 
-/**
- * Whether the check runs a command on the host or in a container, which requires script checks to be enabled.
- */
-export function isScript({ ScriptArgs = [] }: CheckDefinition): boolean {
-  return ScriptArgs.length > 0;
-}
-
 /** Requires a definition for which `isProbed` is true. */
 export function createProbe(definition: CheckDefinition, settings: ProbeSettings): CheckProbe {
-  const kind: Kind = KINDS[checkKind(definition) ?? 'ttl'];
-  const { probe } = kind;
+  const { probe } = KINDS[checkKind(definition) ?? 'ttl'];
   if (probe === undefined) throw new Error('this check does not run at an interval');
   const prepared = (own: Partial<TlsSettings>) => probe(definition, runSettings(definition, settings, own));
   let own = settings.tls();
@@ -154,7 +127,7 @@ export function createConnection(
   definition: CheckDefinition,
   settings: ProbeSettings,
 ): CheckConnection | undefined {
-  const { connection }: Kind = KINDS[checkKind(definition) ?? 'ttl'];
+  const { connection } = KINDS[checkKind(definition) ?? 'ttl'];
   if (connection === undefined) return undefined;
   return (signal, responded) =>
     connection(definition, runSettings(definition, settings, settings.tls()))(signal, responded);
@@ -201,8 +174,9 @@ export function outputLimit({ OutputMaxSize = 0 }: CheckDefinition, agentLimit: 
 export function checkDefinitionProblem(definition: CheckDefinition): string | undefined {
   const { Interval = 0, TTL = 0, OutputMaxSize = 0 } = definition;
   const { FailuresBeforeWarning = 0, FailuresBeforeCritical = 0 } = definition;
-  const isAlias = Boolean(KINDS.alias.matches(definition));
-  const needsInterval = Object.values<Kind>(KINDS).some((kind) => kind.probe && kind.matches(definition));
+  const kinds = matchingKinds(definition);
+  const isAlias = kinds.includes('alias');
+  const needsInterval = kinds.some((kind) => KINDS[kind].probe);
   if (Interval > 0 && TTL > 0) return 'Interval and TTL cannot both be specified';
   if (needsInterval && Interval <= 0)
     return 'Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks';

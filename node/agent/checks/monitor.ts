@@ -6,10 +6,11 @@
 import type { Env, Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { formatDurationMs, NS_PER_MS } from '../../../shared/formats/durations.ts';
+import { checkKind } from '../../../shared/instances/check-kinds.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { CheckStatus } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
-import { checkKind, isProbed, MIN_INTERVAL_MS } from './kinds.ts';
+import { isProbed, MIN_INTERVAL_MS } from './kinds.ts';
 import { QuickRuns } from './quick-runs.ts';
 import { isSameSchedule, isSameThresholds } from './redefinition.ts';
 import { CheckSchedule, type ScheduleEffect, type ScheduleInput } from './schedule.ts';

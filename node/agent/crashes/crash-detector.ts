@@ -3,11 +3,12 @@
 import type { Timer } from '../../../shared/env.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { isLoopbackHost } from '../../../shared/http/cross-origin.ts';
+import { checkKind } from '../../../shared/instances/check-kinds.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_DETECTION_META } from '../../../shared/model/floating.ts';
 import { type HeartbeatSource, portCheck } from '../../rpc/floating-messages.ts';
-import { checkKind, isProbed, tcpTargetOf } from '../checks/kinds.ts';
+import { isProbed, tcpTargetOf } from '../checks/kinds.ts';
 import { recoveryPauseMs, recoveryWindowMs } from '../checks/quick-runs.ts';
 import { type CheckResult, critical } from '../checks/types.ts';
 import type { Registry } from '../local/registry.ts';

@@ -1,10 +1,10 @@
 /** Keeps a connection open to each instance that asks for it in its Meta, so that a crash closes that connection. */
 
 import { isDeepStrictEqual } from 'node:util';
+import { checkKind } from '../../../shared/instances/check-kinds.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { CRASH_DETECTION_META } from '../../../shared/model/floating.ts';
 import { HeldConnection } from '../checks/held-connection.ts';
-import { checkKind } from '../checks/kinds.ts';
 import type { CrashDetector, CrashDetectorOptions } from './crash-detector.ts';
 
 type Options = Pick<CrashDetectorOptions, 'env' | 'log' | 'registry'>;

@@ -1,10 +1,11 @@
 /** Runs the probes that the leader asks for: second opinions for other agents, and trials before a move. */
 
 import { messageOf } from '../../../shared/errors.ts';
+import { isScript } from '../../../shared/instances/check-kinds.ts';
 import { upgradedCheck } from '../../../shared/instances/stored-definition.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import { clipped, type TaskResult } from '../../rpc/floating-messages.ts';
-import { isProbed, isScript } from '../checks/kinds.ts';
+import { isProbed } from '../checks/kinds.ts';
 import { type CheckProbe, critical } from '../checks/types.ts';
 
 /** Concurrent probes. Those that delay the publication of a failure may use more. */

@@ -1,5 +1,6 @@
 /** Runs probe, TTL and alias checks and reports their results. Ignores definitions without a kind. */
 
+import { checkKind } from '../../../shared/instances/check-kinds.ts';
 import type { CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import type { CheckDefinition } from '../../../shared/model/definitions.ts';
 import {
@@ -8,7 +9,7 @@ import {
   watchLocalAlias,
   watchRemoteAlias,
 } from '../checks/alias-watch.ts';
-import { checkKind, createConnection, createProbe, type ProbeSettings } from '../checks/kinds.ts';
+import { createConnection, createProbe, type ProbeSettings } from '../checks/kinds.ts';
 import { createCheckMonitor } from '../checks/monitor.ts';
 import { expiredTtlOutput } from '../checks/output-buffer.ts';
 import { type CheckConnection, type CheckProbe, type CheckResult, critical } from '../checks/types.ts';

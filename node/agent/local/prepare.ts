@@ -1,13 +1,14 @@
 /** Validates definitions and builds their records before any state changes. */
 
 import { ConsulError, notFound, refused } from '../../../shared/errors.ts';
+import { isScript } from '../../../shared/instances/check-kinds.ts';
 import type { Service } from '../../../shared/model/catalog.ts';
 import type {
   CheckDefinition,
   DefinitionSource,
   ServiceDefinition,
 } from '../../../shared/model/definitions.ts';
-import { checkDefinitionProblem, isScript } from '../checks/kinds.ts';
+import { checkDefinitionProblem } from '../checks/kinds.ts';
 import { type BuiltCheck, toOwnCheck, toService, toServiceChecks } from './registration.ts';
 import {
   assertValidProxy,
