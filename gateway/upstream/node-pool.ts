@@ -22,6 +22,7 @@ export interface PoolNode {
   role: 'server' | 'client';
   /** See `ListedAgent`. */
   address: string;
+  runsScripts: boolean;
   isLeader: boolean;
   /** Gossip status. False for seeds that are missing from the listing. */
   isAlive: boolean;
@@ -255,6 +256,7 @@ export class NodePool {
     node.name = agent.name;
     node.role = agent.role;
     node.address = agent.address ?? '';
+    node.runsScripts = agent.runsScripts === true;
     // Services that it took would not reach the catalog.
     node.isDraining = agent.isDraining === true || agent.isCutOff === true;
     node.level = agent.level ?? 0;
@@ -333,6 +335,7 @@ function newNode(url: string): PoolNode {
     name: '',
     role: 'server',
     address: '',
+    runsScripts: false,
     isLeader: false,
     isAlive: true,
     deaths: 0,

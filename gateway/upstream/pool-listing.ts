@@ -19,8 +19,10 @@ export interface ListedAgent {
   readonly isDraining?: boolean;
   /** The protocol level of its release. Undefined for Consul. */
   readonly level?: ProtocolLevel;
-  /** The address that a Consul agent advertises; '' if it is not known. */
+  /** The address that it advertises; '' if it is not known. */
   readonly address?: string;
+  /** It runs script and Docker checks that are registered through the API. */
+  readonly runsScripts?: boolean;
   /** A Consul client that responds, but cannot name the leader. */
   readonly isCutOff?: boolean;
   /** The ID of its cluster. */
@@ -114,6 +116,8 @@ export function parsePool(parsed: unknown, isSecure = false): PoolListing | unde
       ...(typeof entry.cluster === 'string' && { cluster: entry.cluster }),
       ...(typeof entry.orphans === 'string' && { orphans: entry.orphans }),
       ...(entry.isDraining === true && { isDraining: true }),
+      ...(typeof entry.address === 'string' && { address: entry.address }),
+      ...(entry.runsScripts === true && { runsScripts: true }),
       level: levelOfRelease(String(entry.version ?? '')),
     };
     return [{ name: node, role, url, isAlive: status === 'alive', isLeader: isLeader === true, ...traits }];

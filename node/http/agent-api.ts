@@ -30,6 +30,9 @@ export interface PoolAgent {
   readonly isSyncStalled?: boolean;
   /** Present while the agent takes no floating services. */
   readonly isDraining?: boolean;
+  readonly address?: string;
+  /** Present if the agent has `enable_script_checks`. */
+  readonly runsScripts?: boolean;
   /** The ID of the agent's cluster, once it has one. */
   readonly cluster?: string | undefined;
   /** See `ORPHANS_TAG`. */

@@ -8,7 +8,9 @@ import { NS_PER_MS } from '../formats/durations.ts';
 import { type CheckDefinition, checksOf, type ServiceDefinition } from '../model/definitions.ts';
 import type { Mistake } from '../model/instance-definition.ts';
 import { EXPECTED_ADDRESS, isHost } from './address.ts';
+import { reachOf } from './check-kinds.ts';
 import { isLocalAddress, probesLocalhost } from './local-checks.ts';
+import { machineAt } from './machine-checks.ts';
 import { quoted } from './passwords.ts';
 
 /** @param former the address that the ID had before, if it is known */
@@ -48,7 +50,10 @@ export function mistakesOf(definition: ServiceDefinition, formerAddress = ''): M
  * @param agentAddress a loopback address means that the whole cluster is on the caller's machine
  */
 export function floatingMistakes(definition: ServiceDefinition, agentAddress: string): Mistake[] {
-  const local = localCheckMistakes(definition, agentAddress);
+  const local = [
+    ...localCheckMistakes(definition, agentAddress),
+    ...machineCheckMistakes(definition, agentAddress),
+  ];
   if (definition.Address || isLocalAddress(agentAddress)) return local;
   return [
     {
@@ -72,6 +77,20 @@ export function localCheckMistakes(
   const Text =
     "a check of localhost probes whichever agent it is assigned to; use the service's address, or host.docker.internal for the Docker host";
   return [{ Rule: 'localhost', Text }];
+}
+
+/** Only response headers report these, because a script that examines another machine looks the same. */
+export function machineCheckMistakes(
+  service: Pick<ServiceDefinition, 'Address' | 'Check' | 'Checks'>,
+  agentAddress: string,
+): Mistake[] {
+  const reaches = checksOf(service).map(reachOf);
+  const isHome = machineAt(service.Address ?? '') === (machineAt(agentAddress) ?? '');
+  const isMisplaced = reaches.includes('unknown') || (reaches.includes('own-machine') && !isHome);
+  if (!isMisplaced || isLocalAddress(agentAddress)) return [];
+  const Text =
+    "a script, Docker or systemd check runs on whichever agent it is assigned to; to check the instance's own machine, register it directly with the agent on that machine";
+  return [{ Rule: 'machine-check', Text }];
 }
 
 export function checkMistakes(check: CheckDefinition): string[] {

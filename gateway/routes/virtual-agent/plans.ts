@@ -2,8 +2,11 @@
 
 import { isNomadId, unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { byRendezvous } from '../../../shared/floating/rendezvous.ts';
+import { isScript } from '../../../shared/instances/check-kinds.ts';
+import { isMachineCheck, machineAt } from '../../../shared/instances/machine-checks.ts';
 import { floatingMistakes } from '../../../shared/instances/mistakes.ts';
 import { AGENT_OPERATIONS } from '../../../shared/model/api/agent-operations.ts';
+import { checksOf } from '../../../shared/model/definitions.ts';
 import { upgradeAgentText } from '../../../shared/model/floating.ts';
 import { textResponse, type UpstreamResponse } from '../../http/message.ts';
 import { queryValue, splitTarget } from '../../http/target.ts';
@@ -272,8 +275,30 @@ function planOwnerCall(
 }
 
 /** Chooses the agent for a new ID. */
-export function chooseOwner({ id }: IdCall, { owners }: Pick<View, 'owners'>): PoolNode | undefined {
-  return byRendezvous(id, owners, nameOf)[0];
+export function chooseOwner(
+  call: IdCall,
+  { owners, usable }: Pick<View, 'owners' | 'usable'>,
+): PoolNode | undefined {
+  const homes = homesOf(call, usable);
+  const preferred = homes.filter((node) => owners.includes(node));
+  const candidates = [preferred, homes].find(({ length }) => length > 0) ?? owners;
+  return byRendezvous(call.id, candidates, nameOf)[0];
+}
+
+/** The agents on the machine whose container or systemd unit the service checks. The leader would move it there. */
+function homesOf({ body }: IdCall, agents: readonly PoolNode[]): PoolNode[] {
+  if (body === undefined) return [];
+  const definition = outlineOf(body);
+  const checks = checksOf(definition);
+  if (!checks.some(isMachineCheck)) return [];
+  const [machine, needsScripts] = [machineAt(definition.Address ?? ''), checks.some(isScript)];
+  return agents.filter(
+    (node) =>
+      node.address === machine &&
+      hostsFloating(node) &&
+      !node.isDraining &&
+      (node.runsScripts || !needsScripts),
+  );
 }
 
 /**

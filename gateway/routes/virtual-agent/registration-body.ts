@@ -2,6 +2,7 @@
 
 import { CheckDefinition, type ServiceDefinition } from '../../../shared/model/definitions.ts';
 import { validationError } from '../../../shared/model/schema.ts';
+import { isRecord } from '../../http/message.ts';
 import { goField } from './json-members.ts';
 
 /** Returns the first non-empty field of `names`, decoded as an agent would, or ''. */
@@ -33,11 +34,18 @@ function ownChecks(definition: unknown): unknown[] {
   return [goField(definition, 'Check'), goField(definition, 'Checks')].flat().filter(Boolean);
 }
 
+/** By each spelling, in lower case. */
+const CHECK_FIELDS = new Map(
+  Object.entries(CheckDefinition.fields).flatMap(([name, schema]) =>
+    [name, ...(schema.notes.old ?? [])].map((key) => [key.toLowerCase(), { name, schema }] as const),
+  ),
+);
+
 /** Omits the fields that are invalid or need conversion, such as durations. */
 function checkOutline(check: unknown): CheckDefinition {
-  const fields = Object.entries(CheckDefinition.fields).flatMap(([name, schema]) => {
-    const value = [name, ...(schema.notes.old ?? [])].map((key) => goField(check, key)).find(Boolean);
-    return value !== undefined && validationError(schema, value) === undefined ? [[name, value]] : [];
+  const fields = Object.entries(isRecord(check) ? check : {}).flatMap(([key, value]) => {
+    const field = CHECK_FIELDS.get(key.toLowerCase());
+    return field && value && validationError(field.schema, value) === undefined ? [[field.name, value]] : [];
   });
   return Object.fromEntries(fields);
 }

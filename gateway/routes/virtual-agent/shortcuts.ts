@@ -38,7 +38,11 @@ async function claim(context: Context, call: IdCall): Promise<Guess> {
   const { clock, owners, poller, pool } = context;
   const { request } = call;
   if (request.requestId === undefined || call.needs || poller.isDegraded()) return {};
-  const node = ifUsable(context, chooseOwner(call, { owners: ownersIn(pool, clock.monotonicMs()) }));
+  const nowMs = clock.monotonicMs();
+  const node = ifUsable(
+    context,
+    chooseOwner(call, { owners: ownersIn(pool, nowMs), usable: pool.usable(nowMs) }),
+  );
   if (node === undefined || !hostsFloating(node)) return {};
   const pending = context.sendKeyed(node, { ...request, headers: withClaim(request.headers) });
   const response = await (context.isLongRunning ? context.silence.unlessSilent(node, pending) : pending);

@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
 import { waitOf } from '../../../shared/floating/ttl-waits.ts';
+import { absentMachineOutput, isMachineCheck, machineAt } from '../../../shared/instances/machine-checks.ts';
 import { upgradedCheck } from '../../../shared/instances/stored-definition.ts';
 import type { Logger } from '../../../shared/log.ts';
 import type { HealthCheck, Service } from '../../../shared/model/catalog.ts';
@@ -16,6 +17,7 @@ import type { Registry } from '../local/registry.ts';
 export interface PlacementOptions {
   readonly registry: Registry;
   readonly nodeName: string;
+  readonly advertiseAddress: string;
   readonly enableScriptChecks: boolean;
   readonly enableLocalScriptChecks: boolean;
   readonly log: Logger;
@@ -92,7 +94,11 @@ function applyCheck(
   const here = registry.state.check(check.CheckID);
   const before = isContinued && here?.check.ServiceID === service.ID ? here : undefined;
   const current = definition === null ? undefined : upgradedCheck(definition);
-  const problem = current && unrunnableReason(options, current, check.CheckID);
+  const awaitsMachine =
+    isMachineCheck(definition) &&
+    check.Output === absentMachineOutput(service.Address) &&
+    machineAt(service.Address) !== machineAt(options.advertiseAddress);
+  const problem = awaitsMachine ? check.Output : current && unrunnableReason(options, current, check.CheckID);
   const runs = problem === undefined ? current : undefined;
   const wanted: HealthCheck = {
     ...check,

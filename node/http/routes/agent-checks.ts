@@ -3,7 +3,11 @@
 import { unknownNomadId } from '../../../shared/catalog/nomad.ts';
 import { badRequest } from '../../../shared/errors.ts';
 import { requireAddressable } from '../../../shared/http/id-paths.ts';
-import { checkMistakes, localCheckMistakes } from '../../../shared/instances/mistakes.ts';
+import {
+  checkMistakes,
+  localCheckMistakes,
+  machineCheckMistakes,
+} from '../../../shared/instances/mistakes.ts';
 import { type CheckStatus, HealthCheck } from '../../../shared/model/catalog.ts';
 import { CheckRegistration, CheckUpdate } from '../../../shared/model/definitions.ts';
 import { compileFilter } from '../../lib/filter/apply.ts';
@@ -61,7 +65,9 @@ async function register(request: HttpRequest): Promise<Reply> {
   const service = agent.services().get(serviceId);
   const local =
     service && agent.isFloating(service.ID)
-      ? localCheckMistakes({ Address: service.Address, Check: check }, agent.address())
+      ? [localCheckMistakes, machineCheckMistakes].flatMap((find) =>
+          find({ Address: service.Address, Check: check }, agent.address()),
+        )
       : [];
   return done(agent.registerCheck(caller, withToken(check, request)), [
     ...checkMistakes(check),

@@ -103,6 +103,8 @@ export const INTERNAL_OPERATIONS = {
             text('`agent`, `default` or `dns`, if that token of the agent does not work.'),
           ),
           isDraining: optional(bool('The agent takes no floating services.')),
+          address: optional(text('The IP address that the agent advertises.')),
+          runsScripts: optional(bool('The agent has `enable_script_checks`.')),
           cluster: optional(text("The ID of the agent's cluster.")),
           orphans: optional(
             text('A Bloom filter of the names of the floating services that it keeps from a lost cluster.'),

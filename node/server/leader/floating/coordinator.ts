@@ -20,6 +20,7 @@ import type { LeaderContext } from '../leader-context.ts';
 import { Balancer } from './balancer.ts';
 import { Disagreements } from './disagreements.ts';
 import { GatewayPaths } from './gateway-paths.ts';
+import { Homecomings } from './homecomings.ts';
 import { HostView } from './host-view.ts';
 import { COORDINATION_LEVEL } from './hosts.ts';
 import { type FindingChange, LinkFindings } from './link-findings.ts';
@@ -36,6 +37,7 @@ export class FloatingCoordinator {
   readonly #parts: FloatingParts;
   readonly #mover: LiveMover;
   readonly #balancer: Balancer;
+  readonly #homecomings: Homecomings;
   readonly #opinions: Opinions;
   readonly #stops: (() => void)[] = [];
   /** The cluster's protocol level at the last tick. */
@@ -53,6 +55,7 @@ export class FloatingCoordinator {
     const disagreements = new Disagreements(this.#parts);
     this.#mover = new LiveMover(this.#parts, disagreements);
     this.#balancer = new Balancer(this.#parts, this.#mover);
+    this.#homecomings = new Homecomings(this.#parts, this.#mover);
     this.#opinions = new Opinions(this.#parts, this.#balancer, disagreements);
   }
 
@@ -125,7 +128,9 @@ export class FloatingCoordinator {
       if (change.finding.Kind === 'leader-unreachable' && !change.isResolved)
         void this.#balancer.moveAllFrom(change.finding.Node);
     }
-    if (isCoordinating && tables.floating.size > 0) this.#balancer.tick();
+    if (!isCoordinating || tables.floating.size === 0) return;
+    this.#homecomings.tick();
+    this.#balancer.tick();
   }
 
   async #report({ finding: { Example, Kind, Node: node }, isResolved }: FindingChange): Promise<void> {

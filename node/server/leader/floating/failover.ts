@@ -1,13 +1,19 @@
 /** Moves floating services off agents that failed or left, to the next host. Used by the leader only. */
 
 import type { Timer } from '../../../../shared/env.ts';
-import type { FloatingMove, FloatingPlace } from '../../../../shared/model/floating.ts';
+import { absentMachineOutput, isMachineCheck } from '../../../../shared/instances/machine-checks.ts';
+import type { FloatingMove, FloatingPlace, FloatingResult } from '../../../../shared/model/floating.ts';
 import type { GossipMember } from '../../../gossip/types.ts';
-import { floatingAssign, floatingList } from '../../../rpc/endpoints.ts';
+import { floatingAssign, floatingList, floatingResults } from '../../../rpc/endpoints.ts';
+import { currentParts } from '../../../state/catalog/floating-records.ts';
+import { BULK_THRESHOLD } from '../../../state/change.ts';
+import { clusterLevel } from '../../../state/cluster-level.ts';
 import { nameKey } from '../../../state/collections/byte-text.ts';
+import type { FloatingRecord } from '../../../state/records.ts';
+import type { Tables } from '../../../state/tables.ts';
 import { MAX_MOVES } from '../../endpoints/floating.ts';
 import type { LeaderContext } from '../leader-context.ts';
-import { hostsOf, isHost, successors } from './hosts.ts';
+import { homesOf, hostsOf, isHost, machineOf, successors } from './hosts.ts';
 
 /** Maximum candidates tried per service. ID conflicts on more agents than this are implausible. */
 const MAX_TRIES = 8;
@@ -86,6 +92,7 @@ export class Failover {
 
   /** @returns the placements that could not be moved */
   async #move(places: readonly FloatingPlace[]): Promise<readonly FloatingPlace[]> {
+    await this.#suspendMachineChecks(places);
     const tables = this.#options.tables();
     const hosts = hostsOf(this.#options.lan.members(), this.#options, tables);
     const plans = places.map((place) => {
@@ -107,6 +114,28 @@ export class Failover {
     if (stuck.length > 0)
       this.#options.log.warn('no agent can take over floating services', { services: stuck.length });
     return stuck;
+  }
+
+  /** Makes the checks critical that only the departed agent's machine can run. Their output keeps other machines from running them. */
+  async #suspendMachineChecks(places: readonly FloatingPlace[]): Promise<void> {
+    const tables = this.#options.tables();
+    if (clusterLevel(tables) < floatingResults.level) return;
+    const hosts = hostsOf(this.#options.lan.members(), this.#options, tables);
+    for (const [node, hosted] of Map.groupBy(places, (place) => place.node)) {
+      const address = tables.nodes.get(nameKey(node))?.node.Address;
+      const results = hosted
+        .flatMap(({ id }) => tables.floating.get(nameKey(id)) ?? [])
+        .filter(
+          (record) =>
+            address !== undefined && machineOf(record) === address && homesOf(record, hosts).length === 0,
+        )
+        .flatMap((record) => suspensionsOf(tables, record));
+      for (let at = 0; at < results.length; at += BULK_THRESHOLD)
+        await this.#options.state.write(floatingResults, {
+          node,
+          results: results.slice(at, at + BULK_THRESHOLD),
+        });
+    }
   }
 
   async #tryCandidates(
@@ -163,6 +192,22 @@ export class Failover {
       this.#onDue();
     });
   }
+}
+
+function suspensionsOf(tables: Tables, record: FloatingRecord): FloatingResult[] {
+  const { generation } = record;
+  return currentParts(tables, record).flatMap(({ checks, service }) => {
+    const output = absentMachineOutput(service.Address);
+    return checks
+      .filter(({ check, definition }) => isMachineCheck(definition) && check.Output !== output)
+      .map(({ check }) => ({
+        serviceId: service.ID,
+        generation,
+        checkId: check.CheckID,
+        status: 'critical',
+        output,
+      }));
+  });
 }
 
 /** Node names are case-insensitive. */

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { betterHosts, successors, witnesses } from './hosts.ts';
 
 const host = (name, traits) => ({
@@ -86,4 +86,57 @@ test('an agent that would ignore status codes neither gets nor witnesses their c
     );
   expect(choices(on('s1', check))).toEqual(['', '', '']);
   expect(choices(on('c1', check))).toEqual(['s1', 's1', 's1']);
+});
+
+describe('a check of a container or unit', () => {
+  const UNIT = { OSService: 'cache' };
+  const CONTAINER = { DockerContainerID: 'cache', ScriptArgs: ['true'] };
+  const home = (traits) => host('s1', { address: '192.0.2.1', ...traits });
+  const others = [host('c1', { runsScripts: true }), host('c2', { runsScripts: true })];
+  const choices = (record, hosts, isPinned = false) => ({
+    better: names(betterHosts(record, isPinned, hosts)),
+    witnesses: names(witnesses(record, record.parts[0].checks[0].definition, 0, hosts)),
+  });
+
+  test.each([
+    ['a unit', UNIT, {}],
+    ['a container', CONTAINER, { runsScripts: true }],
+    ['a machine whose node check fails', UNIT, { isHealthy: false }],
+  ])('goes to its machine, even if it is pinned: %s', (_, check, traits) => {
+    const hosts = [...others, home(traits)];
+    expect(choices(on('c1', check), hosts, true)).toEqual({ better: 's1', witnesses: 's1' });
+    expect(successors(on('c0', check), hosts)[0].name).toBe('s1');
+  });
+
+  test.each([{}, { isDraining: true }, { isStopping: true }, { isIsolated: true }, { isHealthy: false }])(
+    'stays there, without a witness: %j',
+    (traits) => {
+      expect(choices(on('s1', UNIT), [...others, home(traits)])).toEqual({ better: '', witnesses: '' });
+    },
+  );
+
+  test('has the other agents of its machine as witnesses and destinations', () => {
+    const hosts = [
+      ...others,
+      home(),
+      host('c3', { address: '2001:db8::1' }),
+      host('s2', { address: '2001:db8::1' }),
+    ];
+    expect(choices(on('s2', UNIT, '2001:DB8:0::1'), hosts)).toEqual({ better: 'c3', witnesses: 'c3' });
+  });
+
+  test("leaves the service's other checks their witnesses", () => {
+    expect(witnesses(on('s1', UNIT), { TCP: '192.0.2.1:80' }, 0, [...others, home()])).toHaveLength(2);
+  });
+
+  test.each([
+    ['no agent has its address', on('c1', UNIT, '192.0.2.9'), {}],
+    ['that agent takes no floating services', on('c1', UNIT), { isDraining: true }],
+    ['that agent runs no scripts', on('c1', CONTAINER), {}],
+    ['it is a script', on('c1', SCRIPT), { runsScripts: true }],
+  ])('floats like any other if %s', (_, record, traits) => {
+    const elsewhere = [...others, home({ ...traits, address: '192.0.2.2' })];
+    expect(choices(record, [...others, home(traits)])).toEqual(choices(record, elsewhere));
+    expect(choices(record, elsewhere).witnesses).toContain('c2');
+  });
 });

@@ -3,6 +3,7 @@
 import { byRendezvous } from '../../../../shared/floating/rendezvous.ts';
 import { isLoopbackHost } from '../../../../shared/http/cross-origin.ts';
 import { probesLocalhost } from '../../../../shared/instances/local-checks.ts';
+import { isMachineCheck, machineAt } from '../../../../shared/instances/machine-checks.ts';
 import type { CheckDefinition } from '../../../../shared/model/definitions.ts';
 import { namesStatusCodes, STATUS_CODES_LEVEL } from '../../../../shared/model/floating.ts';
 import type { GossipMember } from '../../../gossip/types.ts';
@@ -73,8 +74,30 @@ export function hostsOf(
 /** Where a failed agent's service may go, best first. Any willing agent is better than none. */
 export function successors(record: FloatingRecord, hosts: readonly Host[]): Host[] {
   const willing = othersThan(record, capable(record, hosts)).filter(({ isDraining }) => !isDraining);
-  const isFit = fitFor(record);
-  return preferring(isFit, ranked(record, willing));
+  const homes = homesOf(record, willing);
+  return preferring((host) => homes.includes(host), preferring(fitFor(record), ranked(record, willing)));
+}
+
+/** The address of the machine whose container or systemd unit the service checks, if it has such a check. */
+export function machineOf({ parts }: FloatingRecord): string | undefined {
+  const part = parts.find(({ checks }) => checks.some(({ definition }) => isMachineCheck(definition)));
+  return part && machineAt(part.service.Address);
+}
+
+/** The agents on that machine that can run the service, and have it or would take it. While there is one, no other gets it. */
+export function homesOf(record: FloatingRecord, hosts: readonly Host[]): Host[] {
+  const machine = machineOf(record);
+  if (machine === undefined) return [];
+  const [own, needsScripts] = [nameKey(record.node), hasScript(record)];
+  return capable(record, hosts).filter(
+    ({ address, isDraining, key, runsScripts }) =>
+      address === machine && (runsScripts || !needsScripts) && (!isDraining || key === own),
+  );
+}
+
+export function isAwayFromHome(record: FloatingRecord, hosts: readonly Host[]): boolean {
+  const homes = homesOf(record, hosts);
+  return homes.length > 0 && !homes.some(({ key }) => key === nameKey(record.node));
 }
 
 /**
@@ -88,7 +111,8 @@ export function witnesses(
   hosts: readonly Host[],
 ): Host[] {
   const isScript = Boolean(definition.ScriptArgs?.length);
-  const able = othersThan(record, capable(record, hosts))
+  const homes = isMachineCheck(definition) ? homesOf(record, hosts) : [];
+  const able = othersThan(record, homes.length > 0 ? homes : capable(record, hosts))
     .filter(probesSameTargets(record, [definition], hosts))
     .filter(({ isDraining, runsScripts }) => !isDraining && (runsScripts || !isScript));
   const pool =
@@ -103,18 +127,23 @@ export function betterHosts(record: FloatingRecord, isPinned: boolean, hosts: re
   const current = hosts.find(({ key }) => key === nameKey(record.node));
   if (current === undefined) return [];
   const order = destinations(record, isPinned, hosts);
-  if (!fitFor(record)(current) || capable(record, [current]).length === 0) return order;
+  const isMisplaced = capable(record, [current]).length === 0 || isAwayFromHome(record, hosts);
+  if (isMisplaced || !fitFor(record)(current)) return order;
   return order.slice(0, order.indexOf(current));
 }
 
 /**
- * The agents on which a service would be the same and as healthy, best first. Only a drain may change the service.
+ * The agents on which a service would be the same and as healthy, best first. Only a drain may change the service,
+ * or a move to the machine that it checks.
  *
  * @param isPinned an alias check or a session depends on its node
  */
 export function destinations(record: FloatingRecord, isPinned: boolean, hosts: readonly Host[]): Host[] {
   const current = hosts.find(({ key }) => key === nameKey(record.node));
-  if (current === undefined || (isPinned && !current.isDraining)) return [];
+  if (current === undefined) return [];
+  const homes = homesOf(record, hosts);
+  if (homes.length > 0 && !homes.includes(current)) return ranked(record, homes);
+  if (isPinned && !current.isDraining) return [];
   const isFit = fitFor(record);
   const definitions = record.parts.flatMap(({ checks }) =>
     checks.flatMap(({ definition }) => definition ?? []),
@@ -126,7 +155,9 @@ export function destinations(record: FloatingRecord, isPinned: boolean, hosts: r
     (hasAddress || host.address === current.address) && isSameTarget(host);
   return ranked(
     record,
-    capable(record, hosts).filter((host) => isFit(host) && (current.isDraining || isSameService(host))),
+    (homes.length > 0 ? homes : capable(record, hosts)).filter(
+      (host) => isFit(host) && (current.isDraining || isSameService(host)),
+    ),
   );
 }
 
@@ -136,12 +167,14 @@ function capable({ parts }: FloatingRecord, hosts: readonly Host[]): readonly Ho
 }
 
 /** Whether an agent can take the service without changing its health. */
-function fitFor({ parts }: FloatingRecord): (host: Host) => boolean {
-  const hasScript = parts.some(({ checks }) =>
-    checks.some(({ definition }) => definition?.ScriptArgs?.length),
-  );
+function fitFor(record: FloatingRecord): (host: Host) => boolean {
+  const needsScripts = hasScript(record);
   return ({ isDraining, isHealthy, isIsolated, isStopping, runsScripts }) =>
-    !isDraining && isHealthy && !isIsolated && !isStopping && (runsScripts || !hasScript);
+    !isDraining && isHealthy && !isIsolated && !isStopping && (runsScripts || !needsScripts);
+}
+
+function hasScript({ parts }: FloatingRecord): boolean {
+  return parts.some(({ checks }) => checks.some(({ definition }) => definition?.ScriptArgs?.length));
 }
 
 /** On another machine, a check of `localhost` would judge the service by some other process. */

@@ -1,4 +1,4 @@
-/** Limits how often disagreements may move one service, so that a flapping instance stays in place. Pure. */
+/** Limits how often one service is moved, so that a flapping instance stays in place. Pure. */
 
 import { type Backoff, backoffMs } from '../../../../shared/async/backoff.ts';
 import { LruCache } from '../../../../shared/collections/lru-cache.ts';
@@ -15,7 +15,7 @@ export class MoveBackoff {
     return nowMs >= (this.#services?.get(id)?.untilMs ?? nowMs);
   }
 
-  /** Records a move that a disagreement caused. */
+  /** Records a move, or an attempt that should not be repeated at once. */
   moved(id: string, nowMs: number): void {
     this.#services ??= new LruCache(MAX_SERVICES);
     const last = this.#services.get(id);

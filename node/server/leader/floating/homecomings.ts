@@ -1,0 +1,61 @@
+/** Moves services with a check of a container or systemd unit to the agent on that machine, as soon as there is one. */
+
+import { nameKey } from '../../../state/collections/byte-text.ts';
+import type { FloatingRecord } from '../../../state/records.ts';
+import { MOVES } from '../leader-metrics.ts';
+import { betterHosts, isAwayFromHome, machineOf } from './hosts.ts';
+import type { LiveMover } from './live-mover.ts';
+import { MoveBackoff } from './move-backoff.ts';
+import type { FloatingParts } from './parts.ts';
+
+/** Bounds the work of one tick to a few milliseconds. Comparing a service with one agent is one step. */
+const STEPS_PER_TICK = 200_000;
+const STEPS_PER_VISIT = 40;
+const MOVES_PER_TICK = 256;
+
+export class Homecomings {
+  readonly #parts: FloatingParts;
+  readonly #mover: LiveMover;
+  /** Paces the moves that keep failing, for example because the agent has its own service with that ID. */
+  readonly #backoff = new MoveBackoff();
+  /** The placements that the current pass has yet to visit. */
+  #unvisited: FloatingRecord[] = [];
+
+  constructor(parts: FloatingParts, mover: LiveMover) {
+    this.#parts = parts;
+    this.#mover = mover;
+  }
+
+  /** Call once per second. */
+  tick(): void {
+    const { context, hosts } = this.#parts;
+    const { floating } = context.tables();
+    if (this.#unvisited.length === 0) this.#unvisited = floating.values();
+    for (
+      let steps = 0, moves = 0;
+      steps < STEPS_PER_TICK && moves < MOVES_PER_TICK;
+      steps += STEPS_PER_VISIT
+    ) {
+      const visited = this.#unvisited.pop();
+      if (visited === undefined) return;
+      if (machineOf(visited) === undefined) continue;
+      steps += hosts.all().length;
+      if (!isAwayFromHome(visited, hosts.all())) continue;
+      const record = floating.get(nameKey(visited.id));
+      if (record?.since !== visited.since || this.#mover.isMoving(record.id)) continue;
+      moves++;
+      void this.#move(record);
+    }
+  }
+
+  async #move(record: FloatingRecord): Promise<void> {
+    const { context, hosts, mailboxes } = this.#parts;
+    const { clock } = context.env;
+    const nodes = betterHosts(record, false, hosts.all())
+      .map(({ name }) => name)
+      .filter((name) => mailboxes.isResponsive(name));
+    if (nodes.length === 0 || !this.#backoff.mayMove(record.id, clock.monotonicMs())) return;
+    if (await this.#mover.move(record, nodes)) context.metrics.counter(MOVES, { reason: 'balance' }).add();
+    else this.#backoff.moved(record.id, clock.monotonicMs());
+  }
+}
