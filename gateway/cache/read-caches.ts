@@ -69,6 +69,7 @@ export function createReadCaches(
     onServed: () => counters.stale.add('served'),
     aclCacheTtlMs: settings.aclCacheTtlMs,
     outage,
+    allowanceMs: () => outage.roundTrips.allowanceMs(),
     views,
     tokens,
     clock,

@@ -189,7 +189,7 @@ describe('with ACLs and a long token TTL', () => {
 });
 
 describe('a slow read', () => {
-  function setUp(validationMs: number) {
+  function setUp(validationMs: number, allowanceMs = 0) {
     const { clock } = simulatedEnv(1);
     const agent = { delayMs: 0, response: response('old') };
     const outage = fakeOutage(clock);
@@ -205,6 +205,7 @@ describe('a slow read', () => {
       aclCacheTtlMs: 60_000,
       onServed: () => undefined,
       outage,
+      allowanceMs: () => allowanceMs,
       clock,
     });
     const cached = layer(() => sleep(clock, agent.delayMs).then(() => agent.response));
@@ -227,6 +228,13 @@ describe('a slow read', () => {
     await read();
     Object.assign(agent, { delayMs: 700, response: response('new') });
     expect([await read(), await read()]).toEqual(['old after 500 ms', 'new after 500 ms']);
+  });
+
+  test('is awaited if the link explains its time', async () => {
+    const { agent, read } = setUp(0, 2100);
+    await read();
+    Object.assign(agent, { delayMs: 700, response: response('new') });
+    expect(await read()).toMatch(/^new after/);
   });
 
   test('does not revive a key that was seen deleted', async () => {

@@ -21,6 +21,8 @@ export interface StaleIfErrorOptions extends LastKnownGoodOptions {
   readonly retryDeadlineMs: number;
   readonly onServed: () => void;
   readonly outage: OutageState;
+  /** The extra time that a read needs on a long link. */
+  readonly allowanceMs?: () => number;
   readonly views?: Pick<Views, 'lastKnown'>;
   /** During a lasting outage, fails a read without a stored response at once instead of retrying it. */
   readonly failsFast?: boolean;
@@ -138,7 +140,7 @@ export function staleIfError(options: StaleIfErrorOptions): StaleIfError {
     // A blocking query that returned at once would make its client spin.
     const mayWait = request.kind.blocking !== undefined;
     const attempt = mayWait || !outage.isOutage() ? tryPool(next, request, sent) : undefined;
-    const graceMs = outage.isDegraded() ? DEGRADED_GRACE_MS : GRACE_MS;
+    const graceMs = outage.isDegraded() ? DEGRADED_GRACE_MS : GRACE_MS + (options.allowanceMs?.() ?? 0);
     if (attempt === undefined || !(mayWait || (await settlesWithin(attempt, graceMs, outage)))) {
       // Recalling may have to validate the token, which can take longer than the read.
       const recalled = recall(request, maxStaleMs);

@@ -5,13 +5,13 @@ import type { Views } from '../cache/views.ts';
 import { type Counters, counterFamilies } from '../counters.ts';
 import type { Gauge } from '../gauge.ts';
 import type { NodePool } from '../upstream/node-pool.ts';
-import type { OutageState } from '../upstream/outage.ts';
+import type { OutageDetector } from '../upstream/outage.ts';
 
 export interface MetricSources {
   readonly counters: Counters;
   readonly inFlight: Pick<Gauge, 'total'>;
   readonly pool: Pick<NodePool, 'nodes' | 'usable' | 'dead' | 'leader' | 'unreachable'>;
-  readonly poller: Pick<OutageState, 'isOutage'>;
+  readonly poller: Pick<OutageDetector, 'isReported'>;
   readonly cluster: { foreignAgents(): number };
   readonly views: Pick<Views, 'size'>;
   readonly retained: Pick<Views, 'size'>;
@@ -77,7 +77,7 @@ export function metricFamilies(
         '0 or 1',
         '1 while no server responds to the gateway, even through a client agent.',
         {
-          '': poller.isOutage() ? 1 : 0,
+          '': poller.isReported() ? 1 : 0,
         },
       ),
       isCommon: true,

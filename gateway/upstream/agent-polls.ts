@@ -13,6 +13,7 @@ import { awaitsServers, type OutageDetector } from './outage.ts';
 import { type Get, listPool, type PoolListing } from './pool-listing.ts';
 import type { Presence } from './presence.ts';
 import { isRefusedConnection } from './refused-connection.ts';
+import type { RoundTrips } from './round-trips.ts';
 import { isOverLimit, type Transport, UpstreamError } from './transport.ts';
 
 export interface PollOptions {
@@ -41,14 +42,15 @@ export interface Polling extends PollOptions {
   readonly onTokenRejected: () => void;
   readonly onRefused: (url: string) => void;
   readonly outage: OutageDetector;
+  readonly roundTrips: RoundTrips;
   readonly survey: ClusterSurvey | undefined;
   /** Undefined on Workers, which do not poll in the background. */
   readonly presence: Presence | undefined;
 }
 
 const POLL_TIMEOUT_MS = 2000;
-/** Delay before also polling another agent. Not used on Workers. */
-export const HEDGE_AFTER_MS = 400;
+/** Delay before also polling another agent, on a local network. Not used on Workers. */
+const HEDGE_AFTER_MS = 400;
 /** Client agents ask a server for the leader, so more of them would not find one either. */
 const MAX_POLLED_CLIENTS = 3;
 
@@ -68,8 +70,7 @@ export async function pollAgents(options: Polling, open: PendingPolls): Promise<
     if (node === undefined) break;
     tried.add(node);
     if (open.has(node)) continue;
-    const polled = startPoll(node, options, open);
-    const listing = await (options.isLongRunning ? withTimeout(polled, HEDGE_AFTER_MS, clock) : polled);
+    const listing = await (options.isLongRunning ? pollBriefly : startPoll)(node, options, open);
     if (listing?.hasLeader) return listing;
     options.outage.suspect();
     if (listing !== undefined && (fallback?.isHidden ?? true)) fallback = listing;
@@ -83,18 +84,24 @@ export async function pollAgents(options: Polling, open: PendingPolls): Promise<
   return fallback;
 }
 
-export function startPoll(
+/** @returns undefined if the agent is slow for its distance. Its poll stays open. */
+export function pollBriefly(
   node: PoolNode,
   options: Polling,
   open: PendingPolls,
 ): Promise<PoolListing | undefined> {
+  const limitMs = HEDGE_AFTER_MS + options.roundTrips.allowanceMs(node);
+  return withTimeout(startPoll(node, options, open), limitMs, options.clock);
+}
+
+function startPoll(node: PoolNode, options: Polling, open: PendingPolls): Promise<PoolListing | undefined> {
   const polled = pollAgent(node, options).finally(() => open.delete(node));
   open.set(node, polled);
   return polled;
 }
 
 /** @returns undefined on timeout */
-export function withTimeout<T>(work: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
+function withTimeout<T>(work: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const limit = clock.setTimer(limitMs, () => resolve(undefined));
     work.then(resolve, reject).finally(() => limit.cancel());
@@ -106,7 +113,7 @@ async function pollAgent(node: PoolNode, options: Polling): Promise<PoolListing 
   const startMs = clock.monotonicMs();
   if (admits(node.circuit, startMs) === 'trial') pool.note(node, 'trial', startMs);
   try {
-    const send = getter(options, options.presence?.report(startMs));
+    const send = options.roundTrips.timing(node, getter(options, options.presence?.report(startMs)), 'poll');
     const get: Get = async (url, target) => {
       const response = await send(url, target);
       if (options.token !== '' && isUnknownToken(response)) options.onTokenRejected();
@@ -161,7 +168,11 @@ export async function probe(node: PoolNode, options: PollOptions): Promise<void>
 
 /** Sends the gateway's own short requests. */
 export function getter(
-  { token, transport }: Pick<PollOptions, 'token' | 'transport'>,
+  {
+    roundTrips,
+    token,
+    transport,
+  }: Pick<PollOptions, 'token' | 'transport'> & { readonly roundTrips?: RoundTrips },
   more: HeaderList = [],
 ): Get {
   const headers = [...credentials(token), ...more];
@@ -174,9 +185,10 @@ export function getter(
         body: NO_BODY,
         delivery: 'whole',
         isBlockingQuery: false,
-        timeoutMs: POLL_TIMEOUT_MS,
+        timeoutMs: POLL_TIMEOUT_MS + (roundTrips?.takeTimeoutAllowanceMs() ?? 0),
       })
       .catch((cause: unknown) => {
+        if (cause instanceof UpstreamError && cause.kind === 'timeout') roundTrips?.noteTimeout();
         // As an `UpstreamError`, it would count against the agent.
         throw isOverLimit(cause) ? new Error('the pool cannot be polled', { cause }) : cause;
       });

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { limitHandshakes } from './agent-pools.ts';
 
@@ -31,17 +31,21 @@ test('the queue does not wait for one timeout after another', () => {
  * An agent that serves handshakes in order, behind a link.
  * @returns a function that opens connections at once, and returns how long the slowest one and all of them took
  */
-function agentBehind(linkMs: () => number, cpuMs: number) {
+function agentBehind(linkMs: () => number, cpuMs: number, distanceMs = 0) {
   const { clock } = simulatedEnv(1);
   let freeMs = 0;
   let slowestMs = 0;
-  const connect = limitHandshakes((_, callback) => {
-    const nowMs = clock.monotonicMs();
-    freeMs = Math.max(freeMs, nowMs) + cpuMs;
-    const tookMs = freeMs + linkMs() - nowMs;
-    slowestMs = Math.max(slowestMs, tookMs);
-    clock.setTimer(tookMs, () => callback(null, {}));
-  }, clock);
+  const connect = limitHandshakes(
+    (_, callback) => {
+      const nowMs = clock.monotonicMs();
+      freeMs = Math.max(freeMs, nowMs) + cpuMs;
+      const tookMs = freeMs + linkMs() - nowMs;
+      slowestMs = Math.max(slowestMs, tookMs);
+      clock.setTimer(tookMs, () => callback(null, {}));
+    },
+    clock,
+    () => distanceMs,
+  );
   return (count: number) => {
     const startMs = clock.monotonicMs();
     const endsMs: number[] = [];
@@ -82,3 +86,26 @@ test.each([0, 80, 300].flatMap((linkMs) => [1, 5, 20, 80, 200].map((cpuMs) => [l
     expect(simulate(2000, linkMs, cpuMs).slowestMs).toBeLessThan(2000);
   },
 );
+
+describe('with a measured round trip, of which a handshake takes two', () => {
+  const distant = (roundTripMs, cpuMs) => agentBehind(() => 2 * roundTripMs, cpuMs, roundTripMs);
+
+  test.each([100, 300, 450, 1000])(
+    '120 handshakes at %i ms take at most twice as long as without a limit',
+    (roundTripMs) => {
+      const open = distant(roundTripMs, 2);
+      for (let burst = 0; burst < 2; burst++)
+        expect(open(120).allMs).toBeLessThanOrEqual(2 * (2 * roundTripMs + 120 * 2));
+    },
+  );
+
+  test.each(
+    [100, 450, 1000].flatMap((roundTripMs) => [1, 5, 20, 80, 200].map((cpuMs) => [roundTripMs, cpuMs])),
+  )('no handshake times out with %i ms of round trip and %i ms at the agent', (roundTripMs, cpuMs) => {
+    expect(distant(roundTripMs, cpuMs)(2000).slowestMs).toBeLessThan(2000 + 2 * roundTripMs);
+  });
+
+  test('a lost SYN does not make a busy agent look distant', () => {
+    expect(agentBehind(() => 1000, 80, 1000)(200).slowestMs).toBeLessThan(2000);
+  });
+});

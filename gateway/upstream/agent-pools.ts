@@ -3,6 +3,7 @@
 import { type buildConnector, Client, Pool } from 'undici';
 import type { Clock } from '../../shared/env.ts';
 import { KEEPALIVE_TIMEOUT_MS, Keepalive } from '../../shared/wire/keepalive.ts';
+import { TRIPS_PER_HANDSHAKE } from './connect-times.ts';
 import { PING } from './transport.ts';
 
 export interface AgentPoolsOptions {
@@ -12,6 +13,8 @@ export interface AgentPoolsOptions {
   readonly maxBlockingQueries: number;
   /** False starts all TLS handshakes at once. Default: true. */
   readonly limitsHandshakes?: boolean;
+  /** See `ConnectTimes`. Default: 0. */
+  readonly distanceMs?: (baseUrl: string) => number;
   /** Maximum size of the response headers. */
   readonly maxHeaderBytes: number;
   readonly connect: buildConnector.connector;
@@ -24,6 +27,8 @@ const TCP_KEEPALIVE = [4000, 1000, 5] as const;
 const MIN_HANDSHAKES = 8;
 /** Further ones start only if they can be expected to end within this time, which is half of the connect timeout. */
 const HANDSHAKE_TARGET_MS = 1000;
+/** Bounds the step on a long link, because other gateways and processes see the same idle agent. */
+const MAX_WINDOW = 128;
 const NO_RANGE: readonly [number, number] = [Number.POSITIVE_INFINITY, 0];
 /** These count as responses, because an agent that is shutting down or at its connection limit still serves requests. */
 const REFUSALS: readonly unknown[] = ['ECONNREFUSED', 'ECONNRESET', 'UND_ERR_SOCKET'];
@@ -63,7 +68,9 @@ export class AgentPools {
       new Pool(baseUrl, {
         ...settings,
         connections,
-        connect: isLimited ? limitHandshakes(connect, options.clock) : connect,
+        connect: isLimited
+          ? limitHandshakes(connect, options.clock, () => options.distanceMs?.(baseUrl) ?? 0)
+          : connect,
       });
     this.short = poolOf(options.maxConnections);
     this.waits = poolOf(options.maxBlockingQueries);
@@ -118,12 +125,29 @@ export class AgentPools {
  * Hundreds of simultaneous handshakes share the agent's CPU until all of them time out, and so do their retries. As in
  * TCP's slow start, a quick one makes room for two, so that a long link does not serialize them. The pool's size bounds
  * the queue. A failure also fails the queue, so that a dead agent costs one timeout.
+ *
+ * On a long link, each doubling would take a second. There the first handshakes open the window in one step.
+ *
+ * @param distanceMs the link's round trip, or 0 if it is short
  */
-export function limitHandshakes(connect: buildConnector.connector, clock: Clock): buildConnector.connector {
+export function limitHandshakes(
+  connect: buildConnector.connector,
+  clock: Clock,
+  distanceMs: () => number = () => 0,
+): buildConnector.connector {
   const waiting: Parameters<buildConnector.connector>[] = [];
   let running = 0;
   /** The range of this burst's handshakes that did not wait, which includes the link's jitter. */
   let [minMs, maxMs] = NO_RANGE;
+  /** How many may run without further evidence. */
+  let window = MIN_HANDSHAKES;
+  /** The completed handshakes in that range. */
+  let measured = 0;
+  const resize = (hasWaited: boolean, tookMs: number): void => {
+    const linkMs = TRIPS_PER_HANDSHAKE * distanceMs();
+    if (!hasWaited && ++measured === MIN_HANDSHAKES) window = windowOf(minMs, maxMs, linkMs);
+    if (tookMs - linkMs > HANDSHAKE_TARGET_MS) window = MIN_HANDSHAKES;
+  };
   const start = (hasWaited: boolean, ...[target, callback]: Parameters<buildConnector.connector>): void => {
     const startMs = clock.monotonicMs();
     const position = ++running;
@@ -135,12 +159,22 @@ export function limitHandshakes(connect: buildConnector.connector, clock: Clock)
       if (error === null && !hasWaited) [minMs, maxMs] = [Math.min(minMs, tookMs), Math.max(maxMs, tookMs)];
       // A handshake that takes twice the middle of that range has waited in the agent's queue.
       const isQuick = tookMs < minMs + maxMs && (tookMs / position) * (running + 2) < HANDSHAKE_TARGET_MS;
-      for (const next of waiting.splice(0, isQuick ? 2 : MIN_HANDSHAKES - running)) start(true, ...next);
-      if (running === 0) [minMs, maxMs] = NO_RANGE;
+      if (error === null) resize(hasWaited, tookMs);
+      for (const next of waiting.splice(0, Math.max(isQuick ? 2 : 0, window - running))) start(true, ...next);
+      if (running === 0) [minMs, maxMs, window, measured] = [...NO_RANGE, MIN_HANDSHAKES, 0];
       callback(...result);
     });
   };
-  return (...attempt) => (running < MIN_HANDSHAKES ? start(false, ...attempt) : void waiting.push(attempt));
+  return (...attempt) =>
+    running < window ? start(running >= MIN_HANDSHAKES, ...attempt) : void waiting.push(attempt);
+}
+
+/** What the fastest and the slowest of the first handshakes took beyond `linkMs` includes the agent's work for one and for all. */
+function windowOf(minMs: number, maxMs: number, linkMs: number): number {
+  // A handshake that beats its round trips shows that a lost packet has inflated them.
+  if (linkMs === 0 || minMs < 0.9 * linkMs) return MIN_HANDSHAKES;
+  const eachMs = Math.max(1, minMs - linkMs, (maxMs - linkMs) / MIN_HANDSHAKES);
+  return Math.max(MIN_HANDSHAKES, Math.min(MAX_WINDOW, Math.floor(HANDSHAKE_TARGET_MS / eachMs)));
 }
 
 function responds(client: Client): Promise<boolean> {

@@ -26,7 +26,7 @@ import { UpstreamError } from './transport.ts';
 
 export interface LeaderProbeOptions {
   readonly pool: NodePool;
-  readonly poller: Pick<PoolPoller, 'hasLeader' | 'refresh'>;
+  readonly poller: Pick<PoolPoller, 'hasLeader' | 'refresh' | 'roundTrips'>;
   readonly get: Get;
   readonly maxBlockingQueries: number;
   readonly clock: Clock;
@@ -62,7 +62,8 @@ export function startLeaderProbes(options: LeaderProbeOptions): Timer {
   /** @param reports whether each agent had a leader in this round */
   const probe = async (node: PoolNode, reports: Map<PoolNode, boolean>): Promise<void> => {
     pending.add(node);
-    const hasLeader = await get(node.url, LEADER_PROBE_TARGET).then(namesLeader, ignoreUnreachable);
+    const timed = poller.roundTrips.timing(node, get, 'probe');
+    const hasLeader = await timed(node.url, LEADER_PROBE_TARGET).then(namesLeader, ignoreUnreachable);
     pending.delete(node);
     if (hasLeader === undefined || isStopped) return;
     reports.set(node, hasLeader);

@@ -3,6 +3,7 @@ import { realEnv } from '../../shared/env.ts';
 import { createLogger } from '../../shared/log.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
 import { createOutageDetector } from './outage.ts';
+import { RoundTrips } from './round-trips.ts';
 
 test('an outage is logged as a warning, and once as an error if it lasts', async () => {
   const { clock } = simulatedEnv(1);
@@ -10,7 +11,14 @@ test('an outage is logged as a warning, and once as an error if it lasts', async
   const logger = createLogger('', [{ wants: () => true, write: ({ level }) => levels.push(level) }], () => 0);
   const pool = { nodes: () => [{ role: 'server' }] };
   const get = async () => ({ status: 500 });
-  createOutageDetector({ pool, get, clock, logger, isLongRunning: true }).suspect();
+  createOutageDetector({
+    pool,
+    get,
+    roundTrips: new RoundTrips(clock),
+    clock,
+    logger,
+    isLongRunning: true,
+  }).suspect();
   await clock.advanceAsync(4000);
   expect(levels).toEqual(['WARN']);
   await clock.advanceAsync(10_000);
@@ -28,6 +36,7 @@ test('a stall of the gateway itself is no outage', async () => {
   const detector = createOutageDetector({
     pool,
     get,
+    roundTrips: new RoundTrips(realEnv.clock),
     clock: realEnv.clock,
     logger,
     saved,

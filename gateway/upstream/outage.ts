@@ -5,6 +5,7 @@ import type { Logger } from '../../shared/log.ts';
 import type { NodePool, PoolNode } from './node-pool.ts';
 import type { Get } from './pool-listing.ts';
 import { isRefusedConnection } from './refused-connection.ts';
+import type { RoundTrips } from './round-trips.ts';
 import type { SavedPool } from './saved-pool.ts';
 import { UpstreamError } from './transport.ts';
 
@@ -18,6 +19,8 @@ export interface OutageState {
 }
 
 export interface OutageDetector extends OutageState {
+  /** Like `isOutage`, but false while the first responses may still be on their way over a long link. */
+  isReported(): boolean;
   /** Probes the servers, unless a round of probes is running or scheduled. Repeats for as long as none responds. */
   suspect(): void;
   /** Assumes an outage until the given monotonic time, or until this process has a verdict of its own. */
@@ -30,6 +33,7 @@ export interface OutageDetector extends OutageState {
 export interface OutageDetectorOptions {
   readonly pool: NodePool;
   readonly get: Get;
+  readonly roundTrips: RoundTrips;
   readonly saved: Pick<SavedPool, 'saveOutage'> | undefined;
   readonly isLongRunning: boolean;
   readonly clock: Clock;
@@ -42,7 +46,7 @@ export const PROBE_TARGET = '/v1/session/info/00000000-0000-0000-0000-0000000000
 export const LASTING_OUTAGE_MS = 5000;
 const RECHECK_MS = 100;
 /**
- * The duration of a round. A later response still ends the outage. A stall of this process, in which it reads no
+ * The duration of a round on a local network. A later response still ends the outage. A stall of this process, in which it reads no
  * response, uses up only one step.
  */
 const ROUND = { steps: 4, stepMs: 100 };
@@ -52,6 +56,7 @@ const MAX_PROBED_CLIENTS = 2;
 export function createOutageDetector({
   pool,
   get,
+  roundTrips,
   saved,
   isLongRunning,
   clock,
@@ -61,6 +66,7 @@ export function createOutageDetector({
   const waiters = new Set<() => void>();
   let round: Timer | undefined;
   let isOutage = false;
+  let isReported = false;
   let isLasting = false;
   let beganMs = 0;
   /** Whether a server has responded in this round. */
@@ -72,14 +78,20 @@ export function createOutageDetector({
   let inheritedUntilMs = Number.NEGATIVE_INFINITY;
 
   const isInherited = () => !hasVerdict && clock.monotonicMs() < inheritedUntilMs;
+  /** The pending probes that may still show a working server. */
+  const awaited = (role: PoolNode['role'] = 'server'): PoolNode[] =>
+    [...pending].filter((node) => isRelayed || node.role === 'server' || node.role === role);
   const settle = (served: boolean): void => {
-    if (served && isOutage) logger.info('a server responds again');
-    if (!served && !isOutage) logger.warn('no server responds; serving stored responses where possible');
-    if (!served || isOutage) saved?.saveOutage(!served);
     hasVerdict = true;
     if (!isOutage) beganMs = clock.monotonicMs();
     const wasLasting = isLasting;
     isLasting = !served && clock.monotonicMs() - beganMs >= LASTING_OUTAGE_MS;
+    const wasReported = isReported;
+    isReported = !served && (wasReported || isLasting || roundTrips.isKnown || awaited().length === 0);
+    if (served && wasReported) logger.info('a server responds again');
+    if (isReported && !wasReported)
+      logger.warn('no server responds; serving stored responses where possible');
+    if (isReported || (served && isOutage)) saved?.saveOutage(!served);
     if (isLasting && !wasLasting) logger.error('still no server responds');
     isServed = served;
     isOutage = !served;
@@ -87,7 +99,7 @@ export function createOutageDetector({
   };
   const probe = async (node: PoolNode): Promise<void> => {
     pending.add(node);
-    const response = await get(node.url, PROBE_TARGET).catch(unreachable);
+    const response = await roundTrips.timing(node, get, 'probe')(node.url, PROBE_TARGET).catch(unreachable);
     pending.delete(node);
     if (isStopped) return;
     const isRefused = response !== undefined && isRefusedConnection(response);
@@ -98,11 +110,12 @@ export function createOutageDetector({
       settle(true);
       return;
     }
-    const awaited = [...pending].filter(({ role }) => isRelayed || role === 'server' || role === node.role);
-    if (!isServed && awaited.length === 0) settle(false);
+    if (!isServed && awaited(node.role).length === 0) settle(false);
   };
-  const endRoundAfter = (steps: number): void => {
-    round = steps === 0 ? undefined : clock.setTimer(ROUND.stepMs, () => endRoundAfter(steps - 1));
+  const continueRound = (steps: number): void => {
+    const allowanceMs = isServed ? 0 : Math.max(0, ...awaited().map((node) => roundTrips.allowanceMs(node)));
+    const isOver = steps >= ROUND.steps + allowanceMs / ROUND.stepMs;
+    round = isOver ? undefined : clock.setTimer(ROUND.stepMs, () => continueRound(steps + 1));
     if (round !== undefined || isServed) return;
     settle(false);
     suspect();
@@ -110,7 +123,7 @@ export function createOutageDetector({
   const suspect = (): void => {
     if (round !== undefined || isStopped || !isLongRunning) return;
     isServed = false;
-    endRoundAfter(ROUND.steps);
+    continueRound(0);
     const nodes = pool.nodes();
     const clients = nodes.filter(({ role, isAlive }) => role === 'client' && isAlive);
     const responsive = clients.filter(({ circuit }) => circuit.state === 'closed');
@@ -121,6 +134,7 @@ export function createOutageDetector({
   return {
     isOutage: (forAtLeastMs = 0) =>
       isOutage ? clock.monotonicMs() - beganMs >= forAtLeastMs : forAtLeastMs === 0 && isInherited(),
+    isReported: () => isReported || (!isOutage && isInherited()),
     isDegraded: () => round !== undefined,
     waitFor: (work, limitMs) =>
       until(clock, limitMs, (wake) => {

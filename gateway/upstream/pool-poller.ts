@@ -9,14 +9,12 @@ import { UNKNOWN_BACKEND } from '../../shared/model/api/support.ts';
 import type { HeaderList } from '../http/message.ts';
 import {
   getter,
-  HEDGE_AFTER_MS,
   type PendingPolls,
   type Polling,
   type PollOptions,
   pollAgents,
+  pollBriefly,
   probe,
-  startPoll,
-  withTimeout,
 } from './agent-polls.ts';
 import type { AwaitedServices } from './awaited-services.ts';
 import { backendOf, type PoolBackend } from './backend.ts';
@@ -25,14 +23,16 @@ import { restrictToConfigured } from './configured-agents.ts';
 import { fanOutWidth } from './connection-limits.ts';
 import { createConsulLister } from './consul-listing.ts';
 import { abandonRequests, CUT_OFF_MS, isCutOff, isUsable, type PoolNode } from './node-pool.ts';
-import { createOutageDetector, type OutageState } from './outage.ts';
+import { createOutageDetector, type OutageDetector, type OutageState } from './outage.ts';
 import type { PoolListing } from './pool-listing.ts';
 import { Presence } from './presence.ts';
 import { connectionLimitText } from './refused-connection.ts';
+import { RoundTrips } from './round-trips.ts';
 import { createSavedCluster, createSavedPool } from './saved-pool.ts';
 import { isOverLimit, type PoolStore, type Transport } from './transport.ts';
 
-export interface PoolPoller extends OutageState {
+export interface PoolPoller extends OutageState, Pick<OutageDetector, 'isReported'> {
+  readonly roundTrips: RoundTrips;
   /** Polls now. Concurrent calls are coalesced, except on Workers. Never rejects. */
   refresh(): Promise<void>;
   /** Schedules an early poll unless one is running. Cheap enough to call on every failure. */
@@ -78,7 +78,7 @@ export interface PoolPollerOptions extends PollOptions {
 /** Poll interval while the leader is unresponsive or has stepped down, used for at most `ELECTION_MS`. */
 const SILENCE_POLL_MS = 150;
 const ELECTION_MS = 10_000;
-/** A request that the leader holds for this long casts doubt on its leadership. */
+/** A request that the leader holds for this long, beyond a long link's round trip, casts doubt on its leadership. */
 const HELD_MS = 200;
 /** The longest that a request waits for the first listing. */
 const FIRST_LISTING_MS = 10_000;
@@ -99,9 +99,11 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       ? createSavedPool(given.store, given.seeds, given.clock)
       : undefined;
   const savedCluster = given.store && createSavedCluster(given.store, given.seeds, given.clock);
-  const getAnywhere = getter({ ...given, transport: given.unfenced ?? given.transport }, NOT_A_POLL);
+  const roundTrips = new RoundTrips(given.clock);
+  const own = { ...given, roundTrips };
+  const getAnywhere = getter({ ...own, transport: given.unfenced ?? given.transport }, NOT_A_POLL);
   const options: PoolPollerOptions & Polling = {
-    ...given,
+    ...own,
     survey: given.cluster && new ClusterSurvey({ ...given, cluster: given.cluster, get: getAnywhere }),
     isStopped: () => isStopped,
     onTokenRejected: () => rejections++,
@@ -113,12 +115,12 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
       : undefined,
     restrict: restrictToConfigured(
       given.seeds,
-      getter(given, NOT_A_POLL),
+      getter(own, NOT_A_POLL),
       fanOutWidth(given.transport),
       given.clock,
     ),
     listConsul: createConsulLister({ ...given, width: fanOutWidth(given.transport) }),
-    outage: createOutageDetector({ ...given, saved, get: getter(given) }),
+    outage: createOutageDetector({ ...own, saved, get: getter(own) }),
   };
   const { pool, transport, clock, random, logger, outage, presence, cluster, awaited } = options;
   /** Whether the pool holds a listing from the pool endpoint, possibly from before a restart. */
@@ -160,7 +162,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     ];
     const skipped = pool.nodes().filter((node) => outdated.includes(node.url) || open.has(node));
     const node = pool.pick({ kind: 'server' }, new Set(skipped), nowMs, Number.POSITIVE_INFINITY);
-    const listing = node && (await withTimeout(startPoll(node, options, open), HEDGE_AFTER_MS, clock));
+    const listing = node && (await pollBriefly(node, options, open));
     return listing?.agents.some(({ isLeader, url }) => isLeader && !outdated.includes(url))
       ? listing
       : undefined;
@@ -313,7 +315,7 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     nudge,
     watchLeader: () => {
       if (watch !== undefined || !isStarted) return undefined;
-      watch = repeat(clock, HELD_MS, doubtLeader);
+      watch = repeat(clock, HELD_MS + roundTrips.distanceMs(leader), doubtLeader);
       return endWatch;
     },
     refreshIfStale: () => {
@@ -329,7 +331,9 @@ export function createPoolPoller(given: PoolPollerOptions): PoolPoller {
     hasLeader: () => hasLeader,
     isTokenRejected: () => isTokenRejected,
     connectionLimitError: () => limitError,
+    roundTrips,
     isOutage: outage.isOutage,
+    isReported: outage.isReported,
     isDegraded: () => outage.isDegraded() || !hasLeader || isElecting(),
     waitFor: outage.waitFor,
     backend: () => backend,

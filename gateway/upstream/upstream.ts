@@ -68,7 +68,7 @@ export function createUpstream({
     store,
     logger: log,
   });
-  const get = getter({ token, transport });
+  const get = getter({ token, transport, roundTrips: poller.roundTrips });
   let probes: Timer | undefined;
   return {
     ...common,

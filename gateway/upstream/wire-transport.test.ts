@@ -1,3 +1,4 @@
+import { buildConnector } from 'undici';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { eventually } from '../../shared/testing/eventually.ts';
 import { simulatedEnv } from '../../shared/testing/simulated-env.ts';
@@ -303,3 +304,21 @@ test("reports an agent's blocking query capacity and disconnects from a removed 
 async function* pieces(text: string): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < text.length; at += 100_000) yield Buffer.from(text.slice(at, at + 100_000));
 }
+
+test.each([
+  [0, expect.not.stringMatching('answered')],
+  [1000, 'answered'],
+])('with a distance of %i ms, a connection that takes 4 s is given up or used', async (distanceMs, kind) => {
+  const { clock } = env;
+  agent.onRequest = echo;
+  const started = Promise.withResolvers();
+  const connect = (...attempt) => started.resolve(attempt);
+  const options = { ...LIMITS, clock, connect, distanceMs: () => distanceMs };
+  await transport.close();
+  transport = createWireTransport({ ...options, fallback: createUndiciTransport(options) });
+  const outcome = kindOf(dispatch({ timeoutMs: 2000 }));
+  const attempt = await started.promise;
+  await clock.advanceAsync(4000);
+  buildConnector({})(...attempt);
+  expect(await outcome).toEqual(kind);
+});

@@ -21,7 +21,9 @@ import {
 } from '../../shared/wire/http.ts';
 import type { StreamListener } from '../../shared/wire/stream.ts';
 import { EMPTY, type HeaderList, type RequestBody, type UpstreamResponse } from '../http/message.ts';
+import { setExtendedTimer } from './connect-times.ts';
 import { isRefusedConnection } from './refused-connection.ts';
+import { MAX_DISTANCE_MS } from './round-trips.ts';
 import { type Transport, UpstreamError, type UpstreamRequest } from './transport.ts';
 import { notSent } from './undici-transport.ts';
 
@@ -31,6 +33,8 @@ export interface WireTransportOptions {
   readonly clock: Clock;
   /** Covers both connecting and the handshake. */
   readonly connectTimeoutMs: number;
+  /** See `ConnectTimes`. Default: 0. */
+  readonly distanceMs?: (baseUrl: string) => number;
   /** Opens connections, with their TLS settings. Default: undici's connector. */
   readonly connect?: buildConnector.connector;
   /** Maximum size of a buffered response. */
@@ -39,6 +43,8 @@ export interface WireTransportOptions {
 
 /** Delay before retrying a declined upgrade, in case the agent was replaced by a newer version. */
 const UPGRADE_RETRY_MS = 60_000;
+/** TCP, TLS, the upgrade and the exchange of hellos. */
+const TRIPS_TO_OPEN = 4;
 /** Resolution of the single timer that checks all deadlines. */
 const TICK_MS = 100;
 /**
@@ -77,6 +83,8 @@ class Refused extends Error {
 /** A request's first-byte deadline. */
 interface Deadline {
   atMs: number;
+  /** The agent's URL, if the request first has to wait for its connection. */
+  readonly connectingTo: string | undefined;
   readonly abandon: (reason: UpstreamError) => void;
 }
 
@@ -95,6 +103,8 @@ export function createWireTransport(options: WireTransportOptions): Transport {
   let timer: Timer | undefined;
   let timerDueMs = Number.POSITIVE_INFINITY;
 
+  /** The time that a long link adds to opening a connection. */
+  const openingMs = (baseUrl: string): number => TRIPS_TO_OPEN * (options.distanceMs?.(baseUrl) ?? 0);
   const expireAt = (dueMs: number): void => {
     if (dueMs + TICK_MS >= timerDueMs) return;
     timer?.cancel();
@@ -105,9 +115,10 @@ export function createWireTransport(options: WireTransportOptions): Transport {
     const nowMs = clock.monotonicMs();
     timerDueMs = Number.POSITIVE_INFINITY;
     let nextMs = Number.POSITIVE_INFINITY;
-    for (const { abandon, atMs } of deadlines.all()) {
-      if (nowMs >= atMs) abandon(new UpstreamError('timeout', 'response timed out'));
-      else nextMs = Math.min(nextMs, atMs);
+    for (const { abandon, atMs, connectingTo } of deadlines.all()) {
+      const dueMs = nowMs >= atMs && connectingTo !== undefined ? atMs + openingMs(connectingTo) : atMs;
+      if (nowMs >= dueMs) abandon(new UpstreamError('timeout', 'response timed out'));
+      else nextMs = Math.min(nextMs, dueMs);
     }
     expireAt(nextMs);
   };
@@ -151,7 +162,8 @@ export function createWireTransport(options: WireTransportOptions): Transport {
         stream.cancel();
       };
       request.onStart?.((reason) => abandon(reason));
-      const deadline: Deadline = { atMs: clock.monotonicMs() + timeoutMs, abandon };
+      const connectingTo = connection.isHandshakeComplete ? undefined : baseUrl;
+      const deadline: Deadline = { atMs: clock.monotonicMs() + timeoutMs, connectingTo, abandon };
       let slot: number | undefined;
       const listener: StreamListener = {
         answered(status, text, response) {
@@ -213,13 +225,23 @@ export function createWireTransport(options: WireTransportOptions): Transport {
 
   const open = (baseUrl: string, link: AgentLink, established?: () => void): Connection => {
     const ended = new AbortController();
+    const limit = setExtendedTimer(
+      clock,
+      options.connectTimeoutMs,
+      () => openingMs(baseUrl),
+      () => connection.close(new Error('i/o timeout')),
+    );
     const connection: Connection = new Connection({
       clock,
       hello: { service: 'http' },
-      helloLimitMs: options.connectTimeoutMs,
-      established,
+      helloLimitMs: options.connectTimeoutMs + TRIPS_TO_OPEN * MAX_DISTANCE_MS,
+      established() {
+        limit.cancel();
+        established?.();
+      },
       overdue: () => replaceIfDead(baseUrl, link, connection),
       closed(error) {
+        limit.cancel();
         connections.delete(connection);
         ended.abort(error);
       },

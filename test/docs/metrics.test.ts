@@ -121,7 +121,7 @@ function gatewayFamilies() {
     inFlight: { total: () => 0 },
     pool,
     cluster: { foreignAgents: () => 0 },
-    poller: { isOutage: () => false },
+    poller: { isReported: () => false },
     views: { size: () => nothing },
     retained: { size: () => nothing },
     holds: { size: () => 0 },

@@ -6,6 +6,7 @@ import { createEmbeddedState } from '../../cache/redis.ts';
 import type { SharedState } from '../../cache/store.ts';
 import type { GatewaySettings } from '../../settings.ts';
 import { getter } from '../../upstream/agent-polls.ts';
+import { ConnectTimes } from '../../upstream/connect-times.ts';
 import type { Transport } from '../../upstream/transport.ts';
 import { createUndiciTransport } from '../../upstream/undici-transport.ts';
 import { createWireTransport } from '../../upstream/wire-transport.ts';
@@ -22,8 +23,10 @@ export const STORE_BYTES = 64 * 1024 * 1024;
 
 /** @throws SettingsError if a certificate file is unusable */
 export function openTransport(settings: GatewaySettings, clock: Clock): NodeTransport {
+  const connectTimes = new ConnectTimes(clock);
+  const { distanceMs } = connectTimes;
   const connectorFor = (tls: AgentsTls) =>
-    buildConnector({ ...tls, allowH2: false, timeout: CONNECT_TIMEOUT_MS });
+    connectTimes.limiting(buildConnector({ ...tls, allowH2: false, timeout: 0 }), CONNECT_TIMEOUT_MS);
   let configured = readAgentsTls(settings);
   let connector = connectorFor(configured);
   let trust: AutoEncryptTrust | undefined;
@@ -35,7 +38,7 @@ export function openTransport(settings: GatewaySettings, clock: Clock): NodeTran
       .then((tls) => (tls === undefined ? connector : connectorFor(tls))(target, callback))
       .catch((error: Error) => callback(error, null));
   };
-  const options = { ...settings, connectTimeoutMs: CONNECT_TIMEOUT_MS, connect, clock };
+  const options = { ...settings, connectTimeoutMs: CONNECT_TIMEOUT_MS, connect, distanceMs, clock };
   const fallback = createUndiciTransport(options);
   const transport = settings.mux ? createWireTransport({ ...options, fallback }) : fallback;
   return {
