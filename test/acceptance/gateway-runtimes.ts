@@ -209,8 +209,10 @@ const config :Workerd.Config = (
 function protocolOf({ protocol }: URL, settings: Deployment['settings']): string {
   if (protocol === 'http:') return 'http = ()';
   const pem = (file: string) => JSON.stringify(readFileSync(settings[`GATEWAY_NODES_${file}`] ?? '', 'utf8'));
-  const keypair = `(privateKey = ${pem('KEY')}, certificateChain = ${pem('CERT')})`;
-  return `https = (certificateHost = "localhost", tlsOptions = (trustedCertificates = [${pem('CA')}], keypair = ${keypair}))`;
+  const keypair = settings.GATEWAY_NODES_KEY
+    ? `, keypair = (privateKey = ${pem('KEY')}, certificateChain = ${pem('CERT')})`
+    : '';
+  return `https = (certificateHost = "localhost", tlsOptions = (trustedCertificates = [${pem('CA')}]${keypair}))`;
 }
 
 /** Creates `folder` and bundles the module into its `main.js`. */

@@ -93,6 +93,11 @@ describe.runIf(consul !== undefined)('in front of Consul', () => {
         expect(reply.text).not.toMatch(/Unknown (service|check)|client1|service:write/);
       });
 
+      test('maintenance gets 503', async () => {
+        const reply = await gateway.put(`agent/service/maintenance/${id('away')}?enable=true`);
+        expect([reply.status, reply.headers.get('retry-after')]).toEqual([503, '2']);
+      });
+
       test('the 503 mentions that another agent has denied the token', async () => {
         const reply = await gateway.put(`agent/service/deregister/${id('here')}`, '', { token: '' });
         expect([reply.status, reply.text]).toEqual([503, expect.stringContaining('service:write')]);
