@@ -48,12 +48,11 @@ export function drive(context: Context, given: IdCall): Promise<UpstreamResponse
   const { blocking } = given.request.kind;
   const endMs = blocking && clock.monotonicMs() + blocking.waitMs;
   const run = (request: PoolRequest) => {
+    const call = { ...given, request };
     // A blocking query that follows its service to another agent still ends on time.
-    const current = (): IdCall => ({
-      ...given,
-      request: endMs === undefined ? request : withWait(request, endMs - clock.monotonicMs()),
-    });
-    const outcome = retrying(context, current(), (state) => attempt(context, current, state));
+    const current = () =>
+      endMs === undefined ? call : { ...call, request: withWait(request, endMs - clock.monotonicMs()) };
+    const outcome = retrying(context, call, (state) => attempt(context, current, state));
     return truthfully(request, outcome);
   };
   // For the others one key cannot cover all attempts. It would replay the refusal of an agent that the service has left.

@@ -196,25 +196,32 @@ async function askCluster(context: Context, call: IdCall, options: LookupOptions
 
 /** Uses a stale read where that suffices, and the leader otherwise. Undefined if neither settles it. */
 async function askServers(context: Context, call: IdCall): Promise<Findings | undefined> {
-  const path = `/v1/internal/proconsul/holders/${call.kind}/${encodeURIComponent(call.id)}`;
-  const isCurrent = needsLeader(call);
-  for (const target of isCurrent ? [path, `${path}?stale`] : [`${path}?stale`, path]) {
-    try {
-      const response = await context.live({
-        ...internalRequest(call, 'GET', target),
-        retryForMs: RETRY_FOR_MS,
-        // A heartbeat that waited for a silent server would miss its TTL.
-        isUrgent: !isCurrent,
-      });
-      if (response.status === 400 || response.status === 403) return rejection(response);
-      const findings = catalogFindings(context, call, response);
-      const isLocated = findings !== undefined && !findings.forbidden && canBeServed(findings);
-      if (findings !== undefined && (isCurrent || isLocated || target === path)) return findings;
-    } catch (error) {
-      if (!(error instanceof ConsulError)) throw error;
-    }
+  if (needsLeader(call))
+    return (await readCatalog(context, call, '')) ?? readCatalog(context, call, '?stale');
+  const stale = await readCatalog(context, call, '?stale');
+  const isFinal =
+    stale !== undefined && (stale.ifNone.kind === 'unknown' || (!stale.forbidden && canBeServed(stale)));
+  return isFinal ? stale : readCatalog(context, call, '');
+}
+
+/** Undefined if the servers did not respond with a list of holders. */
+async function readCatalog(
+  context: Context,
+  call: IdCall,
+  query: '' | '?stale',
+  retryForMs = RETRY_FOR_MS,
+): Promise<Findings | undefined> {
+  const target = `/v1/internal/proconsul/holders/${call.kind}/${encodeURIComponent(call.id)}${query}`;
+  try {
+    // A heartbeat that waited for a silent server would miss its TTL.
+    const isUrgent = !needsLeader(call);
+    const response = await context.live({ ...internalRequest(call, 'GET', target), retryForMs, isUrgent });
+    const isRejected = response.status === 400 || response.status === 403;
+    return isRejected ? rejection(response) : catalogFindings(context, call, response);
+  } catch (error) {
+    if (error instanceof ConsulError) return undefined;
+    throw error;
   }
-  return undefined;
 }
 
 /** For the others, a stale result is good enough if it names an agent, which then confirms it. */
@@ -338,9 +345,12 @@ async function askHiddenPool(context: Context, call: IdCall, known: PoolNode | u
   // With a holder, the catalog can only add a warning.
   if (holders.length > 0 && !(['remove', 'change'].includes(call.action) && poller.hasLeader()))
     return findings;
-  const catalog = poller.isOutage() ? undefined : await askServers(context, call);
+  const catalog = poller.isOutage()
+    ? undefined
+    : await readCatalog(context, call, poller.hasLeader() ? '' : '?stale', 0);
   if (catalog === undefined) return { ...findings, ifNone: unavailable(context) };
-  if (catalog.placement && holders.length === 0 && !catalog.forbidden)
+  const needsNoHolder = call.kind === 'service' && (call.action === 'remove' || call.action === 'patch');
+  if (catalog.placement && holders.length === 0 && needsNoHolder)
     return { ...findings, placement: catalog.placement };
   if ((catalog.listed ?? 0) <= holders.length) return findings;
   const isDenied = giving(answers, 'denied').length > 0;

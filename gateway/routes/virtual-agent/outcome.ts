@@ -50,7 +50,7 @@ export function recorded(
   effects.inDoubt++;
   return pending.then(
     async (response) => {
-      const { applied } = await outcomeOf(request, response);
+      const applied = response.status < 400 ? 'yes' : (await outcomeOf(request, response)).applied;
       if (applied !== 'unknown') effects.inDoubt--;
       effects.isPartial ||= applied === 'yes';
       return response;

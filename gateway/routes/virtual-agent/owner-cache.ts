@@ -65,7 +65,8 @@ export class OwnerCache {
   }
 }
 
-/** The query contains no space. */
+/** An ID that imitates a prefix only gets a wrong guess, which the agent's 404 corrects. */
 function textOf({ id, tenancy }: Key): string {
-  return `${tenancyQuery(tenancy)} ${id}`;
+  const prefix = tenancyQuery(tenancy);
+  return prefix === '' ? id : `${prefix} ${id}`;
 }
