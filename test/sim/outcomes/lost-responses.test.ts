@@ -146,7 +146,7 @@ test('a write that reaches no agent is reported as not applied, and is not', asy
   await SecuredCluster.run(scenario, undefined, OPTIONS);
 });
 
-test('a deregistration that only one of two agents received does not claim that nothing was changed', async () => {
+test('a deregistration that only one of two agents received names the other', async () => {
   const hook = interceptGateway();
   const scenario = async (cluster) => {
     const body = { Name: 'web', Address: '10.1.0.1', Port: 1 };
@@ -155,12 +155,12 @@ test('a deregistration that only one of two agents received does not claim that 
     await settle(cluster);
     hook.intercept = (send, { method }, url) =>
       method === 'PUT' && url.includes(`//${cluster.ipOf('client2')}:`) ? fail('not-sent')() : send();
-    const { status, text } = await cluster.call('PUT', 'agent/service/deregister/web');
+    const { status, headers } = await cluster.call('PUT', 'agent/service/deregister/web');
     hook.intercept = undefined;
     await settle(cluster);
     expect(NODES.filter((node) => cluster.agent(node).local.services().has('web'))).toEqual(['client2']);
-    expect(text).not.toContain('Nothing was changed');
-    expect(status).toBe(502);
+    expect(status).toBe(200);
+    expect(headers).toContainEqual(expect.stringMatching(/unreachable.*: client2$/));
   };
   await SecuredCluster.run(scenario, undefined, { gatewaySettings: { GATEWAY_RETRY_DEADLINE: '0s' } });
 });
