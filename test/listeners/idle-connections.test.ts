@@ -118,6 +118,8 @@ const GET = 'GET / HTTP/1.1\r\nHost: x\r\n\r\n';
 const WAIT = GET.replace('/', '/wait');
 /** The fast path leaves it to node:http. */
 const CHUNKED = 'PUT / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n';
+/** With empty settings. */
+const PREFACE = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0';
 const END = '0\r\n\r\n';
 
 describe.each([
@@ -158,6 +160,16 @@ describe.each([
       busy.push(await send(await open(), upgrade, 'ok'), await send(await open(), CHUNKED, 'ok'));
     }
     await runShort(await dns(), busy, idle);
+  });
+
+  test('frees the descriptor of an idle HTTP/2 client that never closes its side', async () => {
+    await eventually(() => descriptorReserve.connections === 0);
+    const socket = connect({ port: await listen(true), host: '127.0.0.1', allowHalfOpen: true });
+    const options = { socket, ALPNProtocols: ['h2'], rejectUnauthorized: false };
+    const client = await send(tracked(connectSecurely(options)), PREFACE, '\x04');
+    const idle = { destroyed: false };
+    client.on('end', () => (idle.destroyed = true));
+    await runShort(await dns(), [], [idle]);
   });
 });
 

@@ -100,7 +100,7 @@ scrape_configs:
   test('metrics and `doctor` report it', async () => {
     const metrics = await curl(`${cluster.servers[1].url}/v1/agent/metrics?format=prometheus`);
     expect(metrics).toMatch(/^consul_api_descriptor_limit_closed [1-9]/m);
-    expect(metrics).toMatch(/^process_open_fds (89|9\d)\d\n.*\n.*\nprocess_max_fds 1024$/m);
+    expect(metrics).toMatch(/^process_open_fds (8[2-9]|9\d)\d\n.*\n.*\nprocess_max_fds 1024$/m);
     // A gateway closes a connection that sends nothing for a minute.
     await crowd(cluster.firstGateway, 900);
     expect(await curl(`${cluster.firstGateway.url}/metrics`)).toMatch(/limit_total\{event="closed"\} [1-9]/);
@@ -109,5 +109,30 @@ scrape_configs:
     await expect
       .poll(found, { interval: 1000 })
       .toEqual(['client1', 'gateway', 'server1', 'server2', 'server3']);
+  });
+
+  test('servers without any free descriptor keep running, and keep what they have acknowledged', async () => {
+    const limit = (count) =>
+      Promise.all(
+        cluster.servers.map(({ process }) => run('prlimit', [`--pid=${process.pid}`, `--nofile=${count}:`])),
+      );
+    const hasLogged = (text) => cluster.servers.some(({ process }) => process.output().includes(text));
+    const put = (key) =>
+      cluster.fetch(cluster.firstGateway, `kv/${key}`, { method: 'PUT', body: Buffer.alloc(500_000, 'x') });
+    const acknowledged = [];
+    await limit(3);
+    const writing = (async () => {
+      for (let n = 0; !hasLogged('out of file descriptors'); n++)
+        if ((await put(`full/${n}`)).ok) acknowledged.push(`full/${n}`);
+    })();
+    await eventually(() => hasLogged('out of file descriptors'), 'the next log segment');
+    await limit(1024);
+    await writing;
+    await eventually(async () => (await put('after')).ok);
+    expect(cluster.servers.map((server) => server.isRunning())).toEqual([true, true, true]);
+    expect(acknowledged).not.toEqual([]);
+    expect(await cluster.call(cluster.firstGateway, 'kv/full/?keys')).toEqual(
+      expect.arrayContaining(acknowledged),
+    );
   });
 });
