@@ -2,6 +2,7 @@
 
 import type { Socket } from 'node:net';
 import { type Clock, realEnv } from '../env.ts';
+import { type IdleConnection, IdleList } from './idle-list.ts';
 
 /** An eighth of the limit, up to this number. Connections may borrow half of it while none can be closed. */
 const MAX_RESERVE = 1024;
@@ -16,25 +17,16 @@ export const CROWD = 32;
 const [MARK, CEILING, COUNTS] = [0, 1, 2];
 const UNLIMITED = 2 ** 31 - 1;
 
-/** A socket or an HTTP/2 session. */
-export interface IdleConnection {
-  readonly readableLength?: number;
-  readonly writableLength?: number;
-  destroy(): void;
-}
-
 export type ReserveEvent = 'closed' | 'refused';
 
 /**
  * Above `MARK` connections in the process, each thread closes its idle ones. Above `CEILING`, it refuses a new one unless
  * it can close another.
- *
- * Invariant: `#idle` is ordered by `sinceMs`.
  */
 export class DescriptorReserve {
   onEvent: ((event: ReserveEvent) => void) | undefined;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  readonly #idle = new Map<IdleConnection, { readonly sinceMs: number; readonly requests: number }>();
+  readonly #idle = new IdleList();
   readonly #release: (this: IdleConnection) => void;
   #state: Int32Array = Int32Array.of(UNLIMITED, UNLIMITED, 0);
   #slot = COUNTS;
@@ -85,8 +77,7 @@ export class DescriptorReserve {
 
   /** The connection has no request, not even a part of one. @param requests how many it has served */
   markIdle(connection: IdleConnection, requests: number): void {
-    this.#idle.delete(connection);
-    this.#idle.set(connection, { sinceMs: this.#clock.monotonicMs(), requests });
+    this.#idle.append(connection, this.#clock.monotonicMs(), requests);
   }
 
   /** Also call it when the connection has closed. */
@@ -129,7 +120,7 @@ export class DescriptorReserve {
   }
 
   #closeLongestIdle(): boolean {
-    for (const [connection, { requests, sinceMs }] of this.#idle) {
+    for (const { connection, requests, sinceMs } of this.#idle) {
       // Its request waits in our own queue, or the end of its response waits for a slow reader.
       if (connection.readableLength || connection.writableLength) continue;
       const isCrowding = requests <= 1 && this.#idle.size > CROWD;
