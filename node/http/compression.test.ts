@@ -35,6 +35,12 @@ describe('gzipBody', () => {
     expect((await unpacked(body)).equals(body)).toBe(true);
   });
 
+  test('readers that start together share one compression', async () => {
+    const body = Buffer.alloc(100_000, 'abcdefg');
+    const [first, second] = await Promise.all([gzipBody(body), gzipBody(body)]);
+    expect(first === second).toBe(true);
+  });
+
   test.each([2000, 100_000])('the cached form of %i bytes retains no larger buffer', async (length) => {
     const packed = await gzipBody(Buffer.alloc(length, 'abcdefg'));
     expect(packed.buffer.byteLength).toBe(packed.length);

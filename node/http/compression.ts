@@ -20,7 +20,7 @@ const OPTIONS = { level: 1 };
 const gzipAsync = promisify<Uint8Array, { level: number }, Buffer>(gzip);
 
 /** Keyed by body identity. The render cache shares bodies among callers and controls their lifetime. */
-const compressed = new WeakMap<Uint8Array, Uint8Array>();
+const compressed = new WeakMap<Uint8Array, MaybePromise<Uint8Array>>();
 const compressedTexts = new WeakMap<ChunkedBody, Promise<ChunkedBody>>();
 
 /** Whether an Accept-Encoding header names gzip with a quality above 0. */
@@ -52,7 +52,11 @@ export function gzipBody(body: JsonBody | string): MaybePromise<JsonBody> | unde
   // The default output buffer is 16 KiB, even for a small body.
   if (bytes.length < ASYNC_FROM_BYTES)
     return remember(bytes, gzipSync(bytes, { ...OPTIONS, chunkSize: bytes.length >> 1 }));
-  return gzipAsync(bytes, OPTIONS).then((result) => remember(bytes, result));
+  // One change wakes all watchers before the first result is ready.
+  const pending = gzipAsync(bytes, OPTIONS).then((result) => remember(bytes, result));
+  compressed.set(bytes, pending);
+  pending.catch(() => compressed.delete(bytes));
+  return pending;
 }
 
 function gzipText(text: ChunkedBody): Promise<ChunkedBody> {
